@@ -1,4 +1,4 @@
-// Compiles Ayder into one executable per target, with liburing and `src/io/crc32c.c` inside.
+// Compiles Ayder into one executable per target, with liburing and `src/adapters/io/crc32c.c` inside.
 //
 //   bun build.ts                          the host's target
 //   bun build.ts --target linux-x64-musl  another one; may be given more than once
@@ -60,9 +60,9 @@ export async function bundleOptions(entry: string, target: TargetName | "npm") {
     // A worker that is not listed here is not in the binary.
     entrypoints: [
       entry,
-      join(ROOT, "src/io/disk-worker.ts"),
-      join(ROOT, "src/http/threads/http-worker.ts"),
-      join(ROOT, "src/s3/bucket-worker.ts"),
+      join(ROOT, "src/adapters/io/disk-worker.ts"),
+      join(ROOT, "src/server/http/threads/http-worker.ts"),
+      join(ROOT, "src/adapters/s3/bucket-worker.ts"),
     ],
     // Output names have no folders: in the binary every module's `import.meta.url` is at the root, so `new
     // URL("./disk-worker.ts", import.meta.url)` would miss a worker in a folder. Worker file names must be unique.
@@ -108,14 +108,14 @@ export async function compile(options: {
   });
 }
 
-/** Replaces `src/io/embedded.ts` with a module that embeds the built libraries. A run from source uses the original file. */
+/** Replaces `src/adapters/io/embedded.ts` with a module that embeds the built libraries. A run from source uses the original file. */
 function embed(build: Bun.PluginBuilder, paths: Record<string, string | undefined>): void {
   const lines = Object.entries(paths).map(([name, path]) =>
     path === undefined
       ? `export const ${name} = undefined;`
       : `import ${name} from ${JSON.stringify(path)} with { type: "file" }; export { ${name} };`,
   );
-  build.onLoad({ filter: /\/src\/io\/embedded\.ts$/ }, () => ({
+  build.onLoad({ filter: /\/src\/adapters\/io\/embedded\.ts$/ }, () => ({
     loader: "ts",
     contents: lines.join("\n"),
   }));
@@ -129,7 +129,7 @@ async function buildCrc32c(architecture: Architecture): Promise<string | undefin
   const processor = architecture === "x64" ? "-msse4.2" : "-march=armv8-a+crc";
   const flags = ["-O2", "-s", "-shared", "-fPIC", "-nostdlib", "-fno-stack-protector", processor];
   await mkdir(DIST, { recursive: true });
-  await $`${compiler} ${flags} -o ${out}.${process.pid} ${join(ROOT, "src/io/crc32c.c")}`;
+  await $`${compiler} ${flags} -o ${out}.${process.pid} ${join(ROOT, "src/adapters/io/crc32c.c")}`;
   await rename(`${out}.${process.pid}`, out);
   return out;
 }

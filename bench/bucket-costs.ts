@@ -4,7 +4,7 @@
 // Usage: bun bench/bucket-costs.ts [rows, counted from 1]
 
 import { randomBytes } from "node:crypto";
-import { BUCKET_TUNING } from "../src/bucket/mod.ts";
+import { BUCKET_TUNING } from "../src/engine/bucket/mod.ts";
 import { startBucket } from "../test/support/sim/bucket-node.ts";
 import { SimNode, simDisk } from "../test/support/sim/node.ts";
 import { runFor } from "../test/support/sim/tiered-node.ts";

@@ -7,7 +7,7 @@ import { rmSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../src/load/mod.ts";
+import { produceWork, runLoad } from "../src/tools/load/mod.ts";
 import { makeCluster } from "../test/support/process/cluster.ts";
 import { freePorts } from "../test/support/process/network.ts";
 import { NODES, TARGET } from "./cluster-nodes.ts";

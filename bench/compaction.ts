@@ -5,7 +5,7 @@
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../src/load/mod.ts";
+import { produceWork, runLoad } from "../src/tools/load/mod.ts";
 import { startNode } from "../test/support/process/node.ts";
 import { call, createTopic } from "../test/support/process/node-client.ts";
 import { circumstances, keepResult, median } from "./load/report.ts";

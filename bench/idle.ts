@@ -4,7 +4,7 @@
 
 import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { cpuBetween, readProcessCpu } from "../src/load/mod.ts";
+import { cpuBetween, readProcessCpu } from "../src/tools/load/mod.ts";
 import { circumstances, keepResult, median } from "./load/report.ts";
 import { benchDirectory, scratchDirectory, startAyder, timeStart } from "./load/servers.ts";
 

@@ -5,7 +5,7 @@
 
 import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { Prng } from "../src/lib/prng.ts";
+import { Prng } from "../src/base/lib/prng.ts";
 import { familyOf, megabytesOf, type OwnNode, startOwnNode, threadMs } from "./load/own-node.ts";
 import { circumstances, keepResult } from "./load/report.ts";
 import { benchDirectory, scratchDirectory } from "./load/servers.ts";

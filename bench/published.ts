@@ -4,7 +4,7 @@
 // With --url it writes to the leader of a running cluster, leaves the records there, and only prints its figures.
 
 import { parseArgs } from "node:util";
-import { LatencyHistogram, produceWork, runLoad, type Work } from "../src/load/mod.ts";
+import { LatencyHistogram, produceWork, runLoad, type Work } from "../src/tools/load/mod.ts";
 import { NODES, startMeasured, TARGET } from "./cluster-nodes.ts";
 import { circumstances, keepResult, median, milliseconds, printTable } from "./load/report.ts";
 import { demandGood } from "./load/rounds.ts";

@@ -1,12 +1,12 @@
 // Runs a complete replica without HTTP for benchmarks. It uses a real disk and the event loop, and only counts its
 // replies.
 
-import type { Broker } from "../src/broker/mod.ts";
-import { silentLogger } from "../src/lib/logger.ts";
-import type { Disk } from "../src/log/mod.ts";
-import type { ProduceRequest } from "../src/model/produce.ts";
-import { Node } from "../src/node/mod.ts";
-import { noPeers, type Replica } from "../src/replica/mod.ts";
+import { silentLogger } from "../src/base/lib/logger.ts";
+import type { ProduceRequest } from "../src/base/model/produce.ts";
+import type { Broker } from "../src/engine/broker/mod.ts";
+import { Node } from "../src/engine/lifecycle/mod.ts";
+import type { Disk } from "../src/engine/log/mod.ts";
+import { noPeers, type Replica } from "../src/engine/replica/mod.ts";
 import { BROKER_LIMITS, liveOf } from "../test/support/sim/limits.ts";
 
 /** A running replica with one topic, `bench`. `answered` returns the number of successful produce requests. */

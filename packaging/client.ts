@@ -27,7 +27,7 @@ Every node serves the manual at \`/docs/concepts/javascript\`.
 
 /** The declarations of both forms. The reference supplies `Error.cause` to projects whose `lib` is older than ES2022. */
 const DECLARATIONS = `/// <reference lib="es2022.error" />
-export * from "./types/client/mod.js";
+export * from "./types/client/client/mod.js";
 `;
 
 /** Makes both forms export the classes of the one that is loaded first, so that `instanceof` holds across them. */
@@ -46,7 +46,7 @@ async function shareClasses(out: string): Promise<void> {
 /** Replaces the folder `out` by the package. */
 export async function buildClient(out: string): Promise<void> {
   await rm(out, { recursive: true, force: true });
-  const entrypoints = [join(ROOT, "src/client/mod.ts")];
+  const entrypoints = [join(ROOT, "src/client/client/mod.ts")];
   await Bun.build({ entrypoints, target: "browser", outdir: out, naming: "client.js" });
   await buildBothForms({ entrypoints, target: "browser" }, out, "client.cjs", "node.js");
   await shareClasses(out);

@@ -1,8 +1,6 @@
 // Builds the files of the npm package in `dist/npm`: the bundled program, its workers and the `ayder` command.
 // The client library goes into `dist/client`, and `ayder/testing` into `dist/testing`.
 // npm runs this as the script `prepare`: for `npm pack`, and when it installs from a git URL.
-//
-// `src/io/load-library.ts` finds the package's `dist/*.so` two folders above the bundle, as it does from source.
 
 import { chmod, copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,13 +11,18 @@ import { programComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
 
-/** Points the modules that start a worker at its bundle. Only a compiled executable finds `x.js` under the name `x.ts`. */
-function renameWorkers(build: Bun.PluginBuilder): void {
+/**
+ * Points the bundle at the files beside it: its workers, since only a compiled executable finds `x.js` under the name `x.ts`,
+ * and the C libraries in `dist`.
+ */
+function relocate(build: Bun.PluginBuilder): void {
   build.onLoad(
-    { filter: /\/src\/.*\/(worker-client|thread-link|worker-bucket)\.ts$/ },
+    { filter: /\/src\/.*\/(worker-client|thread-link|worker-bucket|load-library)\.ts$/ },
     async ({ path }) => ({
       loader: "ts",
-      contents: (await Bun.file(path).text()).replace(/(new URL\("\.\/[\w-]+)\.ts"/, '$1.js"'),
+      contents: (await Bun.file(path).text())
+        .replace(/(new URL\("\.\/[\w-]+)\.ts"/, '$1.js"')
+        .replace("`../../../dist/", "`../"),
     }),
   );
 }
@@ -32,7 +35,7 @@ export async function buildPackage(dist: string): Promise<void> {
     ...(await bundleOptions(join(ROOT, "src/main.ts"), "npm")),
     target: "bun",
     outdir: out,
-    plugins: [{ name: "rename-workers", setup: renameWorkers }],
+    plugins: [{ name: "relocate", setup: relocate }],
   });
   await copyFile(join(import.meta.dir, "launcher.sh"), join(out, "ayder"));
   await chmod(join(out, "ayder"), 0o755);

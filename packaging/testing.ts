@@ -6,7 +6,7 @@ import { $ } from "bun";
 import { buildBothForms } from "./both-forms.ts";
 
 const ROOT = join(import.meta.dir, "..");
-const ENTRY = join(ROOT, "src/testing/mod.ts");
+const ENTRY = join(ROOT, "src/client/testing/mod.ts");
 /** The built client. A copy in this bundle would have an `AyderError` of its own. */
 const CLIENT = "../client/client.cjs";
 
@@ -29,7 +29,7 @@ export async function buildTesting(out: string): Promise<void> {
   const types = join(out, "types");
   const tsconfig = join(import.meta.dir, "tsconfig.testing.json");
   await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${tsconfig} --outDir ${types}`;
-  const declarations = await withBuiltClient(join(types, "testing/mod.d.ts"));
+  const declarations = await withBuiltClient(join(types, "client/testing/mod.d.ts"));
   await rm(types, { recursive: true });
   // The reference supplies `AsyncDisposable` to projects whose `lib` lacks it.
   const reference = '/// <reference lib="esnext.disposable" />\n';

@@ -12,7 +12,11 @@ const ROOT = join(import.meta.dir, "..");
 /** Licence texts that no installed package supplies. */
 const TEXTS = join(import.meta.dir, "licenses");
 /** Macros embed these pages as text, so the program's bundle does not list their inputs. */
-const PAGES = ["console/page/console.tsx", "manual/page/docs.ts", "sandbox/page/page.ts"];
+const PAGES = [
+  "server/console/page/console.tsx",
+  "server/manual/page/docs.ts",
+  "tools/sandbox/page/page.ts",
+];
 /** The folder and the name of the innermost package in a path. */
 const PACKAGE = /^.*node_modules\/((?:@[^/]+\/)?[^/]+)/;
 

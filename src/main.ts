@@ -1,9 +1,9 @@
 // Entry point of the program: starts a node, a query process or a command.
 
-import { parseCommand, runCommand } from "./cli/mod.ts";
-import { scheduleAsBatch } from "./io/mod.ts";
-import { BUILD, input, serve, stateOf } from "./program/mod.ts";
-import { QUERY_PROCESS_COMMAND, serveQueries } from "./queries/mod.ts";
+import { scheduleAsBatch } from "./adapters/io/mod.ts";
+import { QUERY_PROCESS_COMMAND, serveQueries } from "./query/runner/mod.ts";
+import { parseCommand, runCommand } from "./tools/cli/mod.ts";
+import { BUILD, input, serve, stateOf } from "./wiring/mod.ts";
 
 const argv = process.argv.slice(2);
 const command = parseCommand(argv);

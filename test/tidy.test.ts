@@ -4,13 +4,13 @@ import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import ts from "typescript5";
-import { anchor } from "../src/manual/anchor.ts";
-import { ERROR_CODES } from "../src/model/errors.ts";
+import { ERROR_CODES } from "../src/base/model/errors.ts";
+import { anchor } from "../src/server/manual/anchor.ts";
 
-/** The pure modules (layers 1 and 2 of ARCHITECTURE.md), which must not read a clock, use random numbers, do I/O or wait. */
-const PURE_MODULES = ["raft", "topics", "kv", "streams", "log", "replica", "broker", "node"];
-/** The folder that reads records from the disk, and is therefore exempt from the ban on I/O and waiting (ARCHITECTURE.md). */
-const MAY_WAIT = "log/read/";
+/** The code that must not read a clock, use random numbers, do I/O or wait. */
+const PURE_FILES = "{engine,query/operators}/**/*.ts";
+/** The folders that wait for the disk and for the bucket, and are therefore exempt (ARCHITECTURE.md). */
+const MAY_WAIT = /^engine\/(log\/read|bucket)\//;
 const IMPURE =
   /\bDate\.now\(|\bMath\.random\(|\bperformance\.|\bsetTimeout\b|\bsetInterval\b|\basync\b|\bawait\b|\bBun\.|\bprocess\.|"node:|"bun[":]/;
 
@@ -26,34 +26,34 @@ const LAYOUT =
   /(?:CONTROL|HEAD|HEADER|FRAME|FIXED|SLOT|DIRECTORY|POINT|BLOCK|PADDING|RESERVED|OVERHEAD|OUTCOME|REMEMBERED|COMMITTED)_BYTES$/;
 /** Constants allowed outside `tuning.ts`: limits of file and message formats, and I/O sizes. None triggers any work. */
 const FORMAT_LIMITS = [
-  "broker/kv/counters.ts: COUNTER_BYTES_MAX",
-  "broker/kv/key-budget.ts: EMPTY_NAMESPACE_BYTES",
-  "broker/kv/namespaces.ts: FLOOR_BYTES",
-  "broker/kv/namespaces.ts: ID_MAX",
-  "broker/rocket/page.ts: MARK_BYTES",
-  "log/backup/format.ts: BACKUP_PIECE_BYTES",
-  "log/backup/format.ts: END_MARK_BYTES",
-  "log/backup/format.ts: HEAD_TEXT_BYTES_MAX",
-  "log/compaction/key-map.ts: PAGES_MAX",
-  "log/compaction/key-map.ts: PAGE_SLOTS_MIN",
-  "log/format/archive.ts: SCAN_BYTES",
-  "log/format/segment-scan.ts: PIECE_BYTES",
-  "log/format/segment.ts: ENTRY_BYTES_MAX",
-  "log/live-segment.ts: ENTRY_POINT_SPACING_BYTES",
-  "log/read/walk.ts: SECTOR_BYTES",
-  "log/reclaim/archive-jobs.ts: WALK_BYTES",
-  "log/repair/damaged-base.ts: FOUND_BYTES_MAX",
-  "log/repair/directory-repair.ts: SEGMENT_BYTES",
-  "log/repair/lost-places.ts: ROCKET_OFFSETS_PER_BYTE",
-  "log/run-job.ts: ZERO_PIECE_BYTES",
-  "log/state/state-file.ts: SYNC_BYTES",
-  "raft/message-codec.ts: ID_BYTES_MAX",
-  "raft/messages.ts: RUNS_MAX",
-  "replica/healing/file-transfer.ts: PIECE_BYTES",
-  "replica/members.ts: MEMBERS_MAX",
-  "replica/replica.ts: READS_PER_MS",
-  "topics/names.ts: GROUP_NAME_BYTES_MAX",
-  "topics/settings.ts: VALUE_CHARS_MAX",
+  "engine/broker/kv/counters.ts: COUNTER_BYTES_MAX",
+  "engine/broker/kv/key-budget.ts: EMPTY_NAMESPACE_BYTES",
+  "engine/broker/kv/namespaces.ts: FLOOR_BYTES",
+  "engine/broker/kv/namespaces.ts: ID_MAX",
+  "engine/broker/rocket/page.ts: MARK_BYTES",
+  "engine/log/backup/format.ts: BACKUP_PIECE_BYTES",
+  "engine/log/backup/format.ts: END_MARK_BYTES",
+  "engine/log/backup/format.ts: HEAD_TEXT_BYTES_MAX",
+  "engine/log/compaction/key-map.ts: PAGES_MAX",
+  "engine/log/compaction/key-map.ts: PAGE_SLOTS_MIN",
+  "engine/log/format/archive.ts: SCAN_BYTES",
+  "engine/log/format/segment-scan.ts: PIECE_BYTES",
+  "engine/log/format/segment.ts: ENTRY_BYTES_MAX",
+  "engine/log/live-segment.ts: ENTRY_POINT_SPACING_BYTES",
+  "engine/log/read/walk.ts: SECTOR_BYTES",
+  "engine/log/reclaim/archive-jobs.ts: WALK_BYTES",
+  "engine/log/repair/damaged-base.ts: FOUND_BYTES_MAX",
+  "engine/log/repair/directory-repair.ts: SEGMENT_BYTES",
+  "engine/log/repair/lost-places.ts: ROCKET_OFFSETS_PER_BYTE",
+  "engine/log/run-job.ts: ZERO_PIECE_BYTES",
+  "engine/log/state/state-file.ts: SYNC_BYTES",
+  "engine/raft/message-codec.ts: ID_BYTES_MAX",
+  "engine/raft/messages.ts: RUNS_MAX",
+  "engine/replica/healing/file-transfer.ts: PIECE_BYTES",
+  "engine/replica/members.ts: MEMBERS_MAX",
+  "engine/replica/replica.ts: READS_PER_MS",
+  "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",
+  "engine/topics/settings.ts: VALUE_CHARS_MAX",
 ];
 
 const IMPORT = /\b(?:from|import)\s*\(?\s*"(\.[^"]+)"/g;
@@ -73,27 +73,38 @@ const codeOf = (text: string): string =>
   text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/(^|\s)\/\/.*$/gm, "$1");
 
 /** Matches a row of the table of modules in ARCHITECTURE.md: a module, and what it may import. */
-const MODULE_ROW = /^\| `(\w+)\/` \|.*\| (.+) \|$/gm;
+const MODULE_ROW = /^\| `(?:\w+\/)?(\w+)\/` \|.*\| (.+) \|$/gm;
+
+/** The folders of `src/`, from the lowest layer to the highest. */
+const LAYERS = ["base", "engine", "adapters", "query", "client", "server", "tools", "wiring"];
+
+/** Where a path below `src/` lies. `wiring/` is a layer and its only module. */
+function placeOf(path: string) {
+  const [layer = "", ...rest] = path.split("/");
+  const name = layer === "wiring" ? layer : (rest.shift() ?? "");
+  const folder = layer === "wiring" ? layer : `${layer}/${name}`;
+  return { layer: LAYERS.indexOf(layer), name, folder, file: rest.join("/") };
+}
 
 describe("services", () => {
-  test("each module imports exactly the modules of its row in ARCHITECTURE.md, through their mod.ts", async () => {
+  test("each module imports exactly the modules of its row in ARCHITECTURE.md, through their mod.ts, and none of a higher layer", async () => {
     const allowed = [...(await textOf("ARCHITECTURE.md")).matchAll(MODULE_ROW)].flatMap(
       ([, module = "", list = ""]) =>
         [...list.matchAll(/\w+(?=[\w ]*`)/g)].map(([target]) => `${module} -> ${target}`),
     );
     const used = new Set<string>();
     const wrong: string[] = [];
-    for (const file of await filesOf("*/**/*.ts", "src")) {
-      const module = file.split("/")[0] ?? "";
+    for (const file of await filesOf("*/**/*.{ts,tsx}", "src")) {
+      const module = placeOf(file);
       const text = await textOf(join("src", file));
       // The console takes the types of replies from their schemas, and no code.
-      const imports = module === "console" ? text.replace(REPLY_TYPES, "") : text;
+      const imports = module.name === "console" ? text.replace(REPLY_TYPES, "") : text;
       for (const [, path = ""] of imports.matchAll(IMPORT)) {
-        const [target = "", ...rest] = normalize(join(dirname(file), path)).split("/");
-        if (target === module || path.endsWith(".json") || path.endsWith(".md")) continue;
-        used.add(`${module} -> ${target}`);
-        const isOpen = rest.join("/") === "mod.ts" || target === "lib" || target === "model";
-        if (!isOpen) wrong.push(`${file} -> ${path}`);
+        const target = placeOf(normalize(join(dirname(file), path)));
+        if (target.folder === module.folder || /\.(json|md)$/.test(path)) continue;
+        used.add(`${module.name} -> ${target.name}`);
+        const isOpen = target.file === "mod.ts" || ["lib", "model"].includes(target.name);
+        if (!isOpen || target.layer > module.layer) wrong.push(`${file} -> ${path}`);
       }
     }
     expect(wrong).toEqual([]);
@@ -102,7 +113,7 @@ describe("services", () => {
 
   test("serving knows no protocol: it imports nothing of http, and names neither Request nor Response", async () => {
     const wrong: string[] = [];
-    for (const file of await filesOf("src/serving/**/*.ts"))
+    for (const file of await filesOf("src/server/serving/**/*.ts"))
       if (
         /\/http\/|\b(?:Request|Response|Headers)\b/.test(
           codeOf(await textOf(file)).replace(/`[^`]*`|"[^"./]*"/g, ""),
@@ -115,35 +126,35 @@ describe("services", () => {
   test("a listener reads a topic's records only through its handle", async () => {
     const direct = /\bbroker\)?\s*\.(?:read|findTime|partition|isCold|localStart|onRecords)\b/g;
     const found: string[] = [];
-    for (const file of await filesOf("{serving,http,kafka}/**/*.ts", "src")) {
+    for (const file of await filesOf("{serving,http,kafka}/**/*.ts", "src/server")) {
       if (file === "serving/held-topic.ts") continue;
-      for (const [call] of codeOf(await textOf(join("src", file))).matchAll(direct))
+      for (const [call] of codeOf(await textOf(join("src/server", file))).matchAll(direct))
         found.push(`${file}: ${call}`);
     }
     // A produce asks in the turn in which it has found its topic, and saves the handle's allocation.
     expect(found).toEqual(["kafka/produce.ts: broker.partition"]);
   });
 
-  test("every module has a mod.ts and a row in ARCHITECTURE.md", async () => {
+  test("every module lies in a layer, and has a mod.ts and a row in ARCHITECTURE.md", async () => {
     const architecture = await textOf("ARCHITECTURE.md");
-    for (const module of new Set(
-      (await filesOf("*/**/*.ts", "src")).map((file) => file.split("/")[0] ?? ""),
-    )) {
-      if (module !== "lib" && module !== "model")
-        expect(await Bun.file(`src/${module}/mod.ts`).exists()).toBe(true);
-      expect(architecture).toContain(`| \`${module}/\``);
+    const places = (await filesOf("*/**/*.ts", "src")).map(placeOf);
+    expect(places.filter(({ layer }) => layer < 0)).toEqual([]);
+    for (const folder of new Set(places.map((place) => place.folder))) {
+      if (folder !== "base/lib" && folder !== "base/model")
+        expect(await Bun.file(`src/${folder}/mod.ts`).exists()).toBe(true);
+      expect(architecture).toContain(`| \`${folder}/\``);
     }
   });
 
   test("the deterministic modules use no clock, random numbers, I/O or timers", async () => {
     const wrong: string[] = [];
-    for (const module of PURE_MODULES) {
-      for (const file of await filesOf(`${module}/**/*.ts`, "src")) {
-        if (file.startsWith(MAY_WAIT)) continue;
-        const code = codeOf(await textOf(join("src", file)));
-        const found = IMPURE.exec(module === "broker" ? code.replace(WITHIN_TERM, "") : code);
-        if (found !== null) wrong.push(`${file}: ${found[0]}`);
-      }
+    for (const file of await filesOf(PURE_FILES, "src")) {
+      if (MAY_WAIT.test(file)) continue;
+      const code = codeOf(await textOf(join("src", file)));
+      const found = IMPURE.exec(
+        placeOf(file).name === "broker" ? code.replace(WITHIN_TERM, "") : code,
+      );
+      if (found !== null) wrong.push(`${file}: ${found[0]}`);
     }
     expect(wrong).toEqual([]);
   });
@@ -151,7 +162,7 @@ describe("services", () => {
   test("every threshold is a field of its module's tuning.ts, where the simulators can make it small", async () => {
     const found: string[] = [];
     for (const module of TUNED_MODULES)
-      for (const file of await filesOf(`${module}/**/*.ts`, "src"))
+      for (const file of await filesOf(`engine/${module}/**/*.ts`, "src"))
         for (const [, name = ""] of (await textOf(join("src", file))).matchAll(THRESHOLD))
           if (!LAYOUT.test(name)) found.push(`${file}: ${name}`);
     expect(found.sort()).toEqual(FORMAT_LIMITS);
@@ -161,13 +172,14 @@ describe("services", () => {
     const wrong: string[] = [];
     for (const file of await filesOf("**/*.ts", "src")) {
       const code = codeOf(await textOf(join("src", file)));
-      if (code.includes('"bun:ffi"') && !/^io\/ffi-/.test(file)) wrong.push(`${file}: bun:ffi`);
+      if (code.includes('"bun:ffi"') && !/^adapters\/io\/ffi-/.test(file))
+        wrong.push(`${file}: bun:ffi`);
       if (
         /process\.env|Bun\.env/.test(code) &&
-        !file.startsWith("config/") &&
-        file !== "program/surroundings.ts" &&
+        !file.startsWith("base/config/") &&
+        file !== "wiring/surroundings.ts" &&
         // It runs in the user's process, and passes PATH on.
-        file !== "testing/kept-node.ts"
+        file !== "client/testing/kept-node.ts"
       ) {
         wrong.push(`${file}: environment`);
       }
@@ -238,7 +250,10 @@ describe("files", () => {
       };
       visit(source);
     }
-    for (const original of ["src/broker/broker.ts: Broker", "src/broker/probe.ts: NodeProbe"]) {
+    for (const original of [
+      "src/engine/broker/broker.ts: Broker",
+      "src/engine/broker/probe.ts: NodeProbe",
+    ]) {
       const members = types.get(original)!;
       const copies = [...types].filter(
         ([, names]) => names.intersection(members).size > members.size / 2,
@@ -253,12 +268,12 @@ describe("files", () => {
       if (/\bbatcher\s*\.(open|close)\b/.test(await textOf(file))) found.push(file);
     // All other code calls `writes.add` or `writes.together`, which cost a closure per request.
     expect(found.sort()).toEqual([
-      "src/broker/kafka/produce-encoded.ts",
-      "src/broker/kv/key-values.ts",
-      "src/broker/produce-batch.ts",
-      "src/broker/produce.ts",
-      "src/broker/queues/hand-out.ts",
-      "src/replica/writes.ts",
+      "src/engine/broker/kafka/produce-encoded.ts",
+      "src/engine/broker/kv/key-values.ts",
+      "src/engine/broker/produce-batch.ts",
+      "src/engine/broker/produce.ts",
+      "src/engine/broker/queues/hand-out.ts",
+      "src/engine/replica/writes.ts",
     ]);
   });
 

@@ -8,7 +8,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../../src/load/mod.ts";
+import { produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, median, milliseconds, printTable } from "../load/report.ts";
 import { demandGood } from "../load/rounds.ts";
 import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";

@@ -4,7 +4,7 @@
 //        [--name cluster-catch-up]; with --files, the leader sends files instead of log entries.
 
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { batchWork, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { NODES, startMeasured, TARGET } from "../cluster-nodes.ts";
 import { circumstances, keepResult, median, milliseconds, printTable } from "../load/report.ts";
 import { benchDirectory } from "../load/servers.ts";

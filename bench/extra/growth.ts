@@ -5,7 +5,7 @@
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { batchWork, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult } from "../load/report.ts";
 import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 

@@ -5,7 +5,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { runLoad, type Work } from "../../src/load/mod.ts";
+import { runLoad, type Work } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, printTable } from "../load/report.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 

@@ -7,7 +7,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../../src/load/mod.ts";
+import { produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, median, printTable } from "../load/report.ts";
 import {
   benchDirectory,

@@ -7,7 +7,7 @@
 import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { batchWork, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, median } from "../load/report.ts";
 import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";
 

@@ -4,7 +4,7 @@
 //        [--settle 60]
 
 import { parseArgs } from "node:util";
-import { batchWork, consumeWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { batchWork, consumeWork, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { startMeasured, TARGET } from "../cluster-nodes.ts";
 import { circumstances, keepResult, median, printTable } from "../load/report.ts";
 

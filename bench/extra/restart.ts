@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { openDisk } from "../../src/io/mod.ts";
+import { openDisk } from "../../src/adapters/io/mod.ts";
 import { circumstances, keepResult } from "../load/report.ts";
 import { type TimedStart, timeStart } from "../load/servers.ts";
 import { nextTurn, startReplica } from "../replica.ts";

@@ -6,7 +6,7 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { batchWork, consumeWork, produceWork, runLoad } from "../../src/load/mod.ts";
+import { batchWork, consumeWork, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { chartOverTime } from "../load/chart.ts";
 import { circumstances, keepResult, median } from "../load/report.ts";
 import { createTopic, freePort, scratchDirectory } from "../load/servers.ts";

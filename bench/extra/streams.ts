@@ -11,7 +11,7 @@ import { parseArgs } from "node:util";
 import { DuckDBInstance } from "@duckdb/node-api";
 import avsc from "avsc";
 import protobuf from "protobufjs";
-import { type LoadResult, produceWork, runLoad } from "../../src/load/mod.ts";
+import { type LoadResult, produceWork, runLoad } from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, printTable } from "../load/report.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 

@@ -3,8 +3,8 @@
 import {
   CONSUMER_GROUP_DESCRIBE,
   CONSUMER_GROUP_HEARTBEAT,
-} from "../../src/kafka/groups/consumers.ts";
-import { JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
+} from "../../src/server/kafka/groups/consumers.ts";
+import { JOIN_GROUP, SYNC_GROUP } from "../../src/server/kafka/groups/membership.ts";
 import { requestFrame } from "../../test/support/kafka.ts";
 import { assignmentOf, subscriptionOf } from "../../test/support/kafka-consumer-bytes.ts";
 import { kafka } from "./requests.ts";

@@ -1,10 +1,10 @@
 // The jobs that `growth.ts` runs at their usual size and at ten times that.
 
-import { ALTER_CONFIGS } from "../../src/kafka/admin/settings.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { DESCRIBE_GROUPS } from "../../src/kafka/groups/directory.ts";
-import { OFFSET_COMMIT } from "../../src/kafka/groups/offsets.ts";
-import { INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
+import { ALTER_CONFIGS } from "../../src/server/kafka/admin/settings.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { DESCRIBE_GROUPS } from "../../src/server/kafka/groups/directory.ts";
+import { OFFSET_COMMIT } from "../../src/server/kafka/groups/offsets.ts";
+import { INIT_PRODUCER_ID } from "../../src/server/kafka/transactions.ts";
 import { requestFrame } from "../../test/support/kafka.ts";
 import { waitUntil } from "../../test/support/process/node.ts";
 import { metrics } from "../../test/support/process/node-client.ts";

@@ -2,7 +2,7 @@
 // and its numbers, schemas, suggestions of names, regular expressions, signatures and decompression.
 
 import { gzipSync } from "node:zlib";
-import { TRANSACTION_CRONS_MAX } from "../../src/model/schedule.ts";
+import { TRANSACTION_CRONS_MAX } from "../../src/base/model/schedule.ts";
 import { deliver } from "../../test/support/hooks.ts";
 import { encodeBatch, GZIPPED } from "../../test/support/kafka-batch.ts";
 import { batches, kafka, posting } from "./requests.ts";

@@ -1,8 +1,8 @@
 // The single requests that `growth.ts` measures: each has about the longest lists that a node takes.
 
-import { ALL_APIS } from "../../src/kafka/protocol.ts";
-import { encodeText } from "../../src/lib/bytes.ts";
-import { putRecord, recordSize } from "../../src/model/record.ts";
+import { encodeText } from "../../src/base/lib/bytes.ts";
+import { putRecord, recordSize } from "../../src/base/model/record.ts";
+import { ALL_APIS } from "../../src/server/kafka/protocol.ts";
 import { requestFrame } from "../../test/support/kafka.ts";
 import { encodeBatch } from "../../test/support/kafka-batch.ts";
 import { createTopics, type Request, range, type Subject, send } from "./subject.ts";

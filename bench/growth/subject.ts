@@ -1,6 +1,6 @@
 // The node that `growth.ts` measures, and what its jobs and requests share.
 
-import { CREATE_TOPICS } from "../../src/kafka/admin/topics.ts";
+import { CREATE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
 import type { KafkaClient } from "../../test/support/kafka.ts";
 import { call } from "../../test/support/process/node-client.ts";
 

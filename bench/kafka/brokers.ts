@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { readProcessesCpu } from "../../src/load/mod.ts";
+import { readProcessesCpu } from "../../src/tools/load/mod.ts";
 import { jarsOf } from "../../test/support/java.ts";
 import { familyOf, megabytesOf } from "../load/own-node.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";

@@ -12,7 +12,7 @@ import {
   produceWork,
   runLoad,
   type Work,
-} from "../../src/load/mod.ts";
+} from "../../src/tools/load/mod.ts";
 import { circumstances, keepResult, printTable } from "./report.ts";
 import {
   type Contender,

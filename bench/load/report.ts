@@ -3,7 +3,7 @@
 
 import { cpus, release, totalmem } from "node:os";
 import { join } from "node:path";
-import type { LatencySummary, LoadResult } from "../../src/load/mod.ts";
+import type { LatencySummary, LoadResult } from "../../src/tools/load/mod.ts";
 
 const RESULTS = join(import.meta.dir, "../results");
 

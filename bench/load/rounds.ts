@@ -1,7 +1,7 @@
 // Benchmarks several servers or builds in interleaved rounds. Each runs for a short interval per round, so that other load on the
 // machine affects all of them equally. Ratios are calculated within each round, and their median is reported.
 
-import type { CpuFigures, LoadResult } from "../../src/load/mod.ts";
+import type { CpuFigures, LoadResult } from "../../src/tools/load/mod.ts";
 import { median, milliseconds } from "./report.ts";
 
 /** The figures that each measurement interval (slice) must report. A `LoadResult` contains them. */

@@ -15,7 +15,7 @@ import {
   runLoad,
   tailWork,
   type Work,
-} from "../../src/load/mod.ts";
+} from "../../src/tools/load/mod.ts";
 import { circumstances, printLoad } from "./report.ts";
 import { benchDirectory, createTopic, startAyder } from "./servers.ts";
 

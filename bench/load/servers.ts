@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { WorkTarget } from "../../src/load/mod.ts";
+import type { WorkTarget } from "../../src/tools/load/mod.ts";
 
 const READY_MS_MAX = 20_000;
 const STOP_MS_MAX = 10_000;

@@ -1,9 +1,9 @@
 // Measures a million idempotency keys: adding and finding them, and a full garbage collection while they are in
 // memory.
 
-import type { Remembered } from "../../src/model/command-codec.ts";
-import { KeyWindow } from "../../src/topics/mod.ts";
-import { TOPICS_TUNING } from "../../src/topics/tuning.ts";
+import type { Remembered } from "../../src/base/model/command-codec.ts";
+import { KeyWindow } from "../../src/engine/topics/mod.ts";
+import { TOPICS_TUNING } from "../../src/engine/topics/tuning.ts";
 
 /** Adds idempotency keys to the deduplication window, looks them up, and runs the garbage collector. */
 export async function run({ size }: { size: "tiny" | "real" }) {

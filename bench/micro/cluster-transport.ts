@@ -3,12 +3,12 @@
 // only frames over TCP, without and with authentication tags. `secret` and `tls` are complete transports.
 
 import { rmSync } from "node:fs";
-import { silentLogger } from "../../src/lib/logger.ts";
-import { FrameKey } from "../../src/peers/frame.ts";
-import { MessageReader } from "../../src/peers/message-reader.ts";
-import { ClusterTransport } from "../../src/peers/mod.ts";
-import { Outbox } from "../../src/peers/outbox.ts";
-import type { Transport } from "../../src/replica/mod.ts";
+import { FrameKey } from "../../src/adapters/peers/frame.ts";
+import { MessageReader } from "../../src/adapters/peers/message-reader.ts";
+import { ClusterTransport } from "../../src/adapters/peers/mod.ts";
+import { Outbox } from "../../src/adapters/peers/outbox.ts";
+import { silentLogger } from "../../src/base/lib/logger.ts";
+import type { Transport } from "../../src/engine/replica/mod.ts";
 import { makeAuthority } from "../../test/support/certificates/authority.ts";
 import type { MicroResult, MicroSize } from "./micro.ts";
 

@@ -1,9 +1,9 @@
 // Measures the two loops of the HTTP server that run once per record: writing consume replies, and splitting NDJSON
 // bodies.
 
-import { splitLines } from "../../src/http/body/ndjson.ts";
-import { RecordWriter } from "../../src/http/reply/record-writer.ts";
-import { putRecord, RecordCursor, recordSize } from "../../src/model/record.ts";
+import { putRecord, RecordCursor, recordSize } from "../../src/base/model/record.ts";
+import { splitLines } from "../../src/server/http/body/ndjson.ts";
+import { RecordWriter } from "../../src/server/http/reply/record-writer.ts";
 import { type MicroResult, type MicroSize, nanosecondsPerCall } from "./micro.ts";
 
 const RECORDS = 1000;

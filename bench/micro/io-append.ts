@@ -4,8 +4,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openDisk } from "../../src/io/mod.ts";
-import type { Disk } from "../../src/log/disk.ts";
+import { openDisk } from "../../src/adapters/io/mod.ts";
+import type { Disk } from "../../src/engine/log/disk.ts";
 import type { MicroResult, MicroSize } from "./micro.ts";
 
 const APPEND_BYTES = [64, 4096, 65_536];

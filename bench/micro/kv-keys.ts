@@ -1,10 +1,10 @@
 // Measures the key-value store with a million keys: writing, reading and listing them, and a full garbage collection while they
 // are in memory.
 
-import { KvState } from "../../src/kv/mod.ts";
-import { ByteWriter, encodeText, viewOf } from "../../src/lib/bytes.ts";
-import { CommandCursor, putCommand } from "../../src/model/command-codec.ts";
-import { putKvPut } from "../../src/model/kv-codec.ts";
+import { ByteWriter, encodeText, viewOf } from "../../src/base/lib/bytes.ts";
+import { CommandCursor, putCommand } from "../../src/base/model/command-codec.ts";
+import { putKvPut } from "../../src/base/model/kv-codec.ts";
+import { KvState } from "../../src/engine/kv/mod.ts";
 
 const VALUE_BYTES = 100;
 /** Number of keys per page when the benchmark lists the key-value store. */

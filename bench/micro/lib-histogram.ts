@@ -1,8 +1,8 @@
 // Measures the time to record one latency in a histogram: in that of the metrics, and in the finer one of the load
 // generator.
 
-import { doublingBounds, Histogram } from "../../src/lib/histogram.ts";
-import { LatencyHistogram } from "../../src/load/mod.ts";
+import { doublingBounds, Histogram } from "../../src/base/lib/histogram.ts";
+import { LatencyHistogram } from "../../src/tools/load/mod.ts";
 import { type MicroResult, type MicroSize, nanosecondsPerCall } from "./micro.ts";
 
 const CALLS = { tiny: 1000, real: 5_000_000 } as const;

@@ -3,15 +3,18 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { NodeFiles } from "../../src/io/mod.ts";
-import { crc32 } from "../../src/lib/checksum.ts";
+import { NodeFiles } from "../../src/adapters/io/mod.ts";
+import { crc32 } from "../../src/base/lib/checksum.ts";
+import { putChunk } from "../../src/base/model/chunk-codec.ts";
+import { CHUNK_COMMAND_BYTES } from "../../src/base/model/command-codec.ts";
+import { putRecord } from "../../src/base/model/record.ts";
 import {
   CHAIN_START,
   encodeSegmentHeader,
   putFrame,
   SEGMENT_DATA_START,
-} from "../../src/log/format/segment.ts";
-import { scanSegment } from "../../src/log/format/segment-scan.ts";
+} from "../../src/engine/log/format/segment.ts";
+import { scanSegment } from "../../src/engine/log/format/segment-scan.ts";
 import {
   type EntryHeader,
   entryBytes,
@@ -19,10 +22,7 @@ import {
   newEntryHeader,
   runJob,
   sealEntry,
-} from "../../src/log/mod.ts";
-import { putChunk } from "../../src/model/chunk-codec.ts";
-import { CHUNK_COMMAND_BYTES } from "../../src/model/command-codec.ts";
-import { putRecord } from "../../src/model/record.ts";
+} from "../../src/engine/log/mod.ts";
 import type { MicroResult, MicroSize } from "./micro.ts";
 
 const RECORDS = 30;

@@ -4,7 +4,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openDisk } from "../../src/io/mod.ts";
+import { openDisk } from "../../src/adapters/io/mod.ts";
 import { nextTurn, startReplica } from "../replica.ts";
 import type { MicroResult, MicroSize } from "./micro.ts";
 

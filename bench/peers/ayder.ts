@@ -1,6 +1,6 @@
 // Runs Ayder in the benchmark against other systems, behind the same interface as those systems.
 
-import { batchWork, produceWork } from "../../src/load/mod.ts";
+import { batchWork, produceWork } from "../../src/tools/load/mod.ts";
 import { program } from "../../test/support/process/node.ts";
 import { startMeasured, TARGET } from "../cluster-nodes.ts";
 import type { Peer, PeerWork, RunningPeer } from "./peer.ts";

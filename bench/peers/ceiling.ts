@@ -2,7 +2,7 @@
 // nothing. It uses the same HTTP
 // server as Ayder, so no system on this server can be faster.
 
-import { produceWork } from "../../src/load/mod.ts";
+import { produceWork } from "../../src/tools/load/mod.ts";
 import { startNoop } from "../load/servers.ts";
 import type { Peer, RunningPeer } from "./peer.ts";
 import { httpSlice } from "./slices.ts";

@@ -2,7 +2,7 @@
 // each reply. It works like a connection of the HTTP load generator, so that no system has a faster client.
 
 import type { Socket } from "bun";
-import { connect, Outbox, type SocketUser } from "../../src/load/mod.ts";
+import { connect, Outbox, type SocketUser } from "../../src/tools/load/mod.ts";
 
 /** Counts the replies in the bytes that a benchmark client receives from a server. */
 export interface ReplyReader {

@@ -3,7 +3,7 @@
 
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Work } from "../../src/load/mod.ts";
+import type { Work } from "../../src/tools/load/mod.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 import type { Peer, PeerSlice, PeerWork, RunningPeer } from "./peer.ts";
 import { httpSlice } from "./slices.ts";

@@ -1,6 +1,6 @@
 // The interface of the systems that are compared with Ayder. Each system has its own file and an entry in `systems.ts`.
 
-import type { CpuFigures, LatencySummary } from "../../src/load/mod.ts";
+import type { CpuFigures, LatencySummary } from "../../src/tools/load/mod.ts";
 
 /** The benchmark workload, which is the same for all systems: durable writes with one request in flight on each connection. */
 export interface PeerWork {

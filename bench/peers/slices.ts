@@ -9,7 +9,7 @@ import {
   readProcessesCpu,
   runLoad,
   type Work,
-} from "../../src/load/mod.ts";
+} from "../../src/tools/load/mod.ts";
 import { demandGood } from "../load/rounds.ts";
 import { type Dialogue, DialogueConnection, type Follower } from "./dialogue.ts";
 import type { PeerSlice, PeerWork } from "./peer.ts";

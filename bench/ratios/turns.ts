@@ -1,6 +1,11 @@
 // What the comparisons share: their load, their turns, and the form of a row.
 
-import { type LoadOptions, type LoadResult, produceWork, runLoad } from "../../src/load/mod.ts";
+import {
+  type LoadOptions,
+  type LoadResult,
+  produceWork,
+  runLoad,
+} from "../../src/tools/load/mod.ts";
 import { median, milliseconds } from "../load/report.ts";
 import { demandGood } from "../load/rounds.ts";
 

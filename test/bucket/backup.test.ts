@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync } from "node:fs";
-import { checkpointsFolder, logFolder, parseLogKey } from "../../src/bucket/layout.ts";
+import { checkpointsFolder, logFolder, parseLogKey } from "../../src/engine/bucket/layout.ts";
 import { expectKept } from "../support/process/backup.ts";
 import { bucketPlace } from "../support/process/bucket-place.ts";
 import { startCluster } from "../support/process/cluster.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { DuckDBInstance } from "@duckdb/node-api";
-import { listAll } from "../../src/bucket/port.ts";
+import { listAll } from "../../src/engine/bucket/port.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { hasMinio, startMinio } from "../support/process/minio.ts";
 import { program, runCommand, startNode, waitUntil } from "../support/process/node.ts";

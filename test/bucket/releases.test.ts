@@ -1,7 +1,7 @@
 // The bucket of each release opens whole: its backup, and the packs that hold the only copy of old records.
 
 import { expect, test } from "bun:test";
-import { FEATURE } from "../../src/model/features.ts";
+import { FEATURE } from "../../src/base/model/features.ts";
 import { bucketPlace } from "../support/process/bucket-place.ts";
 import { hasMinio, startMinio } from "../support/process/minio.ts";
 import { SMALL_SEGMENTS, startNode, waitUntil } from "../support/process/node.ts";

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
-import { RESTORE_FOLDER } from "../../src/log/mod.ts";
+import { RESTORE_FOLDER } from "../../src/engine/log/mod.ts";
 import { bucketPlace } from "../support/process/bucket-place.ts";
 import { hasMinio, type Minio, startMinio } from "../support/process/minio.ts";
 import { program, runCommand, SMALL_SEGMENTS, waitUntil } from "../support/process/node.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { readdirSync, statSync } from "node:fs";
-import { listAll } from "../../src/bucket/port.ts";
+import { listAll } from "../../src/engine/bucket/port.ts";
 import { isLongRun } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";

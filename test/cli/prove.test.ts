@@ -4,7 +4,7 @@
 import { expect, test } from "bun:test";
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import type { ProofReport } from "../../src/proof/mod.ts";
+import type { ProofReport } from "../../src/tools/proof/mod.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { program, waitUntil, within } from "../support/process/node.ts";

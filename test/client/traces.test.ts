@@ -16,7 +16,7 @@ import {
   SimpleSpanProcessor,
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
-import { Ayder, type Message } from "../../src/client/mod.ts";
+import { Ayder, type Message } from "../../src/client/client/mod.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { type RunningNode, startNode, waitUntil } from "../support/process/node.ts";
 

@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { mkdtempSync } from "node:fs";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { CertificateSteps } from "../support/certificates/documented-steps.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";

@@ -1,7 +1,7 @@
 // Adds, promotes and removes nodes one at a time while clients write, as the documentation describes.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";
 import { type Cluster, type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import {

@@ -5,7 +5,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";
 import {

@@ -1,7 +1,7 @@
 // Changes the shared secret and the bearer tokens of a cluster under load, node by node, as docs/operating/tls.md describes.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";
 import { startCluster } from "../support/process/cluster.ts";
 

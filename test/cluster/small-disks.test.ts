@@ -4,7 +4,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Problem } from "../../src/model/vitals.ts";
+import type { Problem } from "../../src/base/model/vitals.ts";
 import { canMount, type Mount, mount } from "../support/disk/mount.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { run } from "../support/process/backup.ts";

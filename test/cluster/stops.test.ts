@@ -3,7 +3,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import type { Socket } from "bun";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { fill, makeTopic, send, write } from "../support/process/cluster-client.ts";

@@ -2,9 +2,9 @@
 // logs who was refused and why.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { createLogger } from "../../src/lib/logger.ts";
-import { ClusterTransport, type ClusterTransportOptions } from "../../src/peers/mod.ts";
-import { encodeRaft } from "../../src/replica/peer-codec.ts";
+import { ClusterTransport, type ClusterTransportOptions } from "../../src/adapters/peers/mod.ts";
+import { createLogger } from "../../src/base/lib/logger.ts";
+import { encodeRaft } from "../../src/engine/replica/peer-codec.ts";
 import { makeAuthority } from "../support/certificates/authority.ts";
 import {
   type Cluster,

@@ -4,8 +4,8 @@
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { PRODUCE } from "../../src/kafka/produce.ts";
-import { FEATURE, FEATURE_LEVEL } from "../../src/model/features.ts";
+import { FEATURE, FEATURE_LEVEL } from "../../src/base/model/features.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import { deliver, HOOKS } from "../support/hooks.ts";
 import { KafkaClient, only } from "../support/kafka.ts";
 import { encodeBatch } from "../support/kafka-batch.ts";

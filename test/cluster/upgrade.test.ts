@@ -1,9 +1,9 @@
 // Upgrades from each release and back, node by node under load. `test/build-previous.sh` builds the required binaries.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Ayder, type Message } from "../../src/client/mod.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { FEATURE, FEATURE_LEVEL } from "../../src/model/features.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { FEATURE, FEATURE_LEVEL } from "../../src/base/model/features.ts";
+import { Ayder, type Message } from "../../src/client/client/mod.ts";
 import { isLongRun } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { ClusterLoad } from "../support/load/cluster.ts";

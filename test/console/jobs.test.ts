@@ -2,8 +2,8 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Browser, Page } from "playwright-core";
-import type { Ayder } from "../../src/client/mod.ts";
-import { JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
+import type { Ayder } from "../../src/client/client/mod.ts";
+import { JOIN_GROUP, SYNC_GROUP } from "../../src/server/kafka/groups/membership.ts";
 import { hasTools } from "../support/available.ts";
 import { fillShop, patientClient } from "../support/console-data.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../support/kafka.ts";

@@ -1,9 +1,9 @@
 // The Bucket port in its three implementations.
 
 import { afterAll, beforeAll, describe } from "bun:test";
-import { bucketAccessOf } from "../../src/config/mod.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { WorkerBucket } from "../../src/s3/mod.ts";
+import { WorkerBucket } from "../../src/adapters/s3/mod.ts";
+import { bucketAccessOf } from "../../src/base/config/mod.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { bucketSuite } from "../suites/bucket.ts";
 import { hasTools } from "../support/available.ts";
 import { type Minio, startMinio } from "../support/process/minio.ts";

@@ -4,8 +4,8 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { chmodSync, existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { COMMAND_LIST } from "../../src/cli/table.ts";
-import { EXIT_CODES, type FatalReason } from "../../src/lib/fatal.ts";
+import { EXIT_CODES, type FatalReason } from "../../src/base/lib/fatal.ts";
+import { COMMAND_LIST } from "../../src/tools/cli/table.ts";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { freePorts } from "../support/process/network.ts";

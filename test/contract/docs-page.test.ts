@@ -4,7 +4,7 @@
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
-import { pagePaths } from "../../src/manual/mod.ts";
+import { pagePaths } from "../../src/server/manual/mod.ts";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { artefact, launchBrowser, type VisitOptions, visit } from "../support/process/browser.ts";

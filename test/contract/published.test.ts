@@ -2,7 +2,7 @@
 // order.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { startNode, waitUntil } from "../support/process/node.ts";
 import { shuffled } from "../support/shuffled.ts";

@@ -3,7 +3,7 @@
 // alone; `TASKS=100` tries all of them, and `SEED=n` repeats a choice.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { hasTools } from "../support/available.ts";
 import {
   type Block,

@@ -1,10 +1,10 @@
 // Runs the tests of the Transport port on sockets with and without TLS and on the simulated network.
 
 import { afterAll } from "bun:test";
-import { silentLogger } from "../../src/lib/logger.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { ClusterTransport } from "../../src/peers/mod.ts";
-import type { Transport } from "../../src/replica/ports.ts";
+import { ClusterTransport } from "../../src/adapters/peers/mod.ts";
+import { silentLogger } from "../../src/base/lib/logger.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import type { Transport } from "../../src/engine/replica/ports.ts";
 import { type TransportWorld, transportSuite } from "../suites/transport.ts";
 import { type CertificateAuthority, makeAuthority } from "../support/certificates/authority.ts";
 import { freePorts } from "../support/process/network.ts";

@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { EXIT_CODES } from "../../src/lib/fatal.ts";
-import { Prng } from "../../src/lib/prng.ts";
+import { EXIT_CODES } from "../../src/base/lib/fatal.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { hasTools } from "../support/available.ts";
 import { hasPowerCuts, powerMount } from "../support/disk/power-mount.ts";
 import { LogOracle } from "../support/judge/log-oracle.ts";

@@ -4,7 +4,7 @@ import { expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { canMount, type FileSystem, type Mount, mount } from "../support/disk/mount.ts";
 import { LogOracle, recordValue } from "../support/judge/log-oracle.ts";
 import { Load } from "../support/load/node.ts";

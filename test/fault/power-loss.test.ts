@@ -4,7 +4,7 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { hasTools } from "../support/available.ts";
 import { syncless } from "../support/defects/syncless.ts";
 import { hasPowerCuts, type PowerMount, powerMount } from "../support/disk/power-mount.ts";

@@ -5,7 +5,7 @@
 // a minute. The printed times of `/health` are meaningful only on an idle machine.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { type Ask, WORKLOADS, type Workload } from "../support/load/workloads.ts";
 import { type Cluster, startCluster } from "../support/process/cluster.ts";
 import { watchHealth } from "../support/process/health-watch.ts";

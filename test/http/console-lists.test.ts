@@ -2,9 +2,9 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import * as v from "valibot";
-import { HooksReply } from "../../src/http/schemas/hooks.ts";
-import { JobsReply, QueueReply } from "../../src/http/schemas/queues.ts";
-import { AllSchedulesReply } from "../../src/http/schemas/schedules.ts";
+import { HooksReply } from "../../src/server/http/schemas/hooks.ts";
+import { JobsReply, QueueReply } from "../../src/server/http/schemas/queues.ts";
+import { AllSchedulesReply } from "../../src/server/http/schemas/schedules.ts";
 import { patientClient } from "../support/console-data.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { deliver, HOOKS, SECRET } from "../support/hooks.ts";

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { UNVERIFIED_REQUESTS_MAX } from "../../src/config/limits.ts";
+import { UNVERIFIED_REQUESTS_MAX } from "../../src/base/config/limits.ts";
 import {
   deliver,
   HOOK_NAMES,

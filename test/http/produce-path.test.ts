@@ -33,9 +33,9 @@ test("no call of a produce request leads back into a file", async () => {
   const { calls, reentries } = (await node.line("calls_2")) as CallCounts;
 
   expect(usualFiles(calls)).toContainValues([
-    "http/routes/produce.ts",
-    "raft/step.ts",
-    "topics/state.ts",
+    "server/http/routes/produce.ts",
+    "engine/raft/step.ts",
+    "engine/topics/state.ts",
   ]);
   expect(usualFiles(reentries)).toEqual([]);
 });

@@ -1,7 +1,7 @@
 // Every HTTP route and every request of Kafka's protocol, sent with each right. The rows are in `test/suites/rights`.
 
 import { beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { ALL_APIS } from "../../src/kafka/protocol.ts";
+import { ALL_APIS } from "../../src/server/kafka/protocol.ts";
 import { configOf, Listeners } from "../sim/listeners/node.ts";
 import {
   ACTORS,

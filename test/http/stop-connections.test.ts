@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import { limits } from "../../src/config/mod.ts";
+import { limits } from "../../src/base/config/mod.ts";
 import { makeAuthority } from "../support/certificates/authority.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { spawnNode, within } from "../support/process/node.ts";

@@ -2,14 +2,18 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "../../src/kafka/admin/records.ts";
+import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "../../src/server/kafka/admin/records.ts";
 import {
   ALTER_CONFIGS,
   DESCRIBE_CONFIGS,
   INCREMENTAL_ALTER_CONFIGS,
-} from "../../src/kafka/admin/settings.ts";
-import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
+} from "../../src/server/kafka/admin/settings.ts";
+import {
+  CREATE_PARTITIONS,
+  CREATE_TOPICS,
+  DELETE_TOPICS,
+} from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { type RunningNode, startNode } from "../support/process/node.ts";

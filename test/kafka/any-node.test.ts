@@ -1,24 +1,32 @@
 // Kafka's admin requests at the followers of a cluster of real processes.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { ALTER_PARTITION_REASSIGNMENTS } from "../../src/kafka/admin/placement.ts";
-import { DESCRIBE_QUORUM } from "../../src/kafka/admin/quorum.ts";
+import { ALTER_PARTITION_REASSIGNMENTS } from "../../src/server/kafka/admin/placement.ts";
+import { DESCRIBE_QUORUM } from "../../src/server/kafka/admin/quorum.ts";
 import {
   ALTER_CONFIGS,
   DESCRIBE_CONFIGS,
   INCREMENTAL_ALTER_CONFIGS,
-} from "../../src/kafka/admin/settings.ts";
-import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
+} from "../../src/server/kafka/admin/settings.ts";
+import {
+  CREATE_PARTITIONS,
+  CREATE_TOPICS,
+  DELETE_TOPICS,
+} from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
 import {
   CONSUMER_GROUP_DESCRIBE,
   CONSUMER_GROUP_HEARTBEAT,
-} from "../../src/kafka/groups/consumers.ts";
-import { LEAVE_GROUP } from "../../src/kafka/groups/membership.ts";
-import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { METADATA } from "../../src/kafka/metadata.ts";
-import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/kafka/session.ts";
-import { ADD_OFFSETS_TO_TXN, END_TXN, TXN_OFFSET_COMMIT } from "../../src/kafka/transactions.ts";
+} from "../../src/server/kafka/groups/consumers.ts";
+import { LEAVE_GROUP } from "../../src/server/kafka/groups/membership.ts";
+import { OFFSET_FETCH } from "../../src/server/kafka/groups/offsets.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
+import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/server/kafka/session.ts";
+import {
+  ADD_OFFSETS_TO_TXN,
+  END_TXN,
+  TXN_OFFSET_COMMIT,
+} from "../../src/server/kafka/transactions.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { transactor } from "../support/kafka-transactor.ts";
 import {

@@ -3,12 +3,12 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { Kafka, logLevel } from "kafkajs";
-import { INCREMENTAL_ALTER_CONFIGS } from "../../src/kafka/admin/settings.ts";
-import { CREATE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { unpack } from "../../src/kafka/batches/unpack.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { CODEC } from "../../src/model/record.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { CODEC } from "../../src/base/model/record.ts";
+import { INCREMENTAL_ALTER_CONFIGS } from "../../src/server/kafka/admin/settings.ts";
+import { CREATE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { unpack } from "../../src/server/kafka/batches/unpack.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
 import { hasTools } from "../support/available.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";

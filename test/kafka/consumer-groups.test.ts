@@ -1,17 +1,25 @@
 // Kafka's consumer protocol request by request, on the binary.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { CODE } from "../../src/kafka/codes.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
 import {
   CONSUMER_GROUP_DESCRIBE,
   CONSUMER_GROUP_HEARTBEAT,
-} from "../../src/kafka/groups/consumers.ts";
-import { DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from "../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP } from "../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { ALL_APIS } from "../../src/kafka/protocol.ts";
-import { INIT_PRODUCER_ID, TXN_OFFSET_COMMIT } from "../../src/kafka/transactions.ts";
-import type { Given, ValueOf } from "../../src/kafka/wire/fields.ts";
+} from "../../src/server/kafka/groups/consumers.ts";
+import {
+  DELETE_GROUPS,
+  DESCRIBE_GROUPS,
+  LIST_GROUPS,
+} from "../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP } from "../../src/server/kafka/groups/membership.ts";
+import {
+  OFFSET_COMMIT,
+  OFFSET_DELETE,
+  OFFSET_FETCH,
+} from "../../src/server/kafka/groups/offsets.ts";
+import { ALL_APIS } from "../../src/server/kafka/protocol.ts";
+import { INIT_PRODUCER_ID, TXN_OFFSET_COMMIT } from "../../src/server/kafka/transactions.ts";
+import type { Given, ValueOf } from "../../src/server/kafka/wire/fields.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";

@@ -2,14 +2,14 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { OFFSET_FOR_LEADER_EPOCH } from "../../src/kafka/epoch-ends.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { LIST_GROUPS } from "../../src/kafka/groups/directory.ts";
-import { OFFSET_COMMIT, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
-import { METADATA } from "../../src/kafka/metadata.ts";
+import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { OFFSET_FOR_LEADER_EPOCH } from "../../src/server/kafka/epoch-ends.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { LIST_GROUPS } from "../../src/server/kafka/groups/directory.ts";
+import { OFFSET_COMMIT, OFFSET_FETCH } from "../../src/server/kafka/groups/offsets.ts";
+import { LIST_OFFSETS } from "../../src/server/kafka/list-offsets.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { decodeBatches } from "../support/kafka-batch.ts";

@@ -2,16 +2,24 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join as joinPath } from "node:path";
-import { CODE } from "../../src/kafka/codes.ts";
-import { DELETE_GROUPS, DESCRIBE_GROUPS, LIST_GROUPS } from "../../src/kafka/groups/directory.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import {
+  DELETE_GROUPS,
+  DESCRIBE_GROUPS,
+  LIST_GROUPS,
+} from "../../src/server/kafka/groups/directory.ts";
 import {
   FIND_COORDINATOR,
   HEARTBEAT,
   JOIN_GROUP,
   LEAVE_GROUP,
   SYNC_GROUP,
-} from "../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
+} from "../../src/server/kafka/groups/membership.ts";
+import {
+  OFFSET_COMMIT,
+  OFFSET_DELETE,
+  OFFSET_FETCH,
+} from "../../src/server/kafka/groups/offsets.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { assignmentOf, subscriptionOf } from "../support/kafka-consumer-bytes.ts";

@@ -2,11 +2,14 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { gzipSync } from "node:zlib";
-import { DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "../../src/kafka/admin/settings.ts";
-import { CREATE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
+import {
+  DESCRIBE_CONFIGS,
+  INCREMENTAL_ALTER_CONFIGS,
+} from "../../src/server/kafka/admin/settings.ts";
+import { CREATE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { LIST_OFFSETS } from "../../src/server/kafka/list-offsets.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only, requestFrame } from "../support/kafka.ts";

@@ -1,7 +1,7 @@
 // Metadata and DescribeCluster on a cluster of real processes tell which nodes run.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { DESCRIBE_CLUSTER, METADATA } from "../../src/kafka/metadata.ts";
+import { DESCRIBE_CLUSTER, METADATA } from "../../src/server/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { startCluster } from "../support/process/cluster.ts";
 import { waitUntil } from "../support/process/node.ts";

@@ -1,7 +1,7 @@
 // At the real size of the table, one team's idempotent producers do not push out another's. Runs with `BIG=1`.
 
 import { expect, test } from "bun:test";
-import { PRODUCE } from "../../src/kafka/produce.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import { isLongRun } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort } from "../support/kafka.ts";

@@ -1,13 +1,13 @@
 // Produce, Fetch, ListOffsets and Metadata on the binary, beside HTTP.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
-import { METADATA } from "../../src/kafka/metadata.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
-import { INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { LIST_OFFSETS } from "../../src/server/kafka/list-offsets.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
+import { INIT_PRODUCER_ID } from "../../src/server/kafka/transactions.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { expected, randomRecords, randomRequests } from "../support/fuzz/kafka-parsers.ts";

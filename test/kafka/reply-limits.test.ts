@@ -2,12 +2,12 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { CREATE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { DESCRIBE_PRODUCERS } from "../../src/kafka/admin/transactions.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { OFFSET_COMMIT, OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
-import { putRecord, recordSize } from "../../src/model/record.ts";
+import { putRecord, recordSize } from "../../src/base/model/record.ts";
+import { CREATE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { DESCRIBE_PRODUCERS } from "../../src/server/kafka/admin/transactions.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { OFFSET_COMMIT, OFFSET_FETCH } from "../../src/server/kafka/groups/offsets.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { encodeBatch } from "../support/kafka-batch.ts";

@@ -1,11 +1,11 @@
 // Readers of the same records share their conversion, and none of them can tell.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { DELETE_RECORDS } from "../../src/kafka/admin/records.ts";
-import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { CODEC } from "../../src/model/record.ts";
+import { CODEC } from "../../src/base/model/record.ts";
+import { DELETE_RECORDS } from "../../src/server/kafka/admin/records.ts";
+import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { batchesIn, decodeBatches } from "../support/kafka-batch.ts";

@@ -3,11 +3,15 @@
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FIND_COORDINATOR, JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
-import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { END_TXN, INIT_PRODUCER_ID } from "../../src/kafka/transactions.ts";
-import { FEATURE } from "../../src/model/features.ts";
+import { FEATURE } from "../../src/base/model/features.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import {
+  FIND_COORDINATOR,
+  JOIN_GROUP,
+  SYNC_GROUP,
+} from "../../src/server/kafka/groups/membership.ts";
+import { OFFSET_FETCH } from "../../src/server/kafka/groups/offsets.ts";
+import { END_TXN, INIT_PRODUCER_ID } from "../../src/server/kafka/transactions.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { subscriptionOf } from "../support/kafka-consumer-bytes.ts";

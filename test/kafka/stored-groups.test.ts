@@ -3,10 +3,10 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { CODE } from "../../src/kafka/codes.ts";
-import { DESCRIBE_GROUPS } from "../../src/kafka/groups/directory.ts";
-import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT } from "../../src/kafka/groups/offsets.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { DESCRIBE_GROUPS } from "../../src/server/kafka/groups/directory.ts";
+import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../src/server/kafka/groups/membership.ts";
+import { OFFSET_COMMIT } from "../../src/server/kafka/groups/offsets.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { assignmentOf, subscriptionOf } from "../support/kafka-consumer-bytes.ts";

@@ -7,9 +7,9 @@ import {
   ALTER_REPLICA_LOG_DIRS,
   ELECT_LEADERS,
   LIST_PARTITION_REASSIGNMENTS,
-} from "../../src/kafka/admin/placement.ts";
-import { DESCRIBE_LOG_DIRS } from "../../src/kafka/admin/records.ts";
-import { LIST_CONFIG_RESOURCES } from "../../src/kafka/admin/resources.ts";
+} from "../../src/server/kafka/admin/placement.ts";
+import { DESCRIBE_LOG_DIRS } from "../../src/server/kafka/admin/records.ts";
+import { LIST_CONFIG_RESOURCES } from "../../src/server/kafka/admin/resources.ts";
 import {
   ALTER_CLIENT_QUOTAS,
   ALTER_USER_SCRAM_CREDENTIALS,
@@ -19,12 +19,15 @@ import {
   DESCRIBE_ACLS,
   DESCRIBE_CLIENT_QUOTAS,
   DESCRIBE_USER_SCRAM_CREDENTIALS,
-} from "../../src/kafka/admin/security.ts";
-import { DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "../../src/kafka/admin/settings.ts";
-import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { METADATA } from "../../src/kafka/metadata.ts";
-import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/kafka/session.ts";
+} from "../../src/server/kafka/admin/security.ts";
+import {
+  DESCRIBE_CONFIGS,
+  INCREMENTAL_ALTER_CONFIGS,
+} from "../../src/server/kafka/admin/settings.ts";
+import { CREATE_TOPICS, DELETE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
+import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/server/kafka/session.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { describeRequests, REFERENCE_FILE } from "../support/kafka-reference.ts";

@@ -1,10 +1,10 @@
 // The readers of a running node beside open and aborted transactions, on the binary, and the operator's view of them.
 
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
-import { DELETE_RECORDS } from "../../src/kafka/admin/records.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { LIST_OFFSETS } from "../../src/kafka/list-offsets.ts";
+import { DELETE_RECORDS } from "../../src/server/kafka/admin/records.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { LIST_OFFSETS } from "../../src/server/kafka/list-offsets.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";

@@ -10,17 +10,17 @@ import {
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
   WRITE_TXN_MARKERS,
-} from "../../src/kafka/admin/transactions.ts";
-import { CODE } from "../../src/kafka/codes.ts";
-import { OFFSET_FETCH } from "../../src/kafka/groups/offsets.ts";
-import { METADATA } from "../../src/kafka/metadata.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
+} from "../../src/server/kafka/admin/transactions.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { OFFSET_FETCH } from "../../src/server/kafka/groups/offsets.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import {
   ADD_OFFSETS_TO_TXN,
   END_TXN,
   INIT_PRODUCER_ID,
   TXN_OFFSET_COMMIT,
-} from "../../src/kafka/transactions.ts";
+} from "../../src/server/kafka/transactions.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { encodeBatch } from "../support/kafka-batch.ts";

@@ -2,10 +2,10 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
-import { CODE } from "../../src/kafka/codes.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { CODEC } from "../../src/model/record.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { CODEC } from "../../src/base/model/record.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../support/kafka.ts";
 import { batchesIn, decodeBatches, encodeBatch } from "../support/kafka-batch.ts";

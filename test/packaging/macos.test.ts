@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { closeSync, openSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
-import { darwinOf } from "../../src/io/platform.ts";
+import { darwinOf } from "../../src/adapters/io/platform.ts";
 import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { spawnNode, startNode } from "../support/process/node.ts";

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import packageFile from "../../package.json" with { type: "json" };
 import { packForRegistry } from "../../packaging/tarball.ts";
 import { NOTICES_FILE, SBOM_FILE } from "../../packaging/third-party.ts";
-import { EXIT_CODES } from "../../src/lib/fatal.ts";
+import { EXIT_CODES } from "../../src/base/lib/fatal.ts";
 import { hasTools, isAvailable, isLongRun } from "../support/available.ts";
 import { freePorts } from "../support/process/network.ts";
 import { waitUntil } from "../support/process/node.ts";

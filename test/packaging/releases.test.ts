@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { FEATURE } from "../../src/model/features.ts";
+import { FEATURE } from "../../src/base/model/features.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { hashOf } from "../support/process/backup.ts";
 import { commandNames, httpNames, metricNames } from "../support/process/interface.ts";

@@ -5,7 +5,7 @@ import { readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
 import { version } from "../../package.json";
-import { FEATURE_LEVEL } from "../../src/model/features.ts";
+import { FEATURE_LEVEL } from "../../src/base/model/features.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import { RELEASES } from "../support/process/releases.ts";
 import { DIFFERENCES, type Edit, OLD_MANUAL } from "./differences.ts";

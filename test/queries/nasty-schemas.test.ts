@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, expect, setDefaultTimeout, test } from "bun:test";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { temporaryDirectory } from "../support/disk/real-disk.ts";
 import {
   avroFile,

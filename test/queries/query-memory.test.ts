@@ -1,11 +1,11 @@
 // Query processes that share little memory, and SQL tables of more than 1 GiB.
 
 import { expect, test } from "bun:test";
-import { createLogger } from "../../src/lib/logger.ts";
-import { putRecord, RecordCursor, recordSize } from "../../src/model/record.ts";
-import { DatabaseImage } from "../../src/queries/child/database-image.ts";
-import { openDatabase } from "../../src/queries/child/sql-statement.ts";
-import { type QueryHost, QueryProcesses } from "../../src/queries/mod.ts";
+import { createLogger } from "../../src/base/lib/logger.ts";
+import { putRecord, RecordCursor, recordSize } from "../../src/base/model/record.ts";
+import { DatabaseImage } from "../../src/query/runner/child/database-image.ts";
+import { openDatabase } from "../../src/query/runner/child/sql-statement.ts";
+import { type QueryHost, QueryProcesses } from "../../src/query/runner/mod.ts";
 import { program } from "../support/process/node.ts";
 
 const MIB = 1 << 20;

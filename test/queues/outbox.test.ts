@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { buildClient } from "../../packaging/client.ts";
-import { Ayder } from "../../src/client/mod.ts";
+import { Ayder } from "../../src/client/client/mod.ts";
 import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { hasPostgres, startPostgres } from "../support/postgres.ts";

@@ -1,7 +1,7 @@
 // Several Raft nodes and a network that delivers every message, except those of isolated nodes. For tests with a fixed
 // sequence of events.
 
-import type { Configuration, RaftMessage } from "../../src/raft/mod.ts";
+import type { Configuration, RaftMessage } from "../../src/engine/raft/mod.ts";
 import { Driver, emptyDisk, membersAre, type Parcel } from "./driver.ts";
 
 type Options = ConstructorParameters<typeof Driver>[2];

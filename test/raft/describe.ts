@@ -6,8 +6,8 @@ import type {
   ConfigurationChange,
   RaftMessage,
   RaftState,
-} from "../../src/raft/mod.ts";
-import type { Progress } from "../../src/raft/progress.ts";
+} from "../../src/engine/raft/mod.ts";
+import type { Progress } from "../../src/engine/raft/progress.ts";
 
 /** A Raft log entry in one of etcd's test scenarios. */
 export interface StoryEntry {

@@ -1,4 +1,4 @@
-// One Raft node in memory: a log, a disk that syncs on request, and crashes that lose unsynced data. Tests of `src/raft`
+// One Raft node in memory: a log, a disk that syncs on request, and crashes that lose unsynced data. Tests of `src/engine/raft`
 // use it instead of the real log and disk.
 
 import {
@@ -16,7 +16,7 @@ import {
   type RaftState,
   step,
   type TermRun,
-} from "../../src/raft/mod.ts";
+} from "../../src/engine/raft/mod.ts";
 
 /** An entry of a test node's in-memory Raft log. */
 export interface Entry {

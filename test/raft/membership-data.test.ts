@@ -6,7 +6,7 @@ import {
   type ConfigurationChange,
   changeSimply,
   membersOf,
-} from "../../src/raft/mod.ts";
+} from "../../src/engine/raft/mod.ts";
 import { type Directive, dataFilesIn, parseDataFile } from "./data-file.ts";
 import { describeConfiguration, parseChanges } from "./describe.ts";
 import { NOBODY } from "./driver.ts";

@@ -7,7 +7,7 @@ import {
   type RaftReady,
   type RaftState,
   step,
-} from "../../src/raft/mod.ts";
+} from "../../src/engine/raft/mod.ts";
 import { membersAre } from "./driver.ts";
 
 type Options = Partial<Parameters<typeof createRaft>[0]>;

@@ -1,8 +1,8 @@
 // Compares Raft's quorum computation with etcd's test data, including every directive (test command).
 
 import { describe, expect, test } from "bun:test";
-import { quorumIndex, voteOutcome } from "../../src/raft/configuration.ts";
-import type { Configuration } from "../../src/raft/mod.ts";
+import { quorumIndex, voteOutcome } from "../../src/engine/raft/configuration.ts";
+import type { Configuration } from "../../src/engine/raft/mod.ts";
 import { type Directive, dataFilesIn, parseDataFile } from "./data-file.ts";
 import { NOBODY } from "./driver.ts";
 

@@ -13,7 +13,7 @@ import {
   type RaftReady,
   type RaftState,
   step,
-} from "../../src/raft/mod.ts";
+} from "../../src/engine/raft/mod.ts";
 import {
   describeEntry,
   describeMessage,

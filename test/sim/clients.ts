@@ -2,10 +2,10 @@
 // offsets, repeated requests, commits, reads, deletions and retention rules. Each request checks its reply against the
 // model.
 
-import { encodeText } from "../../src/lib/bytes.ts";
-import type { Prng } from "../../src/lib/prng.ts";
-import type { Result } from "../../src/lib/result.ts";
-import type { Refusal } from "../../src/model/errors.ts";
+import { encodeText } from "../../src/base/lib/bytes.ts";
+import type { Prng } from "../../src/base/lib/prng.ts";
+import type { Result } from "../../src/base/lib/result.ts";
+import type { Refusal } from "../../src/base/model/errors.ts";
 import { commitOne } from "../support/sim/commit.ts";
 import { pickByWeight } from "./features.ts";
 import type { Node } from "./node.ts";

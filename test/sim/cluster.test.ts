@@ -1,7 +1,7 @@
 // Runs the simulator of clusters: a few seeds as they are drawn, and for each feature enough seeds to reach its rare cases.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { planOf } from "./cluster/circumstances.ts";
 import { CLUSTER_FEATURES, type ClusterFeature, usedIn } from "./cluster/features.ts";
 import { runClusterSeed } from "./cluster/run-seed.ts";

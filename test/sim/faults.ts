@@ -1,10 +1,10 @@
 // Decides when and how the power, the process, the disk and the clock of a simulated single node fail. Faults have their
 // own random number generator.
 
-import { FatalError } from "../../src/lib/fatal.ts";
-import type { Prng } from "../../src/lib/prng.ts";
-import { fileName } from "../../src/log/format/files.ts";
-import { FRAME_BYTES } from "../../src/log/format/segment.ts";
+import { FatalError } from "../../src/base/lib/fatal.ts";
+import type { Prng } from "../../src/base/lib/prng.ts";
+import { fileName } from "../../src/engine/log/format/files.ts";
+import { FRAME_BYTES } from "../../src/engine/log/format/segment.ts";
 import { SimCrash } from "../support/sim/disk.ts";
 import type { Node } from "./node.ts";
 import type { FaultPlan } from "./plan.ts";

@@ -1,8 +1,8 @@
 // The draws of the simulators' features.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
-import { FEATURE } from "../../src/model/features.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { FEATURE } from "../../src/base/model/features.ts";
 import { CLUSTER_FEATURES as cluster } from "./cluster/features.ts";
 import { drawFeatures, Meetings, overridesOf, pickByWeight } from "./features.ts";
 import { LISTENER_FEATURES as listeners } from "./listeners/features.ts";

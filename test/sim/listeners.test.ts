@@ -1,8 +1,8 @@
 // Runs the simulator of the listeners: a few seeds, and seeds with a planted bug, which must be found.
 
 import { expect, test } from "bun:test";
-import { DELETE_TOPICS } from "../../src/kafka/admin/topics.ts";
-import { CODE } from "../../src/kafka/codes.ts";
+import { DELETE_TOPICS } from "../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../src/server/kafka/codes.ts";
 import { LISTENER_FEATURES } from "./listeners/features.ts";
 import { dialectOf } from "./listeners/kafka-requests.ts";
 import type { Listeners } from "./listeners/node.ts";

@@ -1,7 +1,7 @@
 // Checks the replies to produce requests: the offsets of the records, that an idempotency key creates only one record, and
 // that errors describe the committed state.
 
-import type { Refusal } from "../../src/model/errors.ts";
+import type { Refusal } from "../../src/base/model/errors.ts";
 import { claim, type Shadow, type Write } from "./shadow.ts";
 
 /** A node's success reply to a produce request. */

@@ -1,8 +1,9 @@
 // Helpers with which planted bugs tamper with a segment file: they repair checksums that recovery should reject, and find the
 // end of the complete writes.
 
-import { viewOf } from "../../src/lib/bytes.ts";
-import { crc32 } from "../../src/lib/checksum.ts";
+import { viewOf } from "../../src/base/lib/bytes.ts";
+import { crc32 } from "../../src/base/lib/checksum.ts";
+import { COMMAND, CommandCursor } from "../../src/base/model/command-codec.ts";
 import {
   decodeSegmentHeader,
   ENTRY_HEADER_BYTES,
@@ -15,9 +16,8 @@ import {
   SEGMENT_DATA_START,
   sealEntry,
   verifyEntry,
-} from "../../src/log/format/segment.ts";
-import { verifyChunks } from "../../src/log/format/segment-scan.ts";
-import { COMMAND, CommandCursor } from "../../src/model/command-codec.ts";
+} from "../../src/engine/log/format/segment.ts";
+import { verifyChunks } from "../../src/engine/log/format/segment-scan.ts";
 
 /** The end position of the last complete write in a segment file; the start of the segment's data if there is none. */
 export function endOfWholeWrites(bytes: Uint8Array): number {

@@ -1,7 +1,7 @@
 // A model of a simulated node's expected state in plain maps and arrays: all acknowledged requests in order. The simulation compares the
 // node with the model. After a crash, the simulation adds to the model the writes that survived without a reply.
 
-import { encodeHeaders, recordSize } from "../../src/model/record.ts";
+import { encodeHeaders, recordSize } from "../../src/base/model/record.ts";
 
 /** The error that a simulation throws when a node has violated a guarantee. */
 export class Violation extends Error {

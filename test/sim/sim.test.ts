@@ -1,12 +1,12 @@
 // Runs the simulator of one node: a few seeds, the seeds that once failed, and seeds with a planted bug, which must be found.
 
 import { describe, expect, test } from "bun:test";
-import { BROKER_TUNING } from "../../src/broker/tuning.ts";
-import { KV_TUNING } from "../../src/kv/tuning.ts";
-import { LOG_TUNING } from "../../src/log/tuning.ts";
-import { RAFT_TUNING } from "../../src/raft/tuning.ts";
-import { REPLICA_TUNING } from "../../src/replica/tuning.ts";
-import { TOPICS_TUNING } from "../../src/topics/tuning.ts";
+import { BROKER_TUNING } from "../../src/engine/broker/tuning.ts";
+import { KV_TUNING } from "../../src/engine/kv/tuning.ts";
+import { LOG_TUNING } from "../../src/engine/log/tuning.ts";
+import { RAFT_TUNING } from "../../src/engine/raft/tuning.ts";
+import { REPLICA_TUNING } from "../../src/engine/replica/tuning.ts";
+import { TOPICS_TUNING } from "../../src/engine/topics/tuning.ts";
 import { NODE_FEATURES } from "./plan.ts";
 import { BUGS, PLANTED } from "./planted.ts";
 import { passQuickSeeds } from "./quick-seeds.ts";

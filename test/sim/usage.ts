@@ -2,13 +2,13 @@
 // quiet topic beside a busy one. Most thresholds are small random values. The simulation checks totals: expired data is deleted, memory is released, a restart
 // finds the same data, and no event loop pass (turn) does too much work.
 
-import { KeyValues } from "../../src/broker/kv/key-values.ts";
-import { KvState } from "../../src/kv/mod.ts";
-import { KV_TUNING } from "../../src/kv/tuning.ts";
-import { FatalError } from "../../src/lib/fatal.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { FloorWalk, partitionKey } from "../../src/log/mod.ts";
-import { ReadBuffers } from "../../src/log/read/read-buffers.ts";
+import { FatalError } from "../../src/base/lib/fatal.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { KeyValues } from "../../src/engine/broker/kv/key-values.ts";
+import { KvState } from "../../src/engine/kv/mod.ts";
+import { KV_TUNING } from "../../src/engine/kv/tuning.ts";
+import { FloorWalk, partitionKey } from "../../src/engine/log/mod.ts";
+import { ReadBuffers } from "../../src/engine/log/read/read-buffers.ts";
 import { type KeyStep, SimNode, type SimNodeOptions, simDisk } from "../support/sim/node.ts";
 import { COMPRESSION, drawCompression } from "./compression.ts";
 import { drawFeatures, namesOf, type Weights } from "./features.ts";
@@ -140,7 +140,7 @@ class Usage {
         tailBytes: 1 << 20,
       },
       brokerLimits: { keysMax: 1e6, bytesMax: 1 << 20, namespacesMax: 30 },
-      // The key-value store's memory limit, by the same formula as in `program/node-options.ts`: twice the storage limit plus 64 pages.
+      // The key-value store's memory limit, by the same formula as in `wiring/node-options.ts`: twice the storage limit plus 64 pages.
       keyMemoryBytesMax: 2 * (1 << 20) + 64 * (tuning.kv?.pageBytes ?? KV_TUNING.pageBytes),
     };
     this.trace.event("plan", JSON.stringify({ workloads: this.#workloads, tuning, log }));

@@ -2,9 +2,9 @@
 // repeated exactly. Each step runs one event, lets promises settle, and checks the node.
 
 import { drainMicrotasks } from "bun:jsc";
-import { DamagedRecords, FatalError } from "../../src/lib/fatal.ts";
-import { Prng } from "../../src/lib/prng.ts";
-import { FileError } from "../../src/log/mod.ts";
+import { DamagedRecords, FatalError } from "../../src/base/lib/fatal.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
+import { FileError } from "../../src/engine/log/mod.ts";
 import { SimCrash, SimDisk } from "../support/sim/disk.ts";
 import { Clients } from "./clients.ts";
 import { Faults, isDamage } from "./faults.ts";

@@ -1,7 +1,7 @@
 // What every implementation of the Bucket port must do.
 
 import { expect, test } from "bun:test";
-import { type Bucket, listAll } from "../../src/bucket/port.ts";
+import { type Bucket, listAll } from "../../src/engine/bucket/port.ts";
 
 /** The kind of a call's error; undefined if it succeeds. */
 export const failureOf = (call: Promise<unknown>): Promise<string | undefined> =>

@@ -2,9 +2,9 @@
 // only fake disks that pass this suite.
 
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import type { MeasuredDisk } from "../../src/io/measured-disk.ts";
-import { type DiskCompletion, FileError, type FileErrorKind } from "../../src/log/disk.ts";
-import type { DiskJob } from "../../src/log/jobs.ts";
+import type { MeasuredDisk } from "../../src/adapters/io/measured-disk.ts";
+import { type DiskCompletion, FileError, type FileErrorKind } from "../../src/engine/log/disk.ts";
+import type { DiskJob } from "../../src/engine/log/jobs.ts";
 
 /** An implementation of the `Disk` interface under test, with helpers to drive it and to inject errors. */
 export interface DiskUnderTest {

@@ -2,7 +2,12 @@
 // simulated one. Tests may use only fake transports that pass this suite.
 
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
-import type { Delivery, PeerAddress, PeerHello, Transport } from "../../src/replica/ports.ts";
+import type {
+  Delivery,
+  PeerAddress,
+  PeerHello,
+  Transport,
+} from "../../src/engine/replica/ports.ts";
 
 /** The test environment for one implementation of the node-to-node `Transport` interface. */
 export interface TransportWorld {

@@ -1,6 +1,6 @@
 // Reads the headers of a stored record in the plainest way.
 
-import { eachHeader } from "../../src/model/record.ts";
+import { eachHeader } from "../../src/base/model/record.ts";
 
 const headerDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 

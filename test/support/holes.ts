@@ -7,7 +7,7 @@ import {
   putRecord,
   RecordCursor,
   type RecordSlice,
-} from "../../src/model/record.ts";
+} from "../../src/base/model/record.ts";
 
 /** The parts of a slice: 0 is a record, any other number a hole of so many offsets. */
 export const holeyParts = fc.array(fc.constantFrom(0, 0, 0, 1, 2, 200, 3_000_000), {

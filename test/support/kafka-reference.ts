@@ -1,6 +1,6 @@
 // Generates the reference of Kafka's requests and versions. `npm run docs:kafka` writes it.
 
-import { ALL_APIS } from "../../src/kafka/protocol.ts";
+import { ALL_APIS } from "../../src/server/kafka/protocol.ts";
 
 /** The generated page. */
 export const REFERENCE_FILE = "docs/reference/kafka-requests.md";

@@ -1,14 +1,14 @@
 // A transactional producer of Kafka without any logic. Its methods send one request each, and return Kafka's error.
 
 import { expect } from "bun:test";
-import { PRODUCE } from "../../src/kafka/produce.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
 import {
   ADD_OFFSETS_TO_TXN,
   ADD_PARTITIONS_TO_TXN,
   END_TXN,
   INIT_PRODUCER_ID,
   TXN_OFFSET_COMMIT,
-} from "../../src/kafka/transactions.ts";
+} from "../../src/server/kafka/transactions.ts";
 import { type KafkaClient, only } from "./kafka.ts";
 import { encodeBatch, type KafkaRecord } from "./kafka-batch.ts";
 

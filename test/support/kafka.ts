@@ -3,13 +3,13 @@
 
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
-import type { Api, ConnectionCall } from "../../src/kafka/api.ts";
-import { FETCH } from "../../src/kafka/fetch.ts";
-import { PRODUCE } from "../../src/kafka/produce.ts";
-import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/kafka/session.ts";
-import type { Given } from "../../src/kafka/wire/fields.ts";
-import { WireReader } from "../../src/kafka/wire/reader.ts";
-import { WireWriter } from "../../src/kafka/wire/writer.ts";
+import type { Api, ConnectionCall } from "../../src/server/kafka/api.ts";
+import { FETCH } from "../../src/server/kafka/fetch.ts";
+import { PRODUCE } from "../../src/server/kafka/produce.ts";
+import { SASL_AUTHENTICATE, SASL_HANDSHAKE } from "../../src/server/kafka/session.ts";
+import type { Given } from "../../src/server/kafka/wire/fields.ts";
+import { WireReader } from "../../src/server/kafka/wire/reader.ts";
+import { WireWriter } from "../../src/server/kafka/wire/writer.ts";
 import { type BatchOptions, decodeBatches, encodeBatch, type KafkaRecord } from "./kafka-batch.ts";
 import type { NodeProcess } from "./process/node.ts";
 

@@ -1,7 +1,7 @@
 // One broker of Apache Kafka on a loopback port, with which tests compare a node.
 
 import { join } from "node:path";
-import { METADATA } from "../../src/kafka/metadata.ts";
+import { METADATA } from "../../src/server/kafka/metadata.ts";
 import { temporaryDirectory } from "./disk/real-disk.ts";
 import { jarsOf, startJava } from "./java.ts";
 import { KafkaClient } from "./kafka.ts";

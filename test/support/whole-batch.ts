@@ -1,9 +1,9 @@
 // Builds the data of a chunk that is a whole batch.
 
-import { readHeader } from "../../src/kafka/batches/batch-check.ts";
-import { StoredForm } from "../../src/kafka/batches/stored-form.ts";
-import { assert } from "../../src/lib/assert.ts";
-import { batchBytesAt } from "../../src/model/batches/whole.ts";
+import { assert } from "../../src/base/lib/assert.ts";
+import { batchBytesAt } from "../../src/base/model/batches/whole.ts";
+import { readHeader } from "../../src/server/kafka/batches/batch-check.ts";
+import { StoredForm } from "../../src/server/kafka/batches/stored-form.ts";
 import { encodeBatch } from "./kafka-batch.ts";
 
 const RULES = {

@@ -3,7 +3,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { hasTools } from "../support/available.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { freePorts } from "../support/process/network.ts";

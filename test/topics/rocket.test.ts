@@ -2,7 +2,7 @@
 // leader.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { Prng } from "../../src/lib/prng.ts";
+import { Prng } from "../../src/base/lib/prng.ts";
 import { testDirectory } from "../support/disk/test-directory.ts";
 import { type ClusterNode, startCluster } from "../support/process/cluster.ts";
 import { producePath, send, write } from "../support/process/cluster-client.ts";

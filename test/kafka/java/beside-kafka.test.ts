@@ -2,27 +2,30 @@
 // the reason why it is not.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { DELETE_RECORDS } from "../../../src/kafka/admin/records.ts";
-import { DESCRIBE_CONFIGS, INCREMENTAL_ALTER_CONFIGS } from "../../../src/kafka/admin/settings.ts";
+import { DELETE_RECORDS } from "../../../src/server/kafka/admin/records.ts";
+import {
+  DESCRIBE_CONFIGS,
+  INCREMENTAL_ALTER_CONFIGS,
+} from "../../../src/server/kafka/admin/settings.ts";
 import {
   CREATE_PARTITIONS,
   CREATE_TOPICS,
   DELETE_TOPICS,
-} from "../../../src/kafka/admin/topics.ts";
-import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
-import { DELETE_GROUPS } from "../../../src/kafka/groups/directory.ts";
+} from "../../../src/server/kafka/admin/topics.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/server/kafka/groups/consumers.ts";
+import { DELETE_GROUPS } from "../../../src/server/kafka/groups/directory.ts";
 import {
   FIND_COORDINATOR,
   HEARTBEAT,
   JOIN_GROUP,
   LEAVE_GROUP,
   SYNC_GROUP,
-} from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
-import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
-import { METADATA } from "../../../src/kafka/metadata.ts";
-import { PRODUCE } from "../../../src/kafka/produce.ts";
-import { END_TXN, INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
+} from "../../../src/server/kafka/groups/membership.ts";
+import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/server/kafka/groups/offsets.ts";
+import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
+import { METADATA } from "../../../src/server/kafka/metadata.ts";
+import { PRODUCE } from "../../../src/server/kafka/produce.ts";
+import { END_TXN, INIT_PRODUCER_ID } from "../../../src/server/kafka/transactions.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasJava } from "../../support/java.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";

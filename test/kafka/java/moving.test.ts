@@ -2,10 +2,10 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
-import { DESCRIBE_CONFIGS } from "../../../src/kafka/admin/settings.ts";
-import { CREATE_TOPICS } from "../../../src/kafka/admin/topics.ts";
-import { FIND_COORDINATOR } from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
+import { DESCRIBE_CONFIGS } from "../../../src/server/kafka/admin/settings.ts";
+import { CREATE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
+import { FIND_COORDINATOR } from "../../../src/server/kafka/groups/membership.ts";
+import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../src/server/kafka/groups/offsets.ts";
 import { isLongRun } from "../../support/available.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasJava, jarsOf, startJava } from "../../support/java.ts";

@@ -3,7 +3,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { DELETE_RECORDS } from "../../../src/kafka/admin/records.ts";
+import { DELETE_RECORDS } from "../../../src/server/kafka/admin/records.ts";
 import { isLongRun } from "../../support/available.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasJava, type JavaProcess, jarsOf, startJava, startProgram } from "../../support/java.ts";

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ChangeRanges } from "../../../src/broker/kv/change-ranges.ts";
+import { ChangeRanges } from "../../../src/engine/broker/kv/change-ranges.ts";
 
 test("the ranges from any index on hold all later changes, and are never more than the limit", () => {
   fc.assert(

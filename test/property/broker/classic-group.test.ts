@@ -2,21 +2,21 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { candidateOf } from "../../../src/engine/broker/groups/classic-member.ts";
 import type {
   Answer,
   Caller,
   Joined,
   Synced,
-} from "../../../src/broker/groups/classic-protocol.ts";
+} from "../../../src/engine/broker/groups/classic-protocol.ts";
 import {
   assignedPartitions,
   subscribedTopics,
-} from "../../../src/broker/groups/consumer-protocol.ts";
-import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
-import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
-import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
-import { Shares } from "../../../src/model/shares.ts";
+} from "../../../src/engine/broker/groups/consumer-protocol.ts";
+import { KafkaCoordinator } from "../../../src/engine/broker/groups/kafka-coordinator.ts";
+import { BROKER_TUNING } from "../../../src/engine/broker/tuning.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 
 const CLIENTS = 5;

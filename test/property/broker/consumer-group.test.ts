@@ -1,9 +1,12 @@
 // Groups of Kafka's consumer protocol with random clients of both protocols, lost answers and changes of leader; and the assignors.
 
 import { expect, test } from "bun:test";
-import { ASSIGNORS, type Subscriber } from "../../../src/broker/groups/assignors.ts";
-import { candidateOf } from "../../../src/broker/groups/classic-member.ts";
-import type { Caller } from "../../../src/broker/groups/classic-protocol.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { ALL_TOPICS } from "../../../src/base/model/scopes.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { ASSIGNORS, type Subscriber } from "../../../src/engine/broker/groups/assignors.ts";
+import { candidateOf } from "../../../src/engine/broker/groups/classic-member.ts";
+import type { Caller } from "../../../src/engine/broker/groups/classic-protocol.ts";
 import {
   decodeHolding,
   encodeHolding,
@@ -11,27 +14,24 @@ import {
   NO_HOLDING,
   namedPartitions,
   numberedPartitions,
-} from "../../../src/broker/groups/consumer-member.ts";
+} from "../../../src/engine/broker/groups/consumer-member.ts";
 import {
   assignedPartitions,
   assignedTopics,
   encodeAssignment,
-} from "../../../src/broker/groups/consumer-protocol.ts";
-import { ConsumerRoster } from "../../../src/broker/groups/consumer-roster.ts";
-import { GroupTotals } from "../../../src/broker/groups/group-totals.ts";
-import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
+} from "../../../src/engine/broker/groups/consumer-protocol.ts";
+import { ConsumerRoster } from "../../../src/engine/broker/groups/consumer-roster.ts";
+import { GroupTotals } from "../../../src/engine/broker/groups/group-totals.ts";
+import { KafkaCoordinator } from "../../../src/engine/broker/groups/kafka-coordinator.ts";
 import {
   byTopic,
   type Catalog,
   NO_PARTITIONS,
   type PartitionSet,
   partitionSetOf,
-} from "../../../src/broker/groups/partition-sets.ts";
-import { isPattern, searchTopics } from "../../../src/broker/groups/topic-patterns.ts";
-import { BROKER_TUNING } from "../../../src/broker/tuning.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { ALL_TOPICS } from "../../../src/model/scopes.ts";
-import { Shares } from "../../../src/model/shares.ts";
+} from "../../../src/engine/broker/groups/partition-sets.ts";
+import { isPattern, searchTopics } from "../../../src/engine/broker/groups/topic-patterns.ts";
+import { BROKER_TUNING } from "../../../src/engine/broker/tuning.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 
 const LONG_MS = 1e9;

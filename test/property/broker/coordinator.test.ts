@@ -1,8 +1,8 @@
 // Members join, work, leave and time out at random. No partition is in two hands, and the shares become even with few moves.
 
 import { expect, test } from "bun:test";
-import { Coordinator, type Share } from "../../../src/broker/groups/coordinator.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { Coordinator, type Share } from "../../../src/engine/broker/groups/coordinator.ts";
 
 const SESSION_MS = 100;
 

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const QUEUE = { topic: "jobs", group: "g" };

@@ -3,27 +3,27 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeResults, resultsBytesMax } from "../../../src/broker/batch-results.ts";
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
   KEY_BYTES_MAX,
   LABEL_CHARS_MAX,
   NAME_CHARS_MAX,
   NAMESPACES_MAX,
-} from "../../../src/config/limits.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { BATCH_RECORDS_MAX } from "../../../src/model/batch.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import { METADATA_BYTES_MAX } from "../../../src/model/group-commands.ts";
-import { KV_KEY_BYTES_MAX } from "../../../src/model/kv.ts";
-import { editedRecord } from "../../../src/model/packed-headers.ts";
-import { DUPLICATE, emptyEncodedBatch, requestFor } from "../../../src/model/produce.ts";
+} from "../../../src/base/config/limits.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { BATCH_RECORDS_MAX } from "../../../src/base/model/batch.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { METADATA_BYTES_MAX } from "../../../src/base/model/group-commands.ts";
+import { KV_KEY_BYTES_MAX } from "../../../src/base/model/kv.ts";
+import { editedRecord } from "../../../src/base/model/packed-headers.ts";
+import { DUPLICATE, emptyEncodedBatch, requestFor } from "../../../src/base/model/produce.ts";
 import {
   EMPTY_TRANSACTION,
   TRANSACTION_PARTS_MAX,
   type Transaction,
-} from "../../../src/model/transaction.ts";
+} from "../../../src/base/model/transaction.ts";
+import { encodeResults, resultsBytesMax } from "../../../src/engine/broker/batch-results.ts";
 import { SimNode, type SimNodeOptions, simDisk, TestClock } from "../../support/sim/node.ts";
 import { wholeBatch } from "../../support/whole-batch.ts";
 

@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { type RocketPartition, RocketRing } from "../../../src/broker/rocket/ring.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { type RocketPartition, RocketRing } from "../../../src/engine/broker/rocket/ring.ts";
 
 interface TwinRecord {
   readonly offset: number;

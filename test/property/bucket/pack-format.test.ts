@@ -2,6 +2,10 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import { isBatch, putFacts } from "../../../src/base/model/batches/whole.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../../src/base/model/record.ts";
 import {
   encodePack,
   headBytes,
@@ -11,12 +15,8 @@ import {
   parseHead,
   parseTable,
   rowOf,
-} from "../../../src/bucket/packs/format.ts";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import { encodeKept, partitionKey, type StoredSlice } from "../../../src/log/mod.ts";
-import { isBatch, putFacts } from "../../../src/model/batches/whole.ts";
-import { PARTITIONS_PER_TOPIC_MAX } from "../../../src/model/record.ts";
+} from "../../../src/engine/bucket/packs/format.ts";
+import { encodeKept, partitionKey, type StoredSlice } from "../../../src/engine/log/mod.ts";
 
 const IDENTITY = { topicId: 7, number: 2 ** 33, writer: "00ff00ff00ff00a1" };
 

@@ -2,13 +2,13 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { cellsOf } from "../../../src/cli/import/csv-cells.ts";
-import { inputLines } from "../../../src/cli/import/input-lines.ts";
-import { ListCutter } from "../../../src/cli/import/json-items.ts";
-import { compact, JsonSplitter } from "../../../src/cli/import/json-values.ts";
-import { checkUtf8, withPlainEnds } from "../../../src/cli/import/text-stream.ts";
-import { cleanLines } from "../../../src/http/body/saved-lines.ts";
-import { asJsonLines } from "../../../src/lib/saved-json.ts";
+import { asJsonLines } from "../../../src/base/lib/saved-json.ts";
+import { cleanLines } from "../../../src/server/http/body/saved-lines.ts";
+import { cellsOf } from "../../../src/tools/cli/import/csv-cells.ts";
+import { inputLines } from "../../../src/tools/cli/import/input-lines.ts";
+import { ListCutter } from "../../../src/tools/cli/import/json-items.ts";
+import { compact, JsonSplitter } from "../../../src/tools/cli/import/json-values.ts";
+import { checkUtf8, withPlainEnds } from "../../../src/tools/cli/import/text-stream.ts";
 
 const size = fc.integer({ min: 1, max: 40 });
 const text = fc.string({ unit: fc.constantFrom(...'ab ,;"\\\n{}[]é€'), maxLength: 8 });

@@ -2,11 +2,11 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { readBatch } from "../../../src/http/body/batch-reader.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { JsonScanner } from "../../../src/lib/json-scanner.ts";
-import { DELAY_HEADER } from "../../../src/model/queue.ts";
-import { encodeHeaders, traitsOf } from "../../../src/model/record.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { JsonScanner } from "../../../src/base/lib/json-scanner.ts";
+import { DELAY_HEADER } from "../../../src/base/model/queue.ts";
+import { encodeHeaders, traitsOf } from "../../../src/base/model/record.ts";
+import { readBatch } from "../../../src/server/http/body/batch-reader.ts";
 
 function readWhole(body: Uint8Array) {
   const steps = readBatch(body);

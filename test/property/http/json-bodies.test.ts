@@ -1,16 +1,16 @@
 // The code that reads JSON from bytes agrees with `JSON.parse`, on random documents in random spellings, and on damaged ones.
 
 import { expect, test } from "bun:test";
-import { splitLines } from "../../../src/http/body/ndjson.ts";
+import { type Json, parseExactJson, writeJson } from "../../../src/base/lib/json.ts";
+import { measureJson } from "../../../src/base/lib/json-shape.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { splitLines } from "../../../src/server/http/body/ndjson.ts";
 import {
   readTransaction,
   type TransactionRead,
-} from "../../../src/http/body/transaction-reader.ts";
-import { checkJson } from "../../../src/http/schemas/check.ts";
-import { TransactionBody } from "../../../src/http/schemas/keys.ts";
-import { type Json, parseExactJson, writeJson } from "../../../src/lib/json.ts";
-import { measureJson } from "../../../src/lib/json-shape.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+} from "../../../src/server/http/body/transaction-reader.ts";
+import { checkJson } from "../../../src/server/http/schemas/check.ts";
+import { TransactionBody } from "../../../src/server/http/schemas/keys.ts";
 
 const SEEDS = Array.from({ length: 1000 }, (_, i) => i + 1);
 const NO_LIMIT = { depth: Infinity, items: Infinity, containers: Infinity, exponents: Infinity };

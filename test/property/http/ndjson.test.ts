@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { splitLines } from "../../../src/http/body/ndjson.ts";
+import { splitLines } from "../../../src/server/http/body/ndjson.ts";
 
 /** A simple implementation of the documented rules for splitting NDJSON. Each character of `body` is one byte. */
 function simpleLines(body: string): string[] {

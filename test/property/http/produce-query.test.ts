@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ProduceQuery, readProduceQuery } from "../../../src/http/routes/produce-query.ts";
-import { checkQuery } from "../../../src/http/schemas/check.ts";
-import { ProduceQuerySchema } from "../../../src/http/schemas/requests.ts";
+import { ProduceQuery, readProduceQuery } from "../../../src/server/http/routes/produce-query.ts";
+import { checkQuery } from "../../../src/server/http/schemas/check.ts";
+import { ProduceQuerySchema } from "../../../src/server/http/schemas/requests.ts";
 
 const names = fc.constantFrom(
   "partition",

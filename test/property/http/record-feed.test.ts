@@ -1,7 +1,7 @@
 // Tests queries over many partitions: records in memory and on disk, small and large records, and any start offsets.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 
 const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 1e9));

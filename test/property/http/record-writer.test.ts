@@ -2,8 +2,13 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { RecordWriter } from "../../../src/http/reply/record-writer.ts";
-import { encodeHeaders, putRecord, RecordCursor, recordSize } from "../../../src/model/record.ts";
+import {
+  encodeHeaders,
+  putRecord,
+  RecordCursor,
+  recordSize,
+} from "../../../src/base/model/record.ts";
+import { RecordWriter } from "../../../src/server/http/reply/record-writer.ts";
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 80 }),

@@ -2,14 +2,14 @@
 
 import { expect, test } from "bun:test";
 import { tmpdir } from "node:os";
-import { loadCrc32c } from "../../../src/io/mod.ts";
-import { LZ4, packBlocks, SNAPPY } from "../../../src/kafka/batches/block-packers.ts";
-import { crc32c, useNativeCrc32c } from "../../../src/kafka/batches/crc32c.ts";
-import { unpack } from "../../../src/kafka/batches/unpack.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { Pace } from "../../../src/kafka/steps.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { memoryOf } from "../../../src/model/batches/layout.ts";
+import { loadCrc32c } from "../../../src/adapters/io/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { memoryOf } from "../../../src/base/model/batches/layout.ts";
+import { LZ4, packBlocks, SNAPPY } from "../../../src/server/kafka/batches/block-packers.ts";
+import { crc32c, useNativeCrc32c } from "../../../src/server/kafka/batches/crc32c.ts";
+import { unpack } from "../../../src/server/kafka/batches/unpack.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { Pace } from "../../../src/server/kafka/steps.ts";
 import {
   expected,
   KAFKA_TARGETS,

@@ -1,14 +1,14 @@
 // Replies that share reused buffers reach slow sockets unchanged.
 
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
-import { Buffers, buffers } from "../../../src/kafka/buffers.ts";
-import { DESCRIBE_GROUPS } from "../../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { Output } from "../../../src/kafka/output.ts";
-import { WireReader } from "../../../src/kafka/wire/reader.ts";
-import { WireWriter } from "../../../src/kafka/wire/writer.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { Buffers, buffers } from "../../../src/server/kafka/buffers.ts";
+import { DESCRIBE_GROUPS } from "../../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { Output } from "../../../src/server/kafka/output.ts";
+import { WireReader } from "../../../src/server/kafka/wire/reader.ts";
+import { WireWriter } from "../../../src/server/kafka/wire/writer.ts";
 
 test("each socket gets the bytes of its own reply, while others reuse the writer and the buffers", () => {
   const [random, writer] = [new Prng(1), new WireWriter()];

@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
-import { isPortable } from "../../../src/kafka/batches/portable.ts";
-import { unpack } from "../../../src/kafka/batches/unpack.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { isPortable } from "../../../src/server/kafka/batches/portable.ts";
+import { unpack } from "../../../src/server/kafka/batches/unpack.ts";
 import { portablePack } from "../../support/kafka-codecs.ts";
 
 const [GZIP, SNAPPY, LZ4, ZSTD] = [1, 2, 3, 4];

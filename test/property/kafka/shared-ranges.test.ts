@@ -1,10 +1,10 @@
 // A range keeps its bytes until its last reader has given it back, whatever the others do meanwhile.
 
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
-import { buffers } from "../../../src/kafka/buffers.ts";
-import { SharedRanges } from "../../../src/kafka/shared-ranges.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { buffers } from "../../../src/server/kafka/buffers.ts";
+import { SharedRanges } from "../../../src/server/kafka/shared-ranges.ts";
 import { heldBytes } from "../../support/kafka-buffers.ts";
 
 const BYTES = 600_000;

@@ -1,12 +1,12 @@
 // Two nodes get the same drawn history. One stores records, the other whole batches. No reader may see a difference.
 
 import { expect, test } from "bun:test";
-import { unpack } from "../../../src/kafka/batches/unpack.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { Salvage } from "../../../src/log/mod.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import { CODEC, RecordCursor, type RecordSlice } from "../../../src/model/record.ts";
-import type { Topic } from "../../../src/topics/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { CODEC, RecordCursor, type RecordSlice } from "../../../src/base/model/record.ts";
+import { Salvage } from "../../../src/engine/log/mod.ts";
+import type { Topic } from "../../../src/engine/topics/mod.ts";
+import { unpack } from "../../../src/server/kafka/batches/unpack.ts";
 import {
   type BatchOptions,
   batchesIn,

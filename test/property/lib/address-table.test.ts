@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { AddressTable } from "../../../src/lib/address-table.ts";
+import { AddressTable } from "../../../src/base/lib/address-table.ts";
 
 type Act = { readonly kind: "insert" | "remove"; readonly hash: number };
 

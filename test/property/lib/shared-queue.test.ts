@@ -8,7 +8,7 @@ import {
   QueueReader,
   QueueWriter,
   queueMemory,
-} from "../../../src/lib/shared-queue.ts";
+} from "../../../src/base/lib/shared-queue.ts";
 
 type Act =
   { readonly kind: "write"; readonly bytes: number } | { readonly kind: "publish" | "drain" };

@@ -1,15 +1,15 @@
 // Every spelling of a random instant is read as that instant, and damaged spellings never throw.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { unitWarnings } from "../../../src/lib/time-number.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { unitWarnings } from "../../../src/base/lib/time-number.ts";
 import {
   isAmbiguousDate,
   nanosInText,
   pastTimeIn,
   timeInDigits,
   timeInText,
-} from "../../../src/lib/time-text.ts";
+} from "../../../src/base/lib/time-text.ts";
 
 const pad = (number: number): string => String(number).padStart(2, "0");
 

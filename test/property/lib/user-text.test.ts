@@ -1,8 +1,8 @@
 // Text gives the same result however it was saved, and a failure names the encoding and the line.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { bareValue, readText, withLineFeeds } from "../../../src/lib/user-text.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { bareValue, readText, withLineFeeds } from "../../../src/base/lib/user-text.ts";
 
 const PIECES = ["a", "{", " ", "\n", "\r\n", "ë", "康", "😀", "\ufffd", "0"];
 const little = (text: string) => Buffer.from(text, "utf16le");

@@ -3,23 +3,23 @@
 
 import { drainMicrotasks } from "bun:jsc";
 import { expect, test } from "bun:test";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { MANIFEST_FILE } from "../../../src/engine/log/format/metadata.ts";
 import {
   CHAIN_START,
   type ChainEnd,
   ENTRY_HEADER_BYTES,
   newEntryHeader,
   readEntryHeader,
-} from "../../../src/log/format/segment.ts";
-import { joinCluster, openIdentity } from "../../../src/log/recovery/identity.ts";
-import { recover } from "../../../src/log/recovery/recovery.ts";
-import { SegmentLog } from "../../../src/log/segment-log.ts";
-import type { LogTuning } from "../../../src/log/tuning.ts";
-import type { SealedEntry } from "../../../src/replica/apply.ts";
-import { Batcher } from "../../../src/replica/batcher.ts";
+} from "../../../src/engine/log/format/segment.ts";
+import { joinCluster, openIdentity } from "../../../src/engine/log/recovery/identity.ts";
+import { recover } from "../../../src/engine/log/recovery/recovery.ts";
+import { SegmentLog } from "../../../src/engine/log/segment-log.ts";
+import type { LogTuning } from "../../../src/engine/log/tuning.ts";
+import type { SealedEntry } from "../../../src/engine/replica/apply.ts";
+import { Batcher } from "../../../src/engine/replica/batcher.ts";
 import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
 import { SimCrash, SimDisk } from "../../support/sim/disk.ts";
 

@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { backupOf, inspectLog } from "../../../src/log/mod.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { backupOf, inspectLog } from "../../../src/engine/log/mod.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SEGMENT_BYTES = 1 << 16;

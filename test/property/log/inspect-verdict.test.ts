@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { FileError, inspectLog } from "../../../src/log/mod.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { FileError, inspectLog } from "../../../src/engine/log/mod.ts";
 import { ByteFiles } from "../../support/log/byte-files.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

@@ -1,10 +1,10 @@
 // Random transactions in a log that loses random entries. An export and the repaired node show each whole or not at all.
 
 import { expect, test } from "bun:test";
-import { decodeText } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { planRepair, Salvage } from "../../../src/log/mod.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { decodeText } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { planRepair, Salvage } from "../../../src/engine/log/mod.ts";
 import { isLongRun } from "../../support/available.ts";
 import { loseEntries } from "../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

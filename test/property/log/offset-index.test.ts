@@ -3,15 +3,19 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { viewOf } from "../../../src/lib/bytes.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
 import {
   GrowingIndex,
   IndexFile,
   partitionKey,
   type SegmentIndex,
-} from "../../../src/log/format/offset-index.ts";
-import { CHAIN_START, newEntryHeader, readEntryHeader } from "../../../src/log/format/segment.ts";
-import { LOG_TUNING } from "../../../src/log/tuning.ts";
+} from "../../../src/engine/log/format/offset-index.ts";
+import {
+  CHAIN_START,
+  newEntryHeader,
+  readEntryHeader,
+} from "../../../src/engine/log/format/segment.ts";
+import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
 import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
 
 interface Chunk {

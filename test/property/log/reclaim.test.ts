@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { fileName } from "../../../src/log/format/files.ts";
-import { recordSize } from "../../../src/model/record.ts";
+import { recordSize } from "../../../src/base/model/record.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = {

@@ -2,7 +2,7 @@
 
 import { expect, spyOn, test } from "bun:test";
 import fc from "fast-check";
-import { Salvage } from "../../../src/log/mod.ts";
+import { Salvage } from "../../../src/engine/log/mod.ts";
 import { ByteFiles } from "../../support/log/byte-files.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

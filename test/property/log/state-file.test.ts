@@ -3,18 +3,18 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { KvState } from "../../../src/kv/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { PrintSum } from "../../../src/lib/checksum.ts";
-import { newRemembered, putCommand, putRemembered } from "../../../src/model/command-codec.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { PrintSum } from "../../../src/base/lib/checksum.ts";
+import { newRemembered, putCommand, putRemembered } from "../../../src/base/model/command-codec.ts";
 import {
   putGroupCommitted,
   putGroupDeleted,
   putGroupPositioned,
-} from "../../../src/model/group-commands.ts";
-import { KEYED_TABLE } from "../../../src/model/keyed-commands.ts";
-import { Applier } from "../../../src/replica/apply.ts";
-import { TopicsState } from "../../../src/topics/mod.ts";
+} from "../../../src/base/model/group-commands.ts";
+import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
+import { KvState } from "../../../src/engine/kv/mod.ts";
+import { Applier } from "../../../src/engine/replica/apply.ts";
+import { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../support/log/derived-log.ts";
 import type { EntryParts } from "../../support/log/segment-builder.ts";
 

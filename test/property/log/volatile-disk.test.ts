@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 import { CUTS, SECTOR_BYTES, VolatileDisk } from "../../support/disk/volatile-disk.ts";
 
 const SECTORS = 16;

@@ -3,8 +3,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, encodeText, viewOf } from "../../../src/lib/bytes.ts";
-import { putChunk } from "../../../src/model/chunk-codec.ts";
+import { ByteWriter, encodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { putChunk } from "../../../src/base/model/chunk-codec.ts";
 import {
   CHUNK_COMMAND_BYTES,
   COMMAND,
@@ -14,8 +14,8 @@ import {
   putCommand,
   putRemembered,
   type Remembered,
-} from "../../../src/model/command-codec.ts";
-import { putGroupCommitted } from "../../../src/model/group-commands.ts";
+} from "../../../src/base/model/command-codec.ts";
+import { putGroupCommitted } from "../../../src/base/model/group-commands.ts";
 
 const u16 = fc.nat({ max: 0xff_ff });
 const u32 = fc.nat({ max: 0xff_ff_ff_ff });

@@ -3,7 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { Cron } from "croner";
 import fc from "fast-check";
-import { dueTimesOf, lastDue } from "../../../src/model/due-times.ts";
+import { dueTimesOf, lastDue } from "../../../src/base/model/due-times.ts";
 
 const QUARTER_MS = 900_000;
 const DAY_MS = 86_400_000;

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../src/lib/bytes.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
 import {
   type CopiedRecord,
   copyOf,
@@ -10,7 +10,7 @@ import {
   parseHeaderList,
   plainOf,
   textHeader,
-} from "../../../src/model/header-list.ts";
+} from "../../../src/base/model/header-list.ts";
 import {
   EVENT_TIME_MS_MAX,
   packTraits,
@@ -18,7 +18,7 @@ import {
   RecordCursor,
   recordSize,
   unpackTraits,
-} from "../../../src/model/record.ts";
+} from "../../../src/base/model/record.ts";
 
 const bytes = fc.oneof(
   fc.constantFrom("", "a", "7", "__proto__", "\ufffd", "x".repeat(127)).map(encodeText),

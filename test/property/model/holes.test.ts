@@ -2,12 +2,12 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { BatchWriter } from "../../../src/kafka/batches/batch-writer.ts";
-import { divideChunk } from "../../../src/log/read/chunk-blocks.ts";
-import { clipSlice, recordsIn } from "../../../src/model/holes.ts";
-import { RECORD_HOLE, RecordCursor } from "../../../src/model/record.ts";
-import { limitRanges } from "../../../src/serving/range-limits.ts";
-import { ReadTurns } from "../../../src/serving/read-turns.ts";
+import { clipSlice, recordsIn } from "../../../src/base/model/holes.ts";
+import { RECORD_HOLE, RecordCursor } from "../../../src/base/model/record.ts";
+import { divideChunk } from "../../../src/engine/log/read/chunk-blocks.ts";
+import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
+import { limitRanges } from "../../../src/server/serving/range-limits.ts";
+import { ReadTurns } from "../../../src/server/serving/read-turns.ts";
 import { holeyParts, holeySlice, offsetsIn } from "../../support/holes.ts";
 import { decodeBatches } from "../../support/kafka-batch.ts";
 

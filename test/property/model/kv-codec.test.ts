@@ -2,9 +2,15 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { COMMAND, CommandCursor } from "../../../src/model/command-codec.ts";
-import { KvReader, kvCasOf, kvKeyOf, putKvDeleted, putKvPut } from "../../../src/model/kv-codec.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
+import {
+  KvReader,
+  kvCasOf,
+  kvKeyOf,
+  putKvDeleted,
+  putKvPut,
+} from "../../../src/base/model/kv-codec.ts";
 
 const cursorOf = (bytes: Uint8Array): CommandCursor =>
   new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);

@@ -11,7 +11,7 @@ import {
   RecordCursor,
   recordSize,
   varintSize,
-} from "../../../src/model/record.ts";
+} from "../../../src/base/model/record.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });

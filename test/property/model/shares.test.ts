@@ -1,9 +1,9 @@
 // Scopes as sets of topics, and their shares of a table.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { covers, hasName, intersection, overlap, scopeOf } from "../../../src/model/scopes.ts";
-import { Shares, Tally } from "../../../src/model/shares.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { covers, hasName, intersection, overlap, scopeOf } from "../../../src/base/model/scopes.ts";
+import { Shares, Tally } from "../../../src/base/model/shares.ts";
 
 const WORDS = ["a", "b", "aa", "ab", "ba"];
 /** Enough names to tell any two drawn scopes apart. */

@@ -2,10 +2,10 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { FRAME_HEADER_BYTES, FrameKey, type Priority } from "../../../src/peers/frame.ts";
-import { type Word, WordReader } from "../../../src/peers/hello.ts";
-import { MessageReader } from "../../../src/peers/message-reader.ts";
-import { Outbox } from "../../../src/peers/outbox.ts";
+import { FRAME_HEADER_BYTES, FrameKey, type Priority } from "../../../src/adapters/peers/frame.ts";
+import { type Word, WordReader } from "../../../src/adapters/peers/hello.ts";
+import { MessageReader } from "../../../src/adapters/peers/message-reader.ts";
+import { Outbox } from "../../../src/adapters/peers/outbox.ts";
 
 const keyOf = (hasKey: boolean): FrameKey | undefined =>
   hasKey ? new FrameKey(new Uint8Array(32).fill(9)) : undefined;

@@ -2,8 +2,8 @@
 // messages from the first one on, in order per priority and without gaps.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import type { Transport } from "../../../src/replica/ports.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import type { Transport } from "../../../src/engine/replica/ports.ts";
 import { helloOf } from "../../suites/transport.ts";
 import { SimNetwork } from "../../support/sim/network.ts";
 

@@ -4,8 +4,8 @@
 import { expect, test } from "bun:test";
 import { DatabaseSync } from "node:sqlite";
 import fc from "fast-check";
-import { putRecord, RecordCursor, recordSize } from "../../../src/model/record.ts";
-import { DatabaseImage } from "../../../src/queries/child/database-image.ts";
+import { putRecord, RecordCursor, recordSize } from "../../../src/base/model/record.ts";
+import { DatabaseImage } from "../../../src/query/runner/child/database-image.ts";
 
 const encoder = new TextEncoder();
 

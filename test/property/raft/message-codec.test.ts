@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeMessage, encodeMessage, type RaftMessage } from "../../../src/raft/mod.ts";
+import { decodeMessage, encodeMessage, type RaftMessage } from "../../../src/engine/raft/mod.ts";
 
 const number = fc.oneof(fc.nat(), fc.maxSafeNat());
 const id = fc.oneof(

@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { majorityIndex, voteOutcome } from "../../../src/raft/configuration.ts";
-import type { Configuration } from "../../../src/raft/mod.ts";
+import { majorityIndex, voteOutcome } from "../../../src/engine/raft/configuration.ts";
+import type { Configuration } from "../../../src/engine/raft/mod.ts";
 import { NOBODY } from "../../raft/driver.ts";
 
 /** The highest log index that more than half of the voters have, found by brute force. */

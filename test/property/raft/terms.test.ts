@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { TermRuns } from "../../../src/raft/state.ts";
+import { TermRuns } from "../../../src/engine/raft/state.ts";
 
 type Act =
   | { readonly kind: "append"; readonly count: number; readonly rise: number }

@@ -2,26 +2,26 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { opened } from "../../../src/base/model/batches/open.ts";
+import { isBatch } from "../../../src/base/model/batches/whole.ts";
+import {
+  BATCH_FIELD_BYTES,
+  COMMAND,
+  CommandCursor,
+  putCommand,
+} from "../../../src/base/model/command-codec.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
 import {
   CHAIN_START,
   ENTRY_HEADER_BYTES,
   FRAME_BYTES,
   putFrame,
   SEGMENT_DATA_START,
-} from "../../../src/log/format/segment.ts";
-import { scanSegment } from "../../../src/log/format/segment-scan.ts";
-import { TailBuffer } from "../../../src/log/read/tail-buffer.ts";
-import { opened } from "../../../src/model/batches/open.ts";
-import { isBatch } from "../../../src/model/batches/whole.ts";
-import {
-  BATCH_FIELD_BYTES,
-  COMMAND,
-  CommandCursor,
-  putCommand,
-} from "../../../src/model/command-codec.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import { Batcher } from "../../../src/replica/batcher.ts";
+} from "../../../src/engine/log/format/segment.ts";
+import { scanSegment } from "../../../src/engine/log/format/segment-scan.ts";
+import { TailBuffer } from "../../../src/engine/log/read/tail-buffer.ts";
+import { Batcher } from "../../../src/engine/replica/batcher.ts";
 import { SegmentBuilder } from "../../support/log/segment-builder.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { simDisk } from "../../support/sim/node.ts";

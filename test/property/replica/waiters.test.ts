@@ -2,7 +2,11 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { EntryCallbacks, ProduceWaiters, WaitingReaders } from "../../../src/replica/waiters.ts";
+import {
+  EntryCallbacks,
+  ProduceWaiters,
+  WaitingReaders,
+} from "../../../src/engine/replica/waiters.ts";
 
 test("the ring returns the same values as a list, also while it grows", () => {
   const act = fc.oneof(

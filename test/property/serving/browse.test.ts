@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { putRecord, type RecordSlice, recordSize } from "../../../src/model/record.ts";
-import { browse, type Position } from "../../../src/serving/browse.ts";
-import { ReadTurns } from "../../../src/serving/read-turns.ts";
+import { putRecord, type RecordSlice, recordSize } from "../../../src/base/model/record.ts";
+import { browse, type Position } from "../../../src/server/serving/browse.ts";
+import { ReadTurns } from "../../../src/server/serving/read-turns.ts";
 
 interface Stored {
   readonly partition: number;

@@ -3,7 +3,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { DuckDBInstance } from "@duckdb/node-api";
 import fc from "fast-check";
-import type { Value } from "../../../src/streams/compare.ts";
+import type { Value } from "../../../src/query/operators/compare.ts";
 import { joinSpec, runJoin, runQuery } from "../../support/streams/run.ts";
 import * as sql from "../../support/streams/sql.ts";
 

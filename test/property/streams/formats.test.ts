@@ -6,7 +6,7 @@ import avroJs from "avro-js/lib/schemas.js";
 import avsc from "avsc";
 import fc from "fast-check";
 import protobuf from "protobufjs";
-import type { Value } from "../../../src/streams/compare.ts";
+import type { Value } from "../../../src/query/operators/compare.ts";
 import { decodeOne } from "../../support/streams/inflate.ts";
 
 const RUNS = 1500;

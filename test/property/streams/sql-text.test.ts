@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { openDatabase, prepare, rowsOf } from "../../../src/queries/child/sql-statement.ts";
-import { markTopics, parametersOf } from "../../../src/queries/child/sql-text.ts";
+import { openDatabase, prepare, rowsOf } from "../../../src/query/runner/child/sql-statement.ts";
+import { markTopics, parametersOf } from "../../../src/query/runner/child/sql-text.ts";
 
 const noise = fc
   .array(fc.constantFrom("'", '"', "`", "[", "?", ":a", "-", "/", ";", " dbstat ", "é"))

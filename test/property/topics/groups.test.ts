@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { GroupTable } from "../../../src/topics/groups.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { GroupTable } from "../../../src/engine/topics/groups.ts";
 
 const act = fc.oneof(
   {

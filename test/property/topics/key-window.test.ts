@@ -2,11 +2,11 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import type { Remembered } from "../../../src/model/command-codec.ts";
-import { newRemembered } from "../../../src/model/command-codec.ts";
-import { KeyWindow } from "../../../src/topics/mod.ts";
-import { TOPICS_TUNING } from "../../../src/topics/tuning.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Remembered } from "../../../src/base/model/command-codec.ts";
+import { newRemembered } from "../../../src/base/model/command-codec.ts";
+import { KeyWindow } from "../../../src/engine/topics/mod.ts";
+import { TOPICS_TUNING } from "../../../src/engine/topics/tuning.ts";
 
 type Act =
   | {

@@ -2,14 +2,14 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { CommandCursor } from "../../../src/model/command-codec.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { CommandCursor } from "../../../src/base/model/command-codec.ts";
 import {
   newProducerState,
   type ProducerState,
   putProducer,
-} from "../../../src/model/producer-codec.ts";
-import { ProducerTable } from "../../../src/topics/mod.ts";
+} from "../../../src/base/model/producer-codec.ts";
+import { ProducerTable } from "../../../src/engine/topics/mod.ts";
 
 const change = fc.record({
   topicId: fc.integer({ min: 1, max: 3 }),

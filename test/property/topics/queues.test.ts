@@ -3,19 +3,19 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { KvState } from "../../../src/kv/mod.ts";
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { PrintSum } from "../../../src/lib/checksum.ts";
-import { CommandCursor, putCommand } from "../../../src/model/command-codec.ts";
-import type { HeldMessage } from "../../../src/model/queue.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { PrintSum } from "../../../src/base/lib/checksum.ts";
+import { CommandCursor, putCommand } from "../../../src/base/model/command-codec.ts";
+import type { HeldMessage } from "../../../src/base/model/queue.ts";
 import {
   HELD,
   putMessageHeld,
   putMessageSettled,
   SETTLED,
-} from "../../../src/model/queue-codec.ts";
-import { Applier } from "../../../src/replica/apply.ts";
-import { type Queue, TopicsState } from "../../../src/topics/mod.ts";
+} from "../../../src/base/model/queue-codec.ts";
+import { KvState } from "../../../src/engine/kv/mod.ts";
+import { Applier } from "../../../src/engine/replica/apply.ts";
+import { type Queue, TopicsState } from "../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../support/log/derived-log.ts";
 
 const TUNING = { queuePageBytes: 96, queueHeapMin: 1, settlementsKept: 7 };

@@ -2,11 +2,11 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
-import { PrintSum } from "../../../src/lib/checksum.ts";
-import { decodeRow, encodeRow } from "../../../src/model/schedule.ts";
-import { ScheduleTable } from "../../../src/topics/schedules.ts";
-import { TOPICS_TUNING } from "../../../src/topics/tuning.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
+import { PrintSum } from "../../../src/base/lib/checksum.ts";
+import { decodeRow, encodeRow } from "../../../src/base/model/schedule.ts";
+import { ScheduleTable } from "../../../src/engine/topics/schedules.ts";
+import { TOPICS_TUNING } from "../../../src/engine/topics/tuning.ts";
 
 const newTable = () =>
   new ScheduleTable({

@@ -2,15 +2,18 @@
 // deleted in the end, and restores have the state of their index.
 
 import { drainMicrotasks } from "bun:jsc";
-import { hashState } from "../../../src/broker/mod.ts";
-import { type NamedPacks, packsOf } from "../../../src/bucket/backup/catalog.ts";
-import { judgeBy } from "../../../src/bucket/backup/named-packs.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { isAlone } from "../../../src/base/model/cluster.ts";
+import { hashState } from "../../../src/engine/broker/mod.ts";
+import { type NamedPacks, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
+import { judgeBy } from "../../../src/engine/bucket/backup/named-packs.ts";
 import {
   packKey,
   parseCheckpointKey,
   parseLogKey,
   parsePackKey,
-} from "../../../src/bucket/layout.ts";
+} from "../../../src/engine/bucket/layout.ts";
 import {
   type BackupPlace,
   contentsOf,
@@ -19,13 +22,10 @@ import {
   restoreFrom,
   type Target,
   verifyBucket,
-} from "../../../src/bucket/mod.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { openIdentity } from "../../../src/log/mod.ts";
-import { isAlone } from "../../../src/model/cluster.ts";
-import { recoverState } from "../../../src/replica/recovered-state.ts";
-import type { TopicsState } from "../../../src/topics/mod.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import { openIdentity } from "../../../src/engine/log/mod.ts";
+import { recoverState } from "../../../src/engine/replica/recovered-state.ts";
+import type { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { claim } from "../shadow.ts";

@@ -1,15 +1,15 @@
 // The bucket of a simulated cluster: its settings, its outages, and each node's way to it.
 
+import type { Logger } from "../../../src/base/lib/logger.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
 import {
   BUCKET_TUNING,
   BucketService,
   type BucketSettings,
   BucketStatus,
-} from "../../../src/bucket/mod.ts";
-import type { BucketTuning } from "../../../src/bucket/tuning.ts";
-import type { Logger } from "../../../src/lib/logger.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import type { NodeOptions } from "../../../src/node/mod.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
+import type { NodeOptions } from "../../../src/engine/lifecycle/mod.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 import { drawBucketTuning } from "../tuning.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,14 +1,17 @@
 // The budgets of a simulated cluster: the committed state stays within the limits, each node's real memory stays in proportion
 // to what the limits count, and deleting everything gives every budget back.
 
-import { namespaceScope } from "../../../src/broker/idempotency.ts";
-import { EMPTY_NAMESPACE_BYTES, KEY_OVERHEAD_BYTES } from "../../../src/broker/kv/key-budget.ts";
-import type { Broker } from "../../../src/broker/mod.ts";
-import type { KvState } from "../../../src/kv/mod.ts";
-import { KV_TUNING } from "../../../src/kv/tuning.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import type { Replica } from "../../../src/replica/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { namespaceScope } from "../../../src/engine/broker/idempotency.ts";
+import {
+  EMPTY_NAMESPACE_BYTES,
+  KEY_OVERHEAD_BYTES,
+} from "../../../src/engine/broker/kv/key-budget.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { KvState } from "../../../src/engine/kv/mod.ts";
+import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
+import type { Replica } from "../../../src/engine/replica/mod.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,7 +1,7 @@
 // The complete plan of a seed. Each drawn feature adds its thresholds, from its own generator, and turns no other feature off.
 
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { drawFeatures, type Overrides } from "../features.ts";
 import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";

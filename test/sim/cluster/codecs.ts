@@ -1,13 +1,13 @@
 // Encoded records of simulated producers, which may name the codec of their batch. The ledger and every read compare it.
 
-import { FEATURE } from "../../../src/model/features.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
 import {
   CODEC,
   putRecord,
   RECORD_HAS_CODEC,
   recordSize,
   traitsOf,
-} from "../../../src/model/record.ts";
+} from "../../../src/base/model/record.ts";
 import type { ClusterWorld } from "./world.ts";
 
 /** Draws the codec of a batch; 0 unless the plan has codecs and the feature level allows them. */

@@ -1,7 +1,7 @@
 // What simulated readers do about a bucket: which failures they accept, and the search for offsets by time.
 
-import { parsePackKey } from "../../../src/bucket/layout.ts";
-import { ColdFailure } from "../../../src/model/cold-reads.ts";
+import { ColdFailure } from "../../../src/base/model/cold-reads.ts";
+import { parsePackKey } from "../../../src/engine/bucket/layout.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerTopic } from "./ledger.ts";
 import type { ClusterNode } from "./node.ts";

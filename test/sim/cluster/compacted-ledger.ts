@@ -1,10 +1,10 @@
 // All records that were ever committed to the compacted topic of a simulation, and its marks.
 
-import { decodeText } from "../../../src/lib/bytes.ts";
-import type { ChunkData } from "../../../src/model/batches/whole.ts";
-import type { CommandCursor } from "../../../src/model/command-codec.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import type { TopicsState } from "../../../src/topics/mod.ts";
+import { decodeText } from "../../../src/base/lib/bytes.ts";
+import type { ChunkData } from "../../../src/base/model/batches/whole.ts";
+import type { CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import type { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import type { Verdict } from "./readable.ts";

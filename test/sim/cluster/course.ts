@@ -1,6 +1,6 @@
 // What leaders have promised the members of a simulated group, and which of them must honour it.
 
-import type { Broker } from "../../../src/broker/mod.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 
 /** The requests for a change that leaders have got, and the answer to the last one. */
 export class Course<Promised> {

@@ -1,9 +1,9 @@
 // Checks the successors of packs: each has the records that a restore needs, and in the end none has a deleted record.
 
-import { packKey, parsePackKey } from "../../../src/bucket/layout.ts";
-import { type PackRow, parseHead } from "../../../src/bucket/packs/format.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import type { TopicsState } from "../../../src/topics/mod.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { packKey, parsePackKey } from "../../../src/engine/bucket/layout.ts";
+import { type PackRow, parseHead } from "../../../src/engine/bucket/packs/format.ts";
+import type { TopicsState } from "../../../src/engine/topics/mod.ts";
 import type { SimBucket } from "../../support/sim/bucket.ts";
 import { claim } from "../shadow.ts";
 

@@ -1,20 +1,20 @@
 // Decides when and how the power, processes, disks, clocks and the network of a simulated cluster fail. Faults have their own random number
 // generator. Faults that destroy synced data affect few enough nodes that the cluster loses nothing.
 
-import type { Prng } from "../../../src/lib/prng.ts";
-import type { Files } from "../../../src/log/disk.ts";
-import { plainName } from "../../../src/log/format/compressed.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Files } from "../../../src/engine/log/disk.ts";
+import { plainName } from "../../../src/engine/log/format/compressed.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
 import {
   encodeChecked,
   MANIFEST_FILE,
   readState,
   STATE_FILE,
-} from "../../../src/log/format/metadata.ts";
-import { FRAME_BYTES } from "../../../src/log/format/segment.ts";
-import { readPromises } from "../../../src/log/recovery/identity.ts";
-import { replaceFile } from "../../../src/log/run-job.ts";
+} from "../../../src/engine/log/format/metadata.ts";
+import { FRAME_BYTES } from "../../../src/engine/log/format/segment.ts";
+import { readPromises } from "../../../src/engine/log/recovery/identity.ts";
+import { replaceFile } from "../../../src/engine/log/run-job.ts";
 import { type ClusterNode, DISK_BYTES, type DirectoryCopy } from "./node.ts";
 import type { ClusterFaultPlan } from "./plan.ts";
 import type { ClusterWorld } from "./world.ts";

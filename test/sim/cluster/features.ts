@@ -1,6 +1,6 @@
 // The features of a simulated cluster: the chance of each, what it needs, and how a run shows that it was used.
 
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides, type Weights } from "../features.ts";
 import type { ClusterWorld } from "./world.ts";

@@ -1,12 +1,12 @@
 // A model of the webhook events in a committed log. It learns of an event from its record, and finds its period by itself.
 
-import { decodeText, encodeText, viewOf } from "../../../src/lib/bytes.ts";
-import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/log/mod.ts";
-import { COMMAND, CommandCursor } from "../../../src/model/command-codec.ts";
-import { KEYED_TABLE } from "../../../src/model/keyed-commands.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import { HOOK_KEY_FIXED_BYTES } from "../../../src/topics/hook-events.ts";
-import type { EventPlace, TopicsState } from "../../../src/topics/mod.ts";
+import { decodeText, encodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
+import { HOOK_KEY_FIXED_BYTES } from "../../../src/engine/topics/hook-events.ts";
+import type { EventPlace, TopicsState } from "../../../src/engine/topics/mod.ts";
 import { claim } from "../shadow.ts";
 
 /** The topics that get events. */

@@ -1,10 +1,10 @@
 // Simulated senders of webhooks, whose events arrive several times: at once, late, and at any node. Each answer is checked
 // against `hook-ledger.ts`, which judges the records.
 
-import type { Received } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE } from "../../../src/model/features.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import type { Received } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
 import type { Client } from "./clients.ts";
 import { digestOf, HOOKED_TOPICS, HookLedger } from "./hook-ledger.ts";

@@ -1,7 +1,7 @@
 // Conditions that must hold in the whole simulated cluster after every event. The checks only read and use no random numbers, so
 // that they do not change the simulation.
 
-import { quorumIndex } from "../../../src/raft/configuration.ts";
+import { quorumIndex } from "../../../src/engine/raft/configuration.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterWorld } from "./world.ts";

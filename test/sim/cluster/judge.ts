@@ -1,7 +1,7 @@
 // The checks at the end of a simulation, when all nodes are healthy and idle. Every acknowledged write must exist exactly
 // once at its offset, the same on every node, and the history of the clients must be linearizable.
 
-import { PlainFiles } from "../../../src/log/mod.ts";
+import { PlainFiles } from "../../../src/engine/log/mod.ts";
 import { checkHistory, type Operation } from "../../support/judge/history.ts";
 import { claim } from "../shadow.ts";
 import { searchByTime } from "./cold-reads.ts";

@@ -2,24 +2,24 @@
 // different entries at the same index, consensus is broken. The entries are applied both to plain maps and arrays, and to
 // a state built with the production code. Every node's state must equal the latter.
 
-import { hashState } from "../../../src/broker/mod.ts";
-import { KvState } from "../../../src/kv/mod.ts";
-import { decodeText, viewOf } from "../../../src/lib/bytes.ts";
-import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/log/mod.ts";
-import { opened } from "../../../src/model/batches/open.ts";
-import { type ChunkData, isBatch } from "../../../src/model/batches/whole.ts";
-import type { Membership } from "../../../src/model/cluster.ts";
+import { decodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { opened } from "../../../src/base/model/batches/open.ts";
+import { type ChunkData, isBatch } from "../../../src/base/model/batches/whole.ts";
+import type { Membership } from "../../../src/base/model/cluster.ts";
 import {
   COMMAND,
   CommandCursor,
   type ControlCommand,
   isMessage,
-} from "../../../src/model/command-codec.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import { KvReader } from "../../../src/model/kv-codec.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import { Applier } from "../../../src/replica/apply.ts";
-import { modeNumber, TopicsState } from "../../../src/topics/mod.ts";
+} from "../../../src/base/model/command-codec.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { KvReader } from "../../../src/base/model/kv-codec.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { hashState } from "../../../src/engine/broker/mod.ts";
+import { KvState } from "../../../src/engine/kv/mod.ts";
+import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
+import { Applier } from "../../../src/engine/replica/apply.ts";
+import { modeNumber, TopicsState } from "../../../src/engine/topics/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";

@@ -1,16 +1,16 @@
 // One node of a simulated cluster and all its restarts: the production class `Node` on a simulated disk, network and
 // clock. The simulation decides when the node runs.
 
-import type { Broker } from "../../../src/broker/mod.ts";
-import { assert } from "../../../src/lib/assert.ts";
-import type { Logger } from "../../../src/lib/logger.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
-import { type LiveNode, Node } from "../../../src/node/mod.ts";
-import type { Configuration } from "../../../src/raft/mod.ts";
-import type { TermRuns } from "../../../src/raft/state.ts";
-import type { Clock, Replica, Transport } from "../../../src/replica/mod.ts";
-import type { PeerAddress } from "../../../src/replica/ports.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import type { Logger } from "../../../src/base/lib/logger.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
+import { type LiveNode, Node } from "../../../src/engine/lifecycle/mod.ts";
+import type { Configuration } from "../../../src/engine/raft/mod.ts";
+import type { TermRuns } from "../../../src/engine/raft/state.ts";
+import type { Clock, Replica, Transport } from "../../../src/engine/replica/mod.ts";
+import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { claim } from "../shadow.ts";

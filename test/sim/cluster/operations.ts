@@ -1,9 +1,9 @@
 // The produce requests of simulated clients: the expected content of each request, and the results of its attempts.
 
-import { encodeText } from "../../../src/lib/bytes.ts";
-import type { Ack, ProduceRequest } from "../../../src/model/produce.ts";
-import { DELAY_HEADER } from "../../../src/model/queue.ts";
-import { encodeHeaders, type RecordCursor } from "../../../src/model/record.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Ack, ProduceRequest } from "../../../src/base/model/produce.ts";
+import { DELAY_HEADER } from "../../../src/base/model/queue.ts";
+import { encodeHeaders, type RecordCursor } from "../../../src/base/model/record.ts";
 import { claim, contentOf } from "../shadow.ts";
 
 /** The share of a value that does not compress. Topics take these in turn. */

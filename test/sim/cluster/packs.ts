@@ -1,11 +1,11 @@
 // The plan, the check and the planted bug that concern the writing of packs. That their records are readable is checked with all others.
 
-import { packFolder, parsePackKey } from "../../../src/bucket/layout.ts";
-import { parseHead } from "../../../src/bucket/packs/format.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { partitionKey } from "../../../src/log/mod.ts";
-import type { Replica } from "../../../src/replica/mod.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { packFolder, parsePackKey } from "../../../src/engine/bucket/layout.ts";
+import { parseHead } from "../../../src/engine/bucket/packs/format.ts";
+import { partitionKey } from "../../../src/engine/log/mod.ts";
+import type { Replica } from "../../../src/engine/replica/mod.ts";
 import type { SimBucket } from "../../support/sim/bucket.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterPlan } from "./plan.ts";

@@ -1,8 +1,8 @@
 // Planted bugs around batches that are stored whole.
 
-import { GrowingIndex } from "../../../src/log/format/offset-index.ts";
-import { OpenedBatches } from "../../../src/log/read/opened-batches.ts";
-import { CommandCursor } from "../../../src/model/command-codec.ts";
+import { CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { GrowingIndex } from "../../../src/engine/log/format/offset-index.ts";
+import { OpenedBatches } from "../../../src/engine/log/read/opened-batches.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { addEntry } = GrowingIndex.prototype;

@@ -1,7 +1,7 @@
 // Planted bugs in the compression of sealed files.
 
-import { COMPRESS_FILE } from "../../../src/log/compression/steps.ts";
-import { PlainFiles } from "../../../src/log/mod.ts";
+import { COMPRESS_FILE } from "../../../src/engine/log/compression/steps.ts";
+import { PlainFiles } from "../../../src/engine/log/mod.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { replace, type Stall } from "./replace.ts";
 

@@ -1,7 +1,7 @@
 // Planted bugs in the memory of webhooks' events.
 
-import { Pending } from "../../../src/replica/pending.ts";
-import { HookEvents } from "../../../src/topics/hook-events.ts";
+import { Pending } from "../../../src/engine/replica/pending.ts";
+import { HookEvents } from "../../../src/engine/topics/hook-events.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { set } = Pending.prototype;

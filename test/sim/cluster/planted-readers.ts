@@ -1,10 +1,10 @@
 // Planted bugs in the readers of a log with transactions. Each reader has its own way to the records, so each can fail alone.
 
-import { UnseenRecords } from "../../../src/broker/queues/unseen.ts";
-import { type RecordRead, RecordReads } from "../../../src/broker/record-reads.ts";
-import { SegmentReader } from "../../../src/log/read/segment-reader.ts";
-import { TransactionTally } from "../../../src/log/repair/transaction-tally.ts";
-import { AbortedRuns } from "../../../src/model/holes.ts";
+import { AbortedRuns } from "../../../src/base/model/holes.ts";
+import { UnseenRecords } from "../../../src/engine/broker/queues/unseen.ts";
+import { type RecordRead, RecordReads } from "../../../src/engine/broker/record-reads.ts";
+import { SegmentReader } from "../../../src/engine/log/read/segment-reader.ts";
+import { TransactionTally } from "../../../src/engine/log/repair/transaction-tally.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { read } = RecordReads.prototype;

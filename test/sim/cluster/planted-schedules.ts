@@ -1,9 +1,9 @@
 // Planted bugs in schedules.
 
-import { Firings } from "../../../src/broker/schedules/firings.ts";
-import { entryBytesOf, Schedules } from "../../../src/broker/schedules/schedules.ts";
-import { Batcher } from "../../../src/replica/mod.ts";
-import { ScheduleTable } from "../../../src/topics/schedules.ts";
+import { Firings } from "../../../src/engine/broker/schedules/firings.ts";
+import { entryBytesOf, Schedules } from "../../../src/engine/broker/schedules/schedules.ts";
+import { Batcher } from "../../../src/engine/replica/mod.ts";
+import { ScheduleTable } from "../../../src/engine/topics/schedules.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { open } = Batcher.prototype;

@@ -2,26 +2,26 @@
 // that the clients reach, or a recovery under load.
 
 import { readFileSync } from "node:fs";
-import { ConsumerGroup } from "../../../src/broker/groups/consumer-group.ts";
-import { ConsumerRoster } from "../../../src/broker/groups/consumer-roster.ts";
-import { Coordinator } from "../../../src/broker/groups/coordinator.ts";
-import { GroupStore } from "../../../src/broker/groups/group-store.ts";
-import { KafkaCoordinator } from "../../../src/broker/groups/kafka-coordinator.ts";
-import { NO_PARTITIONS } from "../../../src/broker/groups/partition-sets.ts";
-import { KeyValues } from "../../../src/broker/kv/key-values.ts";
-import { Transactions } from "../../../src/broker/transactions.ts";
-import { KvState } from "../../../src/kv/mod.ts";
-import { KV_TUNING } from "../../../src/kv/tuning.ts";
-import { assert } from "../../../src/lib/assert.ts";
-import { OrderedAddresses } from "../../../src/lib/ordered-addresses.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import type { Manifest } from "../../../src/log/format/manifest.ts";
-import { LogHolds } from "../../../src/log/holds.ts";
-import { SegmentLog } from "../../../src/log/mod.ts";
-import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
-import type { TransactionKey } from "../../../src/model/transaction.ts";
-import { decodeIdState, encodeIdState } from "../../../src/model/transactional-id.ts";
-import { IdTable } from "../../../src/topics/id-table.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import { OrderedAddresses } from "../../../src/base/lib/ordered-addresses.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import type { TransactionKey } from "../../../src/base/model/transaction.ts";
+import { decodeIdState, encodeIdState } from "../../../src/base/model/transactional-id.ts";
+import { ConsumerGroup } from "../../../src/engine/broker/groups/consumer-group.ts";
+import { ConsumerRoster } from "../../../src/engine/broker/groups/consumer-roster.ts";
+import { Coordinator } from "../../../src/engine/broker/groups/coordinator.ts";
+import { GroupStore } from "../../../src/engine/broker/groups/group-store.ts";
+import { KafkaCoordinator } from "../../../src/engine/broker/groups/kafka-coordinator.ts";
+import { NO_PARTITIONS } from "../../../src/engine/broker/groups/partition-sets.ts";
+import { KeyValues } from "../../../src/engine/broker/kv/key-values.ts";
+import { Transactions } from "../../../src/engine/broker/transactions.ts";
+import { KvState } from "../../../src/engine/kv/mod.ts";
+import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
+import type { Manifest } from "../../../src/engine/log/format/manifest.ts";
+import { LogHolds } from "../../../src/engine/log/holds.ts";
+import { SegmentLog } from "../../../src/engine/log/mod.ts";
+import { ManifestOwner } from "../../../src/engine/log/upkeep/manifest-owner.ts";
+import { IdTable } from "../../../src/engine/topics/id-table.ts";
 import { BATCH_BUGS } from "./planted-batches.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
@@ -187,7 +187,7 @@ function plantStalePoint(): (() => void)[] {
 
 /** The rule is in private code, so every list passes its calls to a twin that is compiled from changed source. */
 function plantSparseBlocks(): (() => void)[] {
-  const path = new URL("../../../src/lib/ordered-addresses.ts", import.meta.url);
+  const path = new URL("../../../src/base/lib/ordered-addresses.ts", import.meta.url);
   const source = readFileSync(path, "utf8");
   const rule = " && this.#block === this.#blocks.length - 1;";
   assert(source.includes(rule), "The sorted list must have the rule that this bug removes");

@@ -1,7 +1,7 @@
 // Planted bugs in the time limits, rates and pauses of work queues.
 
-import { Rates } from "../../../src/broker/queues/rates.ts";
-import { MessageTable } from "../../../src/topics/message-table.ts";
+import { Rates } from "../../../src/engine/broker/queues/rates.ts";
+import { MessageTable } from "../../../src/engine/topics/message-table.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { allowed } = Rates.prototype;

@@ -1,33 +1,33 @@
 // Planted bugs in every node of a cluster, to prove that the simulation finds them. The production code has no switches
 // for them: this file replaces parts of a node or changes its incoming messages.
 
-import { Sequences } from "../../../src/broker/kafka/sequences.ts";
-import { QueueChanges } from "../../../src/broker/queues/queue-changes.ts";
-import { Settling } from "../../../src/broker/queues/settling.ts";
-import { packsOf } from "../../../src/bucket/backup/catalog.ts";
-import { Sweeper } from "../../../src/bucket/backup/sweeper.ts";
-import { PackReader } from "../../../src/bucket/packs/reader.ts";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { GrowingIndex } from "../../../src/log/format/offset-index.ts";
-import { SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
-import { visitEntries } from "../../../src/log/format/segment-scan.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { HELD, SETTLED } from "../../../src/base/model/queue-codec.ts";
+import { Sequences } from "../../../src/engine/broker/kafka/sequences.ts";
+import { QueueChanges } from "../../../src/engine/broker/queues/queue-changes.ts";
+import { Settling } from "../../../src/engine/broker/queues/settling.ts";
+import { packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
+import { Sweeper } from "../../../src/engine/bucket/backup/sweeper.ts";
+import { PackReader } from "../../../src/engine/bucket/packs/reader.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { GrowingIndex } from "../../../src/engine/log/format/offset-index.ts";
+import { SEGMENT_DATA_START } from "../../../src/engine/log/format/segment.ts";
+import { visitEntries } from "../../../src/engine/log/format/segment-scan.ts";
 import {
   type DiskCompletion,
   ENTRY_HEADER_BYTES,
   type HardState,
   newEntryHeader,
   readEntryHeader,
-} from "../../../src/log/mod.ts";
-import { HELD, SETTLED } from "../../../src/model/queue-codec.ts";
-import { type RaftMessage, step } from "../../../src/raft/mod.ts";
-import { CleanScan } from "../../../src/replica/clean-scan.ts";
-import { Intake } from "../../../src/replica/intake.ts";
-import type { Delivery, PeerHello, Replica, Transport } from "../../../src/replica/mod.ts";
-import { decodePeer, encodeRaft } from "../../../src/replica/peer-codec.ts";
-import { Pending } from "../../../src/replica/pending.ts";
-import { PeerPositions } from "../../../src/replica/positions.ts";
-import { ProducerTable } from "../../../src/topics/mod.ts";
+} from "../../../src/engine/log/mod.ts";
+import { type RaftMessage, step } from "../../../src/engine/raft/mod.ts";
+import { CleanScan } from "../../../src/engine/replica/clean-scan.ts";
+import { Intake } from "../../../src/engine/replica/intake.ts";
+import type { Delivery, PeerHello, Replica, Transport } from "../../../src/engine/replica/mod.ts";
+import { decodePeer, encodeRaft } from "../../../src/engine/replica/peer-codec.ts";
+import { Pending } from "../../../src/engine/replica/pending.ts";
+import { PeerPositions } from "../../../src/engine/replica/positions.ts";
+import { ProducerTable } from "../../../src/engine/topics/mod.ts";
 import type { SimDisk, SimDiskOptions } from "../../support/sim/disk.ts";
 import type { ClusterNode } from "./node.ts";
 import { isStall, STALLS, type StallBug } from "./planted-stalls.ts";

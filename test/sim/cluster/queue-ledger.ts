@@ -2,20 +2,20 @@
 // settlement, dead letter and redrive. It knows the rules, and nothing of how the leader decides. Each queue gets each record
 // once, and again only for a dead letter of its own or of a deleted queue; a reader by offset sees a second one only after the first was deleted.
 
-import { viewOf } from "../../../src/lib/bytes.ts";
-import type { EntryHeader } from "../../../src/log/mod.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
 import {
   COMMAND,
   type CommandCursor,
   type ControlCommand,
-} from "../../../src/model/command-codec.ts";
-import { GATHERS, type HeldMessage } from "../../../src/model/queue.ts";
+} from "../../../src/base/model/command-codec.ts";
+import { GATHERS, type HeldMessage } from "../../../src/base/model/queue.ts";
 import {
   heldMessageOf,
   messageOffsetOf,
   SETTLED,
   settledTagOf,
-} from "../../../src/model/queue-codec.ts";
+} from "../../../src/base/model/queue-codec.ts";
+import type { EntryHeader } from "../../../src/engine/log/mod.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerRecord, LedgerTopic } from "./ledger.ts";
 

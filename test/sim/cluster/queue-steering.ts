@@ -1,8 +1,8 @@
 // A simulated operator of work queues, who gives them time limits and rates, pauses them and discards their jobs.
 
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import type { QueueSettings } from "../../../src/model/queue.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import type { QueueSettings } from "../../../src/base/model/queue.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { ClusterNode } from "./node.ts";

@@ -1,9 +1,9 @@
 // Simulated workers of work queues. They lease messages, abandon some, settle others too late or twice, and redrive dead letters. Every reply must
 // agree with the committed log entries.
 
-import type { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import type { Settlement } from "../../../src/model/queue.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import type { Settlement } from "../../../src/base/model/queue.ts";
 import type { AppendOperation } from "../../support/judge/history.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";

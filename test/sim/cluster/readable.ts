@@ -1,6 +1,6 @@
 // What a reader of a simulated cluster may get beside transactions, according to the ledger.
 
-import { RecordCursor, type RecordSlice } from "../../../src/model/record.ts";
+import { RecordCursor, type RecordSlice } from "../../../src/base/model/record.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerPartition, LedgerRecord } from "./ledger.ts";
 

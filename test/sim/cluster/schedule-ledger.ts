@@ -1,14 +1,14 @@
 // A model of the schedules in a committed log. It follows the requests that leaders have accepted, finds due times by its own
 // arithmetic, and judges every record of the schedules' topics.
 
-import { decodeText, encodeText, viewOf } from "../../../src/lib/bytes.ts";
-import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/log/mod.ts";
-import { COMMAND, CommandCursor } from "../../../src/model/command-codec.ts";
-import { isShortKey, lengthened, shortKeyOf } from "../../../src/model/fired-timers.ts";
-import { KEYED_TABLE } from "../../../src/model/keyed-commands.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import { decodeRow, type ScheduleChange, type Timing } from "../../../src/model/schedule.ts";
-import type { TopicsState } from "../../../src/topics/mod.ts";
+import { decodeText, encodeText, viewOf } from "../../../src/base/lib/bytes.ts";
+import { COMMAND, CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { isShortKey, lengthened, shortKeyOf } from "../../../src/base/model/fired-timers.ts";
+import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { decodeRow, type ScheduleChange, type Timing } from "../../../src/base/model/schedule.ts";
+import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
+import type { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { claim } from "../shadow.ts";
 

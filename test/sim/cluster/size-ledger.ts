@@ -1,8 +1,8 @@
 // The sizes of a simulated cluster's partitions. They count the bytes of records, in whichever form the log has them.
 
-import type { ChunkData } from "../../../src/model/batches/whole.ts";
-import type { CommandCursor } from "../../../src/model/command-codec.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import type { ChunkData } from "../../../src/base/model/batches/whole.ts";
+import type { CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
 import { claim } from "../shadow.ts";
 import type { Ledger } from "./ledger.ts";
 import { isAborted } from "./readable.ts";

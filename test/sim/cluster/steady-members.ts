@@ -1,11 +1,11 @@
 // Simulated members of both protocols whose sessions outlast the simulation. Whatever a leader has told them holds with every
 // later leader, until one of them asks for a change: a change of leader alone rebalances no group.
 
-import type { Caller } from "../../../src/broker/groups/classic-protocol.ts";
-import type { Broker } from "../../../src/broker/mod.ts";
-import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE } from "../../../src/model/features.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import type { Caller } from "../../../src/engine/broker/groups/classic-protocol.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
 import { Course } from "./course.ts";
 import { EpochMembers } from "./epoch-members.ts";

@@ -1,12 +1,12 @@
 // Kafka's transactions according to the committed entries of a simulation. Their outcomes come from the states of their ids
 // alone, so that the ranges and the stable ends of the product are compared with something that does not use them.
 
-import type { Transactor } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { type Files, Salvage } from "../../../src/log/mod.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import { decodeIdState } from "../../../src/model/transactional-id.ts";
-import { abortedCountOf, releasedEndOf, type TopicsState } from "../../../src/topics/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { decodeIdState } from "../../../src/base/model/transactional-id.ts";
+import type { Transactor } from "../../../src/engine/broker/mod.ts";
+import { type Files, Salvage } from "../../../src/engine/log/mod.ts";
+import { abortedCountOf, releasedEndOf, type TopicsState } from "../../../src/engine/topics/mod.ts";
 import { claim } from "../shadow.ts";
 import type { Ledger, LedgerTopic } from "./ledger.ts";
 import type { Produce } from "./operations.ts";

@@ -3,20 +3,20 @@
 // middle of a transaction. Some requests arrive long after it has given up on them. The producers may be teams with one
 // name for their ids, whose tokens get wider.
 
-import type { Broker, TransactionError, Transactor } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { fail, type Result, succeed } from "../../../src/lib/result.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import { type EncodedBatch, emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { encodeHeaders } from "../../../src/model/record.ts";
-import { scopeOf } from "../../../src/model/scopes.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { fail, type Result, succeed } from "../../../src/base/lib/result.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
+import { scopeOf } from "../../../src/base/model/scopes.ts";
 import {
   decodeIdState,
   isSameRun,
   type ProducerEpoch,
-} from "../../../src/model/transactional-id.ts";
+} from "../../../src/base/model/transactional-id.ts";
+import type { Broker, TransactionError, Transactor } from "../../../src/engine/broker/mod.ts";
 import type { BatchBody } from "../../support/sim/batches.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";

@@ -2,14 +2,14 @@
 // repeated exactly. Each event affects one node. Afterwards, the simulation lets promises settle and checks the node.
 
 import { drainMicrotasks } from "bun:jsc";
-import { InvariantError } from "../../../src/lib/assert.ts";
-import { DamagedRecords, FatalError, LogReplaced } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { META_FILE } from "../../../src/log/format/metadata.ts";
-import { FileError, joinCluster, openIdentity } from "../../../src/log/mod.ts";
-import { type Membership, NO_JOINT_FIELDS } from "../../../src/model/cluster.ts";
-import { ColdFailure } from "../../../src/model/cold-reads.ts";
-import type { PeerAddress } from "../../../src/replica/ports.ts";
+import { InvariantError } from "../../../src/base/lib/assert.ts";
+import { DamagedRecords, FatalError, LogReplaced } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { type Membership, NO_JOINT_FIELDS } from "../../../src/base/model/cluster.ts";
+import { ColdFailure } from "../../../src/base/model/cold-reads.ts";
+import { META_FILE } from "../../../src/engine/log/format/metadata.ts";
+import { FileError, joinCluster, openIdentity } from "../../../src/engine/log/mod.ts";
+import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
 import { SimNetwork } from "../../support/sim/network.ts";
 import { isDamage } from "../faults.ts";

@@ -1,9 +1,9 @@
 // What a seed with small disks draws before it starts. Sizes and times have the proportions of production: a KiB stands for
 // a MiB, and 50 ms for a second. The headers of files keep their real size.
 
-import type { Prng } from "../../../src/lib/prng.ts";
-import { LOG_TUNING } from "../../../src/log/tuning.ts";
-import { reserveFor } from "../../../src/log/upkeep/space.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
+import { reserveFor } from "../../../src/engine/log/upkeep/space.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides } from "../features.ts";
 

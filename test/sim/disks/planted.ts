@@ -1,11 +1,11 @@
 // Bugs in the accounting of disk space, which the simulator must find.
 
-import { Compressor } from "../../../src/log/compression/compressor.ts";
-import { IncomingFiles } from "../../../src/log/healing/incoming-files.ts";
-import { DiskBytes, diskBytesOf } from "../../../src/log/mod.ts";
-import { LiveShares } from "../../../src/log/reclaim/live-share.ts";
-import { DiskSpace } from "../../../src/log/upkeep/space.ts";
-import { FEATURE } from "../../../src/model/features.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { Compressor } from "../../../src/engine/log/compression/compressor.ts";
+import { IncomingFiles } from "../../../src/engine/log/healing/incoming-files.ts";
+import { DiskBytes, diskBytesOf } from "../../../src/engine/log/mod.ts";
+import { LiveShares } from "../../../src/engine/log/reclaim/live-share.ts";
+import { DiskSpace } from "../../../src/engine/log/upkeep/space.ts";
 import { replace, type Stall } from "../cluster/replace.ts";
 import { only } from "../features.ts";
 import type { Findable } from "../search.ts";

@@ -1,17 +1,17 @@
 // One single-node cluster of a family that shares a simulated bucket.
 
-import { type Done, type NamedPacks, packsOf } from "../../../src/bucket/backup/catalog.ts";
-import { parseCheckpointKey, parseLogKey } from "../../../src/bucket/layout.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { type Done, type NamedPacks, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
+import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import {
   type Bucket,
   BucketService,
   type BucketSettings,
   BucketStatus,
-} from "../../../src/bucket/mod.ts";
-import type { BucketTuning } from "../../../src/bucket/tuning.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import type { LogLimits } from "../../../src/log/mod.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
+import type { LogLimits } from "../../../src/engine/log/mod.ts";
 import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
 import type { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, type TestClock } from "../../support/sim/node.ts";

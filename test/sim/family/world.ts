@@ -2,10 +2,18 @@
 // chains. No cluster may delete what the owner of a folder needs, and only an operator's word changes an owner.
 
 import { drainMicrotasks } from "bun:jsc";
-import { foldersOf } from "../../../src/bucket/backup/catalog.ts";
-import { recordHeir } from "../../../src/bucket/backup/heirs.ts";
-import { judgeBy } from "../../../src/bucket/backup/named-packs.ts";
-import { heirKey, parsePackKey, parseSignKey, windowKey } from "../../../src/bucket/layout.ts";
+import { decodeText } from "../../../src/base/lib/bytes.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { foldersOf } from "../../../src/engine/bucket/backup/catalog.ts";
+import { recordHeir } from "../../../src/engine/bucket/backup/heirs.ts";
+import { judgeBy } from "../../../src/engine/bucket/backup/named-packs.ts";
+import {
+  heirKey,
+  parsePackKey,
+  parseSignKey,
+  windowKey,
+} from "../../../src/engine/bucket/layout.ts";
 import {
   BUCKET_TUNING,
   type Bucket,
@@ -14,11 +22,8 @@ import {
   rangesOf,
   restoreFrom,
   takeOver,
-} from "../../../src/bucket/mod.ts";
-import { decodeText } from "../../../src/lib/bytes.ts";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { FileError } from "../../../src/log/mod.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import { FileError } from "../../../src/engine/log/mod.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";

@@ -1,8 +1,8 @@
 // A partition that ends in an aborted transaction, and a reader that moves its position only on records, as librdkafka does.
 
 import { deepStrictEqual, ok } from "node:assert";
-import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { type KafkaClient, only } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
 

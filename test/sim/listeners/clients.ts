@@ -1,11 +1,11 @@
 // Sends requests to the listeners of simulated nodes, and judges each reply.
 
 import * as v from "valibot";
-import { limits } from "../../../src/config/mod.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import type { Connection } from "../../../src/kafka/connection.ts";
-import { InvariantError } from "../../../src/lib/assert.ts";
-import { FEATURE } from "../../../src/model/features.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { InvariantError } from "../../../src/base/lib/assert.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import type { Connection } from "../../../src/server/kafka/connection.ts";
 import type { Trace } from "../trace.ts";
 import { TAIL_TOPIC } from "./aborted-tail.ts";
 import type { EventLoop } from "./event-loop.ts";

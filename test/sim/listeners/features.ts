@@ -1,8 +1,8 @@
 // The features that a seed of the listeners' simulation draws, and the requests and settings of each.
 
 import { createHmac } from "node:crypto";
-import type { Config } from "../../../src/config/mod.ts";
-import { isWrite, type Route } from "../../../src/http/route.ts";
+import type { Config } from "../../../src/base/config/mod.ts";
+import { isWrite, type Route } from "../../../src/server/http/route.ts";
 import { COMPRESSION } from "../compression.ts";
 import type { Weights } from "../features.ts";
 import type { HttpRequest } from "./http-requests.ts";

@@ -2,8 +2,8 @@
 
 import { toJsonSchema } from "@valibot/to-json-schema";
 import * as v from "valibot";
-import type { RouteDoc } from "../../../src/http/route.ts";
-import type { ParameterSchema } from "../../../src/http/schemas/check.ts";
+import type { RouteDoc } from "../../../src/server/http/route.ts";
+import type { ParameterSchema } from "../../../src/server/http/schemas/check.ts";
 import { escaped, kindOf, type Values } from "./values.ts";
 
 /** A request to a route. */

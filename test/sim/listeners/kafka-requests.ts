@@ -1,12 +1,12 @@
 // Draws requests of Kafka's protocol from their declarations, so that a new request or field is drawn without a change here.
 // A declaration shows its fields only to a reader, so the shape of a message is what its decoder makes of a reader of markers.
 
-import type { ALL_APIS } from "../../../src/kafka/protocol.ts";
-import { WHOLE_RECORDS_MIN } from "../../../src/kafka/tuning.ts";
-import type { Field } from "../../../src/kafka/wire/fields.ts";
-import { Malformed, WireReader } from "../../../src/kafka/wire/reader.ts";
-import { WireWriter } from "../../../src/kafka/wire/writer.ts";
-import { CODEC } from "../../../src/model/record.ts";
+import { CODEC } from "../../../src/base/model/record.ts";
+import type { ALL_APIS } from "../../../src/server/kafka/protocol.ts";
+import { WHOLE_RECORDS_MIN } from "../../../src/server/kafka/tuning.ts";
+import type { Field } from "../../../src/server/kafka/wire/fields.ts";
+import { Malformed, WireReader } from "../../../src/server/kafka/wire/reader.ts";
+import { WireWriter } from "../../../src/server/kafka/wire/writer.ts";
 import { encodeBatch } from "../../support/kafka-batch.ts";
 import { packLz4, packSnappy, portablePack } from "../../support/kafka-codecs.ts";
 import { kindOf, type Values } from "./values.ts";

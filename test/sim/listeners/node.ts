@@ -1,22 +1,22 @@
 // The listeners of one simulated process: HTTP's routes and Kafka's connections on the parts that they share, without sockets.
 
 import type { Socket } from "bun";
-import { type Broker, WAITING_BROKER } from "../../../src/broker/mod.ts";
-import { type Config, type KafkaConfig, loadConfig } from "../../../src/config/mod.ts";
-import { ErrorReplies } from "../../../src/http/errors.ts";
-import type { Route } from "../../../src/http/route.ts";
-import { allRoutes } from "../../../src/http/routes.ts";
-import { HttpStats } from "../../../src/http/stats.ts";
-import { Waiters } from "../../../src/http/waiters.ts";
-import { Connection } from "../../../src/kafka/connection.ts";
-import { KafkaListener } from "../../../src/kafka/mod.ts";
-import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
-import { LoopTrace } from "../../../src/lib/loop-trace.ts";
-import { fail } from "../../../src/lib/result.ts";
-import { refuse } from "../../../src/model/errors.ts";
-import { Monitor } from "../../../src/monitor/mod.ts";
-import type { QueryProcesses } from "../../../src/queries/mod.ts";
-import { Serving } from "../../../src/serving/mod.ts";
+import { type Config, type KafkaConfig, loadConfig } from "../../../src/base/config/mod.ts";
+import { type Logger, silentLogger } from "../../../src/base/lib/logger.ts";
+import { LoopTrace } from "../../../src/base/lib/loop-trace.ts";
+import { fail } from "../../../src/base/lib/result.ts";
+import { refuse } from "../../../src/base/model/errors.ts";
+import { type Broker, WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
+import type { QueryProcesses } from "../../../src/query/runner/mod.ts";
+import { ErrorReplies } from "../../../src/server/http/errors.ts";
+import type { Route } from "../../../src/server/http/route.ts";
+import { allRoutes } from "../../../src/server/http/routes.ts";
+import { HttpStats } from "../../../src/server/http/stats.ts";
+import { Waiters } from "../../../src/server/http/waiters.ts";
+import { Connection } from "../../../src/server/kafka/connection.ts";
+import { KafkaListener } from "../../../src/server/kafka/mod.ts";
+import { Monitor } from "../../../src/server/monitor/mod.ts";
+import { Serving } from "../../../src/server/serving/mod.ts";
 import { TOPICS } from "./values.ts";
 
 /** The configuration of a simulated node's listeners. */

@@ -4,10 +4,10 @@
 import { deepStrictEqual } from "node:assert";
 import { EventEmitter } from "node:events";
 import type { Socket } from "node:net";
-import { DESCRIBE_TRANSACTIONS } from "../../../src/kafka/admin/transactions.ts";
-import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
-import { DESCRIBE_GROUPS, LIST_GROUPS } from "../../../src/kafka/groups/directory.ts";
-import { OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
+import { DESCRIBE_TRANSACTIONS } from "../../../src/server/kafka/admin/transactions.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/server/kafka/groups/consumers.ts";
+import { DESCRIBE_GROUPS, LIST_GROUPS } from "../../../src/server/kafka/groups/directory.ts";
+import { OFFSET_FETCH } from "../../../src/server/kafka/groups/offsets.ts";
 import { commit, joining, member } from "../../suites/shares/scene.ts";
 import { KafkaClient } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";

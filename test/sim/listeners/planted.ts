@@ -1,15 +1,15 @@
 // Planted bugs that only an odd request reveals. Each was once in the product.
 
-import { KafkaGroups } from "../../../src/broker/groups/kafka-groups.ts";
-import { KafkaTransactions } from "../../../src/broker/kafka/kafka-transactions.ts";
-import { Queues } from "../../../src/broker/queues/queues.ts";
-import { Redrive } from "../../../src/broker/queues/redrive.ts";
-import { Transactions } from "../../../src/broker/transactions.ts";
-import { BatchWriter } from "../../../src/kafka/batches/batch-writer.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import { Leadership, type Term } from "../../../src/replica/leadership.ts";
-import { Grant } from "../../../src/serving/mod.ts";
-import { QueueTable } from "../../../src/topics/queues.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import { KafkaGroups } from "../../../src/engine/broker/groups/kafka-groups.ts";
+import { KafkaTransactions } from "../../../src/engine/broker/kafka/kafka-transactions.ts";
+import { Queues } from "../../../src/engine/broker/queues/queues.ts";
+import { Redrive } from "../../../src/engine/broker/queues/redrive.ts";
+import { Transactions } from "../../../src/engine/broker/transactions.ts";
+import { Leadership, type Term } from "../../../src/engine/replica/leadership.ts";
+import { QueueTable } from "../../../src/engine/topics/queues.ts";
+import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
+import { Grant } from "../../../src/server/serving/mod.ts";
 import type { Findable } from "../search.ts";
 import { LISTENER_FEATURES, type ListenerFeature } from "./features.ts";
 import { replace } from "./replace.ts";

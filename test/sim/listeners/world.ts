@@ -1,10 +1,10 @@
 // One seed of the listeners' simulation: three nodes get drawn requests while they crash, are cut off and re-sync.
 // Then the faults end, and every request must end, all work must stop, and all nodes must have the same state.
 
-import type { Config } from "../../../src/config/mod.ts";
-import { ALL_APIS } from "../../../src/kafka/protocol.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import type { Config } from "../../../src/base/config/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { ALL_APIS } from "../../../src/server/kafka/protocol.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { type SimMember, TICK_MS } from "../../support/sim/member.ts";
 import { waitFor } from "../../support/sim/requests.ts";

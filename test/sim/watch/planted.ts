@@ -1,9 +1,9 @@
 // Bugs in the reports of a backup, which the simulator must find.
 
-import { Backoff } from "../../../src/bucket/backoff.ts";
-import { Audit } from "../../../src/bucket/backup/audit.ts";
-import { Progress } from "../../../src/bucket/backup/progress.ts";
-import { Shipper } from "../../../src/bucket/backup/shipper.ts";
+import { Backoff } from "../../../src/engine/bucket/backoff.ts";
+import { Audit } from "../../../src/engine/bucket/backup/audit.ts";
+import { Progress } from "../../../src/engine/bucket/backup/progress.ts";
+import { Shipper } from "../../../src/engine/bucket/backup/shipper.ts";
 import { replace } from "../cluster/replace.ts";
 import type { Findable } from "../search.ts";
 

@@ -1,7 +1,7 @@
 // Tests of retention, health, metrics, documentation and administration.
 
 import { describe, expect, test } from "bun:test";
-import { ERRORS } from "../../../src/http/mod.ts";
+import { ERRORS } from "../../../src/server/http/mod.ts";
 import { type ContractClient, freshName } from "./client.ts";
 
 export function adminTests(client: () => ContractClient): void {

@@ -1,7 +1,7 @@
 // Tests of backups over HTTP: the stream is complete, and only a token for the whole node may read it.
 
 import { describe, expect, test } from "bun:test";
-import { type BackupHead, BackupParser } from "../../../src/log/backup/format.ts";
+import { type BackupHead, BackupParser } from "../../../src/engine/log/backup/format.ts";
 import type { ContractClient } from "./client.ts";
 
 const PATH = "/admin/backup";

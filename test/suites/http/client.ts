@@ -1,8 +1,8 @@
 // The client of the HTTP tests. It checks every JSON reply against the OpenAPI document of the server.
 
 import { expect } from "bun:test";
-import { ERRORS } from "../../../src/http/errors.ts";
-import type { ErrorCode } from "../../../src/model/errors.ts";
+import type { ErrorCode } from "../../../src/base/model/errors.ts";
+import { ERRORS } from "../../../src/server/http/errors.ts";
 import { OpenApi } from "../../support/judge/open-api.ts";
 import { waitUntil } from "../../support/process/node.ts";
 

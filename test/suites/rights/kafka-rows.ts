@@ -1,6 +1,6 @@
 // What each request of Kafka's protocol needs. A client sends the rows in this order, and some build on earlier replies.
 
-import { ALL_APIS } from "../../../src/kafka/protocol.ts";
+import { ALL_APIS } from "../../../src/server/kafka/protocol.ts";
 import type { KafkaClient } from "../../support/kafka.ts";
 import { encodeBatch } from "../../support/kafka-batch.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";

@@ -1,11 +1,11 @@
 // How team B fills the tables of groups and of Kafka's transactions.
 
 import { expect } from "bun:test";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
-import { LIST_GROUPS } from "../../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP, LEAVE_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/server/kafka/groups/consumers.ts";
+import { LIST_GROUPS } from "../../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP, LEAVE_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { INIT_PRODUCER_ID } from "../../../src/server/kafka/transactions.ts";
 import type { KafkaClient } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";
 import { waitUntil } from "../../support/process/node.ts";

@@ -2,8 +2,8 @@
 
 import { expect } from "bun:test";
 import { connect } from "node:net";
-import { FETCH } from "../../../src/kafka/fetch.ts";
-import type { SharedLimit } from "../../../src/model/shares.ts";
+import type { SharedLimit } from "../../../src/base/model/shares.ts";
+import { FETCH } from "../../../src/server/kafka/fetch.ts";
 import { type KafkaClient, requestFrame } from "../../support/kafka.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { type Row, type Scene, untilRefused } from "./scene.ts";

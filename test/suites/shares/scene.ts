@@ -1,10 +1,10 @@
 // Two teams on one node with a simulated disk, which serves HTTP and Kafka's protocol on loopback.
 
 import { expect } from "bun:test";
-import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT } from "../../../src/kafka/groups/offsets.ts";
-import { KafkaListener } from "../../../src/kafka/mod.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { OFFSET_COMMIT } from "../../../src/server/kafka/groups/offsets.ts";
+import { KafkaListener } from "../../../src/server/kafka/mod.ts";
 import { KafkaClient, only } from "../../support/kafka.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";

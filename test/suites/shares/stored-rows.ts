@@ -1,7 +1,7 @@
 // The tables of what is stored in topics and namespaces.
 
 import { expect } from "bun:test";
-import { CREATE_TOPICS } from "../../../src/kafka/admin/topics.ts";
+import { CREATE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
 import { deliver, HOOKS } from "../../support/hooks.ts";
 import { only } from "../../support/kafka.ts";
 import { waitUntil } from "../../support/process/node.ts";

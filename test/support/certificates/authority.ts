@@ -4,9 +4,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { certs } from "../../../src/cli/certs.ts";
-import { parseArguments } from "../../../src/cli/parse.ts";
-import type { ClusterConfig } from "../../../src/config/mod.ts";
+import type { ClusterConfig } from "../../../src/base/config/mod.ts";
+import { certs } from "../../../src/tools/cli/certs.ts";
+import { parseArguments } from "../../../src/tools/cli/parse.ts";
 import { recordedVoice } from "../process/output.ts";
 
 /** A certificate authority for tests, with its own directory. */

@@ -1,8 +1,8 @@
 // A variant of `ayder certs` whose node certificates expire after some seconds. Tests use it to go through a year of renewals in a
 // minute. Usage: `bun short-certs.ts SECONDS ARGUMENTS...`.
 
-import { certs } from "../../../src/cli/certs.ts";
-import { parseArguments } from "../../../src/cli/parse.ts";
+import { certs } from "../../../src/tools/cli/certs.ts";
+import { parseArguments } from "../../../src/tools/cli/parse.ts";
 import { recordedVoice } from "../process/output.ts";
 
 const DAY_S = 86_400;

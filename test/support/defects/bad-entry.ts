@@ -1,8 +1,8 @@
 // A planted bug: the leader logs a put into the namespace `bad` under an id that no namespace has, so that no node can apply
 // the entry. With `IGNORES_BAD_ENTRY`, this program passes over it, and acknowledges later entries. Preload this file.
 
-import { Namespaces } from "../../../src/broker/kv/namespaces.ts";
-import { KvState } from "../../../src/kv/mod.ts";
+import { Namespaces } from "../../../src/engine/broker/kv/namespaces.ts";
+import { KvState } from "../../../src/engine/kv/mod.ts";
 
 const BAD_ID = 999;
 

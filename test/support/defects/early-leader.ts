@@ -1,8 +1,8 @@
 // A cluster node with a planted bug: the leader acknowledges a write as synced by a majority when only the leader has it.
 // Run this file instead of `src/main.ts`. No setting of the product does this: such replies would say `synced:false`.
 
-import { Waiters } from "../../../src/http/waiters.ts";
-import { ClusterTransport } from "../../../src/peers/transport.ts";
+import { ClusterTransport } from "../../../src/adapters/peers/transport.ts";
+import { Waiters } from "../../../src/server/http/waiters.ts";
 
 /** Milliseconds by which the planted bug delays the leader's messages to its followers. */
 const LATE_MS = 30;

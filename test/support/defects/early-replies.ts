@@ -1,9 +1,9 @@
 // A node with a planted bug, for tests that must detect it: its disk reports a write as done before the write reaches the
 // kernel. Run this file instead of `src/main.ts`. No setting of the product does the same.
 
-import { UringDisk } from "../../../src/io/uring-disk.ts";
-import { WorkerDisk } from "../../../src/io/worker-disk.ts";
-import type { Disk, DiskCompletion } from "../../../src/log/mod.ts";
+import { UringDisk } from "../../../src/adapters/io/uring-disk.ts";
+import { WorkerDisk } from "../../../src/adapters/io/worker-disk.ts";
+import type { Disk, DiskCompletion } from "../../../src/engine/log/mod.ts";
 
 /** Milliseconds from the planted bug's early acknowledgement until the real disk write. */
 const LATE_MS = 20;

@@ -17,7 +17,7 @@ export async function syncless(): Promise<
 > {
   const { path, clean } = temporaryDirectory();
   const built = await Bun.build({
-    entrypoints: [join(ROOT, "src/main.ts"), join(ROOT, "src/io/disk-worker.ts")],
+    entrypoints: [join(ROOT, "src/main.ts"), join(ROOT, "src/adapters/io/disk-worker.ts")],
     outdir: path,
     naming: { entry: "[name].[ext]" },
     target: "bun",
@@ -34,7 +34,7 @@ export async function syncless(): Promise<
 
 function cut(build: Bun.PluginBuilder): void {
   for (const [name, places] of Object.entries(CUTS)) {
-    build.onLoad({ filter: new RegExp(`/src/io/${name}$`) }, async ({ path }) => {
+    build.onLoad({ filter: new RegExp(`/src/adapters/io/${name}$`) }, async ({ path }) => {
       let contents = await Bun.file(path).text();
       for (const [what, instead] of places) {
         if (!contents.includes(what)) throw new Error(`${name} has no ${what}`);

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { openDisk } from "../../../src/io/mod.ts";
+import { openDisk } from "../../../src/adapters/io/mod.ts";
 import type { DiskUnderTest } from "../../suites/disk.ts";
 
 /** Creates an empty temporary directory. `clean` removes it. */

@@ -1,37 +1,37 @@
 // Fuzz targets for the parsers of stored data: segments, archives, indexes, state files, the manifest, Raft state slots, backups and whole data
 // directories. No parser may accept damaged data that a checksum covers.
 
-import { FatalError } from "../../../src/lib/fatal.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
 import {
   type BackupHead,
   BackupParser,
   BackupWriter,
   partsOf,
-} from "../../../src/log/backup/format.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { FileError } from "../../../src/log/disk.ts";
-import { scanArchive } from "../../../src/log/format/archive.ts";
-import { parseFileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
+} from "../../../src/engine/log/backup/format.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
+import { scanArchive } from "../../../src/engine/log/format/archive.ts";
+import { parseFileName } from "../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
 import {
   decodeChecked,
   MANIFEST_FILE,
   META_FILE,
   readState,
   STATE_FILE,
-} from "../../../src/log/format/metadata.ts";
-import { IndexFile } from "../../../src/log/format/offset-index.ts";
+} from "../../../src/engine/log/format/metadata.ts";
+import { IndexFile } from "../../../src/engine/log/format/offset-index.ts";
 import {
   CHAIN_START,
   decodeSegmentHeader,
   ENTRY_HEADER_BYTES,
   SEGMENT_DATA_START,
-} from "../../../src/log/format/segment.ts";
-import { scanSegment } from "../../../src/log/format/segment-scan.ts";
-import { inspectLog } from "../../../src/log/inspect/inspect.ts";
-import { openIdentity } from "../../../src/log/recovery/identity.ts";
-import { recover } from "../../../src/log/recovery/recovery.ts";
-import { StateFileReader } from "../../../src/log/state/state-file.ts";
+} from "../../../src/engine/log/format/segment.ts";
+import { scanSegment } from "../../../src/engine/log/format/segment-scan.ts";
+import { inspectLog } from "../../../src/engine/log/inspect/inspect.ts";
+import { openIdentity } from "../../../src/engine/log/recovery/identity.ts";
+import { recover } from "../../../src/engine/log/recovery/recovery.ts";
+import { StateFileReader } from "../../../src/engine/log/state/state-file.ts";
 import { ByteFiles } from "../log/byte-files.ts";
 import { commitOne } from "../sim/commit.ts";
 import { SimNode, simDisk } from "../sim/node.ts";

@@ -1,18 +1,18 @@
 // The parsers of what Kafka's clients send, as targets of the fuzzer, and random records for them.
 
-import { readHeader } from "../../../src/kafka/batches/batch-check.ts";
-import { BatchWriter } from "../../../src/kafka/batches/batch-writer.ts";
-import { BatchRefused, errorsOf } from "../../../src/kafka/batches/refused.ts";
-import { StoredForm } from "../../../src/kafka/batches/stored-form.ts";
-import { ALL_APIS, decodeRequest } from "../../../src/kafka/protocol.ts";
-import { Dismissed } from "../../../src/kafka/stats.ts";
-import { Malformed, WireReader } from "../../../src/kafka/wire/reader.ts";
-import { unpackLz4 } from "../../../src/lib/lz4.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { unpackSnappy } from "../../../src/lib/snappy.ts";
-import { Unpacked } from "../../../src/lib/unpacked.ts";
-import { AT } from "../../../src/model/batches/layout.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { unpackLz4 } from "../../../src/base/lib/lz4.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { unpackSnappy } from "../../../src/base/lib/snappy.ts";
+import { Unpacked } from "../../../src/base/lib/unpacked.ts";
+import { AT } from "../../../src/base/model/batches/layout.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { readHeader } from "../../../src/server/kafka/batches/batch-check.ts";
+import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
+import { BatchRefused, errorsOf } from "../../../src/server/kafka/batches/refused.ts";
+import { StoredForm } from "../../../src/server/kafka/batches/stored-form.ts";
+import { ALL_APIS, decodeRequest } from "../../../src/server/kafka/protocol.ts";
+import { Dismissed } from "../../../src/server/kafka/stats.ts";
+import { Malformed, WireReader } from "../../../src/server/kafka/wire/reader.ts";
 import { requestFrame } from "../kafka.ts";
 import { decodeBatches, encodeBatch, type KafkaRecord, seal } from "../kafka-batch.ts";
 import { packLz4, packSnappy } from "../kafka-codecs.ts";

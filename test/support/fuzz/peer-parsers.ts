@@ -1,20 +1,20 @@
 // Fuzz targets for the parsers of data from other nodes: the handshake, frames, Raft and cluster messages, commands and records.
 
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { CHAIN_START } from "../../../src/log/format/segment.ts";
-import { aloneAs } from "../../../src/model/cluster.ts";
-import { CommandCursor, putCommand } from "../../../src/model/command-codec.ts";
-import { FrameKey } from "../../../src/peers/frame.ts";
+import { FrameKey } from "../../../src/adapters/peers/frame.ts";
 import {
   DiallerHandshake,
   type HandshakeInput,
   ListenerHandshake,
-} from "../../../src/peers/handshake.ts";
-import { encodeWord, WordReader } from "../../../src/peers/hello.ts";
-import { ClusterKey } from "../../../src/peers/keys.ts";
-import { MessageReader } from "../../../src/peers/message-reader.ts";
-import { Outbox } from "../../../src/peers/outbox.ts";
-import { decodeMessage, encodeMessage, type RaftMessage } from "../../../src/raft/mod.ts";
+} from "../../../src/adapters/peers/handshake.ts";
+import { encodeWord, WordReader } from "../../../src/adapters/peers/hello.ts";
+import { ClusterKey } from "../../../src/adapters/peers/keys.ts";
+import { MessageReader } from "../../../src/adapters/peers/message-reader.ts";
+import { Outbox } from "../../../src/adapters/peers/outbox.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { aloneAs } from "../../../src/base/model/cluster.ts";
+import { CommandCursor, putCommand } from "../../../src/base/model/command-codec.ts";
+import { CHAIN_START } from "../../../src/engine/log/format/segment.ts";
+import { decodeMessage, encodeMessage, type RaftMessage } from "../../../src/engine/raft/mod.ts";
 import {
   decodePeer,
   encodeControl,
@@ -22,7 +22,7 @@ import {
   encodePieceHead,
   encodeRaft,
   encodeRecordsHead,
-} from "../../../src/replica/peer-codec.ts";
+} from "../../../src/engine/replica/peer-codec.ts";
 import { encodeEntry } from "../log/segment-builder.ts";
 import type { ParserTarget } from "./parsers.ts";
 

@@ -1,7 +1,7 @@
 // Checks of every reply during a fuzzing run: it has a documented format and belongs to its request.
 
-import { ERRORS } from "../../../src/http/errors.ts";
-import { ERROR_CODES, type ErrorCode } from "../../../src/model/errors.ts";
+import { ERROR_CODES, type ErrorCode } from "../../../src/base/model/errors.ts";
+import { ERRORS } from "../../../src/server/http/errors.ts";
 import { type FuzzRequest, MARKER } from "./requests.ts";
 import type { WireReply } from "./wire.ts";
 

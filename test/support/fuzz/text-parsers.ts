@@ -3,21 +3,21 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { deflateRawSync } from "node:zlib";
-import { loadConfig } from "../../../src/config/mod.ts";
-import { parseTokens } from "../../../src/config/tokens.ts";
-import { parseNodes } from "../../../src/config/topology.ts";
-import { splitLines } from "../../../src/http/body/ndjson.ts";
-import { keyPlaceOf } from "../../../src/http/key-path.ts";
-import { ProduceQuery, readProduceQuery } from "../../../src/http/routes/produce-query.ts";
-import { checkJson, checkQuery } from "../../../src/http/schemas/check.ts";
-import * as keys from "../../../src/http/schemas/keys.ts";
-import * as requests from "../../../src/http/schemas/requests.ts";
-import * as streams from "../../../src/http/schemas/streams.ts";
-import { parseExactJson, parseJson, writeJson } from "../../../src/lib/json.ts";
-import { inflate } from "../../../src/queries/child/inflate.ts";
-import { DecodeError } from "../../../src/streams/decode/decoder.ts";
-import { Decoders } from "../../../src/streams/decode/make.ts";
-import { unsnap } from "../../../src/streams/decode/snappy.ts";
+import { loadConfig } from "../../../src/base/config/mod.ts";
+import { parseTokens } from "../../../src/base/config/tokens.ts";
+import { parseNodes } from "../../../src/base/config/topology.ts";
+import { parseExactJson, parseJson, writeJson } from "../../../src/base/lib/json.ts";
+import { DecodeError } from "../../../src/query/operators/decode/decoder.ts";
+import { Decoders } from "../../../src/query/operators/decode/make.ts";
+import { unsnap } from "../../../src/query/operators/decode/snappy.ts";
+import { inflate } from "../../../src/query/runner/child/inflate.ts";
+import { splitLines } from "../../../src/server/http/body/ndjson.ts";
+import { keyPlaceOf } from "../../../src/server/http/key-path.ts";
+import { ProduceQuery, readProduceQuery } from "../../../src/server/http/routes/produce-query.ts";
+import { checkJson, checkQuery } from "../../../src/server/http/schemas/check.ts";
+import * as keys from "../../../src/server/http/schemas/keys.ts";
+import * as requests from "../../../src/server/http/schemas/requests.ts";
+import * as streams from "../../../src/server/http/schemas/streams.ts";
 import type { ParserTarget } from "./parsers.ts";
 
 const bytesOf = (text: string): Uint8Array => new Uint8Array(Buffer.from(text));

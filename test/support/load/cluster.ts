@@ -3,7 +3,7 @@
 // writes with an unknown outcome if these have an idempotency key. `LogOracle` checks the acknowledged writes, and the history
 // of all operations must be linearizable.
 
-import type { Prng } from "../../../src/lib/prng.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
 import { type AppendOperation, checkHistory, type Operation } from "../judge/history.ts";
 import { LogOracle, recordValues } from "../judge/log-oracle.ts";
 import type { Cluster, ClusterNode } from "../process/cluster.ts";

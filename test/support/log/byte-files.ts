@@ -1,6 +1,6 @@
 // A data directory in memory, for tests that read damaged files. It is cheap to copy and checks file sizes like a disk.
 
-import { FileError, type Files } from "../../../src/log/disk.ts";
+import { FileError, type Files } from "../../../src/engine/log/disk.ts";
 
 export class ByteFiles implements Files {
   readonly #files: Map<string, Uint8Array>;

@@ -1,13 +1,13 @@
 // A log on a simulated disk with the state files that follow from it, for tests of state files.
 
-import { Prng } from "../../../src/lib/prng.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { scanSegment } from "../../../src/log/format/segment-scan.ts";
-import { deriveSegment } from "../../../src/log/state/derive.ts";
-import { mergeBase } from "../../../src/log/state/merge.ts";
-import { StateFileReader } from "../../../src/log/state/state-file.ts";
-import type { Applier } from "../../../src/replica/apply.ts";
-import { TopicsState } from "../../../src/topics/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { scanSegment } from "../../../src/engine/log/format/segment-scan.ts";
+import { deriveSegment } from "../../../src/engine/log/state/derive.ts";
+import { mergeBase } from "../../../src/engine/log/state/merge.ts";
+import { StateFileReader } from "../../../src/engine/log/state/state-file.ts";
+import type { Applier } from "../../../src/engine/replica/apply.ts";
+import { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, SegmentBuilder } from "./segment-builder.ts";
 

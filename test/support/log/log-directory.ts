@@ -1,14 +1,15 @@
 // Creates data directories as a node leaves them, for tests of recovery.
 
-import { Prng } from "../../../src/lib/prng.ts";
-import type { Files } from "../../../src/log/disk.ts";
-import { FORMAT_VERSION, fileName } from "../../../src/log/format/files.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { aloneAs } from "../../../src/base/model/cluster.ts";
+import type { Files } from "../../../src/engine/log/disk.ts";
+import { FORMAT_VERSION, fileName } from "../../../src/engine/log/format/files.ts";
 import {
   EMPTY_MANIFEST,
   type Manifest,
   readManifest,
   type SealedSegment,
-} from "../../../src/log/format/manifest.ts";
+} from "../../../src/engine/log/format/manifest.ts";
 import {
   encodeChecked,
   encodeStateSlot,
@@ -18,12 +19,11 @@ import {
   STATE_FILE,
   STATE_SLOT_BYTES,
   stateSlotPosition,
-} from "../../../src/log/format/metadata.ts";
-import { encodeSegmentHeader } from "../../../src/log/format/segment.ts";
-import { openIdentity } from "../../../src/log/recovery/identity.ts";
-import { type RecoveredLog, recover } from "../../../src/log/recovery/recovery.ts";
-import { replaceFile } from "../../../src/log/run-job.ts";
-import { aloneAs } from "../../../src/model/cluster.ts";
+} from "../../../src/engine/log/format/metadata.ts";
+import { encodeSegmentHeader } from "../../../src/engine/log/format/segment.ts";
+import { openIdentity } from "../../../src/engine/log/recovery/identity.ts";
+import { type RecoveredLog, recover } from "../../../src/engine/log/recovery/recovery.ts";
+import { replaceFile } from "../../../src/engine/log/run-job.ts";
 import { SimDirectory } from "../sim/directory.ts";
 import { CLUSTER_ID, type SegmentBuilder } from "./segment-builder.ts";
 

@@ -1,9 +1,12 @@
 // Builds segment files byte by byte, in the format that a node writes, for tests of recovery.
 
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import type { Files } from "../../../src/log/disk.ts";
-import { fileName } from "../../../src/log/format/files.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import { putChunk } from "../../../src/base/model/chunk-codec.ts";
+import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../src/base/model/command-codec.ts";
+import { putRecord, recordSize } from "../../../src/base/model/record.ts";
+import type { Files } from "../../../src/engine/log/disk.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
 import {
   CHAIN_START,
   type ChainEnd,
@@ -16,10 +19,7 @@ import {
   putFrame,
   SEGMENT_DATA_START,
   sealEntry,
-} from "../../../src/log/format/segment.ts";
-import { putChunk } from "../../../src/model/chunk-codec.ts";
-import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../src/model/command-codec.ts";
-import { putRecord, recordSize } from "../../../src/model/record.ts";
+} from "../../../src/engine/log/format/segment.ts";
 
 /** The content of one log entry that a test writes to a segment. */
 export interface EntryParts {

@@ -6,7 +6,7 @@ import type {
   PeerHello,
   PeerLink,
   Transport,
-} from "../../../src/replica/ports.ts";
+} from "../../../src/engine/replica/ports.ts";
 
 export class TappedTransport implements Transport {
   readonly inner: Transport;

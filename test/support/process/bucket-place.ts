@@ -1,6 +1,6 @@
 // A prefix in a MinIO bucket with a directory for data, and the commands that tests run on them.
 
-import { listAll } from "../../../src/bucket/port.ts";
+import { listAll } from "../../../src/engine/bucket/port.ts";
 import { temporaryDirectory } from "../disk/real-disk.ts";
 import type { Minio } from "./minio.ts";
 import { runCommand, startNode, waitUntil } from "./node.ts";

@@ -2,7 +2,7 @@
 
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { type CertificateAuthority, makeAuthority } from "../certificates/authority.ts";
 import { temporaryDirectory } from "../disk/real-disk.ts";
 import type { Reply, ReplyFields } from "./cluster-client.ts";

@@ -10,10 +10,10 @@ import {
   writeSync,
 } from "node:fs";
 import { join } from "node:path";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { manifestOf } from "../../../src/log/format/manifest.ts";
-import { decodeChecked, encodeChecked } from "../../../src/log/format/metadata.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { manifestOf } from "../../../src/engine/log/format/manifest.ts";
+import { decodeChecked, encodeChecked } from "../../../src/engine/log/format/metadata.ts";
 import {
   decodeSegmentHeader,
   FRAME_BYTES,
@@ -22,7 +22,7 @@ import {
   readEntryHeader,
   readFrame,
   SEGMENT_DATA_START,
-} from "../../../src/log/format/segment.ts";
+} from "../../../src/engine/log/format/segment.ts";
 
 /** A hash of every file in a directory. The lock file is left out, because `ayder` commands that only read also write it. */
 export function snapshot(dataDir: string): Readonly<Record<string, string>> {

@@ -1,7 +1,7 @@
 // Draws how many HTTP threads each node of a test cluster has, because a node with four processors starts them by default.
 
 import { relative } from "node:path";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 
 const THREADS_MAX = 2;
 /** How many clusters each test file has started. */

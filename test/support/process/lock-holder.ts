@@ -1,8 +1,8 @@
 // Child process of the lock test: locks the directory in its first argument, prints the result, and keeps the lock until
 // stdin closes.
 
-import { lockDirectory } from "../../../src/io/mod.ts";
-import { FatalError } from "../../../src/lib/fatal.ts";
+import { lockDirectory } from "../../../src/adapters/io/mod.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
 
 try {
   const { guard } = lockDirectory(process.argv[2] ?? "");

@@ -1,8 +1,8 @@
 // Runs MinIO on loopback, as the real bucket of tests. `.ci/run` installs it.
 
 import { AwsClient } from "aws4fetch";
-import type { Bucket } from "../../../src/bucket/mod.ts";
-import { openBucket } from "../../../src/s3/mod.ts";
+import { openBucket } from "../../../src/adapters/s3/mod.ts";
+import type { Bucket } from "../../../src/engine/bucket/mod.ts";
 import { hasTools } from "../available.ts";
 import { temporaryDirectory } from "../disk/real-disk.ts";
 import { freePorts, loopbackNetwork } from "./network.ts";

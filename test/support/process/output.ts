@@ -1,6 +1,6 @@
 // Records the output of a CLI command for a test.
 
-import { styleOf, type Voice } from "../../../src/cli/terminal.ts";
+import { styleOf, type Voice } from "../../../src/tools/cli/terminal.ts";
 
 /** Recorded lines of stdout and stderr. */
 export interface RecordedVoice extends Voice {

@@ -1,8 +1,8 @@
 // A producer's batch as Kafka's listener hands it to the broker.
 
-import { readHeader } from "../../../src/kafka/batches/batch-check.ts";
-import { StoredForm } from "../../../src/kafka/batches/stored-form.ts";
-import type { EncodedBatch } from "../../../src/model/produce.ts";
+import type { EncodedBatch } from "../../../src/base/model/produce.ts";
+import { readHeader } from "../../../src/server/kafka/batches/batch-check.ts";
+import { StoredForm } from "../../../src/server/kafka/batches/stored-form.ts";
 import { encodeBatch, type KafkaRecord } from "../kafka-batch.ts";
 import { portablePack } from "../kafka-codecs.ts";
 

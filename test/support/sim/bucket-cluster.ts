@@ -1,5 +1,8 @@
 // A simulated cluster whose nodes run the real work with one simulated bucket.
 
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import type { Problem } from "../../../src/base/model/vitals.ts";
 import {
   BUCKET_TUNING,
   type Bucket,
@@ -10,14 +13,11 @@ import {
   explainDenial,
   rangesOf,
   restoreFrom,
-} from "../../../src/bucket/mod.ts";
-import type { BucketTuning } from "../../../src/bucket/tuning.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { FileError } from "../../../src/log/mod.ts";
-import type { Problem } from "../../../src/model/vitals.ts";
-import { problemsOfBucket } from "../../../src/monitor/bucket-problems.ts";
-import type { NodeOptions } from "../../../src/node/mod.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
+import type { NodeOptions } from "../../../src/engine/lifecycle/mod.ts";
+import { FileError } from "../../../src/engine/log/mod.ts";
+import { problemsOfBucket } from "../../../src/server/monitor/bucket-problems.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import { SimCluster, type SimClusterOptions } from "./cluster.ts";
 import { SimDirectory } from "./directory.ts";

@@ -1,14 +1,14 @@
 // A simulated single node with all its work on a simulated bucket: backups, packs and deletions.
 
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 import {
   BUCKET_TUNING,
   BucketService,
   type BucketSettings,
   BucketStatus,
-} from "../../../src/bucket/mod.ts";
-import type { BucketTuning } from "../../../src/bucket/tuning.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import type { SimNode } from "./node.ts";
 

@@ -1,7 +1,7 @@
 // A test helper that commits a consumer group's offset for one partition.
 
-import type { Broker } from "../../../src/broker/mod.ts";
-import { succeed } from "../../../src/lib/result.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 
 type Request = Parameters<Broker["commit"]>[0];
 type Committed = Extract<

@@ -2,9 +2,9 @@
 // that, a crash keeps or loses each creation, rename and deletion. A later change of a name survives only if the earlier
 // ones did.
 
-import { assert } from "../../../src/lib/assert.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import { FileError, type Files } from "../../../src/log/disk.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import { FileError, type Files } from "../../../src/engine/log/disk.ts";
 import { SimFile, type Survival } from "./file.ts";
 
 /** Thrown to simulate a power failure inside a file operation. Production code never catches it. */

@@ -5,19 +5,19 @@ import {
   type MeasuredDisk,
   SYNC_LATENCY_BOUNDS_US,
   slabBytes,
-} from "../../../src/io/measured-disk.ts";
-import { assert } from "../../../src/lib/assert.ts";
-import { isZero } from "../../../src/lib/bytes.ts";
-import { Histogram } from "../../../src/lib/histogram.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+} from "../../../src/adapters/io/measured-disk.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import { isZero } from "../../../src/base/lib/bytes.ts";
+import { Histogram } from "../../../src/base/lib/histogram.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
 import {
   type DiskCompletion,
   type DiskFile,
   FileError,
   type FileErrorKind,
-} from "../../../src/log/disk.ts";
-import type { DiskJob } from "../../../src/log/jobs.ts";
-import { runJob } from "../../../src/log/run-job.ts";
+} from "../../../src/engine/log/disk.ts";
+import type { DiskJob } from "../../../src/engine/log/jobs.ts";
+import { runJob } from "../../../src/engine/log/run-job.ts";
 import { SimCrash, SimDirectory } from "./directory.ts";
 import type { SimFile } from "./file.ts";
 

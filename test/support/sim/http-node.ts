@@ -1,17 +1,17 @@
 // A node on a simulated disk that serves HTTP on a free port. Real requests and real time control it.
 
-import { NodeProbe } from "../../../src/broker/mod.ts";
-import { WAITING_BROKER } from "../../../src/broker/waiting-broker.ts";
-import { limits, loadConfig, memoryPlanOf } from "../../../src/config/mod.ts";
-import { HttpServer } from "../../../src/http/mod.ts";
-import { Listener } from "../../../src/io/mod.ts";
-import { type Logger, silentLogger } from "../../../src/lib/logger.ts";
-import { createHaMetrics, createMetrics } from "../../../src/metrics/mod.ts";
-import { type Refusal, refuse } from "../../../src/model/errors.ts";
-import { Monitor } from "../../../src/monitor/mod.ts";
-import { QueryProcesses } from "../../../src/queries/query-processes.ts";
-import { ALONE } from "../../../src/replica/mod.ts";
-import { Serving } from "../../../src/serving/serving.ts";
+import { Listener } from "../../../src/adapters/io/mod.ts";
+import { limits, loadConfig, memoryPlanOf } from "../../../src/base/config/mod.ts";
+import { type Logger, silentLogger } from "../../../src/base/lib/logger.ts";
+import { type Refusal, refuse } from "../../../src/base/model/errors.ts";
+import { NodeProbe } from "../../../src/engine/broker/mod.ts";
+import { WAITING_BROKER } from "../../../src/engine/broker/waiting-broker.ts";
+import { ALONE } from "../../../src/engine/replica/mod.ts";
+import { QueryProcesses } from "../../../src/query/runner/query-processes.ts";
+import { HttpServer } from "../../../src/server/http/mod.ts";
+import { createHaMetrics, createMetrics } from "../../../src/server/metrics/mod.ts";
+import { Monitor } from "../../../src/server/monitor/mod.ts";
+import { Serving } from "../../../src/server/serving/serving.ts";
 import { program } from "../process/node.ts";
 import type { SimDisk } from "./disk.ts";
 import { SimNode, type SimNodeOptions, simDisk, TestClock } from "./node.ts";

@@ -1,6 +1,6 @@
 // A simulated node with a work queue, for the tests of queues.
 
-import type { QueueSettings, SettlementOutcome } from "../../../src/model/queue.ts";
+import type { QueueSettings, SettlementOutcome } from "../../../src/base/model/queue.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "./node.ts";
 
 export const QUEUE = { topic: "jobs", group: "g" };

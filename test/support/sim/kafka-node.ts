@@ -1,15 +1,15 @@
 // Calls the Kafka listener's handlers on a simulated node, without a connection.
 
-import type { ConnectionCall } from "../../../src/kafka/api.ts";
-import { FETCH } from "../../../src/kafka/fetch.ts";
-import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
-import { PRODUCE } from "../../../src/kafka/produce.ts";
-import { SharedRanges } from "../../../src/kafka/shared-ranges.ts";
-import { KafkaStats } from "../../../src/kafka/stats.ts";
-import type { WaitingWrite } from "../../../src/kafka/writes.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import type { EncodedBatch } from "../../../src/model/produce.ts";
-import type { Serving } from "../../../src/serving/serving.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import type { EncodedBatch } from "../../../src/base/model/produce.ts";
+import type { ConnectionCall } from "../../../src/server/kafka/api.ts";
+import { FETCH } from "../../../src/server/kafka/fetch.ts";
+import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
+import { PRODUCE } from "../../../src/server/kafka/produce.ts";
+import { SharedRanges } from "../../../src/server/kafka/shared-ranges.ts";
+import { KafkaStats } from "../../../src/server/kafka/stats.ts";
+import type { WaitingWrite } from "../../../src/server/kafka/writes.ts";
+import type { Serving } from "../../../src/server/serving/serving.ts";
 import { ADMIN_GRANT } from "../grant.ts";
 import { only } from "../kafka.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "./node.ts";

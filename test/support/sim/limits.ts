@@ -1,7 +1,7 @@
 // Limits and helpers that all simulated nodes share.
 
-import { assert } from "../../../src/lib/assert.ts";
-import type { LiveNode, Node } from "../../../src/node/mod.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import type { LiveNode, Node } from "../../../src/engine/lifecycle/mod.ts";
 
 /** The limits of a simulated node's broker. */
 export const BROKER_LIMITS = {

@@ -1,6 +1,10 @@
 // Damage to chosen entries of a log.
 
-import { newEntryHeader, readEntryHeader, verifyEntry } from "../../../src/log/format/segment.ts";
+import {
+  newEntryHeader,
+  readEntryHeader,
+  verifyEntry,
+} from "../../../src/engine/log/format/segment.ts";
 import type { SimNode } from "./node.ts";
 
 /** Damages the entries with these indexes, and removes the tables of their files. */

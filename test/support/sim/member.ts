@@ -1,17 +1,17 @@
 // A node of a simulated cluster and all its restarts: the production class `Node` on a simulated disk and network.
 
-import { type Broker, NodeProbe } from "../../../src/broker/mod.ts";
-import type { Logger } from "../../../src/lib/logger.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
-import type { LogLimits } from "../../../src/log/mod.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
-import type { ProduceSink } from "../../../src/model/produce.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import type { Shares } from "../../../src/model/shares.ts";
-import { Node } from "../../../src/node/mod.ts";
-import type { Clock, Replica } from "../../../src/replica/mod.ts";
-import type { PeerAddress } from "../../../src/replica/ports.ts";
+import type { Logger } from "../../../src/base/lib/logger.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import type { ProduceSink } from "../../../src/base/model/produce.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import type { Shares } from "../../../src/base/model/shares.ts";
+import { type Broker, NodeProbe } from "../../../src/engine/broker/mod.ts";
+import { Node } from "../../../src/engine/lifecycle/mod.ts";
+import type { LogLimits } from "../../../src/engine/log/mod.ts";
+import type { Clock, Replica } from "../../../src/engine/replica/mod.ts";
+import type { PeerAddress } from "../../../src/engine/replica/ports.ts";
 import { TappedTransport } from "../peers/tapped-transport.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { SimDirectory } from "./directory.ts";

@@ -2,15 +2,15 @@
 // with `advance`. The seed determines every fault. A connection behaves like TCP: it loses, duplicates and reorders
 // nothing within one priority. When it breaks, all messages after some point are lost.
 
-import { assert } from "../../../src/lib/assert.ts";
-import type { Prng } from "../../../src/lib/prng.ts";
+import { assert } from "../../../src/base/lib/assert.ts";
+import type { Prng } from "../../../src/base/lib/prng.ts";
 import type {
   Delivery,
   PeerAddress,
   PeerHello,
   PeerLink,
   Transport,
-} from "../../../src/replica/ports.ts";
+} from "../../../src/engine/replica/ports.ts";
 
 /** Options of a simulated network. */
 export interface SimNetworkOptions {

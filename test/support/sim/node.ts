@@ -2,19 +2,19 @@
 // operations.
 
 import { drainMicrotasks } from "bun:jsc";
-import type { Broker } from "../../../src/broker/mod.ts";
-import type { RocketLimits } from "../../../src/broker/rocket/ring.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import type { Result } from "../../../src/lib/result.ts";
-import type { LogLimits } from "../../../src/log/mod.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import type { ProduceSink } from "../../../src/model/produce.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import type { Shares } from "../../../src/model/shares.ts";
-import type { NodeTuning } from "../../../src/node/mod.ts";
-import { Node } from "../../../src/node/mod.ts";
-import { noPeers, type Replica } from "../../../src/replica/mod.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import type { ProduceSink } from "../../../src/base/model/produce.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import type { Shares } from "../../../src/base/model/shares.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
+import type { RocketLimits } from "../../../src/engine/broker/rocket/ring.ts";
+import type { NodeTuning } from "../../../src/engine/lifecycle/mod.ts";
+import { Node } from "../../../src/engine/lifecycle/mod.ts";
+import type { LogLimits } from "../../../src/engine/log/mod.ts";
+import { noPeers, type Replica } from "../../../src/engine/replica/mod.ts";
 import { SimDisk, type SimDiskOptions } from "./disk.ts";
 import { BROKER_LIMITS, liveOf } from "./limits.ts";
 import { type ProduceFields, produceRequest, waitFor } from "./requests.ts";

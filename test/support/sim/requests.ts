@@ -1,6 +1,6 @@
 // Requests to the broker of a simulated node and their replies, for a single node and for a member of a cluster.
 
-import type { ProduceRequest } from "../../../src/model/produce.ts";
+import type { ProduceRequest } from "../../../src/base/model/produce.ts";
 
 /** A simulated node or cluster. */
 interface Simulation {

@@ -1,14 +1,18 @@
 // A simulated single node that moves its old records to a simulated bucket. It takes no backups.
 
-import { markerKey } from "../../../src/bucket/layout.ts";
-import { BUCKET_TUNING, type BucketSettings, BucketStatus } from "../../../src/bucket/mod.ts";
-import { PackExpiry } from "../../../src/bucket/packs/expiry.ts";
-import { PackFinder } from "../../../src/bucket/packs/finder.ts";
-import { PackReader } from "../../../src/bucket/packs/reader.ts";
-import { Rounds } from "../../../src/bucket/packs/rounds.ts";
-import type { BucketTuning } from "../../../src/bucket/tuning.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { markerKey } from "../../../src/engine/bucket/layout.ts";
+import {
+  BUCKET_TUNING,
+  type BucketSettings,
+  BucketStatus,
+} from "../../../src/engine/bucket/mod.ts";
+import { PackExpiry } from "../../../src/engine/bucket/packs/expiry.ts";
+import { PackFinder } from "../../../src/engine/bucket/packs/finder.ts";
+import { PackReader } from "../../../src/engine/bucket/packs/reader.ts";
+import { Rounds } from "../../../src/engine/bucket/packs/rounds.ts";
+import type { BucketTuning } from "../../../src/engine/bucket/tuning.ts";
 import { SIM_ZSTD, SimBucket } from "./bucket.ts";
 import type { SimNode } from "./node.ts";
 

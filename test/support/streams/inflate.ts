@@ -1,8 +1,8 @@
 // Record decoders for tests, with the same decompression functions as in the server.
 
 import { inflateRawSync, zstdDecompressSync } from "node:zlib";
-import { Decoders } from "../../../src/streams/decode/make.ts";
-import type { Fields } from "../../../src/streams/mod.ts";
+import { Decoders } from "../../../src/query/operators/decode/make.ts";
+import type { Fields } from "../../../src/query/operators/mod.ts";
 
 export const makeDecoders = (): Decoders =>
   new Decoders({

@@ -2,7 +2,7 @@
 // and records to compare them with the real ones. Numbers are small, so that doubles are exact.
 
 import fc from "fast-check";
-import type { Fields, Value } from "../../../src/streams/compare.ts";
+import type { Fields, Value } from "../../../src/query/operators/compare.ts";
 import type { TimedRecord } from "./run.ts";
 
 const FIELDS = ["a", "b", "c"] as const;

@@ -9,7 +9,7 @@ import {
   type StreamLimits,
   type StreamRecord,
   type Value,
-} from "../../../src/streams/mod.ts";
+} from "../../../src/query/operators/mod.ts";
 
 /** Query limits so high that no small test reaches them. */
 export const WIDE: StreamLimits = {

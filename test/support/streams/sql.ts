@@ -3,9 +3,9 @@
 
 import type { DuckDBConnection } from "@duckdb/node-api";
 import fc from "fast-check";
-import { parseExactJson } from "../../../src/lib/json.ts";
-import type { Fields, Value } from "../../../src/streams/compare.ts";
-import type { Condition } from "../../../src/streams/predicate.ts";
+import { parseExactJson } from "../../../src/base/lib/json.ts";
+import type { Fields, Value } from "../../../src/query/operators/compare.ts";
+import type { Condition } from "../../../src/query/operators/predicate.ts";
 import type { TimedRecord } from "./run.ts";
 
 /** One row of a random test table: an integer, a text, a decimal with two digits, and a timestamp. */

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { renderFiles, renderPage } from "../../../bench/pages/files.ts";
 import { NOT_MEASURED, type Results, savedResults } from "../../../bench/pages/summary.ts";
 import { choose } from "../../../bench/plan.ts";
-import { MANUAL } from "../../../src/manual/mod.ts";
+import { MANUAL } from "../../../src/server/manual/mod.ts";
 
 const marked = (name: string, text: string): string =>
   `before\n\n<!-- figures: ${name} -->\n${text}\n<!-- end of figures -->\n\nafter\n`;

@@ -1,10 +1,10 @@
 // The results of a batch as they are stored with its idempotency key.
 
 import { expect, test } from "bun:test";
-import { decodeResults, encodeResults } from "../../../src/broker/batch-results.ts";
-import { nextPartition } from "../../../src/broker/produce.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { NO_SETTINGS } from "../../../src/topics/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { decodeResults, encodeResults } from "../../../src/engine/broker/batch-results.ts";
+import { nextPartition } from "../../../src/engine/broker/produce.ts";
+import { NO_SETTINGS } from "../../../src/engine/topics/mod.ts";
 
 test("the results of 1000 records take a few bytes per partition, also at large offsets", () => {
   const before = { partitions: 8, rotation: 3 };

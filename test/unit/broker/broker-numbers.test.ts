@@ -1,9 +1,9 @@
 // The list of Kafka brokers: every node learns the numbers and addresses of all members that have a listener.
 
 import { expect, test } from "bun:test";
-import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
-import { KEYED_TABLE } from "../../../src/model/keyed-commands.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -2,8 +2,8 @@
 // counts like a commit.
 
 import { expect, test } from "bun:test";
-import { NO_NOTE } from "../../../src/model/group-commands.ts";
-import { ALL_TOPICS } from "../../../src/model/scopes.ts";
+import { NO_NOTE } from "../../../src/base/model/group-commands.ts";
+import { ALL_TOPICS } from "../../../src/base/model/scopes.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const NEW = {

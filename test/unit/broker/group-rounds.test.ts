@@ -1,10 +1,10 @@
 // Unused consumer groups expire by an entry of the log, and their memory is freed.
 
 import { expect, test } from "bun:test";
-import { NodeProbe } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { Histogram } from "../../../src/lib/histogram.ts";
-import { hourOf, hoursBetween } from "../../../src/model/group-commands.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { Histogram } from "../../../src/base/lib/histogram.ts";
+import { hourOf, hoursBetween } from "../../../src/base/model/group-commands.ts";
+import { NodeProbe } from "../../../src/engine/broker/mod.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";

@@ -1,9 +1,9 @@
 // The memory of webhooks' events on simulated nodes: what it outlasts, when it ends, and its limit.
 
 import { expect, test } from "bun:test";
-import type { HookEvent } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { problemsOfHooks } from "../../../src/monitor/hook-problems.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { HookEvent } from "../../../src/engine/broker/mod.ts";
+import { problemsOfHooks } from "../../../src/server/monitor/hook-problems.ts";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

@@ -1,10 +1,10 @@
 // Kafka's groups on the leader: rebalances, static members, limits, and positions that they share with HTTP consumers.
 
 import { expect, test } from "bun:test";
-import type { Caller, JoinRequest } from "../../../src/broker/groups/classic-protocol.ts";
-import type { BrokerTuning } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import type { Result } from "../../../src/lib/result.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
+import type { Caller, JoinRequest } from "../../../src/engine/broker/groups/classic-protocol.ts";
+import type { BrokerTuning } from "../../../src/engine/broker/mod.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";

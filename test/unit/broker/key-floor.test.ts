@@ -3,7 +3,7 @@
 // be readable.
 
 import { expect, test } from "bun:test";
-import { KeyValues } from "../../../src/broker/kv/key-values.ts";
+import { KeyValues } from "../../../src/engine/broker/kv/key-values.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 /** With these settings, every deletion of a key raises the version (`cas`) above which new keys of its namespace start. */

@@ -2,9 +2,9 @@
 // a change that they watch.
 
 import { expect, test } from "bun:test";
-import { StateHash } from "../../../src/broker/state-hash.ts";
-import { decodeText, encodeText } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { decodeText, encodeText } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { StateHash } from "../../../src/engine/broker/state-hash.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 /** With these settings, no empty namespace is kept. */

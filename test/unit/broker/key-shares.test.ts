@@ -1,7 +1,7 @@
 // Idempotency keys of a topic with few writes are kept, even if another topic writes very many keys.
 
 import { expect, test } from "bun:test";
-import { Shares } from "../../../src/model/shares.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 const OPTIONS: SimNodeOptions = { settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 160 } };

@@ -1,9 +1,9 @@
 // Batches of encoded records: the sequences of idempotent producers, when producers are forgotten, and time leads.
 
 import { describe, expect, test } from "bun:test";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { type EncodedBatch, emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { putRecord, recordSize } from "../../../src/model/record.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
+import { putRecord, recordSize } from "../../../src/base/model/record.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };

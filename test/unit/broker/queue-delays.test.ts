@@ -1,7 +1,7 @@
 // Delays that a producer writes into the headers of a job itself.
 
 import { expect, test } from "bun:test";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 
 const LATEST_MS = Number.MAX_SAFE_INTEGER;

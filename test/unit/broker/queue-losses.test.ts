@@ -2,7 +2,7 @@
 // stuck key stops no other.
 
 import { describe, expect, test } from "bun:test";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;

@@ -2,7 +2,7 @@
 // restart.
 
 import { describe, expect, test } from "bun:test";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 

@@ -1,8 +1,8 @@
 // A redrive whose node loses the lead and regains it, while another leader sends the same letters back.
 
 import { expect, spyOn, test } from "bun:test";
-import type { LetterFilter } from "../../../src/broker/queues/redrive.ts";
-import { decodePeer } from "../../../src/replica/peer-codec.ts";
+import type { LetterFilter } from "../../../src/engine/broker/queues/redrive.ts";
+import { decodePeer } from "../../../src/engine/replica/peer-codec.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { QUEUE } from "../../support/sim/jobs.ts";
 import type { SimMember } from "../../support/sim/member.ts";

@@ -1,11 +1,11 @@
 // Redrives: a job goes back to the queue in which it died and to nobody else, once, with its bytes and headers.
 
 import { expect, test } from "bun:test";
-import { readRecord } from "../../../src/broker/queues/dead-letters.ts";
-import type { LetterFilter } from "../../../src/broker/queues/redrive.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { headerListOf, plainOf, textHeader } from "../../../src/model/header-list.ts";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { headerListOf, plainOf, textHeader } from "../../../src/base/model/header-list.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
+import { readRecord } from "../../../src/engine/broker/queues/dead-letters.ts";
+import type { LetterFilter } from "../../../src/engine/broker/queues/redrive.ts";
 import { Jobs, QUEUE } from "../../support/sim/jobs.ts";
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;

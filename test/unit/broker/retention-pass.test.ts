@@ -1,7 +1,7 @@
 // Retention passes that are requested explicitly run one after the other, and all of them finish. None outlives its limits.
 
 import { expect, test } from "bun:test";
-import { succeed } from "../../../src/lib/result.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 test("every requested retention pass runs, even if it is requested during another one", async () => {

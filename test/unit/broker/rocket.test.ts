@@ -2,11 +2,11 @@
 // even after a crash.
 
 import { describe, expect, test } from "bun:test";
-import { readRecord } from "../../../src/broker/queues/dead-letters.ts";
-import type { RocketLimits } from "../../../src/broker/rocket/ring.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { encodeHeaders } from "../../../src/model/record.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { encodeHeaders } from "../../../src/base/model/record.ts";
+import { readRecord } from "../../../src/engine/broker/queues/dead-letters.ts";
+import type { RocketLimits } from "../../../src/engine/broker/rocket/ring.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { produceRequest } from "../../support/sim/requests.ts";

@@ -1,16 +1,16 @@
 // Schedules on a simulated node: outages, refusals, replacements, and the memory of fired timers.
 
 import { expect, spyOn, test } from "bun:test";
-import { Schedules } from "../../../src/broker/schedules/schedules.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
-import type { Schedule, ScheduleChange, Timing } from "../../../src/model/schedule.ts";
-import { isFull } from "../../../src/model/share-usage.ts";
-import type { SharedLimit } from "../../../src/model/shares.ts";
-import { EMPTY_TRANSACTION } from "../../../src/model/transaction.ts";
-import { Monitor } from "../../../src/monitor/mod.ts";
-import { Traffic } from "../../../src/serving/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import type { Schedule, ScheduleChange, Timing } from "../../../src/base/model/schedule.ts";
+import { isFull } from "../../../src/base/model/share-usage.ts";
+import type { SharedLimit } from "../../../src/base/model/shares.ts";
+import { EMPTY_TRANSACTION } from "../../../src/base/model/transaction.ts";
+import { Schedules } from "../../../src/engine/broker/schedules/schedules.ts";
+import { Monitor } from "../../../src/server/monitor/mod.ts";
+import { Traffic } from "../../../src/server/serving/mod.ts";
 import { decodeHeaders } from "../../support/headers.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 

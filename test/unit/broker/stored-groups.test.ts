@@ -1,10 +1,10 @@
 // The members of groups in the log: what they keep across leaders, and when they learn it.
 
 import { expect, test } from "bun:test";
-import type { Caller, JoinRequest } from "../../../src/broker/groups/classic-protocol.ts";
-import type { Broker } from "../../../src/broker/mod.ts";
-import type { Result } from "../../../src/lib/result.ts";
-import { GROUP_PART, placeOfRow } from "../../../src/model/group-rows.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
+import { GROUP_PART, placeOfRow } from "../../../src/base/model/group-rows.ts";
+import type { Caller, JoinRequest } from "../../../src/engine/broker/groups/classic-protocol.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";

@@ -1,16 +1,16 @@
 // Transactional ids: their limit, when they are forgotten, and their stored form.
 
 import { expect, test } from "bun:test";
-import { NO_NOTE } from "../../../src/model/group-commands.ts";
+import { NO_NOTE } from "../../../src/base/model/group-commands.ts";
 import {
   decodeIdState,
   encodeIdState,
   idTagOf,
   NOBODY,
   placeOfId,
-} from "../../../src/model/transactional-id.ts";
-import { IdTable } from "../../../src/topics/id-table.ts";
-import { TOPICS_TUNING } from "../../../src/topics/tuning.ts";
+} from "../../../src/base/model/transactional-id.ts";
+import { IdTable } from "../../../src/engine/topics/id-table.ts";
+import { TOPICS_TUNING } from "../../../src/engine/topics/tuning.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 
 const HOUR_MS = 3_600_000;

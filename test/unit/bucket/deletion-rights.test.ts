@@ -1,7 +1,7 @@
 // When a leader may delete: after a running original has had time to notice it, and only straight after a look.
 
 import { expect, test } from "bun:test";
-import { contestKey, packKey } from "../../../src/bucket/layout.ts";
+import { contestKey, packKey } from "../../../src/engine/bucket/layout.ts";
 import { startBucket } from "../../support/sim/bucket-node.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";

@@ -1,15 +1,15 @@
 // Deleted records and keys leave a simulated bucket within the manual's bound, and live ones stay readable.
 
 import { describe, expect, test } from "bun:test";
-import { encodeDone, packsOf } from "../../../src/bucket/backup/catalog.ts";
-import { parsePackKey } from "../../../src/bucket/layout.ts";
+import { encodeDone, packsOf } from "../../../src/engine/bucket/backup/catalog.ts";
+import { parsePackKey } from "../../../src/engine/bucket/layout.ts";
 import {
   BucketError,
   contentsOf,
   findMissingPacks,
   verifyBucket,
-} from "../../../src/bucket/mod.ts";
-import { parseHead, parseTable } from "../../../src/bucket/packs/format.ts";
+} from "../../../src/engine/bucket/mod.ts";
+import { parseHead, parseTable } from "../../../src/engine/bucket/packs/format.ts";
 import { SIM_ZSTD, type SimBucket } from "../../support/sim/bucket.ts";
 import { startBucket } from "../../support/sim/bucket-node.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";

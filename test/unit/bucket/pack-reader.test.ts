@@ -1,20 +1,24 @@
 // Tests the reader of packs against a bucket in memory: what it fetches, what it keeps, and what it says about lost packs.
 
 import { expect, test } from "bun:test";
-import { markerKey, packKey } from "../../../src/bucket/layout.ts";
-import { PackFinder } from "../../../src/bucket/packs/finder.ts";
-import { encodePack, HEAD_BYTES_MAX, type NewBlock } from "../../../src/bucket/packs/format.ts";
-import { PackReader } from "../../../src/bucket/packs/reader.ts";
-import { type BucketParts, BucketStatus } from "../../../src/bucket/parts.ts";
-import type { Bucket } from "../../../src/bucket/port.ts";
-import { BUCKET_TUNING } from "../../../src/bucket/tuning.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { encodeKept } from "../../../src/log/format/archive.ts";
-import { partitionKey } from "../../../src/log/mod.ts";
-import { ColdFailure, coldWait } from "../../../src/model/cold-reads.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { ReadTurns } from "../../../src/serving/read-turns.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { ColdFailure, coldWait } from "../../../src/base/model/cold-reads.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { markerKey, packKey } from "../../../src/engine/bucket/layout.ts";
+import { PackFinder } from "../../../src/engine/bucket/packs/finder.ts";
+import {
+  encodePack,
+  HEAD_BYTES_MAX,
+  type NewBlock,
+} from "../../../src/engine/bucket/packs/format.ts";
+import { PackReader } from "../../../src/engine/bucket/packs/reader.ts";
+import { type BucketParts, BucketStatus } from "../../../src/engine/bucket/parts.ts";
+import type { Bucket } from "../../../src/engine/bucket/port.ts";
+import { BUCKET_TUNING } from "../../../src/engine/bucket/tuning.ts";
+import { encodeKept } from "../../../src/engine/log/format/archive.ts";
+import { partitionKey } from "../../../src/engine/log/mod.ts";
+import { ReadTurns } from "../../../src/server/serving/read-turns.ts";
 import { SIM_ZSTD, SimBucket } from "../../support/sim/bucket.ts";
 
 const [CLUSTER, WRITER, TOPIC] = ["c".repeat(32), "0123456789abcdef", 7];

@@ -1,9 +1,9 @@
 // How the commands read a bucket: ahead within a window, through an outage, and from the cluster that is still in use.
 
 import { expect, test } from "bun:test";
-import { ahead } from "../../../src/bucket/backup/ahead.ts";
-import { type Bucket, BucketError, isReplaced } from "../../../src/bucket/mod.ts";
-import { patient } from "../../../src/cli/patient-bucket.ts";
+import { ahead } from "../../../src/engine/bucket/backup/ahead.ts";
+import { type Bucket, BucketError, isReplaced } from "../../../src/engine/bucket/mod.ts";
+import { patient } from "../../../src/tools/cli/patient-bucket.ts";
 
 test.each([
   [1, 8],

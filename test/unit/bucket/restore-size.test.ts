@@ -1,8 +1,8 @@
 // What a restore of a simulated cluster has to read, and what it says of objects that it cannot read.
 
 import { expect, test } from "bun:test";
-import { asDamage, readLogs } from "../../../src/bucket/backup/stored.ts";
-import { BucketError, contentsOf } from "../../../src/bucket/mod.ts";
+import { asDamage, readLogs } from "../../../src/engine/bucket/backup/stored.ts";
+import { BucketError, contentsOf } from "../../../src/engine/bucket/mod.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { BucketCluster } from "../../support/sim/bucket-cluster.ts";
 

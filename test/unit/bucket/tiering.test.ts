@@ -1,11 +1,11 @@
 // Rounds, retention and repair of a simulated node whose old records move to packs.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
-import { inspectLog, planRepair, Salvage } from "../../../src/log/mod.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
+import { inspectLog, planRepair, Salvage } from "../../../src/engine/log/mod.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor, startTiering } from "../../support/sim/tiered-node.ts";
 

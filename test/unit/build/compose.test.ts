@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { YAML } from "bun";
-import { insecureReason, loadConfig } from "../../../src/config/mod.ts";
+import { insecureReason, loadConfig } from "../../../src/base/config/mod.ts";
 import { hasTools } from "../../support/available.ts";
 
 interface Service {

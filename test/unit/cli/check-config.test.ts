@@ -1,8 +1,8 @@
 // `ayder check-config` prints all problems and warnings of a configuration, as text or as JSON.
 
 import { expect, test } from "bun:test";
-import { checkConfig } from "../../../src/cli/check-config.ts";
-import { parseArguments, partArguments } from "../../../src/cli/parse.ts";
+import { checkConfig } from "../../../src/tools/cli/check-config.ts";
+import { parseArguments, partArguments } from "../../../src/tools/cli/parse.ts";
 import { recordedVoice } from "../../support/process/output.ts";
 
 const TYPO = { RF_DATA_DIRR: "/data", RF_BEARER_TOKENS: "a-token-that-is-long-enough" };

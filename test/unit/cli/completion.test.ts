@@ -4,9 +4,9 @@ import { describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { completionOf } from "../../../src/cli/completion.ts";
-import { flagsOf } from "../../../src/cli/lookup.ts";
-import { BENCH_MODES, COMMAND_LIST, SHELLS } from "../../../src/cli/table.ts";
+import { completionOf } from "../../../src/tools/cli/completion.ts";
+import { flagsOf } from "../../../src/tools/cli/lookup.ts";
+import { BENCH_MODES, COMMAND_LIST, SHELLS } from "../../../src/tools/cli/table.ts";
 import { hasTools } from "../../support/available.ts";
 
 const NAMES = COMMAND_LIST.map(([name]) => name);

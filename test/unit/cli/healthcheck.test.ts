@@ -1,7 +1,7 @@
 // The health check of a container finds the node that `docker run` has started with flags.
 
 import { expect, test } from "bun:test";
-import { settingsOf } from "../../../src/cli/healthcheck.ts";
+import { settingsOf } from "../../../src/tools/cli/healthcheck.ts";
 
 test.each([
   ["ayder --port 8080", "", "--port 8080"],

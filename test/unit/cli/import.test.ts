@@ -2,12 +2,12 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { runPlan } from "../../../src/cli/client/plan.ts";
-import { importFiles } from "../../../src/cli/import/command.ts";
-import { ListCutter } from "../../../src/cli/import/json-items.ts";
-import { parseArguments } from "../../../src/cli/parse.ts";
-import { openVoice } from "../../../src/cli/terminal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { runPlan } from "../../../src/tools/cli/client/plan.ts";
+import { importFiles } from "../../../src/tools/cli/import/command.ts";
+import { ListCutter } from "../../../src/tools/cli/import/json-items.ts";
+import { parseArguments } from "../../../src/tools/cli/parse.ts";
+import { openVoice } from "../../../src/tools/cli/terminal.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 
 async function preview(content: string | Uint8Array, ...options: string[]) {

@@ -1,7 +1,7 @@
 // How the commands word a connection that has failed.
 
 import { expect, test } from "bun:test";
-import { unavailable } from "../../../src/cli/node-client.ts";
+import { unavailable } from "../../../src/tools/cli/node-client.ts";
 
 const ADVICE = ". For more information, pass `verbose: true` in the second argument to fetch()";
 

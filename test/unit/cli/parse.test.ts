@@ -2,13 +2,13 @@
 // page.
 
 import { describe, expect, test } from "bun:test";
-import { problemLines } from "../../../src/cli/failure.ts";
-import { helpOf, overview, usageOf } from "../../../src/cli/help.ts";
-import { allOptionsOf } from "../../../src/cli/lookup.ts";
-import { parseArguments, parseCommand, partArguments } from "../../../src/cli/parse.ts";
-import { describeCommands } from "../../../src/cli/reference.ts";
-import { COMMAND_LIST, type COMMANDS } from "../../../src/cli/table.ts";
-import { styleOf, tableOf } from "../../../src/cli/terminal.ts";
+import { problemLines } from "../../../src/tools/cli/failure.ts";
+import { helpOf, overview, usageOf } from "../../../src/tools/cli/help.ts";
+import { allOptionsOf } from "../../../src/tools/cli/lookup.ts";
+import { parseArguments, parseCommand, partArguments } from "../../../src/tools/cli/parse.ts";
+import { describeCommands } from "../../../src/tools/cli/reference.ts";
+import { COMMAND_LIST, type COMMANDS } from "../../../src/tools/cli/table.ts";
+import { styleOf, tableOf } from "../../../src/tools/cli/terminal.ts";
 
 const PLAIN = styleOf(false, {});
 

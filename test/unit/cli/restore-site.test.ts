@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
-import { RestoreSite } from "../../../src/cli/restore-site.ts";
-import { RESTORE_FOLDER } from "../../../src/log/mod.ts";
+import { RESTORE_FOLDER } from "../../../src/engine/log/mod.ts";
+import { RestoreSite } from "../../../src/tools/cli/restore-site.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 
 function interrupted(...names: string[]): string {

@@ -1,15 +1,15 @@
 // What users type or store stays text: in arguments, on a terminal and in the commands that `--curl` prints.
 
 import { expect, test } from "bun:test";
-import { groups } from "../../../src/cli/client/groups.ts";
-import { keys } from "../../../src/cli/client/keys.ts";
-import { runPlan } from "../../../src/cli/client/plan.ts";
-import { consume } from "../../../src/cli/client/records.ts";
-import { Connection } from "../../../src/cli/connection.ts";
-import { shellWord } from "../../../src/cli/escape.ts";
-import { type Given, parseArguments, parseCommand } from "../../../src/cli/parse.ts";
-import type { CommandName } from "../../../src/cli/table.ts";
-import { guardedVoice, styleOf, tableOf, type Voice } from "../../../src/cli/terminal.ts";
+import { groups } from "../../../src/tools/cli/client/groups.ts";
+import { keys } from "../../../src/tools/cli/client/keys.ts";
+import { runPlan } from "../../../src/tools/cli/client/plan.ts";
+import { consume } from "../../../src/tools/cli/client/records.ts";
+import { Connection } from "../../../src/tools/cli/connection.ts";
+import { shellWord } from "../../../src/tools/cli/escape.ts";
+import { type Given, parseArguments, parseCommand } from "../../../src/tools/cli/parse.ts";
+import type { CommandName } from "../../../src/tools/cli/table.ts";
+import { guardedVoice, styleOf, tableOf, type Voice } from "../../../src/tools/cli/terminal.ts";
 import { hasTools } from "../../support/available.ts";
 
 const NASTY = "a\x1b[31m\r\n\x7f\u009b\u202e'\\é";

@@ -1,7 +1,7 @@
 // How the client finds the leader, what it repeats, and when it gives up.
 
 import { expect, test } from "bun:test";
-import { AyderError, Cluster } from "../../../src/client/mod.ts";
+import { AyderError, Cluster } from "../../../src/client/client/mod.ts";
 
 type Node = (init: RequestInit) => Response | Promise<Response>;
 

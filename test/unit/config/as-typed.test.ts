@@ -2,8 +2,8 @@
 
 import { expect, test } from "bun:test";
 import { createPrivateKey, generateKeyPairSync, hkdfSync } from "node:crypto";
-import { type ConfigInput, cleanPem, loadConfig } from "../../../src/config/mod.ts";
-import { lenientText } from "../../../src/lib/user-text.ts";
+import { type ConfigInput, cleanPem, loadConfig } from "../../../src/base/config/mod.ts";
+import { lenientText } from "../../../src/base/lib/user-text.ts";
 
 const TOKEN = "a-token-0123456789";
 const CLUSTER = { RF_HA_ENABLED: "1", RF_HA_NODE_ID: "a", RF_HA_NODES: "a:127.0.0.1:7000" };

@@ -7,7 +7,7 @@ import {
   type ClusterConfig,
   insecureReason,
   loadConfig,
-} from "../../../src/config/mod.ts";
+} from "../../../src/base/config/mod.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 
 const authority = await makeAuthority(["node1"]);

@@ -1,7 +1,7 @@
 // The settings of Kafka's named listeners.
 
 import { expect, test } from "bun:test";
-import { loadConfig } from "../../../src/config/mod.ts";
+import { loadConfig } from "../../../src/base/config/mod.ts";
 
 const load = (listeners: object, env: Record<string, string> = {}) =>
   loadConfig({

@@ -1,7 +1,7 @@
 // The configuration: the priority of its sources, its checks, and its warnings.
 
 import { expect, test } from "bun:test";
-import { type ConfigInput, describeConfig, loadConfig } from "../../../src/config/mod.ts";
+import { type ConfigInput, describeConfig, loadConfig } from "../../../src/base/config/mod.ts";
 
 const load = (input: Partial<ConfigInput> = {}) =>
   loadConfig({ argv: [], env: {}, readFile: () => undefined, ...input });

@@ -1,7 +1,7 @@
 // The reserves of scopes count in the plan of the memory.
 
 import { expect, test } from "bun:test";
-import { loadConfig, memoryPlanOf } from "../../../src/config/mod.ts";
+import { loadConfig, memoryPlanOf } from "../../../src/base/config/mod.ts";
 
 function sharesWith(tokens: string) {
   const env = { RF_BEARER_TOKENS: tokens, RF_KV_BYTES: "4MiB" };

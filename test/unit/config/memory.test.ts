@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { type ConfigInput, containerLimits, loadConfig } from "../../../src/config/mod.ts";
+import { type ConfigInput, containerLimits, loadConfig } from "../../../src/base/config/mod.ts";
 
 const MIB = 1 << 20;
 const NONE = Number.POSITIVE_INFINITY;

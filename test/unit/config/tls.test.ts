@@ -5,7 +5,7 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { createPrivateKey } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { loadConfig } from "../../../src/config/mod.ts";
+import { loadConfig } from "../../../src/base/config/mod.ts";
 import { hasTools } from "../../support/available.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 

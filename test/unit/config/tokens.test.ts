@@ -1,7 +1,7 @@
 // Tests parsing of the configured list of bearer tokens, in its two documented formats and in a mix of both.
 
 import { expect, test } from "bun:test";
-import { parseTokens } from "../../../src/config/tokens.ts";
+import { parseTokens } from "../../../src/base/config/tokens.ts";
 
 const open = { access: "full", scope: undefined, rate: undefined } as const;
 

@@ -1,8 +1,8 @@
 // The settings of users, and their reload.
 
 import { expect, test } from "bun:test";
-import { insecureReason, loadConfig, Renewal } from "../../../src/config/mod.ts";
-import { createLogger } from "../../../src/lib/logger.ts";
+import { insecureReason, loadConfig, Renewal } from "../../../src/base/config/mod.ts";
+import { createLogger } from "../../../src/base/lib/logger.ts";
 
 const SECRET = "the-secret-of-billing";
 const BILLING = { secret: SECRET, consume: ["orders"] };

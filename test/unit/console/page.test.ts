@@ -1,10 +1,10 @@
 // The console's bundle, and the lines that it finds in a result of SQL.
 
 import { expect, test } from "bun:test";
-import { CONSOLE } from "../../../src/console/mod.ts";
-import { sentenceOf } from "../../../src/console/page/names.ts";
-import { seriesOf } from "../../../src/console/page/views/sql/series.ts";
-import { noteOf } from "../../../src/console/page/views/topics/note.ts";
+import { CONSOLE } from "../../../src/server/console/mod.ts";
+import { sentenceOf } from "../../../src/server/console/page/names.ts";
+import { seriesOf } from "../../../src/server/console/page/views/sql/series.ts";
+import { noteOf } from "../../../src/server/console/page/views/topics/note.ts";
 
 test("the note of a page does not count the holes of a compacted topic as messages", () => {
   const compacted = { settings: { "cleanup.policy": "compact,delete" } };

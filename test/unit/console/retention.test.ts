@@ -7,7 +7,7 @@ import {
   parsed,
   typed,
   UNLIMITED,
-} from "../../../src/console/page/views/topics/retention.ts";
+} from "../../../src/server/console/page/views/topics/retention.ts";
 
 test("a form that is saved unchanged keeps each limit exactly", () => {
   const values = fc.oneof(

@@ -1,9 +1,14 @@
 // Error messages for invalid request bodies: each is a sentence about the wrong field and its value.
 
 import { describe, expect, test } from "bun:test";
-import { check, checkJson, type ParameterSchema } from "../../../src/http/schemas/check.ts";
-import { TransactionBody } from "../../../src/http/schemas/keys.ts";
-import { LeaseBody, QueueBody, RedriveBody, SettleBody } from "../../../src/http/schemas/queues.ts";
+import { check, checkJson, type ParameterSchema } from "../../../src/server/http/schemas/check.ts";
+import { TransactionBody } from "../../../src/server/http/schemas/keys.ts";
+import {
+  LeaseBody,
+  QueueBody,
+  RedriveBody,
+  SettleBody,
+} from "../../../src/server/http/schemas/queues.ts";
 import {
   AddNodeBody,
   CollectBody,
@@ -12,8 +17,8 @@ import {
   DeleteBeforeBody,
   NodeBody,
   RetentionBody,
-} from "../../../src/http/schemas/requests.ts";
-import { JoinBody, QueryBody } from "../../../src/http/schemas/streams.ts";
+} from "../../../src/server/http/schemas/requests.ts";
+import { JoinBody, QueryBody } from "../../../src/server/http/schemas/streams.ts";
 
 const BODIES = {
   AddNodeBody,

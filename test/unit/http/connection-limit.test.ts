@@ -1,9 +1,9 @@
 // The limit for connections: the node stops accepting new ones at the limit, and logs this at a limited rate.
 
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
-import { ConnectionLimit } from "../../../src/http/connection-limit.ts";
-import { createLogger } from "../../../src/lib/logger.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { createLogger } from "../../../src/base/lib/logger.ts";
+import { ConnectionLimit } from "../../../src/server/http/connection-limit.ts";
 
 /** A connection limit with a simulated listening socket. */
 function limited(descriptorsMax: number, lookMs = 0) {

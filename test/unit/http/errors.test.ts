@@ -1,7 +1,8 @@
 // Tests that the table of HTTP errors, the list of error codes and the documentation agree with each other.
 
 import { expect, test } from "bun:test";
-import { ERRORS, ErrorReplies } from "../../../src/http/errors.ts";
+import { ERROR_CODES, refuse } from "../../../src/base/model/errors.ts";
+import { ERRORS, ErrorReplies } from "../../../src/server/http/errors.ts";
 import {
   anchor,
   indexPage,
@@ -9,8 +10,7 @@ import {
   page,
   pagePaths,
   searchPage,
-} from "../../../src/manual/mod.ts";
-import { ERROR_CODES, refuse } from "../../../src/model/errors.ts";
+} from "../../../src/server/manual/mod.ts";
 
 test("the table contains exactly the error codes of the list", () => {
   expect(Object.keys(ERRORS).sort()).toEqual([...ERROR_CODES].sort());

@@ -1,8 +1,8 @@
 // Tails and watches on a node that is not ready.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../src/broker/mod.ts";
-import { limits } from "../../../src/config/mod.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { type HttpNode, startHttpNode } from "../../support/sim/http-node.ts";
 

@@ -3,12 +3,12 @@
 import { expect, test } from "bun:test";
 import { request } from "node:http";
 import { createServer, type Socket } from "node:net";
-import { forwardTimeoutMs } from "../../../src/http/forward/forwarder.ts";
-import { requestHead } from "../../../src/http/forward/heads.ts";
-import { LeaderConnections } from "../../../src/http/forward/leader-connections.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { refuse } from "../../../src/model/errors.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import { refuse } from "../../../src/base/model/errors.ts";
+import { forwardTimeoutMs } from "../../../src/server/http/forward/forwarder.ts";
+import { requestHead } from "../../../src/server/http/forward/heads.ts";
+import { LeaderConnections } from "../../../src/server/http/forward/leader-connections.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import { deliver, HOOKS } from "../../support/hooks.ts";

@@ -2,12 +2,12 @@
 
 import { drainMicrotasks } from "bun:jsc";
 import { expect, spyOn, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
-import { heldReply } from "../../../src/http/reply/held-reply.ts";
-import type { HttpServices } from "../../../src/http/services.ts";
-import { ALL_TOPICS } from "../../../src/model/scopes.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { ReplyMemory } from "../../../src/serving/reply-memory.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { ALL_TOPICS } from "../../../src/base/model/scopes.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { heldReply } from "../../../src/server/http/reply/held-reply.ts";
+import type { HttpServices } from "../../../src/server/http/services.ts";
+import { ReplyMemory } from "../../../src/server/serving/reply-memory.ts";
 
 /** Fake dependencies of a buffered reply. `expire` simulates a client that has read nothing for too long. */
 function services(bytesMax: number) {

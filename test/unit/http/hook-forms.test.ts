@@ -1,7 +1,7 @@
 // The key of an event that comes as a form.
 
 import { expect, test } from "bun:test";
-import { eventOf } from "../../../src/http/hooks/event.ts";
+import { eventOf } from "../../../src/server/http/hooks/event.ts";
 
 const PAYLOAD = `payload=${encodeURIComponent('{"From":"+1 ü"}')}`;
 

@@ -2,9 +2,9 @@
 
 import { expect, spyOn, test } from "bun:test";
 import { createHmac } from "node:crypto";
-import { loadConfig } from "../../../src/config/mod.ts";
-import { eventOf } from "../../../src/http/hooks/event.ts";
-import { Verifier } from "../../../src/http/hooks/verifier.ts";
+import { loadConfig } from "../../../src/base/config/mod.ts";
+import { eventOf } from "../../../src/server/http/hooks/event.ts";
+import { Verifier } from "../../../src/server/http/hooks/verifier.ts";
 import { SECRET } from "../../support/hooks.ts";
 import { HEADERS, SENDER_HOOKS } from "../../support/senders.ts";
 

@@ -2,16 +2,16 @@
 // client stops reading.
 
 import { expect, test } from "bun:test";
+import { ALL_TOPICS } from "../../../src/base/model/scopes.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
 import {
   type NextPiece,
   openStream,
   StreamEnd,
   type StreamSource,
-} from "../../../src/http/reply/live-stream.ts";
-import { ALL_TOPICS } from "../../../src/model/scopes.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { Lifecycle } from "../../../src/serving/lifecycle.ts";
-import { ReplyMemory } from "../../../src/serving/reply-memory.ts";
+} from "../../../src/server/http/reply/live-stream.ts";
+import { Lifecycle } from "../../../src/server/serving/lifecycle.ts";
+import { ReplyMemory } from "../../../src/server/serving/reply-memory.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 

@@ -1,7 +1,7 @@
 // Reads take several turns. Between two of them, a re-sync can replace the broker, and records or their topic can be deleted.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../src/broker/mod.ts";
+import { WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { HOOKS } from "../../support/hooks.ts";
 import { type HttpNode, startHttpNode } from "../../support/sim/http-node.ts";

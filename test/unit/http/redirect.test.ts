@@ -2,8 +2,8 @@
 
 import { describe, expect, test } from "bun:test";
 import { connect } from "node:http2";
-import { ErrorReplies } from "../../../src/http/errors.ts";
-import { refuse } from "../../../src/model/errors.ts";
+import { refuse } from "../../../src/base/model/errors.ts";
+import { ErrorReplies } from "../../../src/server/http/errors.ts";
 import { ContractClient, type Reply } from "../../suites/http/client.ts";
 import { sendRaw } from "../../suites/http/raw.ts";
 import { hasTools } from "../../support/available.ts";

@@ -228,8 +228,8 @@ test("Protobuf imports can be public, common, or only for options", async () => 
 });
 
 test("every common Protobuf file can be imported", async () => {
-  const { COMMON_FILES } = await import("../../../src/streams/decode/proto-common.ts");
-  const { loadWithImports } = await import("../../../src/streams/decode/proto-imports.ts");
+  const { COMMON_FILES } = await import("../../../src/query/operators/decode/proto-common.ts");
+  const { loadWithImports } = await import("../../../src/query/operators/decode/proto-imports.ts");
   for (const text of COMMON_FILES.values()) {
     const { messages, enums } = loadWithImports(text, []).file;
     expect(messages.length + enums.length).toBeGreaterThan(0);

@@ -1,7 +1,7 @@
 // Tests HTTP replies that are built in a buffer that the next reply reuses.
 
 import { expect, test } from "bun:test";
-import { bytesReply } from "../../../src/http/reply/replies.ts";
+import { bytesReply } from "../../../src/server/http/reply/replies.ts";
 
 test.each([15_360, 15_361])(
   "a reply keeps its %i bytes when their buffer is reused",

@@ -2,10 +2,10 @@
 // internal errors.
 
 import { afterAll, expect, test } from "bun:test";
-import { createLogger, silentLogger } from "../../../src/lib/logger.ts";
-import { fail, succeed } from "../../../src/lib/result.ts";
-import { type ErrorCode, refuse } from "../../../src/model/errors.ts";
-import { readTlsMaterial } from "../../../src/peers/tls.ts";
+import { readTlsMaterial } from "../../../src/adapters/peers/tls.ts";
+import { createLogger, silentLogger } from "../../../src/base/lib/logger.ts";
+import { fail, succeed } from "../../../src/base/lib/result.ts";
+import { type ErrorCode, refuse } from "../../../src/base/model/errors.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { sendRaw } from "../../suites/http/raw.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";

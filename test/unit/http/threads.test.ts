@@ -2,16 +2,16 @@
 // together.
 
 import { expect, spyOn, test } from "bun:test";
-import { loadConfig } from "../../../src/config/mod.ts";
-import { HttpServer } from "../../../src/http/server.ts";
-import type { HttpServices } from "../../../src/http/services.ts";
-import { HttpThreads } from "../../../src/http/threads/http-threads.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
-import { fail } from "../../../src/lib/result.ts";
-import { refuse } from "../../../src/model/errors.ts";
-import { Authority } from "../../../src/serving/auth.ts";
-import { Completions, WAITER_BITS } from "../../../src/serving/completions.ts";
-import { Hooks } from "../../../src/serving/hooks.ts";
+import { loadConfig } from "../../../src/base/config/mod.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { fail } from "../../../src/base/lib/result.ts";
+import { refuse } from "../../../src/base/model/errors.ts";
+import { HttpServer } from "../../../src/server/http/server.ts";
+import type { HttpServices } from "../../../src/server/http/services.ts";
+import { HttpThreads } from "../../../src/server/http/threads/http-threads.ts";
+import { Authority } from "../../../src/server/serving/auth.ts";
+import { Completions, WAITER_BITS } from "../../../src/server/serving/completions.ts";
+import { Hooks } from "../../../src/server/serving/hooks.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { follow, startHttpNode } from "../../support/sim/http-node.ts";
 

@@ -1,10 +1,10 @@
 // Unknown members of JSON bodies are named in a warning or refused, with a message that helps to find the mistake.
 
 import { describe, expect, test } from "bun:test";
-import { checkJson, checkParsed } from "../../../src/http/schemas/check.ts";
-import { TransactionBody } from "../../../src/http/schemas/keys.ts";
-import { CreateTopicBody } from "../../../src/http/schemas/requests.ts";
-import { JoinBody, QueryBody } from "../../../src/http/schemas/streams.ts";
+import { checkJson, checkParsed } from "../../../src/server/http/schemas/check.ts";
+import { TransactionBody } from "../../../src/server/http/schemas/keys.ts";
+import { CreateTopicBody } from "../../../src/server/http/schemas/requests.ts";
+import { JoinBody, QueryBody } from "../../../src/server/http/schemas/streams.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 

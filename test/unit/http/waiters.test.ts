@@ -4,18 +4,18 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { limits } from "../../../src/config/mod.ts";
-import { ErrorReplies } from "../../../src/http/errors.ts";
-import { batchReply, singleReply } from "../../../src/http/reply/replies.ts";
-import { RouteStats } from "../../../src/http/stats.ts";
-import { Waiters } from "../../../src/http/waiters.ts";
-import { LoopTrace } from "../../../src/lib/loop-trace.ts";
-import { refuse } from "../../../src/model/errors.ts";
-import { ALL_TOPICS } from "../../../src/model/scopes.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { Admission } from "../../../src/serving/admission.ts";
-import { Alarms } from "../../../src/serving/alarms.ts";
-import { TopicTraffic } from "../../../src/serving/traffic.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { LoopTrace } from "../../../src/base/lib/loop-trace.ts";
+import { refuse } from "../../../src/base/model/errors.ts";
+import { ALL_TOPICS } from "../../../src/base/model/scopes.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { ErrorReplies } from "../../../src/server/http/errors.ts";
+import { batchReply, singleReply } from "../../../src/server/http/reply/replies.ts";
+import { RouteStats } from "../../../src/server/http/stats.ts";
+import { Waiters } from "../../../src/server/http/waiters.ts";
+import { Admission } from "../../../src/server/serving/admission.ts";
+import { Alarms } from "../../../src/server/serving/alarms.ts";
+import { TopicTraffic } from "../../../src/server/serving/traffic.ts";
 
 const REQUEST = new Request("http://node:1/broker/topics/t/produce?partition=0");
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
-import { openDisk } from "../../../src/io/mod.ts";
+import { openDisk } from "../../../src/adapters/io/mod.ts";
 import { hasRing } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 

@@ -11,10 +11,15 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { asFileError, asReadError, errnoName, fileError } from "../../../src/io/file-errors.ts";
-import { blockBytes } from "../../../src/io/files.ts";
-import { NodeFiles } from "../../../src/io/mod.ts";
-import { FileError } from "../../../src/log/disk.ts";
+import {
+  asFileError,
+  asReadError,
+  errnoName,
+  fileError,
+} from "../../../src/adapters/io/file-errors.ts";
+import { blockBytes } from "../../../src/adapters/io/files.ts";
+import { NodeFiles } from "../../../src/adapters/io/mod.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 
 let directory: string;

@@ -2,7 +2,7 @@
 // and stopping it from accepting new ones.
 
 import { afterEach, expect, test } from "bun:test";
-import { Listener } from "../../../src/io/mod.ts";
+import { Listener } from "../../../src/adapters/io/mod.ts";
 
 const isLinux = process.platform === "linux";
 let server: Bun.Server<undefined> | undefined;

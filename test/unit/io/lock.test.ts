@@ -4,8 +4,8 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { lockDirectory } from "../../../src/io/mod.ts";
-import { FatalError } from "../../../src/lib/fatal.ts";
+import { lockDirectory } from "../../../src/adapters/io/mod.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 
 let directory: string;

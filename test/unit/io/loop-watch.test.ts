@@ -2,8 +2,8 @@
 // as blocked.
 
 import { expect, test } from "bun:test";
-import { StillLooks } from "../../../src/io/loop-watch.ts";
-import { LoopTrace, readLoop } from "../../../src/lib/loop-trace.ts";
+import { StillLooks } from "../../../src/adapters/io/loop-watch.ts";
+import { LoopTrace, readLoop } from "../../../src/base/lib/loop-trace.ts";
 
 const never = (): boolean => false;
 

@@ -2,8 +2,8 @@
 
 import { describe, expect, spyOn, test } from "bun:test";
 import { constants } from "node:os";
-import { OPERATION, Ring } from "../../../src/io/ffi-uring.ts";
-import type { FileError } from "../../../src/log/mod.ts";
+import { OPERATION, Ring } from "../../../src/adapters/io/ffi-uring.ts";
+import type { FileError } from "../../../src/engine/log/mod.ts";
 import { diskSuite } from "../../suites/disk.ts";
 import { hasRing, realDisk } from "../../support/disk/real-disk.ts";
 

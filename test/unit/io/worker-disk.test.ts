@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { closeSync, openSync } from "node:fs";
 import { join } from "node:path";
-import { WorkerDisk } from "../../../src/io/worker-disk.ts";
+import { WorkerDisk } from "../../../src/adapters/io/worker-disk.ts";
 import { diskSuite } from "../../suites/disk.ts";
 import { realDisk } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";

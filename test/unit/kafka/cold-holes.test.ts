@@ -1,12 +1,12 @@
 // Fetches in holes: scans that must wait for the bucket in the middle of one, and readers that do not move past one.
 
 import { expect, spyOn, test } from "bun:test";
-import { MARKER_BYTES } from "../../../src/kafka/batches/batch-writer.ts";
-import { FETCH } from "../../../src/kafka/fetch.ts";
-import { AT } from "../../../src/model/batches/layout.ts";
-import { coldWait } from "../../../src/model/cold-reads.ts";
-import { holeSlice } from "../../../src/model/holes.ts";
-import { HeldTopic } from "../../../src/serving/held-topic.ts";
+import { AT } from "../../../src/base/model/batches/layout.ts";
+import { coldWait } from "../../../src/base/model/cold-reads.ts";
+import { holeSlice } from "../../../src/base/model/holes.ts";
+import { MARKER_BYTES } from "../../../src/server/kafka/batches/batch-writer.ts";
+import { FETCH } from "../../../src/server/kafka/fetch.ts";
+import { HeldTopic } from "../../../src/server/serving/held-topic.ts";
 import { ADMIN_GRANT } from "../../support/grant.ts";
 import { only } from "../../support/kafka.ts";
 import { decodeBatches } from "../../support/kafka-batch.ts";

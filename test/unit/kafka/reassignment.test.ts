@@ -1,9 +1,9 @@
 // What a reassignment stores, and who may set its throttles.
 
 import { expect, test } from "bun:test";
-import { ALTER_PARTITION_REASSIGNMENTS } from "../../../src/kafka/admin/placement.ts";
-import { INCREMENTAL_ALTER_CONFIGS } from "../../../src/kafka/admin/settings.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
+import { ALTER_PARTITION_REASSIGNMENTS } from "../../../src/server/kafka/admin/placement.ts";
+import { INCREMENTAL_ALTER_CONFIGS } from "../../../src/server/kafka/admin/settings.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
 import { startScene } from "../../suites/shares/scene.ts";
 import { only } from "../../support/kafka.ts";
 

@@ -1,11 +1,11 @@
 // Requests of Kafka's clients whose topic is replaced while they wait.
 
 import { expect, spyOn, test } from "bun:test";
-import type { BrokerApi } from "../../../src/broker/mod.ts";
-import { DELETE_TOPICS } from "../../../src/kafka/admin/topics.ts";
-import type { Call } from "../../../src/kafka/api.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { topicIdOf } from "../../../src/kafka/topics.ts";
+import type { BrokerApi } from "../../../src/engine/broker/mod.ts";
+import { DELETE_TOPICS } from "../../../src/server/kafka/admin/topics.ts";
+import type { Call } from "../../../src/server/kafka/api.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { topicIdOf } from "../../../src/server/kafka/topics.ts";
 import { ADMIN_GRANT } from "../../support/grant.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

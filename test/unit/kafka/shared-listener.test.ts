@@ -1,14 +1,14 @@
 // What a Kafka client costs others: its requests under a rate limit, and its waiting fetches.
 
 import { expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { FETCH } from "../../../src/kafka/fetch.ts";
-import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { NamedTopic } from "../../../src/kafka/locate.ts";
-import { METADATA } from "../../../src/kafka/metadata.ts";
-import { FIRST_REQUESTS } from "../../../src/kafka/tuning.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { Admission } from "../../../src/serving/mod.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { FETCH } from "../../../src/server/kafka/fetch.ts";
+import { HEARTBEAT, JOIN_GROUP, SYNC_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { NamedTopic } from "../../../src/server/kafka/locate.ts";
+import { METADATA } from "../../../src/server/kafka/metadata.ts";
+import { FIRST_REQUESTS } from "../../../src/server/kafka/tuning.ts";
+import { Admission } from "../../../src/server/serving/mod.ts";
 import { limitOf, waitingFetch } from "../../suites/shares/listener-rows.ts";
 import { commit, joining, member, startScene } from "../../suites/shares/scene.ts";
 import { type KafkaClient, only, requestFrame } from "../../support/kafka.ts";

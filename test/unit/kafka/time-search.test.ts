@@ -1,10 +1,10 @@
 // ListOffsets by time on a simulated node: its answers against a list of all times, and how much of the partition it reads.
 
 import { expect, test } from "bun:test";
-import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { emptyEncodedBatch } from "../../../src/model/produce.ts";
-import { putRecord, traitsOf } from "../../../src/model/record.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { emptyEncodedBatch } from "../../../src/base/model/produce.ts";
+import { putRecord, traitsOf } from "../../../src/base/model/record.ts";
+import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { ADMIN_GRANT } from "../../support/grant.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -3,9 +3,9 @@
 import { afterAll, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { constants, zstdCompressSync } from "node:zlib";
-import { unpack } from "../../../src/kafka/batches/unpack.ts";
-import { FEATURE } from "../../../src/model/features.ts";
-import { CODEC } from "../../../src/model/record.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import { CODEC } from "../../../src/base/model/record.ts";
+import { unpack } from "../../../src/server/kafka/batches/unpack.ts";
 import { expected } from "../../support/fuzz/kafka-parsers.ts";
 import { only } from "../../support/kafka.ts";
 import {

@@ -1,14 +1,14 @@
 // Checks that the documentation page on recovery describes every log event, exit reason and `/ready` reason that needs an operator.
 
 import { expect, test } from "bun:test";
-import { EXIT_CODES } from "../../../src/lib/fatal.ts";
-import { LOG_MESSAGES } from "../../../src/lib/log-messages.ts";
-import { ASKING_EVENTS, createLogger, inFormat } from "../../../src/lib/logger.ts";
+import { EXIT_CODES } from "../../../src/base/lib/fatal.ts";
+import { LOG_MESSAGES } from "../../../src/base/lib/log-messages.ts";
+import { ASKING_EVENTS, createLogger, inFormat } from "../../../src/base/lib/logger.ts";
 
 const page = await Bun.file("docs/operating/recovery.md").text();
 
 test("the page contains every event that needs an operator, every exit reason of a node, and every reason of /ready", async () => {
-  const whyNot = await Bun.file("src/broker/readiness.ts").text();
+  const whyNot = await Bun.file("src/engine/broker/readiness.ts").text();
   const readyReasons = [...whyNot.matchAll(/"([a-z_]+)"/g)].map(([, reason = ""]) => reason);
   expect(readyReasons.length).toBeGreaterThan(5);
   // Only the command-line tools and earlier releases use these exit reasons.

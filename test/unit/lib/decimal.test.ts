@@ -2,9 +2,9 @@
 // JavaScript.
 
 import { describe, expect, test } from "bun:test";
-import { Decimal, exactNumber } from "../../../src/lib/decimal.ts";
-import { parseExactJson, writeJson } from "../../../src/lib/json.ts";
-import { ExactSum } from "../../../src/streams/exact-sum.ts";
+import { Decimal, exactNumber } from "../../../src/base/lib/decimal.ts";
+import { parseExactJson, writeJson } from "../../../src/base/lib/json.ts";
+import { ExactSum } from "../../../src/query/operators/exact-sum.ts";
 
 /** Parses a decimal number that must be valid, and returns the type and the text of the result. */
 const shown = (source: string): string => {

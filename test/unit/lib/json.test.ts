@@ -1,7 +1,7 @@
 // A JSON parser that keeps large integers, and the search for the position of a syntax error.
 
 import { describe, expect, test } from "bun:test";
-import { JSON_DEPTH_MAX, jsonErrorAt, parseJson, writeJson } from "../../../src/lib/json.ts";
+import { JSON_DEPTH_MAX, jsonErrorAt, parseJson, writeJson } from "../../../src/base/lib/json.ts";
 
 describe("parseJson()", () => {
   const cases: [string, unknown][] = [

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { LatencyHistogram } from "../../../src/load/latency-histogram.ts";
+import { LatencyHistogram } from "../../../src/tools/load/latency-histogram.ts";
 
 const QUANTILES = [0, 0.001, 0.5, 0.9, 0.99, 0.999, 0.9999, 0.999_99, 1];
 

@@ -1,7 +1,7 @@
 // The load generator keeps its schedule if the server is slow. Otherwise a stall would not appear in the latencies.
 
 import { expect, test } from "bun:test";
-import { type Lane, RatePacer, SaturationPacer } from "../../../src/load/pacer.ts";
+import { type Lane, RatePacer, SaturationPacer } from "../../../src/tools/load/pacer.ts";
 
 class SpyLane implements Lane {
   readonly sent: [intended: number, now: number][] = [];

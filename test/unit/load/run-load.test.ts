@@ -10,8 +10,8 @@ import {
   runLoad,
   tailWork,
   type Work,
-} from "../../../src/load/mod.ts";
-import { parseProcessStat, readProcessCpu } from "../../../src/load/process-cpu.ts";
+} from "../../../src/tools/load/mod.ts";
+import { parseProcessStat, readProcessCpu } from "../../../src/tools/load/process-cpu.ts";
 
 const target = { topic: "events", partition: 3, token: "dev" };
 

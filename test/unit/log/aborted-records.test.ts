@@ -1,18 +1,18 @@
 // What reads or rewrites the files of a log beside open and aborted transactions: compaction, packs, export, restore and repair.
 
 import { expect, spyOn, test } from "bun:test";
-import { RangeSweeper } from "../../../src/broker/kafka/range-sweeper.ts";
-import { decodeText } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { backupOf } from "../../../src/log/backup/directory-backup.ts";
-import { readParts } from "../../../src/log/backup/reader.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { StoredTopic } from "../../../src/log/backup/stored-topic.ts";
-import { openBackup } from "../../../src/log/backup/verify.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
-import { planRepair, Salvage } from "../../../src/log/mod.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { decodeText } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import { RangeSweeper } from "../../../src/engine/broker/kafka/range-sweeper.ts";
+import { backupOf } from "../../../src/engine/log/backup/directory-backup.ts";
+import { readParts } from "../../../src/engine/log/backup/reader.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { StoredTopic } from "../../../src/engine/log/backup/stored-topic.ts";
+import { openBackup } from "../../../src/engine/log/backup/verify.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
+import { planRepair, Salvage } from "../../../src/engine/log/mod.ts";
 import { SIM_ZSTD } from "../../support/sim/bucket.ts";
 import { loseEntries } from "../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -1,8 +1,8 @@
 // The repair of a file with records from a peer whose batches have other bounds, because it has compacted by key.
 
 import { expect, test } from "bun:test";
-import { encodeKept, slicesOfKept } from "../../../src/log/format/archive.ts";
-import { ArchiveRepair } from "../../../src/log/healing/archive-repair.ts";
+import { encodeKept, slicesOfKept } from "../../../src/engine/log/format/archive.ts";
+import { ArchiveRepair } from "../../../src/engine/log/healing/archive-repair.ts";
 import { holeySlice, offsetsIn } from "../../support/holes.ts";
 import { CLUSTER_ID } from "../../support/log/segment-builder.ts";
 

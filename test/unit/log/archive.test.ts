@@ -2,22 +2,26 @@
 // and all damage is detected.
 
 import { beforeEach, describe, expect, test } from "bun:test";
-import { FileError } from "../../../src/log/disk.ts";
+import { CommandCursor } from "../../../src/base/model/command-codec.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
 import {
   encodeArchiveHeader,
   encodeKept,
   endOfKept,
   indexArchive,
   scanArchive,
-} from "../../../src/log/format/archive.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { IndexFile, partitionKey } from "../../../src/log/format/offset-index.ts";
-import { ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
-import type { ArchiveSource } from "../../../src/log/jobs.ts";
-import { CHUNK_FIELDS, deriveArchive, planArchive } from "../../../src/log/reclaim/archive-jobs.ts";
-import { pieceBytes } from "../../../src/log/reclaim/pieces.ts";
-import { runJob } from "../../../src/log/run-job.ts";
-import { CommandCursor } from "../../../src/model/command-codec.ts";
+} from "../../../src/engine/log/format/archive.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { IndexFile, partitionKey } from "../../../src/engine/log/format/offset-index.ts";
+import { ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../../../src/engine/log/format/segment.ts";
+import type { ArchiveSource } from "../../../src/engine/log/jobs.ts";
+import {
+  CHUNK_FIELDS,
+  deriveArchive,
+  planArchive,
+} from "../../../src/engine/log/reclaim/archive-jobs.ts";
+import { pieceBytes } from "../../../src/engine/log/reclaim/pieces.ts";
+import { runJob } from "../../../src/engine/log/run-job.ts";
 import { logDirectory } from "../../support/log/log-directory.ts";
 import { CLUSTER_ID, encodeRecords, SegmentBuilder } from "../../support/log/segment-builder.ts";
 import type { SimDirectory } from "../../support/sim/directory.ts";

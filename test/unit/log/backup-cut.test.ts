@@ -1,11 +1,11 @@
 // A backup of a stopped node can end with any entry after its saved state, also within a write of several entries.
 
 import { expect, test } from "bun:test";
-import type { LeftOut } from "../../../src/log/backup/cut.ts";
-import { backupOf } from "../../../src/log/backup/directory-backup.ts";
-import { readParts, type StoredBackup } from "../../../src/log/backup/reader.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { verifyBackup } from "../../../src/log/backup/verify.ts";
+import type { LeftOut } from "../../../src/engine/log/backup/cut.ts";
+import { backupOf } from "../../../src/engine/log/backup/directory-backup.ts";
+import { readParts, type StoredBackup } from "../../../src/engine/log/backup/reader.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { verifyBackup } from "../../../src/engine/log/backup/verify.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";

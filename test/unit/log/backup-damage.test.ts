@@ -1,12 +1,12 @@
 // Backups of a partly damaged log contain all valid records, and list the missing ones.
 
 import { expect, test } from "bun:test";
-import { backupOf } from "../../../src/log/backup/directory-backup.ts";
-import type { StoredBackup } from "../../../src/log/backup/reader.ts";
-import { readParts } from "../../../src/log/backup/reader.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { verifyBackup } from "../../../src/log/backup/verify.ts";
-import type { MissingRecords } from "../../../src/log/repair/salvage.ts";
+import { backupOf } from "../../../src/engine/log/backup/directory-backup.ts";
+import type { StoredBackup } from "../../../src/engine/log/backup/reader.ts";
+import { readParts } from "../../../src/engine/log/backup/reader.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { verifyBackup } from "../../../src/engine/log/backup/verify.ts";
+import type { MissingRecords } from "../../../src/engine/log/repair/salvage.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const OPTIONS = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14 } };

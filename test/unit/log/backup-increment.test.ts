@@ -2,13 +2,13 @@
 // deleted in the meantime.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { type BackupMark, ownParts } from "../../../src/log/backup/format.ts";
-import { type HeldFiles, heldBy, restOn } from "../../../src/log/backup/increment.ts";
-import { identify, readParts, type StoredBackup } from "../../../src/log/backup/reader.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { missingIn, verifyBackup } from "../../../src/log/backup/verify.ts";
-import { FileError } from "../../../src/log/disk.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { type BackupMark, ownParts } from "../../../src/engine/log/backup/format.ts";
+import { type HeldFiles, heldBy, restOn } from "../../../src/engine/log/backup/increment.ts";
+import { identify, readParts, type StoredBackup } from "../../../src/engine/log/backup/reader.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { missingIn, verifyBackup } from "../../../src/engine/log/backup/verify.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const OPTIONS = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };

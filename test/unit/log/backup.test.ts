@@ -2,14 +2,14 @@
 // Incomplete or damaged backups are refused.
 
 import { describe, expect, test } from "bun:test";
-import type { BackupStream } from "../../../src/broker/backups.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { type BackupHead, BackupParser, partsOf } from "../../../src/log/backup/format.ts";
-import { Restore } from "../../../src/log/backup/restore.ts";
-import { FileError } from "../../../src/log/disk.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
-import type { LiveSegment } from "../../../src/log/mod.ts";
-import { readMeta } from "../../../src/log/recovery/identity.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import type { BackupStream } from "../../../src/engine/broker/backups.ts";
+import { type BackupHead, BackupParser, partsOf } from "../../../src/engine/log/backup/format.ts";
+import { Restore } from "../../../src/engine/log/backup/restore.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
+import type { LiveSegment } from "../../../src/engine/log/mod.ts";
+import { readMeta } from "../../../src/engine/log/recovery/identity.ts";
 import { withoutFile } from "../../support/log/log-directory.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -1,13 +1,17 @@
 // Compression of sealed files, on one simulated node.
 
 import { describe, expect, test } from "bun:test";
-import { DamagedRecords } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { readTable } from "../../../src/log/compression/plain-files.ts";
-import { COMPRESS_FILE } from "../../../src/log/compression/steps.ts";
-import { type BlockTable, blockCount, plainName } from "../../../src/log/format/compressed.ts";
-import { backupOf, inspectLog, PlainFiles, planRepair } from "../../../src/log/mod.ts";
-import { readMeta } from "../../../src/log/recovery/identity.ts";
+import { DamagedRecords } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { readTable } from "../../../src/engine/log/compression/plain-files.ts";
+import { COMPRESS_FILE } from "../../../src/engine/log/compression/steps.ts";
+import {
+  type BlockTable,
+  blockCount,
+  plainName,
+} from "../../../src/engine/log/format/compressed.ts";
+import { backupOf, inspectLog, PlainFiles, planRepair } from "../../../src/engine/log/mod.ts";
+import { readMeta } from "../../../src/engine/log/recovery/identity.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../support/sim/node.ts";
 

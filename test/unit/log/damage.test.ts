@@ -1,8 +1,8 @@
 // Tests the exit reasons with which a node stops after a failed disk write.
 
 import { expect, test } from "bun:test";
-import { FileError, type FileErrorKind } from "../../../src/log/disk.ts";
-import { writeFailed } from "../../../src/log/format/damage.ts";
+import { FileError, type FileErrorKind } from "../../../src/engine/log/disk.ts";
+import { writeFailed } from "../../../src/engine/log/format/damage.ts";
 
 test.each([
   ["not_found", "data_unusable"],

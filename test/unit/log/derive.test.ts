@@ -2,13 +2,13 @@
 // segments. Loading them must restore the same state as applying the log entries.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { FileError } from "../../../src/log/disk.ts";
-import { fileName } from "../../../src/log/format/files.ts";
-import { deriveSegment } from "../../../src/log/state/derive.ts";
-import { newRemembered, putCommand, putRemembered } from "../../../src/model/command-codec.ts";
-import { putGroupCommitted } from "../../../src/model/group-commands.ts";
-import type { TopicsState } from "../../../src/topics/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { newRemembered, putCommand, putRemembered } from "../../../src/base/model/command-codec.ts";
+import { putGroupCommitted } from "../../../src/base/model/group-commands.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { deriveSegment } from "../../../src/engine/log/state/derive.ts";
+import type { TopicsState } from "../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../support/log/derived-log.ts";
 import { CLUSTER_ID, type EntryParts, SegmentBuilder } from "../../support/log/segment-builder.ts";
 

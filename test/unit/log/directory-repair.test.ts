@@ -2,17 +2,17 @@
 // records. It reports the damaged ones, and assigns no offset twice.
 
 import { expect, test } from "bun:test";
-import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import type { Files } from "../../../src/log/disk.ts";
-import { fileName, parseFileName } from "../../../src/log/format/files.ts";
-import { manifestOf, readManifest } from "../../../src/log/format/manifest.ts";
-import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
-import { SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
-import { planRepair, type RepairPlan } from "../../../src/log/repair/directory-repair.ts";
-import { Salvage } from "../../../src/log/repair/salvage.ts";
-import { replaceFile } from "../../../src/log/run-job.ts";
-import { RECORD_BYTES_MIN } from "../../../src/model/record.ts";
+import { DamagedRecords, FatalError } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { RECORD_BYTES_MIN } from "../../../src/base/model/record.ts";
+import type { Files } from "../../../src/engine/log/disk.ts";
+import { fileName, parseFileName } from "../../../src/engine/log/format/files.ts";
+import { manifestOf, readManifest } from "../../../src/engine/log/format/manifest.ts";
+import { encodeChecked, MANIFEST_FILE } from "../../../src/engine/log/format/metadata.ts";
+import { SEGMENT_DATA_START } from "../../../src/engine/log/format/segment.ts";
+import { planRepair, type RepairPlan } from "../../../src/engine/log/repair/directory-repair.ts";
+import { Salvage } from "../../../src/engine/log/repair/salvage.ts";
+import { replaceFile } from "../../../src/engine/log/run-job.ts";
 import { SimCrash } from "../../support/sim/directory.ts";
 import { SimDisk } from "../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -1,9 +1,9 @@
 // Sealing truncates a segment. If the manifest does not list it, every reader must still tell it from one that is cut off.
 
 import { describe, expect, test } from "bun:test";
-import { backupOf } from "../../../src/log/backup/directory-backup.ts";
-import { MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
-import { inspectLog, planRepair } from "../../../src/log/mod.ts";
+import { backupOf } from "../../../src/engine/log/backup/directory-backup.ts";
+import { MANIFEST_FILE } from "../../../src/engine/log/format/metadata.ts";
+import { inspectLog, planRepair } from "../../../src/engine/log/mod.ts";
 import { logDirectory, recoverFrom } from "../../support/log/log-directory.ts";
 import { SegmentBuilder } from "../../support/log/segment-builder.ts";
 

@@ -1,9 +1,10 @@
 // The format of segments: everything is read as it was written, and all invalid data is refused.
 
 import { describe, expect, test } from "bun:test";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { crc32 } from "../../../src/lib/checksum.ts";
-import { fileName, parseFileName } from "../../../src/log/format/files.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { crc32 } from "../../../src/base/lib/checksum.ts";
+import { putCommand } from "../../../src/base/model/command-codec.ts";
+import { fileName, parseFileName } from "../../../src/engine/log/format/files.ts";
 import {
   CHAIN_START,
   decodeSegmentHeader,
@@ -18,8 +19,7 @@ import {
   readEntryHeader,
   readFrame,
   verifyEntry,
-} from "../../../src/log/format/segment.ts";
-import { putCommand } from "../../../src/model/command-codec.ts";
+} from "../../../src/engine/log/format/segment.ts";
 import { CLUSTER_ID, encodeEntry } from "../../support/log/segment-builder.ts";
 
 describe("a segment header", () => {

@@ -1,13 +1,13 @@
 // What compaction by key reads and writes: that follows what is new, and not the size of the node or a topic's settings.
 
 import { expect, spyOn, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
-import { succeed } from "../../../src/lib/result.ts";
-import { SPILL_FILE } from "../../../src/log/compaction/key-spill.ts";
-import { FileError } from "../../../src/log/disk.ts";
-import { DiskBytes } from "../../../src/log/disk-bytes.ts";
-import { planArchive, sourceOf } from "../../../src/log/reclaim/archive-jobs.ts";
-import { stretchesOf } from "../../../src/log/reclaim/stretches.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
+import { SPILL_FILE } from "../../../src/engine/log/compaction/key-spill.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
+import { DiskBytes } from "../../../src/engine/log/disk-bytes.ts";
+import { planArchive, sourceOf } from "../../../src/engine/log/reclaim/archive-jobs.ts";
+import { stretchesOf } from "../../../src/engine/log/reclaim/stretches.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { runFor } from "../../support/sim/tiered-node.ts";
 

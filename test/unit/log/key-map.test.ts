@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { KeyMap } from "../../../src/log/compaction/key-map.ts";
+import { KeyMap } from "../../../src/engine/log/compaction/key-map.ts";
 
 const memoryFor = (keys: number, bytesMax = Infinity): SharedArrayBuffer =>
   new SharedArrayBuffer(KeyMap.bytesFor(keys, bytesMax));

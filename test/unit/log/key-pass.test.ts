@@ -1,7 +1,7 @@
 // A pass of compaction by key on a simulated node, while the topic and its files change.
 
 import { expect, test } from "bun:test";
-import { succeed } from "../../../src/lib/result.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const FIRST_RECORDS = 40;

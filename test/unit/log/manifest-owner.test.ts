@@ -1,13 +1,17 @@
 // Tests writes of the log's manifest: they run on a worker thread, which continues with queued writes while the node stops.
 
 import { expect, test } from "bun:test";
-import { FileError } from "../../../src/log/disk.ts";
-import { EMPTY_MANIFEST, type Manifest, readManifest } from "../../../src/log/format/manifest.ts";
-import { CHAIN_START } from "../../../src/log/format/segment.ts";
-import { SegmentSet } from "../../../src/log/segment-set.ts";
-import { DiskJobs } from "../../../src/log/upkeep/disk-jobs.ts";
-import { ManifestOwner } from "../../../src/log/upkeep/manifest-owner.ts";
-import { DiskSpace } from "../../../src/log/upkeep/space.ts";
+import { FileError } from "../../../src/engine/log/disk.ts";
+import {
+  EMPTY_MANIFEST,
+  type Manifest,
+  readManifest,
+} from "../../../src/engine/log/format/manifest.ts";
+import { CHAIN_START } from "../../../src/engine/log/format/segment.ts";
+import { SegmentSet } from "../../../src/engine/log/segment-set.ts";
+import { DiskJobs } from "../../../src/engine/log/upkeep/disk-jobs.ts";
+import { ManifestOwner } from "../../../src/engine/log/upkeep/manifest-owner.ts";
+import { DiskSpace } from "../../../src/engine/log/upkeep/space.ts";
 import { simDisk } from "../../support/sim/node.ts";
 
 function ownerOf(manifest: Manifest) {

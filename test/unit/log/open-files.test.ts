@@ -1,11 +1,11 @@
 // The log keeps recently read files open, and all files that are being read.
 
 import { expect, test } from "bun:test";
-import { LogReplaced } from "../../../src/lib/fatal.ts";
-import type { Disk, DiskFile } from "../../../src/log/disk.ts";
-import { CHAIN_START } from "../../../src/log/format/segment.ts";
-import { freshSegment, type LiveSegment } from "../../../src/log/live-segment.ts";
-import { OpenFiles } from "../../../src/log/read/open-files.ts";
+import { LogReplaced } from "../../../src/base/lib/fatal.ts";
+import type { Disk, DiskFile } from "../../../src/engine/log/disk.ts";
+import { CHAIN_START } from "../../../src/engine/log/format/segment.ts";
+import { freshSegment, type LiveSegment } from "../../../src/engine/log/live-segment.ts";
+import { OpenFiles } from "../../../src/engine/log/read/open-files.ts";
 
 const segment = (sequence: number): LiveSegment =>
   freshSegment({ sequence, salt: 1, fileBytes: 1, clusterId: "" }, CHAIN_START);

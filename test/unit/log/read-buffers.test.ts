@@ -1,8 +1,8 @@
 // Tests the pool of read buffers: a used buffer is reused only after `recycle`, and the pool's owner is told when to call that.
 
 import { expect, test } from "bun:test";
-import { ReadBuffers } from "../../../src/log/read/read-buffers.ts";
-import { LOG_TUNING } from "../../../src/log/tuning.ts";
+import { ReadBuffers } from "../../../src/engine/log/read/read-buffers.ts";
+import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
 import { simDisk } from "../../support/sim/node.ts";
 
 test("retired buffers are reused only after they are recycled, and the owner is asked once each time", () => {

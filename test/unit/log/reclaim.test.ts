@@ -1,8 +1,8 @@
 // Tests reclaiming of disk space: when the node merges its state files for it, and which files the node does not rewrite.
 
 import { describe, expect, spyOn, test } from "bun:test";
-import { fileName } from "../../../src/log/format/files.ts";
-import { IndexFile } from "../../../src/log/format/offset-index.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { IndexFile } from "../../../src/engine/log/format/offset-index.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const KIB = 1024;

@@ -1,25 +1,25 @@
-// Tests every row of the crash table in src/log/CRASHES.md: the files after a crash, and the result of the next start.
+// Tests every row of the crash table in src/engine/log/CRASHES.md: the files after a crash, and the result of the next start.
 
 import { describe, expect, test } from "bun:test";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { fileName } from "../../../src/log/format/files.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { aloneAs } from "../../../src/base/model/cluster.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
 import {
   encodeChecked,
   META_FILE,
   readWhole,
   STATE_FILE,
-} from "../../../src/log/format/metadata.ts";
+} from "../../../src/engine/log/format/metadata.ts";
 import {
   encodeSegmentHeader,
   FRAME_BYTES,
   SEGMENT_DATA_START,
-} from "../../../src/log/format/segment.ts";
-import { inspectLog } from "../../../src/log/inspect/inspect.ts";
-import { joinCluster, openIdentity } from "../../../src/log/recovery/identity.ts";
-import { replaceFile } from "../../../src/log/run-job.ts";
-import { deriveSegment } from "../../../src/log/state/derive.ts";
-import { aloneAs } from "../../../src/model/cluster.ts";
+} from "../../../src/engine/log/format/segment.ts";
+import { inspectLog } from "../../../src/engine/log/inspect/inspect.ts";
+import { joinCluster, openIdentity } from "../../../src/engine/log/recovery/identity.ts";
+import { replaceFile } from "../../../src/engine/log/run-job.ts";
+import { deriveSegment } from "../../../src/engine/log/state/derive.ts";
 import {
   logDirectory,
   putSpare,

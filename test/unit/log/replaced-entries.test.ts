@@ -1,11 +1,11 @@
 // Entries that a new leader has replaced stay in their file. The tools that read files without a node must pass over them.
 
 import { expect, test } from "bun:test";
-import { fileName } from "../../../src/log/format/files.ts";
-import { manifestOf } from "../../../src/log/format/manifest.ts";
-import { MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
-import { planRepair } from "../../../src/log/mod.ts";
-import { Salvage } from "../../../src/log/repair/salvage.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { manifestOf } from "../../../src/engine/log/format/manifest.ts";
+import { MANIFEST_FILE } from "../../../src/engine/log/format/metadata.ts";
+import { planRepair } from "../../../src/engine/log/mod.ts";
+import { Salvage } from "../../../src/engine/log/repair/salvage.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 
 /** A node with two records, which as a cut-off leader has deleted their topic in vain. */

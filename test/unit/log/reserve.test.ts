@@ -1,7 +1,7 @@
 // The free space that a node reserves depends on the size of its volume.
 
 import { expect, test } from "bun:test";
-import { reserveFor } from "../../../src/log/mod.ts";
+import { reserveFor } from "../../../src/engine/log/mod.ts";
 
 const MIB = 1 << 20;
 

@@ -2,10 +2,10 @@
 // deleted ones are not.
 
 import { expect, test } from "bun:test";
-import type { Files } from "../../../src/log/disk.ts";
-import { nameOf } from "../../../src/log/live-segment.ts";
-import { Salvage } from "../../../src/log/repair/salvage.ts";
-import { RecordCursor } from "../../../src/model/record.ts";
+import { RecordCursor } from "../../../src/base/model/record.ts";
+import type { Files } from "../../../src/engine/log/disk.ts";
+import { nameOf } from "../../../src/engine/log/live-segment.ts";
+import { Salvage } from "../../../src/engine/log/repair/salvage.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 
 const SMALL = { limits: { segmentBytes: 1 << 16, slabBytes: 1 << 14, mergeBytesMin: 1 } };

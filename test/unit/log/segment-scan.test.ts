@@ -2,15 +2,15 @@
 // write headers (frames) contain.
 
 import { describe, expect, test } from "bun:test";
-import { viewOf } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
-import { FRAME_BYTES, SEGMENT_DATA_START } from "../../../src/log/format/segment.ts";
+import { viewOf } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { FRAME_BYTES, SEGMENT_DATA_START } from "../../../src/engine/log/format/segment.ts";
 import {
   findMarks,
   type ScanResult,
   scanSegment,
   visitEntries,
-} from "../../../src/log/format/segment-scan.ts";
+} from "../../../src/engine/log/format/segment-scan.ts";
 import { type EntryParts, SegmentBuilder } from "../../support/log/segment-builder.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";
 

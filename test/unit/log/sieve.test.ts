@@ -2,10 +2,16 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { KeyMap } from "../../../src/log/compaction/key-map.ts";
-import { Sieve } from "../../../src/log/compaction/sieve.ts";
-import type { PartitionOrder } from "../../../src/log/compaction/sieve-order.ts";
-import { holeSize, putHole, putRecord, RecordCursor, traitsOf } from "../../../src/model/record.ts";
+import {
+  holeSize,
+  putHole,
+  putRecord,
+  RecordCursor,
+  traitsOf,
+} from "../../../src/base/model/record.ts";
+import { KeyMap } from "../../../src/engine/log/compaction/key-map.ts";
+import { Sieve } from "../../../src/engine/log/compaction/sieve.ts";
+import type { PartitionOrder } from "../../../src/engine/log/compaction/sieve-order.ts";
 import { simDisk } from "../../support/sim/node.ts";
 
 const PARTITION = 259;

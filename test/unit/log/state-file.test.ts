@@ -2,8 +2,9 @@
 // detected.
 
 import { describe, expect, test } from "bun:test";
-import { ByteWriter } from "../../../src/lib/bytes.ts";
-import { Prng } from "../../../src/lib/prng.ts";
+import { ByteWriter } from "../../../src/base/lib/bytes.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
+import { putCommand } from "../../../src/base/model/command-codec.ts";
 import {
   decodeChecked,
   encodeChecked,
@@ -11,9 +12,8 @@ import {
   readState,
   STATE_SLOT_BYTES,
   stateSlotPosition,
-} from "../../../src/log/format/metadata.ts";
-import { StateFileReader, StateFileWriter } from "../../../src/log/state/state-file.ts";
-import { putCommand } from "../../../src/model/command-codec.ts";
+} from "../../../src/engine/log/format/metadata.ts";
+import { StateFileReader, StateFileWriter } from "../../../src/engine/log/state/state-file.ts";
 import { HARD_STATE } from "../../support/log/log-directory.ts";
 import { CLUSTER_ID } from "../../support/log/segment-builder.ts";
 import { SimDirectory } from "../../support/sim/directory.ts";

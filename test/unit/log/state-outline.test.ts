@@ -1,13 +1,13 @@
 // A repair replaces the lost commands of namespaces, so that the repaired state can be loaded.
 
 import { expect, test } from "bun:test";
-import { ByteWriter, viewOf } from "../../../src/lib/bytes.ts";
-import { StateOutline } from "../../../src/log/repair/state-outline.ts";
+import { ByteWriter, viewOf } from "../../../src/base/lib/bytes.ts";
 import {
   CommandCursor,
   type ControlCommand,
   putCommand,
-} from "../../../src/model/command-codec.ts";
+} from "../../../src/base/model/command-codec.ts";
+import { StateOutline } from "../../../src/engine/log/repair/state-outline.ts";
 
 /** The commands that a repair adds to these. */
 function mends(...commands: ControlCommand[]): ControlCommand[] {

@@ -2,7 +2,7 @@
 // when no write or read needs them.
 
 import { expect, test } from "bun:test";
-import { TailBuffer } from "../../../src/log/read/tail-buffer.ts";
+import { TailBuffer } from "../../../src/engine/log/read/tail-buffer.ts";
 import { simDisk } from "../../support/sim/node.ts";
 
 const SLAB = 8192;

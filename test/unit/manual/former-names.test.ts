@@ -1,7 +1,7 @@
 // Names and anchors that earlier releases have published still lead to their subject.
 
 import { expect, test } from "bun:test";
-import { PAGES_BY_NAME, page } from "../../../src/manual/mod.ts";
+import { PAGES_BY_NAME, page } from "../../../src/server/manual/mod.ts";
 
 test.each([
   ["client", "docs/concepts/javascript.md"],

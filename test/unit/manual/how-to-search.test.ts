@@ -1,7 +1,7 @@
 // The search of the docs finds tasks by the words that users have for them.
 
 import { expect, test } from "bun:test";
-import { searchPage } from "../../../src/manual/mod.ts";
+import { searchPage } from "../../../src/server/manual/mod.ts";
 
 test.each([
   ["webhook", "how-to#receive-a-webhook"],

@@ -3,18 +3,18 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { createDashboard } from "../../../packaging/dashboard.ts";
-import { NodeProbe } from "../../../src/broker/mod.ts";
-import { RouteStats } from "../../../src/http/stats.ts";
-import { doublingBounds, Histogram } from "../../../src/lib/histogram.ts";
-import { LoopTrace } from "../../../src/lib/loop-trace.ts";
+import { doublingBounds, Histogram } from "../../../src/base/lib/histogram.ts";
+import { LoopTrace } from "../../../src/base/lib/loop-trace.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
+import { NodeProbe } from "../../../src/engine/broker/mod.ts";
+import { RouteStats } from "../../../src/server/http/stats.ts";
 import {
   type ClusterNumbers,
   createHaMetrics,
   createMetrics,
   type MetricsSources,
-} from "../../../src/metrics/mod.ts";
-import { Shares } from "../../../src/model/shares.ts";
-import { HookCounts } from "../../../src/serving/hooks.ts";
+} from "../../../src/server/metrics/mod.ts";
+import { HookCounts } from "../../../src/server/serving/hooks.ts";
 import { hasTools } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

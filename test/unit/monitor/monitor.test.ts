@@ -1,14 +1,14 @@
 // Tests the monitor on a simulated node, with time in the hands of the test.
 
 import { expect, test } from "bun:test";
-import { Histogram } from "../../../src/lib/histogram.ts";
-import { anchor } from "../../../src/manual/anchor.ts";
-import { MANUAL } from "../../../src/manual/mod.ts";
-import { isVitals } from "../../../src/model/vitals.ts";
-import { History, latencySince } from "../../../src/monitor/history.ts";
-import { Monitor } from "../../../src/monitor/mod.ts";
-import { KINDS, problemsOfNode } from "../../../src/monitor/problems.ts";
-import { Traffic } from "../../../src/serving/mod.ts";
+import { Histogram } from "../../../src/base/lib/histogram.ts";
+import { isVitals } from "../../../src/base/model/vitals.ts";
+import { anchor } from "../../../src/server/manual/anchor.ts";
+import { MANUAL } from "../../../src/server/manual/mod.ts";
+import { History, latencySince } from "../../../src/server/monitor/history.ts";
+import { Monitor } from "../../../src/server/monitor/mod.ts";
+import { KINDS, problemsOfNode } from "../../../src/server/monitor/problems.ts";
+import { Traffic } from "../../../src/server/serving/mod.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 import { SimTransactor } from "../../support/sim/transactor.ts";
 

@@ -1,7 +1,7 @@
 // Tests when a consumer counts as stopped or too slow.
 
 import { expect, test } from "bun:test";
-import { Pace } from "../../../src/monitor/pace.ts";
+import { Pace } from "../../../src/server/monitor/pace.ts";
 
 /** The verdict of each second, with 1,000 writes a second and the position that `positionAt` gives. */
 function verdicts(seconds: number, positionAt: (second: number) => number, hasMembers = false) {

@@ -1,12 +1,12 @@
 // Groups that never commit, and jobs that do not move, as the monitors of simulated nodes find them.
 
 import { expect, test } from "bun:test";
-import { type Broker, NodeProbe } from "../../../src/broker/mod.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { Histogram } from "../../../src/lib/histogram.ts";
-import type { QueueSettings, Settlement } from "../../../src/model/queue.ts";
-import { Monitor } from "../../../src/monitor/mod.ts";
-import { Traffic } from "../../../src/serving/mod.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { Histogram } from "../../../src/base/lib/histogram.ts";
+import type { QueueSettings, Settlement } from "../../../src/base/model/queue.ts";
+import { type Broker, NodeProbe } from "../../../src/engine/broker/mod.ts";
+import { Monitor } from "../../../src/server/monitor/mod.ts";
+import { Traffic } from "../../../src/server/serving/mod.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
 import { clusterWithTopic } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";

@@ -6,9 +6,9 @@ import {
   type HandshakeInput,
   type HandshakeStep,
   ListenerHandshake,
-} from "../../../src/peers/handshake.ts";
-import { encodeWord, type Word, WordReader } from "../../../src/peers/hello.ts";
-import { ClusterKey } from "../../../src/peers/keys.ts";
+} from "../../../src/adapters/peers/handshake.ts";
+import { encodeWord, type Word, WordReader } from "../../../src/adapters/peers/hello.ts";
+import { ClusterKey } from "../../../src/adapters/peers/keys.ts";
 import { helloOf } from "../../suites/transport.ts";
 
 const key = new ClusterKey("a secret");

@@ -1,9 +1,9 @@
 // The delay before a node connects to a peer again, and the rate limit of its warnings.
 
 import { expect, test } from "bun:test";
-import { createLogger } from "../../../src/lib/logger.ts";
-import { Complaints } from "../../../src/peers/complaints.ts";
-import { retryMs } from "../../../src/peers/peer.ts";
+import { Complaints } from "../../../src/adapters/peers/complaints.ts";
+import { retryMs } from "../../../src/adapters/peers/peer.ts";
+import { createLogger } from "../../../src/base/lib/logger.ts";
 
 test("retryMs() doubles from 50 ms to 1 s, with a random reduction of up to one half", () => {
   expect([0, 1, 2, 3, 4, 5, 6, 1000].map((attempt) => retryMs(attempt, 0))).toEqual([

@@ -4,8 +4,8 @@
 import { afterAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { readTlsMaterial } from "../../../src/peers/tls.ts";
-import { PeerPositions } from "../../../src/replica/positions.ts";
+import { readTlsMaterial } from "../../../src/adapters/peers/tls.ts";
+import { PeerPositions } from "../../../src/engine/replica/positions.ts";
 import { helloOf } from "../../suites/transport.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import {

@@ -1,8 +1,8 @@
 // The limit for unauthenticated connections: a source that opens too many evicts only its own connections.
 
 import { expect, test } from "bun:test";
-import { Link, type LinkEvents } from "../../../src/peers/link.ts";
-import { Strangers, sourceOf } from "../../../src/peers/strangers.ts";
+import { Link, type LinkEvents } from "../../../src/adapters/peers/link.ts";
+import { Strangers, sourceOf } from "../../../src/adapters/peers/strangers.ts";
 
 const PEER = "10.0.0.2";
 

@@ -1,8 +1,8 @@
 // Tests connections to the peer port from non-members of the cluster: the node delivers none of their data.
 
 import { describe, expect, test } from "bun:test";
-import { ClusterKey } from "../../../src/peers/keys.ts";
-import { Outbox } from "../../../src/peers/outbox.ts";
+import { ClusterKey } from "../../../src/adapters/peers/keys.ts";
+import { Outbox } from "../../../src/adapters/peers/outbox.ts";
 import { helloOf } from "../../suites/transport.ts";
 import {
   introducePair,

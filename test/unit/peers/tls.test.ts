@@ -3,7 +3,7 @@
 
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
-import { namesIn } from "../../../src/peers/tls.ts";
+import { namesIn } from "../../../src/adapters/peers/tls.ts";
 import { hasTools } from "../../support/available.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
 import {

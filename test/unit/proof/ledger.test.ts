@@ -8,7 +8,7 @@ import {
   type ReadRecord,
   recordValue,
   type WriteRequest,
-} from "../../../src/proof/ledger.ts";
+} from "../../../src/tools/proof/ledger.ts";
 
 const request = (id: string, count = 1, idempotencyKey?: string): WriteRequest => ({
   id,

@@ -1,7 +1,7 @@
 // How queries share the memory that the node leaves.
 
 import { expect, test } from "bun:test";
-import { MemoryBudget } from "../../../src/queries/memory-budget.ts";
+import { MemoryBudget } from "../../../src/query/runner/memory-budget.ts";
 
 const MIB = 1 << 20;
 const budget = new MemoryBudget(2048 * MIB, 500 * MIB);

@@ -1,7 +1,7 @@
 // Tests when a node releases the memory that finished queries have left behind, and when it must not pause for that.
 
 import { expect, test } from "bun:test";
-import { MemoryRelease } from "../../../src/queries/memory-release.ts";
+import { MemoryRelease } from "../../../src/query/runner/memory-release.ts";
 
 const DELAY_MS = 20;
 

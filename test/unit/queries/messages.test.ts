@@ -1,7 +1,7 @@
 // Messages between a node and its query processes arrive correctly, regardless of how their bytes are divided.
 
 import { expect, test } from "bun:test";
-import { MessageReader, MessageWriter } from "../../../src/queries/messages.ts";
+import { MessageReader, MessageWriter } from "../../../src/query/runner/messages.ts";
 
 interface Head {
   readonly n: number | bigint;

@@ -1,10 +1,10 @@
 // A query process follows the registry's topic while that changes.
 
 import { expect, test } from "bun:test";
-import { ByteWriter } from "../../../src/lib/bytes.ts";
-import { putRecord } from "../../../src/model/record.ts";
-import { openRegistry } from "../../../src/queries/child/registry-topic.ts";
-import { putSlice } from "../../../src/queries/record-chunk.ts";
+import { ByteWriter } from "../../../src/base/lib/bytes.ts";
+import { putRecord } from "../../../src/base/model/record.ts";
+import { openRegistry } from "../../../src/query/runner/child/registry-topic.ts";
+import { putSlice } from "../../../src/query/runner/record-chunk.ts";
 import { framedAvro, registered } from "../../support/streams/registry.ts";
 
 test("a schema that compaction removes during a request fails the request, not the record", async () => {

@@ -1,7 +1,7 @@
 // Tests Raft elections: votes, the persisted term and vote, timeouts, and nodes that must not become leader.
 
 import { describe, expect, test } from "bun:test";
-import { type RaftState, step } from "../../../src/raft/mod.ts";
+import { type RaftState, step } from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { appendOf, leaderOf, NOTHING, nodeOf, receive } from "../../raft/node.ts";

@@ -1,7 +1,7 @@
 // Tests Raft membership changes: they are log entries, and only one change can be in progress.
 
 import { describe, expect, test } from "bun:test";
-import { mayChangeConfiguration, step } from "../../../src/raft/mod.ts";
+import { mayChangeConfiguration, step } from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre, NOBODY } from "../../raft/driver.ts";
 import { acknowledge, leaderOf, nodeOf } from "../../raft/node.ts";

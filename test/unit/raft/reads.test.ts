@@ -1,7 +1,7 @@
 // Linearizable reads: a majority confirms the leader after the read has arrived. Clocks are not used.
 
 import { describe, expect, test } from "bun:test";
-import { type RaftState, step } from "../../../src/raft/mod.ts";
+import { type RaftState, step } from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { acknowledge, appendOf, leaderOf, nodeOf, receive } from "../../raft/node.ts";

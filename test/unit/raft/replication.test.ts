@@ -1,7 +1,13 @@
 // Tests the replication of Raft log entries, their acknowledgement and their commitment.
 
 import { describe, expect, test } from "bun:test";
-import { makeAppend, nextAppend, type RaftState, step, termAt } from "../../../src/raft/mod.ts";
+import {
+  makeAppend,
+  nextAppend,
+  type RaftState,
+  step,
+  termAt,
+} from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { acknowledge, appendOf, leaderOf, NOTHING, nodeOf, receive } from "../../raft/node.ts";

@@ -1,7 +1,7 @@
 // Snapshots, which replace log entries that the leader no longer has: the leader's side and the follower's side.
 
 import { describe, expect, test } from "bun:test";
-import { nextAppend, type RaftState, step, termAt } from "../../../src/raft/mod.ts";
+import { nextAppend, type RaftState, step, termAt } from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { acknowledge, appendOf, leaderOf, nodeOf, receive } from "../../raft/node.ts";

@@ -2,7 +2,7 @@
 // of them.
 
 import { describe, expect, test } from "bun:test";
-import { type RaftState, step } from "../../../src/raft/mod.ts";
+import { type RaftState, step } from "../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../raft/cluster.ts";
 import { membersAre } from "../../raft/driver.ts";
 import { nodeOf } from "../../raft/node.ts";

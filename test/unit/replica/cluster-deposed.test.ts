@@ -2,9 +2,9 @@
 // its error replies, and what the next leader does with them.
 
 import { expect, test } from "bun:test";
-import type { Result } from "../../../src/lib/result.ts";
-import type { Refusal } from "../../../src/model/errors.ts";
-import { decodePeer } from "../../../src/replica/peer-codec.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
+import { decodePeer } from "../../../src/engine/replica/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import { commitOne } from "../../support/sim/commit.ts";
 import type { SimMember } from "../../support/sim/member.ts";

@@ -2,8 +2,8 @@
 // as possible.
 
 import { expect, test } from "bun:test";
-import type { Delivery } from "../../../src/replica/mod.ts";
-import { decodePeer } from "../../../src/replica/peer-codec.ts";
+import type { Delivery } from "../../../src/engine/replica/mod.ts";
+import { decodePeer } from "../../../src/engine/replica/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -1,7 +1,7 @@
 // How a cluster is founded: once, by all of its configured nodes, and never again by nodes that lost their data.
 
 import { expect, test } from "bun:test";
-import { META_FILE } from "../../../src/log/format/metadata.ts";
+import { META_FILE } from "../../../src/engine/log/format/metadata.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -1,7 +1,7 @@
 // Changes of the membership: one node at a time. A node uses a new membership only after it has saved it.
 
 import { expect, test } from "bun:test";
-import { mayChangeConfiguration } from "../../../src/raft/mod.ts";
+import { mayChangeConfiguration } from "../../../src/engine/raft/mod.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -1,7 +1,7 @@
 // Reads in a cluster: what a node may answer, when it is ready, and what it does without a leader.
 
 import { expect, test } from "bun:test";
-import type { Result } from "../../../src/lib/result.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
 import { clusterWithTopic, SimCluster } from "../../support/sim/cluster.ts";
 
 test("a linearizable read at a follower waits until the follower has applied everything committed before the read", () => {

@@ -2,11 +2,11 @@
 // Damaged records are repaired from another node even after their log entries are gone.
 
 import { expect, test } from "bun:test";
-import { fileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
-import { encodeChecked, MANIFEST_FILE } from "../../../src/log/format/metadata.ts";
-import type { LiveSegment } from "../../../src/log/mod.ts";
-import { replaceFile } from "../../../src/log/run-job.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
+import { encodeChecked, MANIFEST_FILE } from "../../../src/engine/log/format/metadata.ts";
+import type { LiveSegment } from "../../../src/engine/log/mod.ts";
+import { replaceFile } from "../../../src/engine/log/run-job.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";

@@ -2,9 +2,9 @@
 // serves damaged data.
 
 import { expect, test } from "bun:test";
-import { fileName } from "../../../src/log/format/files.ts";
-import { MANIFEST_FILE, META_FILE, STATE_FILE } from "../../../src/log/format/metadata.ts";
-import { encodeEntriesHead } from "../../../src/replica/peer-codec.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { MANIFEST_FILE, META_FILE, STATE_FILE } from "../../../src/engine/log/format/metadata.ts";
+import { encodeEntriesHead } from "../../../src/engine/replica/peer-codec.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

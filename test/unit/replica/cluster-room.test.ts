@@ -1,7 +1,7 @@
 // Re-syncs and repairs on a disk that has room for the compressed log once, or not even that.
 
 import { expect, test } from "bun:test";
-import { decodePeer } from "../../../src/replica/peer-codec.ts";
+import { decodePeer } from "../../../src/engine/replica/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -1,7 +1,7 @@
 // Tests the clock that timestamps log entries when wall clocks are wrong: no single node can shift it much, and it never goes back.
 
 import { expect, test } from "bun:test";
-import { newEntryHeader, readEntryHeader } from "../../../src/log/mod.ts";
+import { newEntryHeader, readEntryHeader } from "../../../src/engine/log/mod.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

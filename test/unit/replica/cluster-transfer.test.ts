@@ -1,10 +1,14 @@
 // A re-sync with files ends on its bad days too: a damaged file at the leader, a broken transfer, a very long list of files.
 
 import { expect, test } from "bun:test";
-import { fileName } from "../../../src/log/format/files.ts";
-import { readManifest } from "../../../src/log/format/manifest.ts";
-import { filesOf } from "../../../src/log/mod.ts";
-import { type ControlMessage, decodePeer, encodeControl } from "../../../src/replica/peer-codec.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../src/engine/log/format/manifest.ts";
+import { filesOf } from "../../../src/engine/log/mod.ts";
+import {
+  type ControlMessage,
+  decodePeer,
+  encodeControl,
+} from "../../../src/engine/replica/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -1,8 +1,8 @@
 // Rolling upgrades: commands that older versions cannot read enter the log only after every member supports them.
 
 import { expect, test } from "bun:test";
-import { FatalError } from "../../../src/lib/fatal.ts";
-import { FEATURE_LEVEL } from "../../../src/model/features.ts";
+import { FatalError } from "../../../src/base/lib/fatal.ts";
+import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

@@ -1,7 +1,7 @@
 // What the log keeps for a member that is away, and the limits of that.
 
 import { expect, test } from "bun:test";
-import { succeed } from "../../../src/lib/result.ts";
+import { succeed } from "../../../src/base/lib/result.ts";
 import { SimCluster } from "../../support/sim/cluster.ts";
 import type { SimMember } from "../../support/sim/member.ts";
 

@@ -2,8 +2,8 @@
 // that finishes, and a stop after disk errors.
 
 import { expect, test } from "bun:test";
-import { DamagedRecords, FatalError } from "../../../src/lib/fatal.ts";
-import { fileName } from "../../../src/log/format/files.ts";
+import { DamagedRecords, FatalError } from "../../../src/base/lib/fatal.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
 import { SimCrash } from "../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

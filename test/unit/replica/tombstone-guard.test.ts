@@ -1,8 +1,8 @@
 // Which records of a compacted partition may cross between two nodes in a repair.
 
 import { expect, test } from "bun:test";
-import { NO_MARKS } from "../../../src/model/compaction-marks.ts";
-import { TombstoneGuard } from "../../../src/replica/healing/tombstone-guard.ts";
+import { NO_MARKS } from "../../../src/base/model/compaction-marks.ts";
+import { TombstoneGuard } from "../../../src/engine/replica/healing/tombstone-guard.ts";
 
 const KEY = 7;
 

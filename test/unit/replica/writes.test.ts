@@ -1,11 +1,11 @@
 // A change reaches the log whole or not at all, whoever catches its exception.
 
 import { expect, spyOn, test } from "bun:test";
-import { InvariantError } from "../../../src/lib/assert.ts";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { CHUNK_COMMAND_BYTES, encodeCommand } from "../../../src/model/command-codec.ts";
-import { emptyEncodedBatch, requestFor } from "../../../src/model/produce.ts";
-import { Batcher } from "../../../src/replica/mod.ts";
+import { InvariantError } from "../../../src/base/lib/assert.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { CHUNK_COMMAND_BYTES, encodeCommand } from "../../../src/base/model/command-codec.ts";
+import { emptyEncodedBatch, requestFor } from "../../../src/base/model/produce.ts";
+import { Batcher } from "../../../src/engine/replica/mod.ts";
 import { clusterWithTopic } from "../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../support/sim/node.ts";
 

@@ -3,9 +3,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Bucket, Failure } from "../../../src/bucket/mod.ts";
-import { Credentials } from "../../../src/s3/credentials.ts";
-import { openBucket } from "../../../src/s3/mod.ts";
+import { Credentials } from "../../../src/adapters/s3/credentials.ts";
+import { openBucket } from "../../../src/adapters/s3/mod.ts";
+import type { Bucket, Failure } from "../../../src/engine/bucket/mod.ts";
 import { failureOf } from "../../suites/bucket.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { waitUntil } from "../../support/process/node.ts";

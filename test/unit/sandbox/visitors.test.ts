@@ -1,15 +1,15 @@
 // The limits of the public sandbox: the number of visitors, the length of a visit, and the rate of requests.
 
 import { expect, test } from "bun:test";
-import { Allowance } from "../../../src/sandbox/allowance.ts";
+import { Allowance } from "../../../src/tools/sandbox/allowance.ts";
 import {
   IDLE_MS_MAX,
   VISIT_MS_MAX,
   VISITORS_MAX,
   VISITORS_PER_CLIENT_MAX,
   VISITS_BURST,
-} from "../../../src/sandbox/bounds.ts";
-import { Visitors } from "../../../src/sandbox/visitors.ts";
+} from "../../../src/tools/sandbox/bounds.ts";
+import { Visitors } from "../../../src/tools/sandbox/visitors.ts";
 
 /** A stub instead of a real node, because only the public sandbox's limits for visitors are tested. */
 const NODE = { program: ["/bin/true"], env: {} };

@@ -1,7 +1,7 @@
 // Tests the timeouts of HTTP requests. All timeouts share one timer, so a timeout can fire one tick late.
 
 import { expect, test } from "bun:test";
-import { Alarms } from "../../../src/serving/alarms.ts";
+import { Alarms } from "../../../src/server/serving/alarms.ts";
 
 test("an alarm is called once, not early, and at most one tick late", async () => {
   const alarms = new Alarms();

@@ -1,10 +1,10 @@
 // Tests the validation of bearer tokens, and their rate limits.
 
 import { expect, test } from "bun:test";
-import { Authority } from "../../../src/serving/auth.ts";
-import { Grant } from "../../../src/serving/grant.ts";
-import { rightsOf, shortLivedRights } from "../../../src/serving/holders.ts";
-import { RateLimiter } from "../../../src/serving/rate-limiter.ts";
+import { Authority } from "../../../src/server/serving/auth.ts";
+import { Grant } from "../../../src/server/serving/grant.ts";
+import { rightsOf, shortLivedRights } from "../../../src/server/serving/holders.ts";
+import { RateLimiter } from "../../../src/server/serving/rate-limiter.ts";
 
 const token = (secret: string) =>
   ({ secret, access: "full", scope: undefined, rate: undefined }) as const;
@@ -120,7 +120,7 @@ test("each of many tokens is accepted, and similar texts are not", () => {
 });
 
 test("the source code checks tokens only with grant(), and never compares them with an operator whose time depends on them", async () => {
-  const sources = await Array.fromAsync(new Bun.Glob("src/http/**/*.ts").scan("."));
+  const sources = await Array.fromAsync(new Bun.Glob("src/server/http/**/*.ts").scan("."));
   const asking: string[] = [];
   for (const path of sources.sort()) {
     const text = await Bun.file(path).text();
@@ -137,7 +137,11 @@ test("the source code checks tokens only with grant(), and never compares them w
     });
   }
 
-  expect(asking).toEqual(["src/http/errors.ts", "src/http/route.ts", "src/http/write-route.ts"]);
+  expect(asking).toEqual([
+    "src/server/http/errors.ts",
+    "src/server/http/route.ts",
+    "src/server/http/write-route.ts",
+  ]);
 });
 
 test("new tokens replace the old ones, and a token that stays keeps the state of its rate limit", () => {

@@ -1,10 +1,10 @@
 // The end of a Kafka connection that sends no requests.
 
 import { expect, test } from "bun:test";
-import { Connection, type Owner } from "../../../src/kafka/connection.ts";
-import { KafkaListener } from "../../../src/kafka/mod.ts";
-import { IDLE_MS } from "../../../src/kafka/tuning.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { Connection, type Owner } from "../../../src/server/kafka/connection.ts";
+import { KafkaListener } from "../../../src/server/kafka/mod.ts";
+import { IDLE_MS } from "../../../src/server/kafka/tuning.ts";
 import { KAFKA_ENV } from "../../support/kafka.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 

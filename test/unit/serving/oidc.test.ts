@@ -3,10 +3,10 @@
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { holdersOf, loadConfig } from "../../../src/config/mod.ts";
-import { createLogger } from "../../../src/lib/logger.ts";
-import { Authority } from "../../../src/serving/auth.ts";
-import { OidcIssuer } from "../../../src/serving/oidc-issuer.ts";
+import { holdersOf, loadConfig } from "../../../src/base/config/mod.ts";
+import { createLogger } from "../../../src/base/lib/logger.ts";
+import { Authority } from "../../../src/server/serving/auth.ts";
+import { OidcIssuer } from "../../../src/server/serving/oidc-issuer.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { MockIssuer, makeKey, tokenOf, USERS } from "../../support/issuer.ts";
 import { waitUntil } from "../../support/process/node.ts";

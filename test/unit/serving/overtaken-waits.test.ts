@@ -1,12 +1,12 @@
 // Every kind of request that waits, over both protocols, against everything that can be replaced during its wait.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../src/broker/mod.ts";
-import { DELETE_RECORDS } from "../../../src/kafka/admin/records.ts";
-import type { ConnectionCall } from "../../../src/kafka/api.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { FETCH } from "../../../src/kafka/fetch.ts";
-import { LIST_OFFSETS } from "../../../src/kafka/list-offsets.ts";
+import { WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
+import { DELETE_RECORDS } from "../../../src/server/kafka/admin/records.ts";
+import type { ConnectionCall } from "../../../src/server/kafka/api.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { FETCH } from "../../../src/server/kafka/fetch.ts";
+import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { ADMIN_GRANT } from "../../support/grant.ts";
 import { decodeBatches } from "../../support/kafka-batch.ts";

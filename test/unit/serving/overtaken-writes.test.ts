@@ -2,25 +2,29 @@
 // Each gets an answer, and none touches a topic that was created during its wait. `overtaken-waits.test.ts` has the reads.
 
 import { expect, test } from "bun:test";
-import { WAITING_BROKER } from "../../../src/broker/mod.ts";
-import { INCREMENTAL_ALTER_CONFIGS } from "../../../src/kafka/admin/settings.ts";
+import { silentLogger } from "../../../src/base/lib/logger.ts";
+import { WAITING_BROKER } from "../../../src/engine/broker/mod.ts";
+import { INCREMENTAL_ALTER_CONFIGS } from "../../../src/server/kafka/admin/settings.ts";
 import {
   CREATE_PARTITIONS,
   CREATE_TOPICS,
   DELETE_TOPICS,
-} from "../../../src/kafka/admin/topics.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { DELETE_GROUPS, LIST_GROUPS } from "../../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_COMMIT, OFFSET_DELETE, OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
-import { METADATA } from "../../../src/kafka/metadata.ts";
-import { KafkaListener } from "../../../src/kafka/mod.ts";
+} from "../../../src/server/kafka/admin/topics.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { DELETE_GROUPS, LIST_GROUPS } from "../../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import {
+  OFFSET_COMMIT,
+  OFFSET_DELETE,
+  OFFSET_FETCH,
+} from "../../../src/server/kafka/groups/offsets.ts";
+import { METADATA } from "../../../src/server/kafka/metadata.ts";
+import { KafkaListener } from "../../../src/server/kafka/mod.ts";
 import {
   ADD_PARTITIONS_TO_TXN,
   END_TXN,
   INIT_PRODUCER_ID,
-} from "../../../src/kafka/transactions.ts";
-import { silentLogger } from "../../../src/lib/logger.ts";
+} from "../../../src/server/kafka/transactions.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { KAFKA_ENV, KafkaClient } from "../../support/kafka.ts";
 import { subscriptionOf } from "../../support/kafka-consumer-bytes.ts";

@@ -1,8 +1,8 @@
 // Tests that reads of records share the event loop with other work: they are divided into pieces, so no request waits for long.
 
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/config/mod.ts";
-import { ReadTurns } from "../../../src/serving/read-turns.ts";
+import { limits } from "../../../src/base/config/mod.ts";
+import { ReadTurns } from "../../../src/server/serving/read-turns.ts";
 
 /** Keeps the CPU busy for a millisecond. */
 function work(): number {

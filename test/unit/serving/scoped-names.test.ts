@@ -1,18 +1,21 @@
 // Tokens of different scopes use the same names for groups, members and transactional ids.
 
 import { describe, expect, setDefaultTimeout, spyOn, test } from "bun:test";
-import * as idOwners from "../../../src/broker/kafka/id-owners.ts";
-import { DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS } from "../../../src/kafka/admin/transactions.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
+import * as idOwners from "../../../src/engine/broker/kafka/id-owners.ts";
+import {
+  DESCRIBE_TRANSACTIONS,
+  LIST_TRANSACTIONS,
+} from "../../../src/server/kafka/admin/transactions.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/server/kafka/groups/consumers.ts";
 import {
   DELETE_GROUPS,
   DESCRIBE_GROUPS,
   LIST_GROUPS,
-} from "../../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP, LEAVE_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
-import { INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
+} from "../../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP, LEAVE_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { OFFSET_FETCH } from "../../../src/server/kafka/groups/offsets.ts";
+import { INIT_PRODUCER_ID } from "../../../src/server/kafka/transactions.ts";
 import { commit, joining, member, type Scene, startScene } from "../../suites/shares/scene.ts";
 import { type KafkaClient, only } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";

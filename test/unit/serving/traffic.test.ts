@@ -1,7 +1,7 @@
 // The statistics of a deleted topic are removed soon, regardless of which node deleted it.
 
 import { expect, test } from "bun:test";
-import { Traffic } from "../../../src/serving/traffic.ts";
+import { Traffic } from "../../../src/server/serving/traffic.ts";
 
 test("statistics of deleted topics are removed, and those of others are kept", () => {
   const stats = new Traffic();

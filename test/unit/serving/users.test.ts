@@ -1,27 +1,27 @@
 // Users on one node: their scopes, their short-lived tokens, their workers, and what the log says of them.
 
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Ayder } from "../../../src/client/mod.ts";
-import { holdersOf, loadConfig } from "../../../src/config/mod.ts";
-import { serveRelayed } from "../../../src/kafka/admin/at-leader.ts";
+import { holdersOf, loadConfig } from "../../../src/base/config/mod.ts";
+import { createLogger } from "../../../src/base/lib/logger.ts";
+import { Ayder } from "../../../src/client/client/mod.ts";
+import { serveRelayed } from "../../../src/server/kafka/admin/at-leader.ts";
 import {
   DESCRIBE_TRANSACTIONS,
   LIST_TRANSACTIONS,
   WRITE_TXN_MARKERS,
-} from "../../../src/kafka/admin/transactions.ts";
-import { CODE } from "../../../src/kafka/codes.ts";
-import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/kafka/groups/consumers.ts";
+} from "../../../src/server/kafka/admin/transactions.ts";
+import { CODE } from "../../../src/server/kafka/codes.ts";
+import { CONSUMER_GROUP_HEARTBEAT } from "../../../src/server/kafka/groups/consumers.ts";
 import {
   DELETE_GROUPS,
   DESCRIBE_GROUPS,
   LIST_GROUPS,
-} from "../../../src/kafka/groups/directory.ts";
-import { JOIN_GROUP } from "../../../src/kafka/groups/membership.ts";
-import { OFFSET_FETCH } from "../../../src/kafka/groups/offsets.ts";
-import { INIT_PRODUCER_ID } from "../../../src/kafka/transactions.ts";
-import { createLogger } from "../../../src/lib/logger.ts";
-import { Audit, Authority } from "../../../src/serving/mod.ts";
-import { signToken } from "../../../src/serving/signed-tokens.ts";
+} from "../../../src/server/kafka/groups/directory.ts";
+import { JOIN_GROUP } from "../../../src/server/kafka/groups/membership.ts";
+import { OFFSET_FETCH } from "../../../src/server/kafka/groups/offsets.ts";
+import { INIT_PRODUCER_ID } from "../../../src/server/kafka/transactions.ts";
+import { Audit, Authority } from "../../../src/server/serving/mod.ts";
+import { signToken } from "../../../src/server/serving/signed-tokens.ts";
 import { commit, joining, member, type Scene, startScene } from "../../suites/shares/scene.ts";
 import { only } from "../../support/kafka.ts";
 import { transactor } from "../../support/kafka-transactor.ts";

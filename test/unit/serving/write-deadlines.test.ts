@@ -1,10 +1,10 @@
 // Tests the timeouts of writes other than produce requests, both in isolation and through the HTTP API.
 
 import { expect, spyOn, test } from "bun:test";
-import { fail, type Result, succeed } from "../../../src/lib/result.ts";
-import { type Refusal, refuse } from "../../../src/model/errors.ts";
-import { Alarms } from "../../../src/serving/alarms.ts";
-import { WriteDeadlines } from "../../../src/serving/write-deadlines.ts";
+import { fail, type Result, succeed } from "../../../src/base/lib/result.ts";
+import { type Refusal, refuse } from "../../../src/base/model/errors.ts";
+import { Alarms } from "../../../src/server/serving/alarms.ts";
+import { WriteDeadlines } from "../../../src/server/serving/write-deadlines.ts";
 import { ContractClient } from "../../suites/http/client.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 

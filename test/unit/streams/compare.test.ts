@@ -7,7 +7,7 @@ import {
   identityOf,
   numberInText,
   type Value,
-} from "../../../src/streams/compare.ts";
+} from "../../../src/query/operators/compare.ts";
 
 /** Test cases for comparing values: left value, right value, their order, and whether they are equal. */
 const CASES: readonly (readonly [Value, Value, number | undefined, boolean])[] = [

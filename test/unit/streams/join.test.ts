@@ -2,7 +2,7 @@
 // for null, missing values and mixed types.
 
 import { describe, expect, test } from "bun:test";
-import type { Fields } from "../../../src/streams/compare.ts";
+import type { Fields } from "../../../src/query/operators/compare.ts";
 import { joinSpec, runJoin, timed, WIDE } from "../../support/streams/run.ts";
 
 const pairsOf = (

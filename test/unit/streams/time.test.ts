@@ -1,8 +1,8 @@
 // Tests how queries parse timestamps in record fields, compared with JavaScript's `Date`.
 
 import { describe, expect, test } from "bun:test";
-import { timeInText } from "../../../src/lib/time-text.ts";
-import { isoDay, isoMoment, timeOf } from "../../../src/streams/time.ts";
+import { timeInText } from "../../../src/base/lib/time-text.ts";
+import { isoDay, isoMoment, timeOf } from "../../../src/query/operators/time.ts";
 
 const MAY = Date.UTC(2024, 4, 1, 10);
 

@@ -3,8 +3,8 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { SortedNumbers } from "../../../src/streams/sorted-numbers.ts";
-import { Top } from "../../../src/streams/top.ts";
+import { SortedNumbers } from "../../../src/query/operators/sorted-numbers.ts";
+import { Top } from "../../../src/query/operators/top.ts";
 import { runQuery, timed, WIDE } from "../../support/streams/run.ts";
 
 const distinct = fc.uniqueArray(fc.integer(), { maxLength: 600 });

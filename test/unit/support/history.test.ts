@@ -3,7 +3,7 @@
 // search through all orders.
 
 import { describe, expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 import {
   type AppendOperation,
   checkHistory,

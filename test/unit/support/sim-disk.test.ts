@@ -2,7 +2,7 @@
 // lose.
 
 import { expect, test } from "bun:test";
-import { Prng } from "../../../src/lib/prng.ts";
+import { Prng } from "../../../src/base/lib/prng.ts";
 import { diskSuite } from "../../suites/disk.ts";
 import { SimCrash, SimDisk, type SimDiskOptions } from "../../support/sim/disk.ts";
 

@@ -1,9 +1,9 @@
 // Which retention rule applies to a partition. Also name validation and key partitioning, which must never change.
 
 import { expect, test } from "bun:test";
-import { encodeText } from "../../../src/lib/bytes.ts";
-import { choosePartition, isName } from "../../../src/topics/names.ts";
-import { effectiveRule } from "../../../src/topics/retention.ts";
+import { encodeText } from "../../../src/base/lib/bytes.ts";
+import { choosePartition, isName } from "../../../src/engine/topics/names.ts";
+import { effectiveRule } from "../../../src/engine/topics/retention.ts";
 
 const rule = (ttlMs: number, maxBytes: number) => ({ ttlMs, maxBytes });
 

@@ -1,0 +1,309 @@
+// File operations with blocking system calls, all in one directory. Used before the node serves requests, and on the
+// thread for background jobs; never on the serving thread while it serves.
+
+import {
+  closeSync,
+  existsSync,
+  ftruncateSync,
+  mkdirSync,
+  readdirSync,
+  readSync,
+  renameSync,
+  statfsSync,
+  statSync,
+  unlinkSync,
+  writeSync,
+} from "node:fs";
+import { join } from "node:path";
+import { assert } from "../../base/lib/assert.ts";
+import { FileError, type Files } from "../../engine/log/mod.ts";
+import { openDescriptor, withDescriptor } from "./descriptors.ts";
+import { loadLibc } from "./ffi-libc.ts";
+import { asReadError, attempt } from "./file-errors.ts";
+import { platform } from "./platform.ts";
+
+/** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
+export const LOCK_NAME = "lock";
+const ROOM_NAME = "room";
+/** Size of the file that reserves space on a copy-on-write file system: enough for thousands of small writes and their overhead. */
+const ROOM_BYTES = 16 << 20;
+const RANDOM_BYTES_MAX = 65_536;
+/** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
+const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
+/** Size of each read with which a file is checked for unreadable sectors before it is memory-mapped. */
+const MAP_PIECE_BYTES = 1 << 20;
+const QUARANTINE_NAME = "quarantine";
+
+/** Permissions of new data files: only their owner may read the stored data. */
+const FILE_MODE = 0o600;
+/** Permissions of new directories: only the owner has access. */
+export const DIRECTORY_MODE = 0o700;
+
+/** Maximum number of quarantined files with the same name: far more than an operator would leave there. */
+const QUARANTINE_NAMES_MAX = 10_000;
+
+/** Implements the blocking file operations (`Files`) on a real directory, which must exist. */
+export class NodeFiles implements Files {
+  readonly #directory: string;
+  /**
+   * Files that were written since their last sync, held open. The kernel reports a failed write-back only once, and only to
+   * descriptors that were open at that time: a sync on a descriptor that is opened later may succeed although data was lost.
+   */
+  readonly #unsynced = new Map<string, number>();
+
+  /** @param directory Absolute path of the data directory. */
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  list(): string[] {
+    return attempt(`list ${this.#directory}`, () =>
+      withDescriptor(() => readdirSync(this.#directory, { withFileTypes: true }))
+        .filter(
+          (entry) => !entry.isDirectory() && entry.name !== LOCK_NAME && entry.name !== ROOM_NAME,
+        )
+        .map((entry) => entry.name),
+    );
+  }
+
+  size(name: string): number | undefined {
+    return attempt(
+      `look at ${name}`,
+      () => statSync(this.#path(name), { throwIfNoEntry: false })?.size,
+    );
+  }
+
+  read(name: string, position: number, into: Uint8Array): number {
+    try {
+      return this.#with(name, "r", (descriptor) => readFully(descriptor, into, position));
+    } catch (error) {
+      throw asReadError(error, `read ${into.length} bytes at ${position} of ${name}`);
+    }
+  }
+
+  map(name: string): Uint8Array | undefined {
+    const size = this.size(name) ?? 0;
+    if (size === 0 || !this.#isReadable(name, size)) return undefined;
+    return attempt(`map ${name}`, () =>
+      withDescriptor(() => Bun.mmap(this.#path(name), { shared: true })),
+    );
+  }
+
+  /**
+   * Reading an unreadable sector through mapped memory kills the process. So the file is read first, which also puts it into
+   * the page cache.
+   */
+  #isReadable(name: string, size: number): boolean {
+    const piece = new Uint8Array(Math.min(size, MAP_PIECE_BYTES));
+    try {
+      for (let at = 0; at < size; at += piece.length) this.read(name, at, piece);
+      return true;
+    } catch (error) {
+      if (error instanceof FileError && error.kind === "damaged") return false;
+      throw error;
+    }
+  }
+
+  create(name: string): void {
+    attempt(`create ${name}`, () => closeSync(openDescriptor(this.#path(name), "wx", FILE_MODE)));
+  }
+
+  write(name: string, position: number, bytes: Uint8Array): void {
+    attempt(`write ${bytes.length} bytes at ${position} of ${name}`, () => {
+      let descriptor = this.#unsynced.get(name);
+      if (descriptor === undefined) {
+        descriptor = openDescriptor(this.#path(name), "r+");
+        this.#unsynced.set(name, descriptor);
+      }
+      writeFully(descriptor, bytes, 0, bytes.length, position);
+    });
+  }
+
+  allocate(name: string, bytes: number): boolean {
+    // Whatever the cause, writing the zeros instead either works or reports it.
+    try {
+      return this.#with(name, "r+", (descriptor) => {
+        const isDone = loadLibc().allocate(descriptor, bytes) === 0;
+        if (!isDone) ftruncateSync(descriptor, 0);
+        return isDone;
+      });
+    } catch {
+      return false;
+    }
+  }
+
+  truncate(name: string, bytes: number): void {
+    attempt(`cut ${name} to ${bytes} bytes`, () =>
+      this.#with(name, "r+", (descriptor) => ftruncateSync(descriptor, bytes)),
+    );
+  }
+
+  sync(name: string): void {
+    attempt(`sync ${name}`, () => {
+      const descriptor = this.#unsynced.get(name);
+      if (descriptor === undefined) {
+        this.#with(name, "r+", platform.sync);
+        return;
+      }
+      platform.sync(descriptor);
+      this.#forget(name);
+    });
+  }
+
+  rename(from: string, to: string): void {
+    attempt(`rename ${from} to ${to}`, () => {
+      this.#forget(from);
+      this.#forget(to);
+      renameSync(this.#path(from), this.#path(to));
+    });
+  }
+
+  remove(name: string): void {
+    attempt(`remove ${name}`, () => {
+      this.#forget(name);
+      if (this.size(name) !== undefined) unlinkSync(this.#path(name));
+    });
+  }
+
+  quarantine(name: string): void {
+    attempt(`quarantine ${name}`, () => {
+      const folder = join(this.#directory, QUARANTINE_NAME);
+      mkdirSync(folder, { recursive: true, mode: DIRECTORY_MODE });
+      this.#forget(name);
+      // The data directory's lock keeps other processes out, so no file can take the chosen name between the check and the rename.
+      renameSync(this.#path(name), join(folder, freeName(folder, name)));
+      syncDirectoryAt(folder);
+      syncDirectoryAt(this.#directory);
+    });
+  }
+
+  syncDirectory(): void {
+    attempt(`sync ${this.#directory}`, () => syncDirectoryAt(this.#directory));
+  }
+
+  freeBytes(): number {
+    return attempt(`ask for the free space of ${this.#directory}`, () => {
+      const volume = statfsSync(this.#directory);
+      return volume.bavail * blockBytes(volume);
+    });
+  }
+
+  keepRoom(): void {
+    const path = this.#path(ROOM_NAME);
+    if (this.#writesInPlace || existsSync(path) || this.freeBytes() < 8 * ROOM_BYTES) return;
+    attempt(`write ${ROOM_NAME}`, () => {
+      const descriptor = openDescriptor(path, "wx", FILE_MODE);
+      try {
+        // Write random bytes: on a compressing file system, zeros would reserve almost no space.
+        const bytes = new Uint8Array(RANDOM_BYTES_MAX);
+        for (let at = 0; at < ROOM_BYTES; at += bytes.length)
+          writeSync(descriptor, crypto.getRandomValues(bytes));
+        platform.sync(descriptor);
+      } finally {
+        closeSync(descriptor);
+      }
+    });
+  }
+
+  giveRoom(): boolean {
+    const path = this.#path(ROOM_NAME);
+    if (!existsSync(path)) return false;
+    attempt(`remove ${ROOM_NAME}`, () => unlinkSync(path));
+    return true;
+  }
+
+  get #writesInPlace(): boolean {
+    return !COPIES_ON_WRITE.includes(statfsSync(this.#directory).type);
+  }
+
+  #path(name: string): string {
+    return pathOf(this.#directory, name);
+  }
+
+  #with<T>(name: string, flags: "r" | "r+", use: (descriptor: number) => T): T {
+    const descriptor = openDescriptor(this.#path(name), flags);
+    try {
+      return use(descriptor);
+    } finally {
+      closeSync(descriptor);
+    }
+  }
+
+  #forget(name: string): void {
+    const descriptor = this.#unsynced.get(name);
+    if (descriptor === undefined) return;
+    this.#unsynced.delete(name);
+    closeSync(descriptor);
+  }
+}
+
+/** Total size in bytes of the file system that holds a directory. */
+export const volumeBytes = (directory: string): number =>
+  attempt(`ask for the size of the volume of ${directory}`, () => {
+    const volume = statfsSync(directory);
+    return volume.blocks * blockBytes(volume);
+  });
+
+/** The unit in which `statfs` counts blocks. `bsize` is only the preferred size of a transfer: 1 MiB on virtiofs. */
+export const blockBytes = (volume: { readonly bsize: number; readonly frsize?: number }): number =>
+  volume.frsize || volume.bsize;
+
+/** Path of a file in the data directory. A name that could leave the directory is a bug in this program, not an error of a client. */
+export function pathOf(directory: string, name: string): string {
+  const isFlat = name !== "" && name !== "." && name !== ".." && !/[/\0]/.test(name);
+  assert(isFlat, `A file name must be flat, not ${JSON.stringify(name)}`);
+  return join(directory, name);
+}
+
+/**
+ * Writes all of `bytes[start, end)` to a file at `position`: a single system call may write only a part.
+ * @throws What the call throws, and `FileError` when the disk accepts nothing and reports no error.
+ */
+export function writeFully(
+  descriptor: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  position: number,
+): void {
+  let done = start;
+  while (done < end) {
+    const count = writeSync(descriptor, bytes, done, end - done, position + done - start);
+    if (count === 0)
+      throw new FileError("io", `Cannot write: the disk accepted none of ${end - done} bytes`);
+    done += count;
+  }
+}
+
+/** Reads from a file until `into` is full or the file ends. Returns the number of bytes that were read. */
+function readFully(descriptor: number, into: Uint8Array, position: number): number {
+  let done = 0;
+  while (done < into.length) {
+    const count = readSync(descriptor, into, done, into.length - done, position + done);
+    if (count === 0) break;
+    done += count;
+  }
+  return done;
+}
+
+function syncDirectoryAt(path: string): void {
+  const descriptor = openDescriptor(path, "r");
+  try {
+    platform.sync(descriptor);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Returns `name` if the folder has no such file, or else `name` with the first unused number appended. */
+function freeName(folder: string, name: string): string {
+  const taken = new Set(withDescriptor(() => readdirSync(folder)));
+  if (!taken.has(name)) return name;
+  for (let number = 1; number < QUARANTINE_NAMES_MAX; number += 1) {
+    if (!taken.has(`${name}.${number}`)) return `${name}.${number}`;
+  }
+  throw new FileError(
+    "exists",
+    `Cannot quarantine ${name}: ${folder} is full of its earlier copies`,
+  );
+}

@@ -1,0 +1,298 @@
+// Changes topics, start offsets and retention rules. Requests are evaluated one at a time against applied state, so
+// that every refusal is based on committed data and every logged command contains the already decided result.
+
+import { DamagedRecords } from "../../base/lib/fatal.ts";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import {
+  type ControlCommand,
+  RETENTION_ALL_PARTITIONS,
+  RETENTION_ALL_TOPICS,
+} from "../../base/model/command-codec.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
+import { type SharedLimit, Shares } from "../../base/model/shares.ts";
+import { bytesBetween, type FloorSearch } from "../log/mod.ts";
+import type { Replica, Term } from "../replica/mod.ts";
+import {
+  abortedCountOf,
+  noSuchPartition,
+  noSuchTopic,
+  recordTotalOf,
+  type Topic,
+} from "../topics/mod.ts";
+import { TOO_MANY } from "./settled.ts";
+
+/** The leader's decision on a request: an immediate answer, or commands to log and the answer to give once they are applied. */
+type Evaluated<T> =
+  | { readonly answer: Result<T, Refusal> }
+  | { readonly commands: readonly ControlCommand[]; readonly outcome: () => Result<T, Refusal> };
+
+/** Limits that the leader checks before it proposes a change of topics or consumer groups. */
+export interface ControlLimits {
+  readonly topicsMax: number;
+  readonly partitionsMax: number;
+  /** Maximum number of consumer groups. A group counts once for each partition that it reads. */
+  readonly groupsMax: number;
+  /** Milliseconds after which an unused consumer group expires; 0: never. */
+  readonly groupIdleMsMax: number;
+  /** Maximum number of waiting requests that change topics, retention rules, start offsets or consumer groups. */
+  readonly waitingMax: number;
+  /** Maximum memory of all schedules and timers. */
+  readonly scheduleBytesMax: number;
+  /** Undefined: no token has a scope. */
+  readonly shares?: Shares | undefined;
+}
+
+/** The port to start offsets that lie in packs. It fails when the bucket does. */
+export interface PackedFloors {
+  /** Stored bytes of all records that a partition ever had below a packed offset. */
+  bytesBelow(topicId: number, partition: number, offset: number): Promise<Result<number, Refusal>>;
+  /** Continues a search of retention, at most to the end of the packed records. */
+  advance(search: FloorSearch): Promise<Result<undefined, Refusal>>;
+}
+
+const noBucket = () =>
+  Promise.resolve(fail(refuse("bucket_unavailable", "RF_BUCKET is not set on the leader")));
+
+/** A request to raise the start offset of a partition. */
+interface DeleteBefore {
+  readonly topic: string;
+  readonly partition: number;
+  readonly beforeOffset: number;
+}
+
+type Deleted = Result<{ readonly deletedCount: number; readonly freedBytes: number }, Refusal>;
+
+const NOTHING_DELETED = { deletedCount: 0, freedBytes: 0 };
+
+/** Handles requests that change topics, start offsets and retention rules, one at a time. */
+export class Controls {
+  /** Replaced on a node that has a bucket. */
+  packs: PackedFloors = { bytesBelow: noBucket, advance: noBucket };
+  readonly #replica: Replica;
+  readonly shares: Shares;
+  readonly #limit: SharedLimit;
+  /** Queued requests by the owner of their topic. Each waits until the previous one is answered, and the owners take turns. */
+  readonly #queues = new Map<Scope, (() => void)[]>();
+  #queued = 0;
+  #isBusy = false;
+  #isDraining = false;
+
+  constructor(replica: Replica, limits: ControlLimits) {
+    this.#replica = replica;
+    this.shares = limits.shares ?? new Shares();
+    this.#limit = this.shares.limit({
+      name: "waiting_changes",
+      max: limits.waitingMax,
+      total: () => this.#queued,
+      parts: () => Array.from(this.#queues, ([owner, queue]) => [owner, queue.length]),
+    });
+  }
+
+  /**
+   * Queues a request to change topics or retention, and evaluates it once all earlier such requests of its scope are applied.
+   * @param topic The name whose owner it counts for. Undefined: the node's own request.
+   */
+  submit<T>(evaluate: () => Evaluated<T>, topic?: string): Promise<Result<T, Refusal>> {
+    const owner = topic === undefined ? ALL_TOPICS : this.shares.ownerOfName(topic);
+    if (!this.#limit.fits(owner)) {
+      const { fields, sentence } = this.#limit.refused(owner);
+      return Promise.resolve(fail(refuse("overloaded", TOO_MANY.message + sentence, fields)));
+    }
+    const queue = this.#queues.get(owner) ?? [];
+    this.#queues.set(owner, queue);
+    this.#queued += 1;
+    return new Promise((resolve) => {
+      queue.push(() => {
+        const replica = this.#replica;
+        const gate = replica.gate.refusal;
+        if (gate !== undefined) return this.#finish(() => resolve(fail(gate)));
+        const lost = (refusal: Refusal): void => this.#finish(() => resolve(fail(refusal)));
+        const evaluated = evaluate();
+        if ("answer" in evaluated) {
+          const { answer } = evaluated;
+          replica.confirm(() => this.#finish(() => resolve(answer)), lost);
+          return;
+        }
+        replica.callbacks.add(
+          replica.writes.propose(evaluated.commands),
+          () => this.#finish(() => resolve(evaluated.outcome())),
+          lost,
+        );
+      });
+      this.#next();
+    });
+  }
+
+  /** Runs the queued topic and retention requests. Uses a loop instead of recursion, because thousands may be answered at once. */
+  #next(): void {
+    if (this.#isDraining) return;
+    this.#isDraining = true;
+    // An owner that is put back at the end is visited again.
+    for (const [owner, queue] of this.#queues) {
+      if (this.#isBusy) break;
+      const run = queue.shift();
+      this.#queues.delete(owner);
+      if (queue.length > 0) this.#queues.set(owner, queue);
+      this.#queued -= 1;
+      this.#isBusy = true;
+      run?.();
+    }
+    this.#isDraining = false;
+  }
+
+  #finish(answer: () => void): void {
+    this.#isBusy = false;
+    answer();
+    this.#next();
+  }
+
+  /** Deletes a topic with all its records. A later topic of the same name is not affected. */
+  deleteTopic({
+    id,
+    name,
+  }: Pick<Topic, "id" | "name">): Promise<Result<{ readonly deletedRecords: number }, Refusal>> {
+    return this.submit(() => {
+      const topic = this.#replica.state.byId(id);
+      if (topic === undefined) return { answer: fail(noSuchTopic(name)) };
+      // Refuse new records for this topic from now on: they would follow the topic's deletion in the log.
+      topic.isBeingDeleted = true;
+      return {
+        commands: [{ kind: "topicDeleted", topicId: topic.id }],
+        outcome: () =>
+          succeed({
+            deletedRecords: recordTotalOf(topic),
+          }),
+      };
+    }, name);
+  }
+
+  /** Raises the start offset of one partition, at most to its stable end. Removes nothing when the topic does not exist. */
+  deleteBefore(request: DeleteBefore): Promise<Deleted> {
+    const term = this.#replica.leadership.term();
+    return term.outcomeOf(this.#deleteBefore(term, request));
+  }
+
+  async #deleteBefore(term: Term, request: DeleteBefore): Promise<Deleted> {
+    const { gate, state } = this.#replica;
+    const { partition, beforeOffset } = request;
+    if (gate.refusal !== undefined) return fail(gate.refusal);
+    // A follower may have shown the client a topic or an offset that this node has not applied yet.
+    if (beforeOffset > (state.byName(request.topic)?.nextOffset[partition] ?? -1))
+      await term.settled();
+    const topic = state.byName(request.topic);
+    if (topic === undefined) return succeed(NOTHING_DELETED);
+    if (partition >= topic.partitions) return fail(noSuchPartition(topic, partition));
+    if (!Number.isSafeInteger(beforeOffset) || beforeOffset < 0)
+      return fail(refuse("invalid_parameter", "before_offset is an integer from 0"));
+    // Never raise the start offset past the end of the partition: that would hide records that are written later.
+    const startOffset = Math.min(beforeOffset, topic.nextOffset[partition] ?? 0);
+    const floors = (): string => `${topic.startOffset[partition]} ${topic.packedEnd[partition]}`;
+    while (state.byId(topic.id) === topic) {
+      const before = floors();
+      const bytes = await term.after(this.#bytesBelow(topic, partition, startOffset));
+      if (bytes?.ok) return this.#raise(topic, partition, startOffset, bytes.value);
+      // The search fails if its records are deleted or packed meanwhile. Any other gap is permanent damage.
+      if (floors() !== before || state.byId(topic.id) !== topic) continue;
+      if (bytes !== undefined) return bytes;
+      const where = `${topic.name}, partition ${partition}, below offset ${startOffset}`;
+      throw new DamagedRecords(`Cannot find all records of ${where}`, false);
+    }
+    return succeed(NOTHING_DELETED);
+  }
+
+  /** The stored bytes of all records that a partition ever had below an offset; undefined if the log lacks some. */
+  #bytesBelow(
+    topic: Topic,
+    partition: number,
+    offset: number,
+  ): Promise<Result<number, Refusal> | undefined> {
+    const start = topic.startOffset[partition] ?? 0;
+    const packedEnd = topic.packedEnd[partition] ?? 0;
+    if (start < offset && offset < packedEnd)
+      return this.packs.bytesBelow(topic.id, partition, offset);
+    const floor = Math.max(start, packedEnd);
+    const below = (floor === start ? topic.bytesBelow : topic.packedBytes)[partition] ?? 0;
+    return bytesBetween(this.#replica.log, topic.id, partition, floor, offset).then((bytes) =>
+      bytes === undefined ? undefined : succeed(below + bytes),
+    );
+  }
+
+  #raise(
+    topic: Topic,
+    partition: number,
+    startOffset: number,
+    bytesBelow: number,
+  ): Promise<Deleted> {
+    return this.submit(() => {
+      if (this.#replica.state.byId(topic.id) === undefined)
+        return { answer: succeed(NOTHING_DELETED) };
+      const oldStart = topic.startOffset[partition] ?? 0;
+      const oldBytes = topic.bytesBelow[partition] ?? 0;
+      if (startOffset <= oldStart) return { answer: succeed(NOTHING_DELETED) };
+      const aborted = abortedCountOf(topic, partition, oldStart, startOffset);
+      const deletedCount = startOffset - oldStart - aborted;
+      return {
+        commands: [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }],
+        outcome: () => succeed({ deletedCount, freedBytes: bytesBelow - oldBytes }),
+      };
+    }, topic.name);
+  }
+
+  /** Sets one or both retention limits of a partition, a topic or all topics. A limit that is left out keeps its value. */
+  setRetention(request: {
+    readonly topic: string;
+    readonly partition: number | undefined;
+    readonly ttlMs: number | undefined;
+    readonly maxBytes: number | undefined;
+  }): Promise<
+    Result<
+      {
+        readonly ttlApplied: boolean;
+        readonly sizeApplied: boolean;
+        readonly sealedBytesAfter: number;
+      },
+      Refusal
+    >
+  > {
+    const { state, log } = this.#replica;
+    const { partition } = request;
+    return this.submit(() => {
+      const topic = request.topic === "*" ? undefined : state.byName(request.topic);
+      if (topic === undefined && request.topic !== "*")
+        return { answer: fail(noSuchTopic(request.topic)) };
+      if (topic === undefined && partition !== undefined)
+        return refused("invalid_parameter", "topic * takes no partition");
+      if (topic !== undefined && partition !== undefined && partition >= topic.partitions)
+        return { answer: fail(noSuchPartition(topic, partition)) };
+      const present = state.ruleAt(topic, partition);
+      const ttlMs = request.ttlMs ?? present.ttlMs;
+      const maxBytes = request.maxBytes ?? present.maxBytes;
+      const topicId = topic?.id ?? RETENTION_ALL_TOPICS;
+      return {
+        commands: [
+          {
+            kind: "retentionSet",
+            topicId,
+            partition: partition ?? RETENTION_ALL_PARTITIONS,
+            ttlMs,
+            maxBytes,
+          },
+        ],
+        outcome: () =>
+          succeed({
+            ttlApplied: request.ttlMs !== undefined,
+            sizeApplied: request.maxBytes !== undefined,
+            sealedBytesAfter: log.segmentBytes,
+          }),
+      };
+    }, request.topic);
+  }
+}
+
+const refused = (
+  code: Refusal["code"],
+  message?: string,
+): { readonly answer: { readonly ok: false; readonly error: Refusal } } => ({
+  answer: fail(refuse(code, message)),
+});

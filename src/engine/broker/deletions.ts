@@ -1,0 +1,57 @@
+// An operator's deletions of records: a whole topic, the start of a partition, and one retention pass with given limits.
+
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import type { Replica } from "../replica/mod.ts";
+import { NO_RULE, noSuchPartition, type Topic } from "../topics/mod.ts";
+import type { Controls } from "./controls.ts";
+import type { RetentionPass } from "./retention-pass.ts";
+import type { RocketTopics } from "./rocket/rocket-topics.ts";
+
+interface Parts {
+  readonly replica: Replica;
+  readonly controls: Controls;
+  readonly rocket: RocketTopics;
+  readonly retentionPass: RetentionPass;
+}
+
+/** Deletes a topic of either mode. */
+export function deleteTopic(
+  { replica, controls, rocket }: Parts,
+  wanted: Pick<Topic, "id" | "name">,
+): ReturnType<Controls["deleteTopic"]> {
+  const topic = replica.state.byId(wanted.id);
+  if (topic?.mode !== "rocket") return controls.deleteTopic(wanted);
+  // The records of a rocket topic are not in the log, so they are counted first.
+  const deletedRecords = rocket.recordsOf(topic);
+  return controls
+    .deleteTopic(wanted)
+    .then((deleted) => (deleted.ok ? succeed({ deletedRecords }) : deleted));
+}
+
+/** Deletes the records of a partition below an offset. */
+export function deleteBefore(
+  { replica, controls, rocket }: Parts,
+  request: Parameters<Controls["deleteBefore"]>[0],
+): ReturnType<Controls["deleteBefore"]> {
+  const topic = replica.state.byName(request.topic);
+  if (topic?.mode !== "rocket") return controls.deleteBefore(request);
+  const { partition, beforeOffset } = request;
+  const gate = replica.gate.refusal;
+  if (gate !== undefined) return Promise.resolve(fail(gate));
+  if (partition >= topic.partitions)
+    return Promise.resolve(fail(noSuchPartition(topic, partition)));
+  return Promise.resolve(succeed(rocket.deleteBefore(topic, partition, beforeOffset)));
+}
+
+/** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. */
+export function collect(
+  { replica, retentionPass }: Parts,
+  { maxAgeMs: ttlMs, maxBytes }: { readonly maxAgeMs: number; readonly maxBytes: number },
+): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
+  const gate = replica.gate.refusal;
+  if (gate !== undefined) return Promise.resolve(fail(gate));
+  return retentionPass
+    .run(({ settings }) => (settings.isKept ? NO_RULE : { ttlMs, maxBytes }))
+    .then((ran) => (ran.ok ? succeed({ sealedBytesAfter: replica.log.segmentBytes }) : ran));
+}

@@ -1,0 +1,196 @@
+// Scans all consumer groups periodically, a batch of them at each timer tick. The leader deletes groups that are no longer
+// used: consumers that take a new group name for each run leave an unused group behind every time. Every node also finds
+// the busiest groups, which get their own metrics.
+
+import { decodeText } from "../../../base/lib/bytes.ts";
+import { FEATURE } from "../../../base/model/features.ts";
+import { GROUP_HOUR_MS, hourOf, hoursBetween } from "../../../base/model/group-commands.ts";
+import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
+import { hasName } from "../../../base/model/scopes.ts";
+import type { Replica } from "../../replica/mod.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import type { GroupCommits } from "./group-commits.ts";
+import type { KafkaCoordinator } from "./kafka-coordinator.ts";
+
+/** A consumer group in one partition, with the number of offset commits by which the busiest groups are ranked. */
+interface BusyGroup {
+  readonly topicId: number;
+  readonly partition: number;
+  readonly name: Uint8Array;
+  readonly commits: number;
+}
+
+/** Scans consumer groups in rounds: expires idle groups and finds the busiest ones. */
+export class GroupRounds {
+  readonly #replica: Replica;
+  readonly #tuning: BrokerTuning;
+  readonly #groupCommits: GroupCommits;
+  readonly #kafka: KafkaCoordinator;
+  readonly #idleHoursMax: number;
+  /** Ids of the topics that the current scan of consumer groups has not finished. */
+  #topicIds: number[] = [];
+  /** Name of the last consumer group scanned. The next tick continues after this name. */
+  #after: Uint8Array | undefined;
+  #lastRoundMs = Number.NEGATIVE_INFINITY;
+  /** Number of idle consumer groups that expired while this node was the leader, counted per partition. */
+  expired = 0;
+  /** The consumer groups with the most commits in the last complete scan, counted per partition. */
+  busiest: readonly BusyGroup[] = [];
+  /** Candidates for the busiest consumer groups in the current scan: groups with more than `#rankMin` offset commits. */
+  #ranked: BusyGroup[] = [];
+  #rankMin = 0;
+  /** The current hour by the log's clock, cached at each timer tick so that consume requests need not read the clock. */
+  #hour: number;
+
+  /** @param idleMsMax Milliseconds without a commit or a read after which a consumer group expires; 0: never. */
+  constructor(
+    replica: Replica,
+    groupCommits: GroupCommits,
+    kafka: KafkaCoordinator,
+    idleMsMax: number,
+    tuning: BrokerTuning,
+  ) {
+    this.#replica = replica;
+    this.#tuning = tuning;
+    this.#groupCommits = groupCommits;
+    this.#kafka = kafka;
+    this.#hour = hourOf(replica.time.now());
+    this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
+  }
+
+  /** Marks a consumer group as active because a consumer reads under its name. The activity is written to the log only a few times per idle timeout. */
+  used(topicId: number, partition: number, group: Uint8Array): void {
+    const replica = this.#replica;
+    if (this.#idleHoursMax === 0 || !replica.isLeading) return;
+    const last = replica.state.groups.hourOf(topicId, partition, group);
+    const renewedAfter = Math.max(1, Math.floor(this.#idleHoursMax / 8));
+    if (last > 0 && hoursBetween(last, this.#hour) < renewedAfter) return;
+    if (this.#groupCommits.isUnderWay(topicId, partition, group)) return;
+    if (replica.gate.refusal !== undefined || replica.log.isFull) return;
+    this.#groupCommits.renew(topicId, partition, group);
+  }
+
+  /** Continues the scan for idle and busy consumer groups with the next batch of groups. */
+  tick(): void {
+    const replica = this.#replica;
+    const { groupRoundMs, groupsPerLookMax } = this.#tuning;
+    const { state } = replica;
+    this.#hour = hourOf(replica.time.now());
+    state.groups.sweep(groupsPerLookMax);
+    if (this.#topicIds.length === 0) {
+      const nowMs = replica.clock.monotonicMs();
+      if (nowMs - this.#lastRoundMs < groupRoundMs) return;
+      this.#lastRoundMs = nowMs;
+      this.#cutRanked();
+      this.busiest = this.#ranked;
+      this.#ranked = [];
+      this.#rankMin = 0;
+      this.#topicIds = Array.from(state.topics(), ({ id }) => id).filter(
+        (id) => state.groups.sizeOf(id) > 0,
+      );
+    }
+    let left = groupsPerLookMax;
+    while (left > 0) {
+      const topicId = this.#topicIds[0];
+      if (topicId === undefined) return;
+      left -= this.#look(topicId, left);
+    }
+  }
+
+  /** Scans `max` (consumer group, partition) pairs of a topic, or a few more to finish the last group. Returns the number scanned. */
+  #look(topicId: number, max: number): number {
+    const { state } = this.#replica;
+    const hour = this.#hour;
+    const mayEnd =
+      this.#idleHoursMax > 0 &&
+      state.featureLevel >= FEATURE.groupDeletion &&
+      this.#replica.isLeading &&
+      this.#replica.gate.refusal === undefined;
+    const idle: { readonly name: Uint8Array; readonly partitions: number[] }[] = [];
+    let looked = 0;
+    let name: Uint8Array | undefined;
+    let partitions: number[] = [];
+    let isIdle = false;
+    let hasMembers = false;
+    const inUse: { readonly name: Uint8Array; readonly partition: number }[] = [];
+    const finish = (): void => {
+      if (name !== undefined && isIdle) idle.push({ name, partitions });
+    };
+    const unknown: { readonly name: Uint8Array; readonly partition: number }[] = [];
+    const topic = state.byId(topicId)?.name ?? "";
+    let isOver = true;
+    for (const slot of state.groups.slots(topicId, this.#after)) {
+      if (name === undefined || Buffer.compare(name, slot.name) !== 0) {
+        finish();
+        if (looked >= max) {
+          isOver = false;
+          break;
+        }
+        name = slot.name.slice();
+        partitions = [];
+        const text = decodeText(name);
+        // Kafka's members read without naming their group, so their heartbeats count as its use.
+        hasMembers = this.#kafka
+          .namesakes(text)
+          .some(
+            ({ group, scope }) => !group.isVacant && (hasName(scope, topic) || group.reads(topic)),
+          );
+        // The progress of redrives must not expire: they are rare, and would send old letters again.
+        isIdle = mayEnd && !hasMembers && text !== REDRIVE_GROUP;
+      }
+      looked += 1;
+      partitions.push(slot.partition);
+      if (slot.commits > this.#rankMin) this.#rank(topicId, name, slot);
+      if (hasMembers) inUse.push({ name, partition: slot.partition });
+      if (slot.hour === 0) unknown.push({ name, partition: slot.partition });
+      isIdle &&= slot.hour > 0 && hoursBetween(slot.hour, hour) >= this.#idleHoursMax;
+    }
+    if (isOver) {
+      finish();
+      this.#topicIds.shift();
+      this.#after = undefined;
+    } else this.#after = name;
+    // Ayder 0.1.0 did not store when a consumer group was last used, so such a group's idle time begins now.
+    for (const one of unknown) state.groups.setHour(topicId, one.partition, one.name, hour);
+    for (const one of inUse) this.used(topicId, one.partition, one.name);
+    const groups = idle.filter(({ name, partitions }) =>
+      this.#end(topicId, name, partitions),
+    ).length;
+    if (groups > 0) {
+      const topic = state.byId(topicId)?.name ?? "";
+      this.#replica.logger.info("groups_expired", { topic, groups });
+    }
+    return Math.max(1, looked);
+  }
+
+  #rank(
+    topicId: number,
+    name: Uint8Array,
+    { partition, commits }: { readonly partition: number; readonly commits: number },
+  ): void {
+    this.#ranked.push({ topicId, partition, name, commits });
+    if (this.#ranked.length >= 2 * this.#tuning.busiestGroupsMax) this.#cutRanked();
+  }
+
+  #cutRanked(): void {
+    const { busiestGroupsMax } = this.#tuning;
+    this.#ranked.sort((one, other) => other.commits - one.commits);
+    if (this.#ranked.length < busiestGroupsMax) return;
+    this.#ranked.length = busiestGroupsMax;
+    this.#rankMin = this.#ranked.at(-1)?.commits ?? 0;
+  }
+
+  /** Deletes an idle consumer group. Returns false if a consumer has just used the group again, or an open transaction does. */
+  #end(topicId: number, group: Uint8Array, partitions: readonly number[]): boolean {
+    const commits = this.#groupCommits;
+    const name = decodeText(group);
+    const places = partitions.map((partition) => ({ topicId, partition, group: name }));
+    const isUsed = places.some(
+      (place) => commits.isUnderWay(topicId, place.partition, group) || commits.isHeld(place),
+    );
+    if (isUsed) return false;
+    commits.delete(group, places);
+    this.expired += partitions.length;
+    return true;
+  }
+}

@@ -1,0 +1,131 @@
+// Decides which transactional id a client means by a name, and whether it may use it. ADR 24 has the rule.
+
+import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
+import {
+  covers,
+  fullName,
+  NO_TOPICS,
+  overlap,
+  partsOfName,
+  type Scope,
+} from "../../../base/model/scopes.ts";
+import type { Shares } from "../../../base/model/shares.ts";
+import {
+  type IdState,
+  scopeTextOf,
+  storedScopeIn,
+  userIn,
+} from "../../../base/model/transactional-id.ts";
+
+/** The token of a request, as transactional ids know it. */
+export interface IdUser {
+  readonly scope: Scope;
+  /** See `Grant.scopeName`. */
+  readonly scopeName: string;
+  /** See `Grant.user`. */
+  readonly user?: string | undefined;
+}
+
+type Owned = Pick<IdState, "scope">;
+
+/** The scope that has taken an id. */
+export const ownerOfId = (shares: Shares, { scope }: Owned): Scope =>
+  shares.restored(storedScopeIn(scope));
+
+/** Whether a client has taken an id, whatever its scope was then. */
+const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
+  user.scopeName === scope || (user.user !== undefined && user.user === userIn(scope));
+
+/** Whether an id has exactly the scope of a client. */
+const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
+  scope === scopeTextOf(user.scope, userIn(scope));
+
+/** Whether a token may fence the producer of an id, and end its transactions. */
+export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
+  hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id));
+
+/**
+ * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
+ * fenced it, and if it has a producer, its first transaction fences the token's own id.
+ */
+function isRival(shares: Shares, user: IdUser, id: Owned): boolean {
+  const owner = ownerOfId(shares, id);
+  return overlap(user.scope, owner) && !mayUseId(shares, user, id) && !covers(owner, user.scope);
+}
+
+/** Whether a write of a token would widen an id to a scope in which another id of its name is a rival. */
+export const widensIntoRival = (
+  shares: Shares,
+  ids: Ids,
+  key: string,
+  user: IdUser,
+  id: Owned,
+): boolean =>
+  !hasTaken(user, id) &&
+  !hasScopeOf(user, id) &&
+  ids.named(partsOfName(key).name).some((other) => isRival(shares, user, other));
+
+interface Ids {
+  get(key: string): IdState | undefined;
+  named(name: string): (IdState & { readonly key: string })[];
+}
+
+/** The key under which the id that a token means is stored, or will be. @param producerId The one in its request, or -1. */
+export function keyOfId(
+  shares: Shares,
+  ids: Ids,
+  name: string,
+  user: IdUser,
+  producerId: number,
+): string {
+  const own = fullName(name, user.scope);
+  const isHeld = (id: IdState | undefined): boolean =>
+    id !== undefined &&
+    producerId >= 0 &&
+    [id, id.replaced, id.committed].some((run) => run.producerId === producerId);
+  // Nearly every batch ends here, whatever the number of scopes.
+  for (const key of [name, own]) {
+    const id = ids.get(key);
+    if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
+  }
+  const met = ids
+    .named(name)
+    .filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
+  const exact =
+    met.find((id) => hasScopeOf(user, id)) ??
+    met.find((id) => user.user !== undefined && hasTaken(user, id));
+  // A token must not run beside a producer that it cannot fence. Only a wider one takes the place of the token's own id.
+  const isInTheWay = (id: IdState): boolean =>
+    !mayUseId(shares, user, id) &&
+    hasWritten(id) &&
+    (exact === undefined ||
+      (exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
+  const meant =
+    met.find(isHeld) ??
+    met.find(isInTheWay) ??
+    exact ??
+    met.find((id) => hasTaken(user, id)) ??
+    met.find((id) => isRival(shares, user, id)) ??
+    met.find((id) => mayUseId(shares, user, id));
+  if (meant !== undefined) return meant.key;
+  const { name: plain, stored } = partsOfName(name);
+  if (plain === name) return freeKeyOf(ids, name, user.scope);
+  const usable = ids.named(plain).filter((id) => mayUseId(shares, user, id));
+  const spelled =
+    usable.find((id) => storedScopeIn(id.scope) === stored) ??
+    // The token has written with the id since, and so owns it.
+    usable.find((id) => hasScopeOf(user, id) && covers(user.scope, stored));
+  // A new id that looks like a full name could take the place of another scope's.
+  return spelled?.key ?? own;
+}
+
+/** The key of a new id. A user keeps the key of its id when it moves to another scope, so even a scope's full name may be taken. */
+function freeKeyOf(ids: Ids, name: string, scope: Scope): string {
+  let key = name;
+  for (let text = scope; ids.get(key) !== undefined; text += `+${NO_TOPICS}`)
+    key = fullName(name, text);
+  return key;
+}
+
+const hasWritten = ({ phase, committed }: IdState): boolean =>
+  phase !== "none" || committed.producerId >= 0;

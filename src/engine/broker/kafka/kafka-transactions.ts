@@ -1,0 +1,546 @@
+// The coordinator of Kafka's transactions: decides on the leader which producer holds an id, and whether its request may open,
+// fill or end a transaction. A quorum confirms every answer, because clients give up after most errors. A transaction ends in
+// the way in which it began: in the log, or in the leader's memory if the feature level was too low.
+
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { FEATURE } from "../../../base/model/features.ts";
+import type { EncodedBatch } from "../../../base/model/produce.ts";
+import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
+import { ALL_TOPICS, partsOfName, storedScope } from "../../../base/model/scopes.ts";
+import type { Shares } from "../../../base/model/shares.ts";
+import {
+  afterLoss,
+  type IdState,
+  isSameRun,
+  NOBODY,
+  type ProducerEpoch,
+  scopeTextOf,
+} from "../../../base/model/transactional-id.ts";
+import type { Replica } from "../../replica/mod.ts";
+import { nameOfPlace } from "../../topics/mod.ts";
+import type { Caller, GroupError } from "../groups/classic-protocol.ts";
+import type { GroupCommits } from "../groups/group-commits.ts";
+import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
+import type { Producer } from "../produce.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
+import { LoggedTransactions, type Running } from "./logged-transactions.ts";
+import { batchRefusal } from "./produce-encoded.ts";
+import { RangeSweeper } from "./range-sweeper.ts";
+import type { Sequences } from "./sequences.ts";
+import type { StagedBatch } from "./staged.ts";
+import { StagedTransactions } from "./staged-transactions.ts";
+import type { Decision, Endings, Transactor } from "./transaction-protocol.ts";
+import { TransactionalIds } from "./transactional-ids.ts";
+
+/** Kafka's transactions, as the listeners use them. */
+export type KafkaTransactionApi = Pick<
+  KafkaTransactions,
+  | "keyOf"
+  | "onConnectionsTooOld"
+  | "init"
+  | "open"
+  | "inheritedBy"
+  | "admit"
+  | "noteRefused"
+  | "addPositions"
+  | "end"
+  | "abort"
+  | "unstable"
+>;
+
+/** The end of a transaction: the run with which its producer goes on, and the batches that waited in memory and are stored now. */
+export type Ended = ProducerEpoch & { readonly stored: readonly StagedBatch[] };
+
+type Outcome<T = undefined> = Promise<Decision<T>>;
+
+type TooOldListener = (isConcerned: (user: IdUser) => boolean) => void;
+
+interface Parts {
+  readonly replica: Replica;
+  readonly producer: Producer;
+  readonly sequences: Sequences;
+  readonly commits: GroupCommits;
+  readonly groups: Pick<KafkaGroups, "fence" | "isName" | "plan">;
+  readonly shares: Shares;
+}
+
+const DONE = succeed(undefined);
+
+/** The coordinator of all transactional ids. */
+export class KafkaTransactions {
+  readonly logged: LoggedTransactions;
+  readonly #parts: Parts;
+  readonly #tuning: BrokerTuning;
+  readonly #ids: TransactionalIds;
+  readonly #staged: StagedTransactions;
+  readonly #sweeper: RangeSweeper;
+  #onTooOld: TooOldListener | undefined;
+  /** The transactions that this node took over when it last became the leader, and the connections that can mean no earlier one. */
+  readonly #inherited = new Map<
+    string,
+    { readonly number: number; readonly connectedMs: number }
+  >();
+  readonly #ended: Endings = {
+    committed: 0,
+    aborted: 0,
+    fenced: 0,
+    timed_out: 0,
+    aborted_by_operator: 0,
+    restored: 0,
+    refused: 0,
+    leader_changed: 0,
+  };
+
+  constructor(parts: Parts, tuning: BrokerTuning) {
+    const ids = new TransactionalIds(parts.replica, parts.shares, tuning);
+    this.#parts = parts;
+    this.#tuning = tuning;
+    this.#ids = ids;
+    this.logged = new LoggedTransactions({ ...parts, ids }, tuning);
+    this.#staged = new StagedTransactions({ ...parts, ids, ended: this.#ended }, tuning);
+    this.#sweeper = new RangeSweeper(parts.replica, tuning);
+    parts.replica.leadership.onBegin(() => {
+      this.#inherited.clear();
+      for (const [id, { head, connectedMs }] of this.logged.running)
+        this.#inherited.set(id, {
+          number: head.number,
+          connectedMs: ids.get(id)?.isFirst ? -Infinity : connectedMs,
+        });
+      const states = [...this.logged.running.keys()].flatMap((id) => ids.get(id) ?? []);
+      const owners = new Set(states.filter(({ isFirst }) => !isFirst).map(({ scope }) => scope));
+      const isConcerned = (user: IdUser): boolean =>
+        owners.values().some((scope) => mayUseId(parts.shares, user, { scope }));
+      if (owners.size > 0) queueMicrotask(() => this.#onTooOld?.(isConcerned));
+    });
+  }
+
+  /** Sets what is called when this node takes over a transaction that none of its present connections may end. */
+  onConnectionsTooOld(listener: TooOldListener): void {
+    this.#onTooOld = listener;
+  }
+
+  /** The known ids, the open transactions with their memory, and how those that this node has decided have ended. */
+  counts() {
+    const { ids, transactions } = this.#parts.replica.state;
+    const tableBytes = ids.size === 0 ? 0 : ids.memoryBytes + transactions.memoryBytes;
+    return {
+      ids: ids.size,
+      evictedIds: this.#ids.evicted,
+      open: this.#staged.size + transactions.openCount,
+      ranges: transactions.rangeCount,
+      rangesMax: this.#tuning.transactionRangesMax,
+      bytes: this.#staged.memoryBytes + this.logged.memoryBytes + tableBytes,
+      ended: this.#ended as Readonly<Endings>,
+    };
+  }
+
+  get #isLogging(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.loggedTransactions;
+  }
+
+  get #isScoped(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.scopedIds;
+  }
+
+  /** The stored id that a client means by a name. The other methods take that. Use it in the same turn. */
+  keyOf(name: string, user: IdUser, producerId = -1): string {
+    if (!this.#isScoped) return name;
+    return keyOfId(this.#parts.shares, this.#ids, name, user, producerId);
+  }
+
+  #scopeOf(user: IdUser): string {
+    if (!this.#isScoped) return user.scopeName;
+    const hasUser = this.#parts.replica.state.featureLevel >= FEATURE.userIds;
+    return scopeTextOf(user.scope, hasUser ? user.user : undefined);
+  }
+
+  /**
+   * Gives the sender the next epoch of an id, which aborts the open transaction and fences all earlier producers. A sender with
+   * a producer id must still hold the id. @param freshId An unused producer id.
+   */
+  init(sender: Transactor, timeoutMs: number, freshId: number): Outcome<ProducerEpoch> {
+    return this.#decide(() => {
+      const { id } = sender;
+      const { name, stored } = partsOfName(id);
+      const isTooLong = encodeText(name).length > this.#tuning.transactionalIdBytesMax;
+      if (name === "" || isTooLong || storedScope(stored) !== stored) return fail("invalidRequest");
+      if (timeoutMs < 1 || timeoutMs > this.#tuning.transactionMsMax)
+        return fail("invalidTransactionTimeout");
+      const old = this.#stateOf(id);
+      if (old === undefined && this.#ids.isFull(sender.scope)) return fail("coordinatorLoading");
+      if (old !== undefined && !mayUseId(this.#parts.shares, sender, old))
+        return fail("transactionalIdAuthorizationFailed");
+      const isHolder = old !== undefined && sender.producerId >= 0;
+      const isBehind = isHolder && isSameRun(sender, old.replaced);
+      if (isBehind && old.epoch < EPOCH_MAX) return succeed(old);
+      if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
+      if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
+      // Operators fence with this request, so an id changes its owner only by a write.
+      const isOwn = old === undefined || old.scope === sender.scopeName;
+      const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
+      const named = this.#isScoped && isOfOther && scopeTextOf(stored);
+      const scope = isOwn ? named || this.#scopeOf(sender) : old.scope;
+      const run = old === undefined ? { producerId: freshId, epoch: 0 } : runAfter(old, freshId);
+      const replaced = isHolder ? sender : NOBODY;
+      const committed = old === undefined || old.phase === "open" ? NOBODY : old.committed;
+      const history = { replaced, committed, transaction: 0, isStrict: true, isFirst: false };
+      this.#replace(
+        id,
+        { ...run, ...history, timeMs: 0, timeoutMs, phase: "none", scope },
+        "fenced",
+      );
+      return succeed(run);
+    });
+  }
+
+  /** Fences the producers of the other ids that have a name, and a scope that the sender covers. */
+  #fenceNamesakes(sender: Transactor, name: string): void {
+    if (!this.#isScoped) return;
+    for (const other of this.#ids.named(name)) {
+      if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
+      if (other.phase === "open") this.#fence(other.key, { ...other, epoch: EPOCH_MAX }, "fenced");
+      else if (other.epoch < EPOCH_MAX || other.replaced.producerId >= 0)
+        this.#ids.write(other.key, { ...other, epoch: EPOCH_MAX, replaced: NOBODY });
+    }
+  }
+
+  /** Begins a transaction, unless one is open. Resolves with its number if it is in the log, and has had no other connection. */
+  open(sender: Transactor): Outcome<number | undefined> {
+    return this.#asHolder<number | undefined>(sender, (state) => {
+      const { id, transaction, connectedMs } = sender;
+      if (transaction !== undefined)
+        return isNamed(state, transaction) ? succeed(transaction) : fail("invalidTransactionState");
+      const opened = this.#opened(sender, state);
+      if (!opened.ok) return opened;
+      const [running, now] = [this.logged.running.get(id), this.#ids.get(id)];
+      if (running === undefined || now === undefined || connectedMs < running.connectedMs)
+        return opened;
+      const hasMoved = state.phase === "open" && connectedMs > running.connectedMs;
+      running.connectedMs = connectedMs;
+      if (hasMoved && !now.hasMoved) this.#ids.write(id, { ...now, hasMoved });
+      const isRelayed = this.#parts.replica.state.featureLevel >= FEATURE.coordinatorRelay;
+      return isRelayed && !hasMoved && !now.hasMoved ? succeed(running.head.number) : opened;
+    });
+  }
+
+  /** The number of a transaction that this node took over, if the sender can mean no earlier one. A former leader knows it too. */
+  inheritedBy({ id, connectedMs }: Transactor): number | undefined {
+    const known = this.#inherited.get(id);
+    return known !== undefined && connectedMs >= known.connectedMs ? known.number : undefined;
+  }
+
+  /** Opens a transaction unless one is open, and makes the sender's scope the owner of the id. */
+  #opened(sender: Transactor, old: IdState): Decision {
+    const { id } = sender;
+    const isFirst = old.phase === "open" ? old.isFirst : isUnused(old);
+    const hasMoved = old.phase === "open" ? old.hasMoved : undefined;
+    const state = { ...old, isFirst, hasMoved, scope: this.#scopeOf(sender) };
+    if (state.scope !== old.scope || old.phase === "none") {
+      if (this.#isScoped && widensIntoRival(this.#parts.shares, this.#ids, id, sender, old))
+        return fail("transactionalIdAuthorizationFailed");
+      this.#fenceNamesakes(sender, partsOfName(id).name);
+      if (state.transaction > 0) this.#ids.write(id, state);
+    }
+    if (state.phase === "open")
+      return state.transaction > 0 || this.#staged.has(id) ? DONE : fail("unknownProducerId");
+    if (this.#isLogging) return this.logged.open(id, state) ? DONE : fail("coordinatorLoading");
+    this.#staged.open(id, state);
+    return DONE;
+  }
+
+  /** Checks that the sender's transaction is open for a write. */
+  #writable(sender: Transactor, state: IdState): Decision {
+    if (state.phase === "open") return state.transaction > 0 ? this.#opened(sender, state) : DONE;
+    const opensItself = sender.isVersionTwo && this.#isLogging;
+    return opensItself ? this.#opened(sender, state) : fail("invalidTransactionState");
+  }
+
+  /**
+   * Decides on a transactional batch. Returns undefined if the caller must submit it now, like any batch: `batch.transaction` is
+   * set then. Otherwise it is refused, or waits in this leader's memory.
+   */
+  admit(
+    sender: Transactor,
+    batch: EncodedBatch,
+    valueBytes: number,
+  ): Refusal | Outcome | undefined {
+    const { replica, sequences } = this.#parts;
+    const refusal = batchRefusal(replica, batch);
+    if (refusal !== undefined) return refusal;
+    const held = this.#held(sender);
+    if (!held.ok) return this.#decide(() => held);
+    const state = held.value;
+    if (state.phase === "open" ? state.transaction === 0 : !this.#isLogging) {
+      const staged =
+        state.phase === "open"
+          ? this.#staged.addBatch(sender.id, batch, valueBytes)
+          : fail("invalidTransactionState" as const);
+      return "ok" in staged ? this.#decide(() => staged) : staged;
+    }
+    const verdict = sequences.check(batch);
+    // A repeated batch gets its first answer. But librdkafka may give new records the sequence numbers of aborted ones.
+    if (verdict === "repeat")
+      return this.logged.mayBeAborted(batch, sequences.repeatedOffset)
+        ? this.#decide(() => fail("outOfOrderSequence"))
+        : undefined;
+    const writable = this.#writable(sender, state);
+    const running = this.logged.running.get(sender.id);
+    if (running === undefined) return this.#decide(() => writable);
+    const lowest = this.logged.noteSequence(running, batch);
+    if (!writable.ok) return this.#decide(() => writable);
+    // A partition takes any first batch of an unknown producer. But that may have overtaken one that was refused.
+    const firstSequence = sender.isVersionTwo && state.isStrict ? 0 : (lowest ?? Infinity);
+    if (sequences.known.batches === 0 && batch.sequence > firstSequence)
+      return this.#decide(() => fail("outOfOrderSequence"));
+    batch.transaction = running.head.number;
+    batch.mayLeaveGap = !state.isStrict && lowest === undefined;
+    return this.logged.rangeRefusal(batch.topicId);
+  }
+
+  /** Notes a transactional batch that the listener has refused, so that the next one does not take its place. */
+  noteRefused(
+    id: string,
+    batch: ProducerEpoch & Parameters<LoggedTransactions["noteSequence"]>[1],
+  ): void {
+    const running = this.logged.running.get(id);
+    const state = this.#ids.get(id);
+    if (running && state && isSameRun(batch, state)) this.logged.noteSequence(running, batch);
+  }
+
+  /** Adds positions of a group, which the caller names in full, to the open transaction. Resolves with the error of each. */
+  addPositions(
+    sender: Transactor,
+    caller: Caller,
+    positions: readonly Position[],
+  ): Outcome<readonly (GroupError | undefined)[]> {
+    return this.#asHolder(sender, (state) => {
+      const { groups, replica } = this.#parts;
+      const group = partsOfName(caller.group).name;
+      if (state.phase === "open" && (sender.transaction ?? state.transaction) !== state.transaction)
+        return fail("invalidTransactionState");
+      const writable = this.#writable(sender, state);
+      if (!writable.ok) return writable;
+      if (group === "" || !groups.isName(group)) return fail("invalidGroupId");
+      const running = this.logged.running.get(sender.id);
+      if (running === undefined && !this.#staged.has(sender.id)) return succeed([]);
+      // Before version 3 the request names no member, and only the transactional id fences.
+      const isMember = caller.generation >= 0 || caller.memberId !== "";
+      const error = isMember ? groups.fence(caller, positions) : undefined;
+      // Producers know only the classic protocol's error for an old epoch.
+      if (error === "staleMemberEpoch") return fail("illegalGeneration");
+      // A member that waits for its assignment may still end the transaction of its last one.
+      if (error !== undefined && error !== "rebalanceInProgress") return fail(error);
+      const { errors } = groups.plan(group, positions);
+      const sound = positions.flatMap((position, i) => {
+        const topicId = replica.state.byName(position.topic)?.id ?? 0;
+        const metadata = new Uint8Array(position.metadata);
+        const nextOffset = Math.min(position.nextOffset, Number.MAX_SAFE_INTEGER - 1);
+        return errors[i] === undefined
+          ? [{ ...position, topicId, group, metadata, nextOffset }]
+          : [];
+      });
+      const fits =
+        running === undefined
+          ? this.#staged.addPositions(sender.id, group, sound)
+          : this.logged.addPositions(running, sound);
+      return fits ? succeed(errors) : fail("invalidCommitOffsetSize");
+    });
+  }
+
+  /** Commits or aborts the open transaction. @param freshId An unused producer id. */
+  end(sender: Transactor, isCommit: boolean, freshId: number): Outcome<Ended> {
+    return this.#decide(() => {
+      const held = this.#held(sender);
+      if (held.ok) return this.#end(sender, held.value, isCommit, freshId);
+      const state = this.#ids.get(sender.id);
+      if (state === undefined || !mayUseId(this.#parts.shares, sender, state)) return held;
+      const isBehind = sender.isVersionTwo && isSameRun(sender, state.replaced);
+      // The reply has the epoch that the sender has missed, by a lost reply or a timeout.
+      if (isBehind && state.phase === (isCommit ? "committed" : "aborted"))
+        return state.epoch < EPOCH_MAX ? ended(state) : this.#end(sender, state, false, freshId);
+      if (isBehind && state.phase === "committed") return fail("invalidTransactionState");
+      // A stream processor repeats its last commit after a recovery. The reply must not hand it its successor's epoch.
+      return isCommit && isSameRun(sender, state.committed) ? ended(sender) : held;
+    });
+  }
+
+  #end(sender: Transactor, state: IdState, isCommit: boolean, freshId: number): Decision<Ended> {
+    const { id } = sender;
+    const running = this.logged.running.get(id);
+    const isOpen = state.phase === "open";
+    const raisesEpoch =
+      sender.isVersionTwo && this.#isLogging && (running !== undefined || !isOpen);
+    // An abort without a transaction can have a late copy too.
+    if (!isOpen && !raisesEpoch && !isCommit && state.phase !== "committed" && isUnused(state))
+      this.#ids.write(id, { ...state, phase: "aborted", replaced: NOBODY });
+    if (!isOpen && !raisesEpoch)
+      return isCommit === (state.phase === "committed")
+        ? ended(state)
+        : fail("invalidTransactionState");
+    if (!isOpen && isCommit) return fail("invalidTransactionState");
+    const mayBeLate = !raisesEpoch && !state.isFirst;
+    if (mayBeLate && running !== undefined && !isMeant(state, running, sender))
+      return fail("connectionTooOld");
+    const next: IdState = {
+      ...state,
+      ...(raisesEpoch && { ...runAfter(state, freshId), replaced: sender, isStrict: true }),
+      phase: isCommit ? "committed" : "aborted",
+      committed: isCommit ? sender : NOBODY,
+      transaction: 0,
+    };
+    if (running !== undefined) {
+      this.logged.end(running, isCommit, next);
+      this.#ended[isCommit ? "committed" : "aborted"] += 1;
+    } else if (isCommit) {
+      const stored = this.#staged.commit(id, next);
+      return stored.ok ? ended(next, stored.value) : stored;
+    } else this.#staged.abort(id, next);
+    return ended(next);
+  }
+
+  /** Aborts the open transaction of an id for an operator, and fences its producer. @param run If set, it must hold the id. */
+  abort(id: string, run?: ProducerEpoch): Outcome {
+    return this.#decide(() => {
+      const state = this.#stateOf(id);
+      if (state === undefined) return fail("transactionalIdNotFound");
+      if (run !== undefined && !isSameRun(run, state)) return fail("producerFenced");
+      if (state.phase !== "open") return fail("invalidTransactionState");
+      this.#fence(id, state, "aborted_by_operator");
+      return DONE;
+    });
+  }
+
+  /**
+   * Aborts a transaction that its producer has not ended. The new epoch keeps the producer from committing the rest. After a
+   * timeout it gets that epoch by aborting too.
+   */
+  #fence(id: string, state: IdState, why: keyof Endings): void {
+    const { producerId, timeoutMs } = state;
+    const epoch = Math.min(state.epoch + 1, EPOCH_MAX);
+    const replaced = why === "timed_out" ? state : NOBODY;
+    const history = { replaced, committed: NOBODY, transaction: 0, isStrict: true };
+    this.#replace(id, { ...state, ...history, epoch, phase: "aborted" }, why);
+    const fields = { transactional_id: id, producer_id: producerId, why, timeout_ms: timeoutMs };
+    this.#parts.replica.logger.warn("transaction_aborted", fields);
+  }
+
+  /** Writes the state of another run of an id, and aborts the open transaction in the same entry. */
+  #replace(id: string, next: IdState, why: keyof Endings): void {
+    const running = this.logged.running.get(id);
+    this.#staged.release(id, why);
+    if (running === undefined) this.#ids.write(id, next);
+    else {
+      this.logged.end(running, false, next);
+      this.#ended[why] += 1;
+    }
+  }
+
+  /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
+  unstable(group: string): (place: Place) => boolean {
+    const { state } = this.#parts.replica;
+    const isStaged = this.#staged.unstable(group);
+    const held = [...state.transactions.open()].flatMap(({ groups }) => groups.get(group) ?? []);
+    return (place) => {
+      const name = nameOfPlace({ ...place, topicId: state.byName(place.topic)?.id ?? 0 });
+      return isStaged(place) || held.some((positions) => positions.has(name));
+    };
+  }
+
+  /** Aborts the transactions that have timed out, and forgets ranges and ids that are of no more use. */
+  tick(): void {
+    const { running } = this.logged;
+    if (this.#parts.replica.gate.refusal === undefined)
+      for (const one of running.values()) this.#expire(one);
+    this.#staged.tick();
+    this.#sweeper.tick();
+    this.#ids.tick();
+  }
+
+  #expire({ head, deadlineMs }: Running): void {
+    if (this.#parts.replica.clock.monotonicMs() < deadlineMs) return;
+    // Only a repair can have lost the id of an open transaction.
+    const state = this.#ids.get(head.id) ?? LOST_ID;
+    if (this.logged.isRestored(head)) this.#fence(head.id, afterLoss(state), "restored");
+    else this.#fence(head.id, state, "timed_out");
+  }
+
+  /** The state of an id, once a transaction that is overdue has been aborted. */
+  #stateOf(id: string): IdState | undefined {
+    const running = this.logged.running.get(id);
+    if (running !== undefined) this.#expire(running);
+    return this.#ids.get(id);
+  }
+
+  /** The state of an id, if the sender holds it. */
+  #held(sender: Transactor): Decision<IdState> {
+    const state = this.#stateOf(sender.id);
+    if (state !== undefined && !mayUseId(this.#parts.shares, sender, state))
+      return fail("transactionalIdAuthorizationFailed");
+    if (state?.producerId !== sender.producerId) return fail("invalidProducerIdMapping");
+    return state.epoch === sender.epoch && state.epoch < EPOCH_MAX
+      ? succeed(state)
+      : fail("producerFenced");
+  }
+
+  #asHolder<T>(sender: Transactor, decide: (state: IdState) => Decision<T>): Outcome<T> {
+    return this.#decide(() => {
+      const held = this.#held(sender);
+      return held.ok ? decide(held.value) : held;
+    });
+  }
+
+  /** Decides a request now. Answers once all that the decision has seen or written is applied, and a quorum confirms the leader. */
+  #decide<T>(decide: () => Decision<T>): Outcome<T> {
+    const { replica } = this.#parts;
+    if (replica.gate.refusal !== undefined || replica.state.featureLevel < FEATURE.kafka)
+      return Promise.resolve(fail(replica.isLeading ? "coordinatorLoading" : "notCoordinator"));
+    const decision = decide();
+    return new Promise((resolve) =>
+      replica.confirm(
+        () => resolve(decision),
+        () => resolve(fail("notCoordinator")),
+      ),
+    );
+  }
+}
+
+const LOST_ID: IdState = {
+  producerId: 0,
+  epoch: 0,
+  timeMs: 0,
+  timeoutMs: 0,
+  phase: "none",
+  replaced: NOBODY,
+  committed: NOBODY,
+  scope: "",
+  transaction: 0,
+  isStrict: true,
+  isFirst: false,
+};
+
+const ended = (
+  { producerId, epoch }: ProducerEpoch,
+  stored: readonly StagedBatch[] = [],
+): Decision<Ended> => succeed({ producerId, epoch, stored });
+
+/** The next run of an id. No producer gets the highest epoch, so that there is always one left to fence it. */
+const runAfter = ({ producerId, epoch }: ProducerEpoch, freshId: number): ProducerEpoch =>
+  epoch >= EPOCH_MAX - 1 ? { producerId: freshId, epoch: 0 } : { producerId, epoch: epoch + 1 };
+
+/** Whether no request has ended a transaction in an id's epoch. */
+const isUnused = ({ phase, replaced }: IdState): boolean =>
+  phase === "none" || replaced.producerId >= 0;
+
+const isNamed = (state: IdState, transaction: number): boolean =>
+  state.transaction === transaction && !state.hasMoved;
+
+/** Whether a request is certain to mean this transaction, and no earlier one. */
+const isMeant = (
+  state: IdState,
+  running: Running,
+  { transaction, connectedMs }: Transactor,
+): boolean =>
+  transaction === undefined ? connectedMs >= running.connectedMs : isNamed(state, transaction);

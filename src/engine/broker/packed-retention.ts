@@ -1,0 +1,114 @@
+// Retention for records in packs. Its searches ask the bucket, so they run beside the retention pass, one at a time and seldom:
+// a bucket that does not answer delays nothing else.
+
+import { type Result, succeed } from "../../base/lib/result.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import { type FloorSearch, partitionKey } from "../log/mod.ts";
+import type { Replica, Term } from "../replica/mod.ts";
+import type { Topic } from "../topics/mod.ts";
+import type { Controls } from "./controls.ts";
+import type { BrokerTuning } from "./tuning.ts";
+
+type Outcome = Promise<Result<undefined, Refusal>>;
+
+const DONE = succeed(undefined);
+
+/** A partition whose start offset is in a pack, and may have to rise. */
+export interface PackedJob {
+  readonly topic: Topic;
+  readonly partition: number;
+  /** Creates a search under the limits that hold at the moment. */
+  readonly searchOf: () => FloorSearch;
+  /** Gets the search when it has succeeded. */
+  readonly found: (search: FloorSearch) => void;
+}
+
+/** Moves a search past all packed records if the state shows that none is kept. Returns whether the rest of it is local. */
+export function leavesPacks(topic: Topic, partition: number, search: FloorSearch): boolean {
+  const end = topic.packedEnd[partition] ?? 0;
+  const bytes = topic.packedBytes[partition] ?? 0;
+  if (search.offset >= end) return true;
+  const isOld = (topic.packedMs[partition] ?? 0) <= search.olderThanMs;
+  const isOver = end < search.endOffset && bytes <= search.dropToBytes;
+  if (end > search.endOffset || !(isOld || isOver)) return false;
+  search.offset = end;
+  search.bytesBelow = bytes;
+  return true;
+}
+
+/** Raises start offsets that lie in packs. */
+export class PackedRetention {
+  readonly #replica: Replica;
+  readonly #controls: Controls;
+  readonly #tuning: BrokerTuning;
+  /** The jobs that wait, and the times of recent searches, by partition key and oldest first. */
+  readonly #waiting = new Map<number, PackedJob>();
+  readonly #searchedMs = new Map<number, number>();
+  #isBusy = false;
+  #nextMs = 0;
+
+  constructor(replica: Replica, controls: Controls, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#controls = controls;
+    this.#tuning = tuning;
+  }
+
+  /** Queues a job, unless its partition was searched a short time ago. */
+  want(job: PackedJob): void {
+    const key = partitionKey(job.topic.id, job.partition);
+    if (!this.#searchedMs.has(key)) this.#waiting.set(key, job);
+  }
+
+  /** Starts the next job when it is due. */
+  step(): void {
+    if (!this.#replica.isLeading) this.#waiting.clear();
+    if (this.#waiting.size === 0 && this.#searchedMs.size === 0) return;
+    const nowMs = this.#replica.clock.monotonicMs();
+    for (const [key, atMs] of this.#searchedMs) {
+      if (nowMs - atMs < this.#tuning.packedSearchAgainMs) break;
+      this.#searchedMs.delete(key);
+    }
+    const [next] = this.#waiting;
+    if (next === undefined || this.#isBusy || nowMs < this.#nextMs) return;
+    const [key, job] = next;
+    this.#waiting.delete(key);
+    this.#searchedMs.set(key, nowMs);
+    this.#isBusy = true;
+    const term = this.#replica.leadership.term();
+    void term.outcomeOf(this.run(term, [job])).then(() => {
+      this.#isBusy = false;
+      this.#nextMs = this.#replica.clock.monotonicMs() + this.#tuning.packedSearchPauseMs;
+    });
+  }
+
+  /** Runs jobs now, one after the other. Ends at the first failure of the bucket. Rejects with `Deposed`. */
+  async run(term: Term, jobs: readonly PackedJob[]): Outcome {
+    for (const job of jobs) {
+      const { topic, partition } = job;
+      const search = job.searchOf();
+      const isPacked = search.offset < (topic.packedEnd[partition] ?? 0);
+      if (!isPacked || this.#replica.state.byId(topic.id) !== topic) continue;
+      const advanced = await term.after(this.#controls.packs.advance(search));
+      const raised = advanced.ok ? await term.after(this.#raise(job, search)) : advanced;
+      if (!raised.ok) return raised;
+    }
+    return DONE;
+  }
+
+  #raise({ topic, partition, searchOf, found }: PackedJob, search: FloorSearch): Outcome {
+    found(search);
+    const { offset: startOffset, bytesBelow } = search;
+    const isHigher = (): boolean =>
+      this.#replica.state.byId(topic.id) === topic &&
+      startOffset > (topic.startOffset[partition] ?? 0);
+    if (!isHigher()) return Promise.resolve(DONE);
+    return this.#controls.submit(() => {
+      // The limits may have been loosened during the search, or a queue may have begun to keep records.
+      const { olderThanMs, dropToBytes, endOffset } = searchOf();
+      const isDue = olderThanMs >= search.olderThanMs && dropToBytes >= search.dropToBytes;
+      if (!isHigher() || !isDue || startOffset > endOffset) return { answer: DONE };
+      const floor = { topicId: topic.id, partition, startOffset, bytesBelow };
+      return { commands: [{ kind: "floorRaised", ...floor }], outcome: () => DONE };
+    });
+  }
+}

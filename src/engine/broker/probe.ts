@@ -1,0 +1,304 @@
+// Statistics of the replica for metrics. They are read when metrics are scraped, so that they cost the hot path nothing.
+
+import { decodeText, encodeText } from "../../base/lib/bytes.ts";
+import type { Histogram } from "../../base/lib/histogram.ts";
+import type { HeldBytes } from "../log/mod.ts";
+import type { Topic } from "../topics/mod.ts";
+import type { Broker } from "./broker.ts";
+import { healthOf } from "./member-health.ts";
+
+/** The lag of one consumer group in one partition. */
+interface GroupLag {
+  readonly topic: string;
+  readonly group: string;
+  readonly partition: number;
+  /** Number of records in the partition that the consumer group has not committed yet. */
+  readonly lag: number;
+}
+
+/** Reads the statistics of one node. Counters start when the process starts. */
+export class NodeProbe {
+  readonly #broker: Broker;
+  readonly #diskKind: string;
+  readonly #syncMicros: Histogram;
+
+  /**
+   * @param diskKind How writes reach the disk, such as `uring` or `worker`.
+   * @param syncMicros Filled by the disk: time from the submission of a write until it is synced.
+   */
+  constructor(broker: Broker, diskKind: string, syncMicros: Histogram) {
+    this.#broker = broker;
+    this.#diskKind = diskKind;
+    this.#syncMicros = syncMicros;
+  }
+
+  /** Lists all topics with their ids, for the per-topic traffic counters of the HTTP server. */
+  *topics(): Iterable<{ readonly id: number; readonly name: string }> {
+    yield* this.#broker.replica.state.topics();
+  }
+
+  /** Lag of consumer groups: of all groups, or only of the busiest when there are many. */
+  *groups(): Iterable<GroupLag> {
+    const { groups } = this.#broker.replica.state;
+    const shown = new Map<string, { readonly topic: Topic; readonly group: string }>();
+    for (const { topic, group, partition, committedOffset } of this.#commits()) {
+      shown.set(`${topic.id} ${group}`, { topic, group });
+      yield* this.#lagOf(topic, group, partition, committedOffset);
+    }
+    for (const { topicId, group } of this.#broker.newReaders.all()) {
+      const topic = this.#broker.replica.state.byId(topicId);
+      if (topic !== undefined) shown.set(`${topicId} ${group}`, { topic, group });
+    }
+    // Partitions without a commit come last, so that the limit of series never hides a whole group for them.
+    for (const { topic, group } of shown.values()) {
+      const name = encodeText(group);
+      for (const partition of topic.nextOffset.keys()) {
+        if (groups.has(topic.id, partition, name)) continue;
+        for (const one of this.#lagOf(topic, group, partition, -1)) if (one.lag > 0) yield one;
+      }
+    }
+  }
+
+  *#commits() {
+    const { state } = this.#broker.replica;
+    if (state.groups.size <= this.#broker.tuning.busiestGroupsMax) {
+      for (const topic of state.topics())
+        for (const commit of state.groups.of(topic.id)) yield { topic, ...commit };
+      return;
+    }
+    for (const { topicId, partition, name } of this.#broker.groupRounds.busiest) {
+      const topic = state.byId(topicId);
+      const committedOffset = state.groups.get(topicId, partition, name);
+      if (topic !== undefined && state.groups.has(topicId, partition, name))
+        yield { topic, group: decodeText(name), partition, committedOffset };
+    }
+  }
+
+  /** Yields a consumer group's lag, or nothing when it is unknown: only the leader has the records of a rocket (in-memory) topic. */
+  *#lagOf(
+    topic: Topic,
+    group: string,
+    partition: number,
+    committedOffset: number,
+  ): Iterable<GroupLag> {
+    if (topic.mode === "rocket" && !this.#broker.replica.isLeading) return;
+    const lag = this.#broker.recordCount(topic.id, partition, committedOffset + 1);
+    yield { topic: topic.name, group, partition, lag };
+  }
+
+  /** Statistics of all work queues. Only the leader has these statistics. */
+  queues() {
+    return this.#broker.queues.statuses();
+  }
+
+  /** The longest iteration of the replica's event loop since the last call, in milliseconds. */
+  takeWorstTurnMs(): number {
+    return this.#broker.replica.turns.takeWorst();
+  }
+
+  /** The number of schedules, and what this node has fired as the leader. */
+  schedules() {
+    const { firings, replica } = this.#broker;
+    return { size: replica.state.schedules.size, ...firings.counts };
+  }
+
+  /** The node's memory usage in bytes, by component. */
+  memory() {
+    const { disk, kv, state, log } = this.#broker.replica;
+    return {
+      keys: kv.memoryBytes - kv.tombstoneBytes,
+      tombstones: kv.tombstoneBytes,
+      idempotency_keys: state.keys.memoryBytes,
+      groups: this.groupCounts().memoryBytes + this.#broker.newReaders.memoryBytes,
+      queues: this.#broker.queues.memoryBytes,
+      schedules: state.schedules.memoryBytes,
+      producers: this.#broker.sequences.memoryBytes,
+      transactions: this.kafkaTransactions().bytes,
+      hooks: this.#broker.hooks.usage.bytes,
+      topic_settings: state.keyed.memoryBytes,
+      tail_buffer: log.tail.bytes,
+      read_buffers: log.reader.buffers.bytes + log.reader.opened.bytes + disk.memoryBytes,
+      key_map: log.keys.mapBytes,
+      rewrite: log.rewriter.memoryBytes,
+      rocket: this.#broker.rocket.counts.bytes,
+    };
+  }
+
+  /** Statistics of Kafka's transactions. Only the leader has open ones. */
+  kafkaTransactions() {
+    return this.#broker.kafkaTransactions.counts();
+  }
+
+  /** Milliseconds since the start of the oldest open transaction that holds readers back; 0 without one. */
+  transactionHoldMs(): number {
+    const { state, time } = this.#broker.replica;
+    let longestMs = 0;
+    for (const { head, partitions } of state.transactions.open())
+      if (partitions.size > 0) longestMs = Math.max(longestMs, time.now() - head.startMs);
+    return longestMs;
+  }
+
+  /** Statistics of consumer groups. A group counts once for each partition that it reads. */
+  groupCounts() {
+    const { groups, groupRows } = this.#broker.replica.state;
+    const kafka = this.#broker.kafkaGroups.counts();
+    return {
+      groups: groups.size,
+      members: this.#broker.groupMembers.size,
+      memoryBytes: groups.memoryBytes + groupRows.memoryBytes + kafka.bytes,
+      kafka,
+      /** Number of consumer groups that this node has deleted because they were idle. */
+      expired: this.#broker.groupRounds.expired,
+    };
+  }
+
+  /** Statistics of the key-value store. */
+  keys() {
+    const { kv } = this.#broker.replica;
+    return {
+      keys: kv.liveCount,
+      bytes: kv.liveBytes,
+      /** Memory of the key-value store in bytes, including the free space in its pages. */
+      memoryBytes: kv.memoryBytes,
+      tombstones: kv.tombstoneCount,
+      namespaces: kv.namespaceCount,
+      expired: kv.expiredCount,
+      isOverBudget: this.#broker.keyBudget.isOver,
+    };
+  }
+
+  /** The largest hold on the log of each holder. */
+  holds(): HeldBytes[] {
+    const largest = new Map<string, HeldBytes>();
+    for (const hold of this.#broker.replica.log.holds.all()) {
+      const name = `${hold.holder} ${hold.nodeId}`;
+      if (hold.bytes >= (largest.get(name)?.bytes ?? 0)) largest.set(name, hold);
+    }
+    return [...largest.values()];
+  }
+
+  /** Statistics of the log and its disk. */
+  log() {
+    const { log, batcher, healing, turns } = this.#broker.replica;
+    const { freeBytes, ...counts } = log.counts;
+    return {
+      ...counts,
+      disk: this.#diskKind,
+      decompressedBlocks: this.#broker.replica.disk.decompressedBlocks,
+      /** Bytes that readers of records have requested from the disk. */
+      readBytes: log.reader.files.diskBytes,
+      /** Number of log files in which damage was found, and that are not repaired yet. */
+      damagedSegments: healing.repairs.size,
+      lackingBytes: healing.shortage.lacking.count,
+      segmentBytes: log.segmentBytes,
+      /** Free bytes on the file system of the log; 0 while they are not known. */
+      freeBytes: Number.isFinite(freeBytes) ? freeBytes : 0,
+      syncMicros: this.#syncMicros,
+      turnMicros: turns.micros,
+      /** The longest time for which records stayed readable past their TTL, in milliseconds. */
+      overdueMs: this.#broker.retentionPass.overdueMs,
+      /** Histogram of the bytes per disk write. */
+      writeBytes: log.probe.bytesPerWrite,
+      /** Histogram of the records per log entry. */
+      entryRecords: log.probe.recordsPerEntry,
+      /** Log entries, and their bytes, that are queued behind the current disk write. */
+      queuedEntries: batcher.queue.reduce((sum, write) => sum + write.entryCount, 0),
+      queuedBytes: batcher.queue.reduce((sum, write) => sum + write.end - write.start, 0),
+    };
+  }
+
+  /** Counters of this node's backups, for metrics. */
+  backups() {
+    const { running, finished, failed, bytes } = this.#broker.backups;
+    return { running, finished, failed, bytes };
+  }
+
+  /** Memory usage of rocket (in-memory) topics, and the number of records that were evicted for lack of memory. */
+  rocket() {
+    return this.#broker.rocket.counts;
+  }
+
+  /** Statistics of Raft and of the applied state. */
+  raft() {
+    const { raft, state, appliedIndex, time } = this.#broker.replica;
+    return {
+      term: raft.term,
+      lastIndex: raft.lastIndex,
+      commitIndex: raft.commitIndex,
+      appliedIndex,
+      isLeader: raft.role === "leader",
+      /** Milliseconds by which the log's time is ahead of this leader's clock; 0 on other nodes. */
+      clockOffsetMs: time.offsetMs,
+      idempotencyKeys: state.keys.size,
+      /** Number of idempotency keys that were evicted before they expired, because there were too many. */
+      idempotencyEvictions: state.keysDroppedEarly,
+      /** Number of idempotency keys that this node has rewritten to protect them from eviction by busier topics. */
+      idempotencyRenewals: this.#broker.keyShares.renewed,
+      /** Number of pairs of idempotent producer and partition, and of those that this node has forgotten for lack of room. */
+      producers: state.producers.size,
+      producerEvictions: this.#broker.sequences.evicted,
+      differingDuplicates: this.#broker.differingDuplicates.records,
+    };
+  }
+
+  /** Statistics of the cluster and its members, as this node sees them. */
+  cluster() {
+    const { replica } = this.#broker;
+    const { raft, membership, transport } = replica.consensus;
+    // A node that was removed from the cluster gets no more messages, so the leader that it knows may be out of date: report none.
+    const leaderId = replica.isRemoved ? "" : (raft.leaderId ?? "");
+    const isLearner = membership.learners.includes(raft.nodeId);
+    return {
+      role:
+        raft.role === "preCandidate"
+          ? ("candidate" as const)
+          : isLearner
+            ? ("learner" as const)
+            : raft.role,
+      term: raft.term,
+      epoch: membership.epoch,
+      isChanging: replica.consensus.isChangingMembers,
+      /** Whether this node has heard from a majority, or from a leader that has one, within the last election timeout. */
+      hasFreshQuorum: replica.isLeading || (raft.leaderId !== undefined && replica.isReady),
+      nodeId: raft.nodeId,
+      /** Node id of the leader. It is empty when no leader is known, and so is the leader's URL. */
+      leaderId,
+      leaderUrl: leaderId === "" ? "" : replica.gate.urlOf(leaderId),
+      isReady: replica.isReady,
+      commitIndex: raft.commitIndex,
+      appliedIndex: replica.appliedIndex,
+      lastIndex: raft.lastIndex,
+      /** Number of log entries that were damaged on this node and fetched again from a peer. */
+      damagedEntriesRepaired: replica.healing.repairedEntries,
+      /** Number of sealed segments that wait to be repaired. */
+      damagedSegments: replica.healing.repairs.size,
+      /** Whether the configured node list differs from the members of the cluster. */
+      isListOther: replica.isListOther,
+      /** Number of elections that this node has won. */
+      elections: replica.elections,
+      peers: membership.members
+        .filter(({ nodeId }) => nodeId !== raft.nodeId)
+        .map(({ nodeId }) => {
+          const progress = raft.progress.get(nodeId);
+          const link = transport.link(nodeId);
+          const { isConnected, lagEntries = 0, lastContactMs } = healthOf(replica, nodeId);
+          return {
+            nodeId,
+            isVoter: membership.voters.includes(nodeId),
+            isConnected,
+            /** How the leader replicates to the peer; `unknown` on every node that is not the leader. */
+            state: progress?.state ?? ("unknown" as const),
+            /** The peer's Raft match index. Only the leader knows this index and the peer's lag. */
+            matchIndex: progress?.matchIndex ?? 0,
+            lagEntries,
+            lagBytes:
+              progress === undefined ? 0 : replica.log.segments.bytesBehind(progress.matchIndex),
+            /** Milliseconds since the last message from the peer; negative or infinite: there was none. */
+            lastContactMs,
+            bytesSent: link.bytesSent ?? 0,
+            bytesReceived: link.bytesReceived ?? 0,
+          };
+        }),
+    };
+  }
+}

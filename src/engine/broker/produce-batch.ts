@@ -1,0 +1,246 @@
+// Decides batches whose records each have their own key, headers, partition and idempotency key. A refused record does not
+// stop the others. All accepted records go into one log entry, together with the idempotency key of the batch.
+
+import { ByteWriter, encodeText } from "../../base/lib/bytes.ts";
+import type { BatchRecord, BatchRequest, BatchResult } from "../../base/model/batch.ts";
+import { CHUNK_COMMAND_BYTES } from "../../base/model/command-codec.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import {
+  DUPLICATE,
+  emptyRequest,
+  firstWrite,
+  NO_ENTRY,
+  type ProduceRequest,
+  SYNCED,
+} from "../../base/model/produce.ts";
+import { packTraits, type RecordTraits, recordSize } from "../../base/model/record.ts";
+import { hasTrace, untracedHeaders } from "../../base/model/trace-headers.ts";
+import type { Replica } from "../replica/mod.ts";
+import { NO_ROCKET_KEY, type Topic } from "../topics/mod.ts";
+import { decodeResults, encodeResults, recordRefusal, resultsBytesMax } from "./batch-results.ts";
+import { batchScope, Idempotency, type KeyGuard, rememberedBytes } from "./idempotency.ts";
+import { nextPartition, type Producer } from "./produce.ts";
+import { storedTraits } from "./record-rules.ts";
+import type { RocketTopics } from "./rocket/rocket-topics.ts";
+
+const numbers = new Float64Array(2);
+const numberBytes = new Uint8Array(numbers.buffer);
+
+/** Receives the result of each record of a batch, before the `ProduceSink` callback is called. */
+export type BatchNote = (results: readonly BatchResult[]) => void;
+
+/** Validates batches on the leader, and adds their records to the log. */
+export class BatchProducer {
+  readonly #replica: Replica;
+  readonly #producer: Producer;
+  readonly #rocket: RocketTopics;
+  /** The idempotency keys of whole batches. `Producer` has those of single records. */
+  readonly #keys: Idempotency;
+
+  constructor(replica: Replica, producer: Producer, rocket: RocketTopics, guard: KeyGuard) {
+    this.#replica = replica;
+    this.#producer = producer;
+    this.#rocket = rocket;
+    this.#keys = new Idempotency(replica, guard);
+  }
+
+  /** Accepts a batch, or returns the reason for refusing all of it. */
+  produce(waiter: number, batch: BatchRequest, note: BatchNote): Refusal | undefined {
+    const { gate, state } = this.#replica;
+    const closed = gate.refusal;
+    if (closed !== undefined) return closed;
+    const topic = state.byId(batch.topicId);
+    if (topic === undefined || topic.isBeingDeleted) return refuse("topic_not_found");
+    const early = batch.records.some(hasTraits) ? this.#producer.rules.levelRefusal() : undefined;
+    if (early !== undefined) return early;
+    const key = batch.idempotencyKey;
+    if (topic.mode === "rocket")
+      return key === undefined ? this.#keep(waiter, topic, batch, note) : NO_ROCKET_KEY;
+    let keys = key === undefined ? 0 : 1;
+    for (const one of batch.records)
+      if (!("code" in one) && one.idempotencyKey !== undefined) keys += 1;
+    this.#keys.guard.beforeKeys(keys);
+    if (key !== undefined) {
+      // Hashing the body is much faster than hashing its records, so only a batch with a trace pays for that.
+      const isByBody = this.#keys.printsTraces || !batch.records.some(isTraced);
+      this.#print(batch, isByBody);
+      const printOther = (): void => this.#print(batch, !isByBody);
+      const repeat = (detail: Uint8Array): void => note(decodeResults(detail, batch, topic));
+      if (this.#keys.isKnown(waiter, batchScope(topic.id), key, repeat, printOther))
+        return undefined;
+    }
+    const bytes = bytesOf(batch, topic);
+    const refusal = gate.diskRefusal ?? gate.sizeRefusal(bytes);
+    if (refusal === undefined) this.#write(waiter, topic, batch, bytes, note);
+    return refusal;
+  }
+
+  #print({ source, records }: BatchRequest, isByBody: boolean): void {
+    this.#keys.fingerprint
+      .reset()
+      .bytes(isByBody ? source : untracedContent(records, source.length));
+  }
+
+  #write(waiter: number, topic: Topic, batch: BatchRequest, bytes: number, note: BatchNote): void {
+    const replica = this.#replica;
+    const producer = this.#producer;
+    const { idempotencyKey: key, valueBytesMax } = batch;
+    const before = { partitions: topic.partitions, rotation: topic.rotation };
+    const request = emptyRequest();
+    request.topicId = topic.id;
+    // The clock is read once, so that every record that is accepted here has raised the time lead in `#open`.
+    const nowMs = replica.writes.entryMs;
+    let count = 0;
+    const results = batch.records.map((record): BatchResult => {
+      if ("code" in record) return record;
+      const refusal =
+        recordRefusal(record, topic, valueBytesMax) ??
+        producer.rules.timeRefusal(topic, record.traits, nowMs);
+      if (refusal !== undefined) return refusal;
+      const known = producer.earlier(fill(request, record));
+      if (known !== undefined) {
+        const duplicate = producer.duplicateOf(known, request);
+        return { partition: known.partition, offset: known.firstOffset, duplicate };
+      }
+      if (count++ === 0) this.#open(topic, batch, bytes, nowMs);
+      const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
+      return {
+        partition,
+        offset: producer.append(topic, partition, request),
+        duplicate: DUPLICATE.no,
+      };
+    });
+    note(results);
+    if (key !== undefined) {
+      if (count === 0) replica.batcher.open(bytes);
+      const done = { partition: 0, count, firstOffset: 0, detail: encodeResults(results, before) };
+      this.#keys.remember(batchScope(topic.id), key, done);
+    } else if (count === 0) {
+      // Nothing is logged, but the original of a duplicate may still be in flight.
+      replica.confirm(
+        () => replica.sink.produced(waiter, 0, 0, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked),
+        (reason) => replica.sink.refused(waiter, reason),
+      );
+      return;
+    }
+    replica.concerns.add(batch.ack, waiter, 0, count, 0, firstWrite(key));
+    replica.batcher.close();
+    replica.writes.wantSubmit();
+  }
+
+  /** Reserves the space for the records of a batch. Their partitions are not chosen yet, so all get the lead of the latest event time. */
+  #open(topic: Topic, { records }: BatchRequest, bytes: number, nowMs: number): void {
+    const { rules } = this.#producer;
+    let latest: RecordTraits | undefined;
+    for (const record of records) {
+      if (!hasTraits(record) || rules.timeRefusal(topic, record.traits, nowMs) !== undefined)
+        continue;
+      if (record.traits.eventTimeMs > (latest?.eventTimeMs ?? -1)) latest = record.traits;
+    }
+    for (let at = 0; latest !== undefined && at < topic.partitions; at++)
+      rules.prepare(topic, at, latest);
+    this.#replica.batcher.open(bytes);
+  }
+
+  /** Appends a batch to a rocket (in-memory) topic, once all its partitions have reserved enough offsets. */
+  #keep(waiter: number, topic: Topic, batch: BatchRequest, note: BatchNote): undefined {
+    const { sink } = this.#replica;
+    const rocket = this.#rocket;
+    const request = emptyRequest();
+    const counts = new Map<number, number>();
+    const spread = {
+      partitions: topic.partitions,
+      rotation: topic.rotation,
+      settings: topic.settings,
+    };
+    const placed = batch.records.map((record) => {
+      if ("code" in record) return record;
+      const refusal =
+        recordRefusal(record, topic, batch.valueBytesMax) ??
+        this.#producer.rules.timeRefusal(topic, record.traits) ??
+        rocket.refusal(fill(request, record));
+      if (refusal !== undefined) return refusal;
+      const partition =
+        record.partition >= 0 ? record.partition : nextPartition(spread, record.key);
+      counts.set(partition, (counts.get(partition) ?? 0) + 1);
+      return { record, partition };
+    });
+    const short = [...counts].filter(([at, count]) => !rocket.makeRoom(topic, at, count));
+    if (short.length > 0) {
+      const refused = (refusal: Refusal | undefined): void => {
+        if (refusal !== undefined) sink.refused(waiter, refusal);
+      };
+      this.#replica.confirm(() => refused(this.produce(waiter, batch, note)), refused);
+      return;
+    }
+    topic.rotation = spread.rotation;
+    let count = 0;
+    const results = placed.map((one): BatchResult => {
+      if ("code" in one) return one;
+      count += 1;
+      fill(request, one.record).traits = storedTraits(topic, one.record.traits);
+      const offset = rocket.append(topic, one.partition, request);
+      return { partition: one.partition, offset, duplicate: DUPLICATE.no };
+    });
+    note(results);
+    sink.produced(waiter, 0, count, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked);
+  }
+}
+
+const hasTraits = (
+  record: BatchRecord | Refusal,
+): record is BatchRecord & { readonly traits: RecordTraits } =>
+  !("code" in record) && record.traits !== undefined;
+
+const isTraced = (record: BatchRecord | Refusal): boolean =>
+  !("code" in record) && hasTrace(record);
+
+/** Everything of these records but their traces, in one piece for a fingerprint. */
+function untracedContent(records: BatchRequest["records"], capacity: number): Uint8Array {
+  const writer = new ByteWriter(capacity);
+  const put = (piece: Uint8Array | undefined): void => {
+    if (piece === undefined) writer.u32(0);
+    else writer.u32(piece.length + 1).raw(piece);
+  };
+  for (const record of records) {
+    writer.u8("code" in record ? 0 : 1);
+    if ("code" in record) {
+      put(encodeText(record.code));
+      continue;
+    }
+    // Traits are negative before 1970, and the partition is not checked yet.
+    numbers[0] = record.partition;
+    numbers[1] = packTraits(record.traits);
+    writer.raw(numberBytes);
+    put(record.key);
+    put(untracedHeaders(record));
+    put(record.idempotencyKey);
+    put(record.value);
+  }
+  return writer.written();
+}
+
+/** Makes `request` the produce request for one record. */
+function fill(request: ProduceRequest, record: BatchRecord): ProduceRequest {
+  request.partition = record.partition;
+  request.key = record.key;
+  request.headers = record.headers;
+  request.idempotencyKey = record.idempotencyKey;
+  request.traits = record.traits;
+  request.body = record.value;
+  return request;
+}
+
+/** Upper bound of the bytes that a batch takes in a log entry. */
+function bytesOf({ records, idempotencyKey, valueBytesMax }: BatchRequest, topic: Topic): number {
+  let bytes = Math.min(records.length, topic.partitions) * CHUNK_COMMAND_BYTES;
+  if (idempotencyKey !== undefined)
+    bytes += rememberedBytes(idempotencyKey) + resultsBytesMax(records.length);
+  for (const record of records) {
+    if ("code" in record || record.value.length > valueBytesMax) continue;
+    const { key, headers, value, traits } = record;
+    bytes += recordSize(key?.length ?? -1, headers?.length ?? -1, value.length, traits);
+    bytes += rememberedBytes(record.idempotencyKey);
+  }
+  return bytes;
+}

@@ -1,0 +1,65 @@
+// Takes the records out of a read for work queues. Not every offset has one: aborted transactions leave holes.
+
+import { type PackedRecord, packedCopyOf } from "../../../base/model/packed-headers.ts";
+import { RecordCursor } from "../../../base/model/record.ts";
+import type { RecordBatch } from "../record-batch.ts";
+
+/** What was taken of the records at the offsets `[from, to)`. The offsets that are not listed are holes. */
+export interface Stretch<T> {
+  readonly from: number;
+  readonly to: number;
+  readonly offsets: readonly number[];
+  readonly records: readonly T[];
+}
+
+/** A record with the time of its append. */
+export type TimedRecord = PackedRecord & { readonly timestampMs: number };
+
+/** Takes the records of a read from `from` up to `end`. The stretch is empty if the first offset was deleted. */
+export function stretchOf<T>(
+  { slices }: RecordBatch,
+  from: number,
+  end: number,
+  take: (cursor: RecordCursor) => T,
+): Stretch<T> {
+  const offsets: number[] = [];
+  const records: T[] = [];
+  const cursor = new RecordCursor();
+  let to = from;
+  for (const slice of slices) {
+    if (slice.baseOffset > to || to >= end) break;
+    for (cursor.open(slice).skipTo(to); cursor.next() && cursor.offset < end; ) {
+      offsets.push(cursor.offset);
+      records.push(take(cursor));
+      to = cursor.offset + 1;
+    }
+    // Invalid bytes are no hole.
+    if (cursor.isBroken) break;
+    to = Math.max(to, slice.baseOffset + slice.count);
+  }
+  return { from, to: Math.min(to, end), offsets, records };
+}
+
+/** Copies the records of a read, from `from` on: those of `count` offsets, or none if a longer hole begins there. */
+export function copiesOf(batch: RecordBatch, from: number, count: number): Stretch<TimedRecord> {
+  // A read that begins in an aborted range is that whole hole, however few records it has asked for.
+  const [first] = batch.slices;
+  const isHole = first !== undefined && !new RecordCursor().open(first).skipTo(from).next();
+  const end = Math.max(from + count, isHole ? first.baseOffset + first.count : 0);
+  return stretchOf(batch, from, end, (cursor) => ({
+    ...packedCopyOf(cursor),
+    timestampMs: cursor.timestampMs,
+  }));
+}
+
+/** The place in a stretch of the first record at or after an offset; the number of its records if there is none. */
+export function indexIn({ from, offsets }: Stretch<unknown>, offset: number): number {
+  if (offsets[offset - from] === offset) return offset - from;
+  let low = 0;
+  for (let high = offsets.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if ((offsets[middle] ?? 0) < offset) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}

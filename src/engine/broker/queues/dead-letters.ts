@@ -1,0 +1,163 @@
+// Dead-letters messages of a work queue: copies the record to the dead-letter topic and removes the message from the queue in the
+// same log entry. If the copy cannot be written, the message stays, and the queue's status says why.
+
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import { editedRecord } from "../../../base/model/packed-headers.ts";
+import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
+import type { HeldMessage } from "../../../base/model/queue.ts";
+import {
+  MESSAGE_SETTLED_BYTES,
+  QUEUE_ADVANCED_BYTES,
+  SETTLED,
+} from "../../../base/model/queue-codec.ts";
+import { Batcher, type Replica } from "../../replica/mod.ts";
+import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
+import type { RecordBatch } from "../record-batch.ts";
+import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
+import { copiesOf, type TimedRecord } from "./batch-records.ts";
+import { letterHeaders } from "./letter-headers.ts";
+import type { QueueChanges } from "./queue-changes.ts";
+import type { ReadRecords } from "./unseen.ts";
+
+/** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
+const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
+
+/** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
+export function readRecord(
+  read: ReadRecords,
+  topicId: number,
+  partition: number,
+  offset: number,
+): Promise<TimedRecord | undefined> {
+  const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
+  const batch = read(request);
+  // Copy the record at once: the bytes of a read are valid only until the next `await`.
+  return batch instanceof Promise
+    ? batch.then((found) => recordOf(found, offset))
+    : Promise.resolve(recordOf(batch, offset));
+}
+
+const recordOf = (batch: RecordBatch, offset: number): TimedRecord | undefined =>
+  copiesOf(batch, offset, 1).records[0];
+
+/** Why a work queue cannot dead-letter messages, as a machine-readable code. */
+export type DeadLetterTrouble =
+  | "dead_letter_topic_missing"
+  | "dead_letter_refused"
+  | "disk_full"
+  | "records_damaged"
+  | "bucket_unavailable";
+
+/** Outcome of dead-lettering a message. `changed`: nothing was done, because the message's state changed meanwhile. */
+export type GivenUp = "done" | "changed" | DeadLetterTrouble;
+
+/** Copies failed messages to the dead-letter topic of their work queue. */
+export class DeadLetters {
+  readonly #replica: Replica;
+  readonly #changes: QueueChanges;
+  readonly #read: ReadRecords;
+  readonly #rules: RecordRules;
+  /** Messages whose records are being read, to be copied to the dead-letter topic. */
+  readonly #reading = new Set<string>();
+  readonly #troubles = new Map<number, DeadLetterTrouble>();
+
+  constructor(replica: Replica, changes: QueueChanges, read: ReadRecords, rules: RecordRules) {
+    this.#rules = rules;
+    this.#replica = replica;
+    this.#changes = changes;
+    this.#read = read;
+  }
+
+  /** Why the queue's last attempt to dead-letter a message failed; undefined if it succeeded. */
+  troubleOf(queue: Queue): DeadLetterTrouble | undefined {
+    return this.#troubles.get(queue.id);
+  }
+
+  /** Dead-letters a message, unless its state changes while its record is read. Resolves when the copy is in the log entry being built. */
+  giveUp(queue: Queue, message: HeldMessage, reason: string): Promise<GivenUp> {
+    const { partition, offset } = message;
+    const name = `${queue.id} ${partition} ${offset}`;
+    if (this.#reading.has(name)) return Promise.resolve("changed");
+    this.#reading.add(name);
+    const end = (outcome: GivenUp): GivenUp => {
+      this.#reading.delete(name);
+      if (outcome === "done" || outcome === "changed") this.#troubles.delete(queue.id);
+      else this.#troubles.set(queue.id, outcome);
+      return outcome;
+    };
+    return readRecord(this.#read, queue.topicId, partition, offset).then(
+      (record) => end(this.#write(queue, message, record, reason)),
+      (error: unknown) =>
+        end(
+          error instanceof ColdFailure && error.isRepairing
+            ? "bucket_unavailable"
+            : "records_damaged",
+        ),
+    );
+  }
+
+  #write(
+    queue: Queue,
+    message: HeldMessage,
+    record: TimedRecord | undefined,
+    reason: string,
+  ): GivenUp {
+    const replica = this.#replica;
+    const { partition, offset, tag, attempts } = message;
+    const present = queue.messages.find(partition, offset);
+    const { settings } = queue;
+    const isOver =
+      present?.tag !== tag ||
+      present.attempts !== attempts ||
+      // A worker may reject a message only while it holds the lease, which may have expired while the message's record was read.
+      (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
+    if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, message))
+      return "changed";
+    const { deadLetter } = settings;
+    if (record === undefined || deadLetter === "") {
+      const how = record === undefined ? SETTLED.lost : SETTLED.dead;
+      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, message, how));
+      return "done";
+    }
+    const topic = replica.state.byName(deadLetter);
+    if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
+      return "dead_letter_topic_missing";
+    if (replica.gate.diskRefusal !== undefined) return "disk_full";
+    const letter = editedRecord(record, letterHeaders(queue, message, record, reason));
+    const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
+    const refusal =
+      settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
+    if (refusal !== undefined) return "dead_letter_refused";
+    const write = (): void => this.#changes.settle(queue, message, SETTLED.dead);
+    copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
+    return "done";
+  }
+}
+
+/** Commands that must share a log entry with another change. `write` adds at most `bytes`. */
+export interface Companion {
+  readonly bytes: number;
+  readonly write: () => void;
+}
+
+/**
+ * Writes a copy of a record and its companion into one log entry.
+ * @param partition The target partition. By default it is chosen by the record's key, or 0 without a key.
+ */
+export function copyRecord(
+  replica: Replica,
+  rules: RecordRules,
+  topic: Topic,
+  record: PlainRecord,
+  companion: Companion,
+  partition = record.key === undefined
+    ? 0
+    : choosePartition(record.key, topic.partitions, topic.settings.partitioner),
+): void {
+  const request = requestFor(topic.id, partition, record);
+  rules.prepare(topic, partition, record.traits);
+  replica.writes.together(Batcher.dataBytes(request) + companion.bytes, () => {
+    rules.append(topic, partition, request);
+    companion.write();
+  });
+}

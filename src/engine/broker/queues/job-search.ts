@@ -1,0 +1,209 @@
+// Finds the jobs of a work queue that are in one state, by partition and offset, in steps of bounded work. It changes nothing.
+
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import type { Replica } from "../../replica/mod.ts";
+import type { Queue, QueueMessages, Topic } from "../../topics/mod.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
+import type { RecordBatch } from "../record-batch.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { copiesOf, type Stretch, type TimedRecord } from "./batch-records.ts";
+import { failureOf, originOf } from "./letter-headers.ts";
+import type { ReadRecords } from "./unseen.ts";
+
+/** The states of a job, as the counts of its queue name them. */
+export type JobState = "ready" | "leased" | "delayed" | "dead";
+
+/** What a queue knows of a job. */
+interface JobFacts extends PartitionOffset {
+  readonly attempts: number;
+  /** Of a delayed job: `delay`, `backoff` or `key`. Of a dead one: what its letter says. */
+  readonly reason?: string;
+  /** When its lease or its wait ends. */
+  readonly untilMs?: number;
+  /** Number of later jobs of its key that the queue does not hold one by one. */
+  readonly followers?: number;
+  /** The place of a dead job's letter in the dead-letter topic. */
+  readonly letter?: PartitionOffset;
+}
+
+/** A job with its record, or its letter if it is dead. The record is missing if it is damaged or was just deleted. */
+export type Job = JobFacts & { readonly record: TimedRecord | undefined };
+
+/** The result of one step. `next` is where the search continues; undefined at its end. */
+export interface FoundJobs {
+  readonly jobs: readonly Job[];
+  readonly next: PartitionOffset | undefined;
+}
+
+/** One step of a search. The places of dead jobs are those of their letters. */
+export interface JobRequest {
+  readonly state: JobState;
+  readonly from: PartitionOffset;
+}
+
+/** Tells which records of a dead-letter topic are the dead jobs of one queue. */
+export interface Letters {
+  readonly topic: string;
+  /** A redrive or retention has passed all letters before this offset. */
+  firstOffset(partition: number): number;
+  /** Undefined for the letter of another queue, and for one that was brought back or discarded. */
+  jobOf(letter: PartitionOffset, record: TimedRecord): Job | undefined;
+}
+
+const REDRIVE = encodeText(REDRIVE_GROUP);
+
+/** Searches the jobs of work queues on the leader. */
+export class JobSearch {
+  readonly #replica: Replica;
+  readonly #read: ReadRecords;
+  readonly #tuning: BrokerTuning;
+
+  constructor(replica: Replica, read: ReadRecords, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#read = read;
+    this.#tuning = tuning;
+  }
+
+  /** Finds the next job that is not settled. @param foreseen What the leader knows of the records ahead of the queue. */
+  unsettled(
+    queue: Queue,
+    topic: Topic,
+    foreseen: QueueMessages,
+    { state, from }: JobRequest,
+  ): Promise<FoundJobs> {
+    const looks = { left: this.#tuning.queueCountedPerStep };
+    const nowMs = this.#replica.writes.entryMs;
+    for (let { partition, offset } = from; partition < topic.partitions; partition++, offset = 0) {
+      const startOffset = topic.startOffset[partition] ?? 0;
+      const position = Math.max(queue.nextOf(partition), startOffset);
+      const end = state === "leased" ? position : (topic.nextOffset[partition] ?? 0);
+      const held = queue.messages.offsetsOf(partition);
+      offset = Math.max(offset, startOffset, Math.min(held.oldest(looks), position));
+      for (; ; offset++, looks.left--) {
+        if (offset < position) offset = Math.min(held.seek(offset, position, looks), position);
+        if (offset >= position && state === "delayed")
+          offset = foreseen.offsetsOf(partition).seek(offset, end, looks);
+        if (offset >= end) break;
+        const place = { partition, offset };
+        const isAhead = offset >= position;
+        const job = describe(isAhead ? foreseen : queue.messages, place, isAhead, nowMs);
+        const next = { partition, offset: offset + 1 };
+        if (job?.state === state)
+          return this.#records(topic, place, 1).then(({ records: [record], to }) =>
+            record === undefined && to > offset
+              ? { jobs: [], next: { partition, offset: to } }
+              : { jobs: [{ ...job, record }], next },
+          );
+        if (looks.left <= 0) return Promise.resolve({ jobs: [], next });
+      }
+    }
+    return Promise.resolve({ jobs: [], next: undefined });
+  }
+
+  /** Finds the next letters of a queue that a redrive has neither brought back nor skipped. */
+  dead(queue: Queue, from: PartitionOffset): Promise<FoundJobs> {
+    const { state } = this.#replica;
+    const topic = state.byName(queue.settings.deadLetter);
+    const partitions = topic?.mode === "sealed" ? topic.partitions : 0;
+    for (
+      let { partition, offset } = from;
+      topic && partition < partitions;
+      partition++, offset = 0
+    ) {
+      const first = Math.max(offset, this.#firstLetter(topic, partition));
+      if (first < (topic.nextOffset[partition] ?? 0))
+        return this.#letters(queue, topic, { partition, offset: first });
+    }
+    return Promise.resolve({ jobs: [], next: undefined });
+  }
+
+  /** The record of a job; undefined if it is damaged or deleted. */
+  record(topic: Topic, place: PartitionOffset): Promise<TimedRecord | undefined> {
+    return this.#records(topic, place, 1).then(({ records }) => records[0]);
+  }
+
+  /** For a reader of the queue's dead-letter topic; undefined if it has none. */
+  lettersOf(queue: Queue): Letters | undefined {
+    const topic = this.#replica.state.byName(queue.settings.deadLetter);
+    if (topic?.mode !== "sealed") return undefined;
+    return {
+      topic: topic.name,
+      firstOffset: (partition) => this.#firstLetter(topic, partition),
+      jobOf: (letter, record) => this.#deadJob(queue, topic, letter, record),
+    };
+  }
+
+  #firstLetter(topic: Topic, partition: number): number {
+    const passed = this.#replica.state.groups.get(topic.id, partition, REDRIVE) + 1;
+    return Math.max(passed, topic.startOffset[partition] ?? 0);
+  }
+
+  #deadJob(
+    queue: Queue,
+    topic: Topic,
+    letter: PartitionOffset,
+    record: TimedRecord,
+  ): Job | undefined {
+    const origin = originOf(record.headers);
+    if (origin?.topic !== queue.topicName || origin.group !== queue.group) return undefined;
+    const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.messages;
+    if (marks?.find(letter.partition, letter.offset) !== undefined) return undefined;
+    return { ...origin, ...failureOf(record.headers), letter, record };
+  }
+
+  #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
+    const { partition } = from;
+    return this.#records(topic, from, this.#tuning.queueLooksMax).then(
+      ({ offsets, records, to }) => {
+        const jobs = records.flatMap(
+          (record, i) =>
+            this.#deadJob(queue, topic, { partition, offset: offsets[i] ?? 0 }, record) ?? [],
+        );
+        return { jobs, next: { partition, offset: Math.max(from.offset + 1, to) } };
+      },
+    );
+  }
+
+  /** Copies the next records. Those damaged on the disk must not hide the other jobs, so they count as missing. */
+  #records(
+    topic: Topic,
+    place: PartitionOffset,
+    maxRecords: number,
+  ): Promise<Stretch<TimedRecord>> {
+    const { offset } = place;
+    const copy = (batch: RecordBatch): Stretch<TimedRecord> => copiesOf(batch, offset, maxRecords);
+    const maxBytes = this.#tuning.queueReadAheadBytes;
+    const batch = this.#read({ topicId: topic.id, ...place, maxRecords, maxBytes });
+    if (!(batch instanceof Promise)) return Promise.resolve(copy(batch));
+    return batch.then(copy, (error: unknown) => {
+      if (error instanceof DamagedRecords && !(error instanceof ColdFailure))
+        return { from: offset, to: offset, offsets: [], records: [] };
+      throw error;
+    });
+  }
+}
+
+/** The job at a place; undefined if the record there is settled, or is a copy for another queue. */
+function describe(
+  messages: QueueMessages,
+  place: PartitionOffset,
+  isAhead: boolean,
+  nowMs: number,
+): (JobFacts & { readonly state: JobState }) | undefined {
+  const message = messages.find(place.partition, place.offset);
+  if (message === undefined) return isAhead ? { ...place, attempts: 0, state: "ready" } : undefined;
+  const { attempts, leasedUntilMs, readyMs, tag } = message;
+  const job = {
+    ...place,
+    ...(attempts === GATHERS ? { attempts: 0, followers: tag } : { attempts }),
+  };
+  if (leasedUntilMs > nowMs)
+    return isAhead ? undefined : { ...job, state: "leased", untilMs: leasedUntilMs };
+  if (messages.waitsForKey(message)) return { ...job, state: "delayed", reason: "key" };
+  if (readyMs <= nowMs) return { ...job, state: "ready" };
+  const reason = job.attempts === 0 ? "delay" : "backoff";
+  return { ...job, state: "delayed", reason, untilMs: readyMs };
+}

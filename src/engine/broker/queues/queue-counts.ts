@@ -1,0 +1,237 @@
+// Keeps the message counts of work queues up to date on the leader, in small steps, so that a status or a scrape of the metrics
+// only reads them.
+
+import { isColdWait } from "../../../base/model/cold-reads.ts";
+import type { HeldMessage } from "../../../base/model/queue.ts";
+import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
+import type { Replica } from "../../replica/mod.ts";
+import {
+  type Looks,
+  MessageTable,
+  type Queue,
+  type QueueMessages,
+  type Topic,
+} from "../../topics/mod.ts";
+import { partsByName } from "../owned.ts";
+import type { RecordBatch } from "../record-batch.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { Foreseen } from "./foreseen.ts";
+import { describeAll, type ReadRecords } from "./unseen.ts";
+
+/** The unsettled messages of a work queue by state. */
+export interface MessageCounts {
+  /** Number of messages that a worker can lease now. */
+  readonly ready: number;
+  readonly leased: number;
+  /** Number of messages that wait for their delivery time, for a retry, or for an earlier message with the same key. */
+  readonly delayed: number;
+  /** How many of the `ready` messages the leader has not read yet. Some of them may turn out to be delayed. */
+  readonly uncounted: number;
+}
+
+/** Counts the messages of all work queues. */
+export class QueueCounts {
+  readonly #replica: Replica;
+  readonly #read: ReadRecords;
+  readonly #tuning: BrokerTuning;
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
+  #table: MessageTable;
+  readonly #foreseen = new Map<number, Foreseen>();
+  /** The foreseen records of deleted queues, whose memory is freed in small steps. */
+  #forgotten: Iterator<void>[] = [];
+  /** The queues that the current round of background steps has not finished with, the next one last. */
+  #round: Queue[] = [];
+  /** The disk read of a step. There is one at a time. */
+  #reading: Promise<void> | undefined;
+  /** Called with a queue that was deleted. */
+  onDeleted: (queue: Queue) => void = () => undefined;
+
+  constructor(replica: Replica, read: ReadRecords, tuning: BrokerTuning, shares: Shares) {
+    this.#replica = replica;
+    this.#read = read;
+    this.#tuning = tuning;
+    this.#table = new MessageTable(replica.state.tuning);
+    this.#shares = shares;
+    const total = (): number => this.#table.size;
+    this.#limit = shares.limit({
+      name: "foreseen_messages",
+      max: tuning.queueForeseenMax,
+      isRolling: true,
+      total,
+      parts: partsByName(shares, total, () =>
+        Array.from(this.#foreseen.values(), ({ queue, messages }) => [
+          replica.state.byId(queue.topicId)?.name,
+          messages.size,
+        ]),
+      ),
+    });
+    replica.leadership.onEnd(() => this.#drop());
+  }
+
+  /** Bytes of memory that the foreseen records take. */
+  get memoryBytes(): number {
+    let bytes = this.#table.memoryBytes;
+    for (const { messages } of this.#foreseen.values()) bytes += messages.heapBytes;
+    return bytes;
+  }
+
+  of(queue: Queue, topic: Topic): MessageCounts {
+    const nowMs = this.#replica.writes.entryMs;
+    const foreseen = this.#foreseenOf(queue);
+    foreseen.forgetPassed(topic, this.#tuning.queueLooksMax);
+    const ahead = foreseen.counts(topic, nowMs);
+    const { leased, due } = queue.messages.counts(nowMs);
+    return {
+      ready: due + ahead.all - ahead.waiting,
+      leased,
+      delayed: queue.messages.size + queue.messages.gathered - due - leased + ahead.waiting,
+      uncounted: ahead.unread,
+    };
+  }
+
+  /** The records ahead of a queue that wait, or may have to wait for their key. */
+  ahead(queue: Queue, topic: Topic): Iterable<HeldMessage> {
+    return this.#foreseenOf(queue).list(topic, this.#replica.writes.entryMs);
+  }
+
+  /** The records ahead of a queue that have a key or a delay. */
+  foreseenMessages(queue: Queue): QueueMessages {
+    return this.#foreseenOf(queue).messages;
+  }
+
+  #foreseenOf(queue: Queue): Foreseen {
+    const foreseen = this.#foreseen.get(queue.id) ?? new Foreseen(queue, this.#table);
+    this.#foreseen.set(queue.id, foreseen);
+    return foreseen;
+  }
+
+  /** Does a step of the work on all queues. */
+  tick(): void {
+    if (!this.#replica.isLeading || this.#reading !== undefined) return;
+    const budget = { left: this.#tuning.queueCountedPerStep };
+    if (this.#round.length === 0) this.#beginRound();
+    for (let left = budget.left; left > 0 && this.#forgotten.length > 0; left--)
+      if (this.#forgotten[0]?.next().done === true) this.#forgotten.shift();
+    this.#continueRound(budget);
+  }
+
+  #beginRound(): void {
+    const { queues } = this.#replica.state;
+    this.#round = [...queues.all()];
+    for (const [id, foreseen] of this.#foreseen) {
+      if (queues.byId(id) !== undefined) continue;
+      this.#foreseen.delete(id);
+      this.#forgotten.push(foreseen.drain());
+      this.onDeleted(foreseen.queue);
+    }
+    // Hash tables never shrink, so a table that was large is replaced once it is empty.
+    const isIdle = this.#table.size === 0 && this.#forgotten.length === 0;
+    if (isIdle && this.#table.memoryBytes > 16 * this.#replica.state.tuning.queuePageBytes)
+      this.#renewTable();
+  }
+
+  #continueRound(budget: Looks): void {
+    while (budget.left > 0 && this.#reading === undefined) {
+      const queue = this.#round.pop();
+      if (queue === undefined) return;
+      const more = this.step(queue, budget);
+      if (more instanceof Promise) void more.then(() => this.#continueRound(budget));
+      // A queue with a long backlog takes turns with the others.
+      if (more !== false && budget.left > 0) this.#round.push(queue);
+    }
+  }
+
+  /** Works on the counts of one queue. Returns whether more is to do, or a promise if that depends on a disk read. */
+  step(
+    queue: Queue,
+    budget: Looks = { left: this.#tuning.queueCountedPerStep },
+  ): boolean | Promise<void> {
+    const { state, writes, isLeading } = this.#replica;
+    const topic = state.byId(queue.topicId);
+    if (!isLeading || topic === undefined || state.queues.byId(queue.id) !== queue) return false;
+    const foreseen = this.#foreseenOf(queue);
+    const max = budget.left;
+    const nowMs = writes.entryMs;
+    const done = Math.max(
+      queue.messages.advance(nowMs, max),
+      foreseen.messages.advance(nowMs, max),
+      foreseen.forgetPassed(topic, max),
+    );
+    budget.left -= done + 1;
+    let hasMore = done >= max;
+    for (let partition = 0; partition < topic.partitions; partition++) {
+      const offset = foreseen.unreadOffset(topic, partition);
+      if (offset >= (topic.nextOffset[partition] ?? 0)) continue;
+      if (!this.#limit.fits(this.#shares.ownerOfName(topic.name)) || nowMs < foreseen.restsUntilMs)
+        break;
+      const reading = this.#reading ?? this.#readAhead(foreseen, partition, offset, budget);
+      if (reading !== undefined) return reading;
+      hasMore = true;
+      if (budget.left <= 0) break;
+    }
+    budget.left -= topic.partitions >> 3;
+    return hasMore;
+  }
+
+  #readAhead(
+    foreseen: Foreseen,
+    partition: number,
+    offset: number,
+    budget: Looks,
+  ): Promise<void> | undefined {
+    const { queue } = foreseen;
+    const { queueReadAheadMax, queueReadAheadBytes, queuePostponedMs } = this.#tuning;
+    const rest = (): void => {
+      foreseen.restsUntilMs = this.#replica.writes.entryMs + queuePostponedMs;
+    };
+    const take = (batch: RecordBatch): void => {
+      // The queue was deleted, or this node has lost the lead, during the read.
+      if (this.#foreseen.get(queue.id) !== foreseen) return;
+      const stretch = describeAll(queue, partition, offset, batch);
+      if (stretch.to === offset) rest();
+      foreseen.add(partition, stretch, this.#replica.writes.entryMs);
+      budget.left -= Math.max(stretch.records.length, queueReadAheadMax >> 1);
+    };
+    const batch = this.#read({
+      topicId: queue.topicId,
+      partition,
+      offset,
+      maxRecords: queueReadAheadMax,
+      maxBytes: queueReadAheadBytes,
+    });
+    if (!(batch instanceof Promise)) {
+      take(batch);
+      return undefined;
+    }
+    // A wait for the bucket pauses the counts of this queue only.
+    if (isColdWait(batch)) {
+      foreseen.restsUntilMs = Infinity;
+      const resume = (found: RecordBatch): void => {
+        foreseen.restsUntilMs = 0;
+        take(found);
+      };
+      void batch.then(resume, rest);
+      return undefined;
+    }
+    // A worker that reaches damaged records gets the error. Until then they are only not counted.
+    this.#reading = batch.then(take, rest).finally(() => {
+      this.#reading = undefined;
+    });
+    return this.#reading;
+  }
+
+  #renewTable(): void {
+    this.#table = new MessageTable(this.#replica.state.tuning);
+    for (const foreseen of this.#foreseen.values()) foreseen.moveTo(this.#table);
+  }
+
+  /** This node is no longer the leader. */
+  #drop(): void {
+    for (const foreseen of this.#foreseen.values()) foreseen.drain();
+    this.#foreseen.clear();
+    this.#forgotten = [];
+    this.#round = [];
+    this.#renewTable();
+  }
+}

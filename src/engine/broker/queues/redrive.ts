@@ -1,0 +1,327 @@
+// Redrive: walks the letters of a dead-letter topic, and has `Revival` give each job back to its queue. The progress is in the
+// same log entry as the job: the offset of the group `redrive`, and for letters beyond one that was left, a mark in a hidden queue.
+
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { PackedRecord } from "../../../base/model/packed-headers.ts";
+import { type QueueSettings, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import { HELD, MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
+import type { Replica, Term } from "../../replica/mod.ts";
+import {
+  compactedTopic,
+  noSuchPartition,
+  noSuchTopic,
+  type Queue,
+  type Topic,
+} from "../../topics/mod.ts";
+import type { Controls } from "../controls.ts";
+import { GroupCommits } from "../groups/group-commits.ts";
+import type { RecordRules } from "../record-rules.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { copiesOf, type Stretch } from "./batch-records.ts";
+import { type Origin, originOf } from "./letter-headers.ts";
+import type { QueueChanges } from "./queue-changes.ts";
+import { QUEUES_FULL, Revival, type Revived } from "./revival.ts";
+import type { ReadRecords } from "./unseen.ts";
+
+const GROUP = encodeText(REDRIVE_GROUP);
+/** Bytes that the progress past one letter takes in a log entry. */
+const PROGRESS_RESERVED_BYTES = GroupCommits.bytesOf(GROUP) + MESSAGE_HELD_BYTES;
+const MARKS: QueueSettings = {
+  leaseMs: 0,
+  attemptsMax: 0,
+  backoffMs: [],
+  isOrderedByKey: false,
+  deadLetter: "",
+};
+
+/** Which letters of a dead-letter topic a redrive sends back. What is left out matches all. */
+export interface LetterFilter {
+  /** The topic and the queue in which the job died. */
+  readonly topic?: string | undefined;
+  readonly group?: string | undefined;
+  readonly key?: Uint8Array | undefined;
+  /** The place of the letter in the dead-letter topic. */
+  readonly partition?: number | undefined;
+  readonly offset?: number | undefined;
+  /** The place of the job in its own topic. */
+  readonly place?: Pick<Origin, "partition" | "offset"> | undefined;
+}
+
+/** A request to give dead letters back to their queues (a redrive). */
+export interface RedriveRequest {
+  /** Name of the dead-letter topic. */
+  readonly topic: string;
+  readonly max: number;
+  readonly only?: LetterFilter;
+  /** If set, the letters count as sent, and their jobs do not come back. */
+  readonly isDiscarding?: true;
+  /** Whether the client that requests the redrive may write to a topic. */
+  readonly mayWrite: (queue: { readonly topic: string; readonly group: string }) => boolean;
+}
+
+/** What a redrive has done. */
+export interface Redriven {
+  redriven: number;
+  /** How many of the redriven jobs were appended to their topic again, because their records were gone. */
+  copied: number;
+  /** Number of records that are damaged, are no letters of a queue that names this topic, or are beyond the client's rights. */
+  skipped: number;
+  /** Whether the redrive stopped at its limit before the last letter. */
+  more: boolean;
+}
+
+/** A redrive in progress. */
+interface Run {
+  readonly request: RedriveRequest;
+  readonly from: Topic;
+  readonly term: Term;
+  readonly result: Redriven;
+  /** Number of letters that it may still send back or skip for good. */
+  left: number;
+  /** The next letter, and the end of the letters that its partition had when the redrive reached it. */
+  partition: number;
+  offset: number;
+  endOffset: number;
+  /** Whether a letter before the next one waits for another redrive. */
+  hasGap: boolean;
+}
+
+type Outcome = Promise<Result<Redriven, Refusal>>;
+
+/** What redrives depend on. */
+interface RedriveParts {
+  readonly replica: Replica;
+  readonly controls: Pick<Controls, "submit">;
+  readonly groupCommits: GroupCommits;
+  readonly changes: QueueChanges;
+  readonly read: ReadRecords;
+  readonly rules: RecordRules;
+}
+
+/** Runs one redrive request at a time. */
+export class Redrive {
+  readonly #parts: RedriveParts;
+  readonly #tuning: BrokerTuning;
+  readonly #revival: Revival;
+  /** Whether a redrive is running, or has changes that are not applied yet. */
+  isBusy = false;
+
+  constructor(parts: RedriveParts, tuning: BrokerTuning) {
+    this.#parts = parts;
+    this.#tuning = tuning;
+    this.#revival = new Revival(parts.replica, parts.changes, parts.read, parts.rules);
+  }
+
+  /** Gives dead letters back to their queues. If it fails, the earlier letters stay sent. */
+  run(request: RedriveRequest): Outcome {
+    const { replica, changes } = this.#parts;
+    const from = replica.state.byName(request.topic);
+    const { only = {} } = request;
+    const isFiltered = Object.values(only).some((value) => value !== undefined);
+    const refusal =
+      replica.gate.refusal ??
+      (from === undefined ? noSuchTopic(request.topic) : undefined) ??
+      (from && (only.partition ?? 0) >= from.partitions
+        ? noSuchPartition(from, only.partition ?? 0)
+        : undefined) ??
+      (from?.settings.mayHaveHoles ? compactedTopic(from.name, "have dead letters") : undefined) ??
+      (isFiltered && !changes.mayReturn ? NOT_YET : undefined) ??
+      (this.isBusy ? BUSY : undefined);
+    if (refusal !== undefined || from === undefined)
+      return Promise.resolve(fail(refusal ?? noSuchTopic(request.topic)));
+    this.isBusy = true;
+    const result = { redriven: 0, copied: 0, skipped: 0, more: false };
+    const place = { partition: -1, offset: 0, endOffset: 0, hasGap: false };
+    const term = replica.leadership.term();
+    const run: Run = { request, from, term, result, left: request.max, ...place };
+    return term.outcomeOf(this.#run(run)).finally(() => {
+      this.isBusy = false;
+    });
+  }
+
+  /** Handles some letters at a time, and the next ones once that is applied. */
+  async #run(run: Run): Outcome {
+    const { term, from, result } = run;
+    await term.settled();
+    while (from.mode === "sealed" && !result.more && this.#findLetters(run)) {
+      const refusal = await term.after(this.#sendSome(run));
+      await term.settled();
+      if (refusal !== undefined) return fail(refusal);
+    }
+    return succeed(result);
+  }
+
+  /** Moves on to the next partition that has letters. Returns false after the last. */
+  #findLetters(run: Run): boolean {
+    const { from } = run;
+    const { only = {} } = run.request;
+    run.offset = Math.max(run.offset, from.startOffset[run.partition] ?? 0);
+    while (run.offset >= run.endOffset) {
+      const partition = ++run.partition;
+      if (partition >= from.partitions) return false;
+      if ((only.partition ?? partition) !== partition) continue;
+      const passed = this.#parts.groupCommits.committed(from.id, partition, GROUP) + 1;
+      const first = Math.max(passed, from.startOffset[partition] ?? 0);
+      run.offset = Math.max(first, only.offset ?? 0);
+      run.endOffset = Math.min(from.nextOffset[partition] ?? 0, (only.offset ?? Infinity) + 1);
+      run.hasGap = run.offset > first;
+    }
+    return true;
+  }
+
+  /** The next letters. None if they are damaged or deleted. */
+  #read(run: Run): Promise<Stretch<PackedRecord>> {
+    const { from, partition, offset } = run;
+    const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
+    const maxBytes = this.#tuning.queueReadAheadBytes;
+    const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
+    if (!(batch instanceof Promise)) return Promise.resolve(copiesOf(batch, offset, maxRecords));
+    return batch.then(
+      (found) => copiesOf(found, offset, maxRecords),
+      (error: unknown) => {
+        if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
+        // A lost pack may hold millions of letters, so the caller must learn its name.
+        if (error instanceof ColdFailure) throw error;
+        // Damaged letters are left, in case that the disk can be repaired.
+        run.offset = Math.max(offset + 1, error.nextOffset ?? 0);
+        run.result.skipped += run.offset - offset;
+        run.hasGap = true;
+        return { from: run.offset, to: run.offset, offsets: [], records: [] };
+      },
+    );
+  }
+
+  /** Handles the letters of one read. Resolves with the refusal that ends the redrive, if there is one. */
+  async #sendSome(run: Run): Promise<Refusal | undefined> {
+    const { term } = run;
+    const { offsets, records, to } = await term.after(this.#read(run));
+    for (const [i, letter] of records.entries()) {
+      if (this.#refusal(run) !== undefined) break;
+      run.offset = offsets[i] ?? 0;
+      const origin = originOf(letter.headers);
+      const queue = origin && this.#revival.queueOf(origin, run.from);
+      const marks = this.#marksOf(run);
+      if (marks?.messages.find(run.partition, run.offset) !== undefined) {
+        this.#passMarked(run);
+        continue;
+      }
+      const isWanted = matches(run.request.only, letter, origin, queue);
+      const mayBeSent =
+        queue === undefined || run.request.mayWrite({ topic: queue.topicName, group: queue.group });
+      // Without marks, which older nodes do not know, no letter behind a gap can be sent.
+      if (!isWanted || !mayBeSent || (run.hasGap && !this.#parts.changes.mayReturn)) {
+        if (isWanted) run.result.skipped += 1;
+        run.hasGap = true;
+        run.offset += 1;
+        continue;
+      }
+      run.result.more = run.left === 0;
+      if (run.result.more) return undefined;
+      if (run.hasGap && marks === undefined) {
+        const made = await term.after(this.#createMarks(run));
+        return made.ok ? undefined : made.error;
+      }
+      if (marks !== undefined && run.hasGap && !this.#revival.hasRoom(marks)) return QUEUES_FULL;
+      if (origin === undefined || queue === undefined) {
+        this.#count(run, "skipped");
+        continue;
+      }
+      const progress = { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
+      if (run.request.isDiscarding) {
+        this.#revival.discard(queue, origin, progress);
+        this.#count(run, "discarded");
+        continue;
+      }
+      const isStored = await term.after(this.#revival.isStored(letter, origin, queue));
+      if (this.#refusal(run) !== undefined) break;
+      const revived =
+        this.#revival.queueOf(origin, run.from) === queue
+          ? this.#revival.revive({ letter, origin, queue, isStored }, progress)
+          : succeed("skipped" as const);
+      if (!revived.ok) return revived.error;
+      this.#count(run, revived.value);
+    }
+    run.offset = to;
+    return this.#refusal(run);
+  }
+
+  #refusal({ from, term }: Run): Refusal | undefined {
+    const { gate, state } = this.#parts.replica;
+    if (term.isOver) return gate.refusalOfOthers;
+    const isGone = state.byId(from.id) === undefined || from.isBeingDeleted;
+    return gate.refusal ?? gate.diskRefusal ?? (isGone ? noSuchTopic(from.name) : undefined);
+  }
+
+  /** Counts what became of the run's next letter. Unless it is skipped, its progress is in the log already. */
+  #count(run: Run, revived: Revived | "discarded"): void {
+    if (revived === "skipped")
+      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
+    run.result[revived === "skipped" ? "skipped" : "redriven"] += 1;
+    if (revived === "copied") run.result.copied += 1;
+    run.left -= 1;
+    run.offset += 1;
+  }
+
+  /** Records in the log entry being built that no later redrive takes the run's next letter again. */
+  #addProgress(run: Run): void {
+    const { changes, groupCommits } = this.#parts;
+    const { from, partition, offset } = run;
+    const marks = run.hasGap ? this.#marksOf(run) : undefined;
+    if (marks === undefined) groupCommits.add(from.id, partition, GROUP, offset);
+    else {
+      const unused = { attempts: 0, readyMs: 0, leasedUntilMs: 0, tag: 0, keyHash: 0 };
+      changes.hold(marks, { partition, offset, ...unused }, HELD.first);
+    }
+  }
+
+  /** Passes a letter that an earlier redrive has marked. Unless there is a gap, the group moves past it, which frees the mark. */
+  #passMarked(run: Run): void {
+    if (!run.hasGap)
+      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
+    run.offset += 1;
+  }
+
+  #marksOf({ from }: Run): Queue | undefined {
+    return this.#parts.replica.state.queues.byName(from.id, REDRIVEN_QUEUE);
+  }
+
+  #createMarks(run: Run): Promise<Result<undefined, Refusal>> {
+    const { state } = this.#parts.replica;
+    return this.#parts.controls.submit(() => {
+      const refusal = this.#refusal(run);
+      if (refusal !== undefined) return { answer: fail(refusal) };
+      const queue = { queueId: state.topicIdMax + 1, topicId: run.from.id, group: REDRIVEN_QUEUE };
+      return {
+        commands: [{ kind: "queueSet", ...queue, settings: MARKS }],
+        outcome: () => succeed(undefined),
+      };
+    });
+  }
+}
+
+const BUSY = refuse("change_in_progress", "Dead letters are already being sent back");
+const NOT_YET = refuse(
+  "upgrade_pending",
+  "Cannot choose dead letters yet: some nodes of the cluster run an older version that does not support it",
+);
+
+function matches(
+  { topic, group, key, place }: LetterFilter = {},
+  letter: PackedRecord,
+  origin: Origin | undefined,
+  queue: Queue | undefined,
+): boolean {
+  const hasKey =
+    key === undefined || (letter.key !== undefined && Buffer.compare(key, letter.key) === 0);
+  const isOfQueue =
+    (topic === undefined || topic === origin?.topic) &&
+    (group === undefined || group === origin?.group || group === queue?.group);
+  const isAtPlace =
+    place === undefined ||
+    (place.partition === origin?.partition && place.offset === origin.offset);
+  return hasKey && isOfQueue && isAtPlace;
+}

@@ -1,0 +1,181 @@
+// Settles messages of work queues: a worker acknowledges, retries, releases or rejects a message, or extends its lease. Only the
+// worker that holds the lease can do this. All settlements of one request are written in one log entry.
+
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { HeldMessage, Settlement, SettlementOutcome } from "../../../base/model/queue.ts";
+import {
+  HELD,
+  MESSAGE_HELD_BYTES,
+  PAUSE_MS_MAX,
+  SETTLED,
+} from "../../../base/model/queue-codec.ts";
+import type { Replica } from "../../replica/mod.ts";
+import type { Queue } from "../../topics/mod.ts";
+import { settled } from "../settled.ts";
+import type { DeadLetters } from "./dead-letters.ts";
+import { pauseAfter } from "./hand-out.ts";
+import { type LeaseId, parseLease } from "./lease-id.ts";
+import type { QueueChanges } from "./queue-changes.ts";
+
+/** The outcome that a worker gets for each kind of successful settlement, also when it repeats the request. */
+const OUTCOMES = {
+  ack: "acked",
+  retry: "retried",
+  release: "released",
+  reject: "rejected",
+  extend: "extended",
+} as const;
+
+/** A worker's report on one message (ack, retry, ...), with its parsed lease id. */
+interface Read {
+  readonly settlement: Settlement;
+  readonly id: LeaseId;
+}
+
+/** Settles work queue messages with the results that workers report: ack, retry, release, reject or extend. */
+export class Settling {
+  readonly #replica: Replica;
+  readonly #changes: QueueChanges;
+  readonly #deadLetters: DeadLetters;
+
+  constructor(replica: Replica, changes: QueueChanges, deadLetters: DeadLetters) {
+    this.#replica = replica;
+    this.#changes = changes;
+    this.#deadLetters = deadLetters;
+  }
+
+  /** Settles messages of a work queue. Returns one outcome per message, in the order of the request. */
+  settle(
+    queue: Queue,
+    settlements: readonly Settlement[],
+  ): Promise<Result<readonly SettlementOutcome[], Refusal>> {
+    const read: Read[] = [];
+    for (const settlement of settlements) {
+      const id = parseLease(settlement.lease);
+      if (id === undefined) return Promise.resolve(fail(notALease(settlement.lease)));
+      read.push({ settlement, id });
+    }
+    const gate = this.#replica.gate.refusal;
+    if (gate !== undefined) return Promise.resolve(fail(gate));
+    // Another request is changing one of the messages to settle. That request may be an earlier attempt of the same settlement.
+    if (read.some(({ id }) => this.#changes.isBusy(queue, id)))
+      return settled(this.#replica, () => this.settle(queue, settlements));
+    /** A settle request may name the same lease twice, so remember the outcome for each lease. */
+    const decided = new Map<string, SettlementOutcome | "later">();
+    const outcomes = read.map((one) => {
+      const name = `${one.settlement.kind} ${one.settlement.lease}`;
+      const outcome = decided.get(name) ?? this.#decide(queue, one);
+      decided.set(name, outcome);
+      return outcome;
+    });
+    return this.#giveUp(queue, read, outcomes).then((given) => {
+      const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
+      return isWritten
+        ? this.#replica.callbacks.wait(this.#replica.writes.pendingIndex, given)
+        : settled(this.#replica, () => Promise.resolve(succeed(given)));
+    });
+  }
+
+  /** Returns the work queue message that a lease is for; undefined when the lease is no longer valid. */
+  held(queue: Queue, id: LeaseId): HeldMessage | undefined {
+    const message = queue.messages.find(id.partition, id.offset);
+    const isIts = message?.tag === id.tag && message.attempts === id.attempts;
+    // Check the lease against the current time, not the timestamp of the log entry being built: the settlement may go into a later entry.
+    const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
+    return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
+  }
+
+  /** Adds the settlement of one work queue message to the log entry being built. Returns `later` if the message must be dead-lettered. */
+  #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
+    const message = this.held(queue, id);
+    if (message === undefined) return this.#repeated(queue, settlement.kind, id);
+    const { batcher, writes } = this.#replica;
+    const { kind } = settlement;
+    const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
+    if (kind === "reject" || isExhausted) return "later";
+    return writes.together(MESSAGE_HELD_BYTES, () => {
+      if (kind === "ack") {
+        this.#changes.settle(queue, message, SETTLED.done);
+        return OUTCOMES[kind];
+      }
+      const changed = this.#changed(queue, message, settlement);
+      this.#changes.hold(queue, changed, HELD.again);
+      // The time limit was lowered during the attempt.
+      return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
+    });
+  }
+
+  #changed(queue: Queue, message: HeldMessage, settlement: Settlement): HeldMessage {
+    const { settings } = queue;
+    const nowMs = this.#replica.batcher.timestampMs;
+    const pauseMs = pauseAfter(settings, message.attempts);
+    switch (settlement.kind) {
+      case "extend": {
+        const { timeoutMs = Infinity } = settings;
+        // An attempt that began without a time limit counts from its first extension under one.
+        const startMs = message.spanMs ? message.leasedUntilMs - message.spanMs : nowMs;
+        const wantedMs = nowMs + (settlement.leaseMs ?? settings.leaseMs);
+        const leasedUntilMs = Math.max(nowMs, Math.min(wantedMs, startMs + timeoutMs));
+        const spanMs = timeoutMs === Infinity ? 0 : Math.min(leasedUntilMs - startMs, timeoutMs);
+        return { ...message, leasedUntilMs, spanMs, readyMs: leasedUntilMs + pauseMs };
+      }
+      case "retry": {
+        const delayMs = Math.min(settlement.delayMs ?? pauseMs, PAUSE_MS_MAX);
+        return { ...message, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
+      }
+      default:
+        return {
+          ...message,
+          attempts: message.attempts - 1,
+          leasedUntilMs: 0,
+          spanMs: 0,
+          readyMs: nowMs,
+        };
+    }
+  }
+
+  /** Answers a worker that settles a message after its lease has ended. Repeating the message's last settlement succeeds; all else is `expired`. */
+  #repeated(queue: Queue, kind: Settlement["kind"], id: LeaseId): SettlementOutcome {
+    const { partition, offset, tag } = id;
+    const message = queue.messages.find(partition, offset);
+    if (message === undefined) {
+      const isSettled = offset < queue.nextOf(partition) && (kind === "ack" || kind === "reject");
+      const { queues } = this.#replica.state;
+      return isSettled && queues.wasSettledBy(queue, partition, offset, tag)
+        ? OUTCOMES[kind]
+        : "expired";
+    }
+    const isSame = message.tag === tag && message.leasedUntilMs === 0;
+    return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";
+  }
+
+  /** Dead-letters the work queue messages that a worker has rejected, or asked to retry after their last allowed attempt. */
+  #giveUp(
+    queue: Queue,
+    read: readonly Read[],
+    outcomes: readonly (SettlementOutcome | "later")[],
+  ): Promise<SettlementOutcome[]> {
+    return Promise.all(
+      outcomes.map((outcome, i): SettlementOutcome | Promise<SettlementOutcome> => {
+        const { settlement, id } = read[i] as Read;
+        if (outcome !== "later") return outcome;
+        const message = this.held(queue, id);
+        if (message === undefined) return "expired";
+        const reason = "reason" in settlement ? settlement.reason : "";
+        return this.#deadLetters.giveUp(queue, message, reason).then((given) => {
+          if (given === "changed") return "expired";
+          // A message that cannot be dead-lettered now stays leased. The queue tries again when the lease expires.
+          return given === "done" ? OUTCOMES[settlement.kind] : "retried";
+        });
+      }),
+    );
+  }
+}
+
+/** The refusal of a malformed lease id. */
+export const notALease = (text: string): Refusal =>
+  refuse(
+    "invalid_parameter",
+    `Lease ${text.slice(0, 64)} is not one that POST /broker/lease returned`,
+  );

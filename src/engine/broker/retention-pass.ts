@@ -1,0 +1,363 @@
+// Enforces retention rules on the leader. Once a second, a retention pass finds partitions whose oldest records exceed
+// their limits, and proposes higher start offsets. A pass runs in short steps, so that it never blocks the thread, however
+// many partitions there are. Applying a log entry never compares record times with a clock.
+
+import type { Result } from "../../base/lib/result.ts";
+import type { ControlCommand } from "../../base/model/command-codec.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
+import type { Replica } from "../replica/mod.ts";
+import { type RetentionRule, storedBytesOf, type Topic } from "../topics/mod.ts";
+import type { Controls } from "./controls.ts";
+import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention.ts";
+import type { Queues } from "./queues/queues.ts";
+import type { RocketTopics } from "./rocket/rocket-topics.ts";
+import type { BrokerTuning } from "./tuning.ts";
+
+type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
+
+/** Caches each partition's oldest record batch (offset and time), so that retention can skip most partitions without a log read. */
+interface Oldest {
+  /** First offset of each partition's oldest record batch. A partition's cache entry is valid while this equals the partition's start offset. */
+  readonly offset: Float64Array;
+  /** Append time of each partition's oldest record. */
+  readonly appendedMs: Float64Array;
+  /** For each partition that had only one record batch when its oldest batch was cached, its end offset at that time; otherwise -1. */
+  readonly endOffset: Float64Array;
+}
+
+/** A partition with the search for its new start offset. */
+interface Searched {
+  readonly topic: Topic;
+  readonly partition: number;
+  readonly search: FloorSearch;
+}
+
+/** The state of one retention pass over all partitions. */
+interface Pass {
+  readonly limitsOf: LimitsOf;
+  readonly topics: readonly Topic[];
+  topicAt: number;
+  partitionAt: number;
+  readonly walk: FloorWalk;
+  readonly searches: Searched[];
+  /** The finished searches that have found a higher start offset. */
+  readonly floors: Searched[];
+  /** Takes the partitions whose start offsets must be searched in packs. */
+  readonly defer: (job: PackedJob) => void;
+  readonly startedMs: number;
+  /** The stamp of the sizes of compacted partitions when the pass began. */
+  readonly stamp: string;
+  overdueMs: number;
+  /** Whether the retention pass is waiting for a disk read or for a proposed log entry. */
+  isWaiting: boolean;
+  readonly end: () => void;
+}
+
+/** The broker components that retention depends on. */
+interface RetentionParts {
+  readonly replica: Replica;
+  readonly controls: Controls;
+  readonly rocket: RocketTopics;
+  readonly queues: Pick<Queues, "keptOffset">;
+}
+
+type FloorRaised = Extract<ControlCommand, { kind: "floorRaised" }>;
+
+/** Enforces retention by raising the start offsets of partitions. Runs one pass over all partitions at a time. */
+export class RetentionPass {
+  readonly #replica: Replica;
+  readonly #tuning: BrokerTuning;
+  readonly #controls: Controls;
+  readonly #rocket: RocketTopics;
+  readonly #queues: RetentionParts["queues"];
+  readonly #packed: PackedRetention;
+  #oldest = new Map<number, Oldest>();
+  #pass: Pass | undefined;
+  /** Requested retention passes that are queued behind the running pass. Each function starts its pass. */
+  readonly #asked: (() => void)[] = [];
+  #nextMs = 0;
+  /** The longest time by which a record had outlived its retention time (`ttl_ms`) in the last complete retention pass. */
+  #overdueMs = 0;
+  #newestFile = 0;
+
+  constructor({ replica, controls, rocket, queues }: RetentionParts, tuning: BrokerTuning) {
+    this.#queues = queues;
+    this.#replica = replica;
+    this.#tuning = tuning;
+    this.#controls = controls;
+    this.#rocket = rocket;
+    this.#packed = new PackedRetention(replica, controls, tuning);
+  }
+
+  /** Starts a retention pass with the configured rules when one is due. */
+  tick(nowMs: number): void {
+    const { segments } = this.#replica.log;
+    const newestFile = segments.all().at(-1)?.sequence ?? 0;
+    if (nowMs < this.#nextMs && newestFile === this.#newestFile) return;
+    this.#nextMs = nowMs + this.#tuning.retentionPassMs;
+    this.#newestFile = newestFile;
+    this.start();
+  }
+
+  /** Starts a retention pass with the configured rules, unless one is in progress. */
+  start(): void {
+    const { state } = this.#replica;
+    if (this.#pass === undefined && this.#replica.isLeading)
+      this.#begin(
+        (topic, partition) => state.ruleOf(topic, partition),
+        (job) => this.#packed.want(job),
+        () => undefined,
+      );
+  }
+
+  /** Queues one retention pass over all partitions, with the limits that `limitsOf` returns. Fails if it needs the bucket in vain, or the lead is lost. */
+  run(limitsOf: LimitsOf): Promise<Result<undefined, Refusal>> {
+    const jobs: PackedJob[] = [];
+    const term = this.#replica.leadership.term();
+    const passed = new Promise<void>((end) => {
+      const begin = (): void => this.#begin(limitsOf, (job) => jobs.push(job), end);
+      if (this.#pass === undefined) begin();
+      else this.#asked.push(begin);
+    });
+    return term.outcomeOf(term.after(passed).then(() => this.#packed.run(term, jobs)));
+  }
+
+  /** @param end Called when the retention pass is over. */
+  #begin(limitsOf: LimitsOf, defer: Pass["defer"], end: () => void): void {
+    const { log, state } = this.#replica;
+    this.#rocket.trim(limitsOf);
+    const topics = [...state.topics()].filter(({ mode }) => mode === "sealed");
+    // Remove deleted topics from the cache of each partition's oldest record.
+    this.#oldest = new Map(
+      topics.flatMap(({ id }) => {
+        const known = this.#oldest.get(id);
+        return known === undefined ? [] : [[id, known]];
+      }),
+    );
+    this.#pass = {
+      limitsOf,
+      topics,
+      topicAt: 0,
+      partitionAt: 0,
+      walk: new FloorWalk(log.reader, log.segments),
+      searches: [],
+      floors: [],
+      defer,
+      startedMs: this.#replica.clock.monotonicMs(),
+      stamp: this.#replica.compaction.stamp,
+      overdueMs: 0,
+      isWaiting: false,
+      end,
+    };
+  }
+
+  /** Continues the current retention pass for about a millisecond. */
+  step(): void {
+    this.#packed.step();
+    const pass = this.#pass;
+    if (pass === undefined || pass.isWaiting) return;
+    if (!this.#replica.isLeading) {
+      this.#end(pass);
+      return;
+    }
+    if (pass.topicAt < pass.topics.length) this.#look(pass);
+    if (pass.topicAt < pass.topics.length) return;
+    if (!pass.walk.isDone) this.#walk(pass);
+    if (!pass.walk.isDone || pass.isWaiting) return;
+    this.#conclude(pass);
+    if (pass.floors.length > 0) this.#raise(pass);
+    else this.#end(pass);
+  }
+
+  /** The longest time that records stayed readable past their `ttl_ms`, including the duration of an unfinished retention pass. */
+  get overdueMs(): number {
+    const pass = this.#pass;
+    const runsMs = pass === undefined ? 0 : this.#replica.clock.monotonicMs() - pass.startedMs;
+    return this.#overdueMs + runsMs;
+  }
+
+  #end(pass: Pass): void {
+    this.#overdueMs = pass.overdueMs;
+    this.#pass = undefined;
+    pass.end();
+    // Start the next requested retention pass at once: periodic passes would otherwise starve it.
+    this.#asked.shift()?.();
+  }
+
+  /** Checks the next partitions, and searches for a new start offset in those that may exceed their retention limits. */
+  #look(pass: Pass): void {
+    const nowMs = this.#replica.time.now();
+    const { partitionsPerStepMax } = this.#tuning;
+    for (let looked = 0; looked < partitionsPerStepMax; ) {
+      const topic = pass.topics[pass.topicAt];
+      if (topic === undefined) return;
+      // Most topics have one retention rule for all partitions, so look it up only once.
+      const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
+      const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
+      while (!hasNone && pass.partitionAt < topic.partitions && looked < partitionsPerStepMax) {
+        const partition = pass.partitionAt++;
+        looked += 1;
+        const rule = common ?? pass.limitsOf(topic, partition);
+        const isSized = this.#replica.compaction.isSizeKnown(topic, partition);
+        const limits = isSized ? rule : { ...rule, maxBytes: 0 };
+        if (!this.#mayHaveWork(topic, partition, limits, nowMs)) continue;
+        const keptOffset = this.#queues.keptOffset(topic.id, partition);
+        // Records that a queue keeps are not overdue.
+        if (keptOffset === Number.POSITIVE_INFINITY)
+          pass.overdueMs = Math.max(
+            pass.overdueMs,
+            this.#overdue(topic, partition, limits.ttlMs, nowMs),
+          );
+        const search = searchOf(topic, partition, limits, nowMs, keptOffset);
+        this.#search(pass, topic, partition, search);
+      }
+      if (!hasNone && pass.partitionAt < topic.partitions) return;
+      looked += 1;
+      pass.topicAt += 1;
+      pass.partitionAt = 0;
+    }
+  }
+
+  #search(
+    { searches, walk, limitsOf, defer }: Pass,
+    topic: Topic,
+    partition: number,
+    search: FloorSearch,
+  ): void {
+    if (leavesPacks(topic, partition, search)) {
+      searches.push({ topic, partition, search });
+      walk.add(search);
+      return;
+    }
+    defer({
+      topic,
+      partition,
+      searchOf: () => {
+        const keptOffset = this.#queues.keptOffset(topic.id, partition);
+        const limits = limitsOf(topic, partition);
+        return searchOf(topic, partition, limits, this.#replica.time.now(), keptOffset);
+      },
+      found: (found) => {
+        if (found.oldestMs !== undefined) this.#remember(topic, partition, found);
+      },
+    });
+  }
+
+  /** Whether a partition may have records that exceed its retention limits, as far as that is known without reading the log. */
+  #mayHaveWork(
+    topic: Topic,
+    partition: number,
+    { ttlMs, maxBytes }: RetentionRule,
+    nowMs: number,
+  ): boolean {
+    const startOffset = topic.startOffset[partition] ?? 0;
+    const nextOffset = topic.nextOffset[partition] ?? 0;
+    if (startOffset >= nextOffset || (ttlMs === 0 && maxBytes === 0)) return false;
+    const bytes = storedBytesOf(topic, partition);
+    const isOver = maxBytes > 0 && bytes > maxBytes;
+    const oldest = this.#oldest.get(topic.id);
+    if (oldest?.offset[partition] !== startOffset) return ttlMs > 0 || isOver;
+    const isOld = ttlMs > 0 && (oldest.appendedMs[partition] ?? 0) <= nowMs - ttlMs;
+    return isOld || (isOver && oldest.endOffset[partition] !== nextOffset);
+  }
+
+  /** Milliseconds by which a partition's oldest record has outlived its retention time (`ttl_ms`), as far as its age is known. */
+  #overdue(topic: Topic, partition: number, ttlMs: number, nowMs: number): number {
+    const oldest = this.#oldest.get(topic.id);
+    const isKnown = oldest?.offset[partition] === topic.startOffset[partition];
+    return ttlMs > 0 && isKnown ? nowMs - ttlMs - (oldest?.appendedMs[partition] ?? nowMs) : 0;
+  }
+
+  #walk(pass: Pass): void {
+    const step = pass.walk.step(this.#tuning.retentionStepBytes);
+    if (step === undefined) return;
+    pass.isWaiting = true;
+    const goOn = (): void => {
+      pass.isWaiting = false;
+    };
+    // If the log read fails, retention skips the unreadable segment and continues with the other partitions. The log
+    // reader reports the error itself.
+    step.then(goOn, () => {
+      pass.walk.skipSegment();
+      goOn();
+    });
+  }
+
+  /** Collects the new start offsets that the retention pass has found, once all partitions are searched. */
+  #conclude(pass: Pass): void {
+    for (const { topic, partition, search } of pass.searches) {
+      // Compaction by key has shrunk files during the search, so it may have passed too many records.
+      const isStale = pass.stamp !== this.#replica.compaction.stamp;
+      if (isStale && search.dropToBytes > 0 && topic.marks.has(partition)) continue;
+      if (search.oldestMs !== undefined) this.#remember(topic, partition, search);
+      if (search.offset > (topic.startOffset[partition] ?? 0))
+        pass.floors.push({ topic, partition, search });
+    }
+    pass.searches.length = 0;
+  }
+
+  #remember(topic: Topic, partition: number, search: FloorSearch): void {
+    let oldest = this.#oldest.get(topic.id);
+    if (oldest === undefined || oldest.offset.length < topic.partitions) {
+      const { partitions } = topic;
+      oldest = {
+        offset: new Float64Array(partitions).fill(-1),
+        appendedMs: new Float64Array(partitions),
+        endOffset: new Float64Array(partitions),
+      };
+      this.#oldest.set(topic.id, oldest);
+    }
+    oldest.offset[partition] = search.offset;
+    oldest.appendedMs[partition] = search.oldestMs ?? 0;
+    oldest.endOffset[partition] = search.isNewest ? search.endOffset : -1;
+  }
+
+  #raise(pass: Pass): void {
+    const floors = pass.floors.splice(0, this.#tuning.floorsPerEntryMax);
+    pass.isWaiting = true;
+    const done = { ok: true, value: undefined } as const;
+    const raised = this.#controls.submit(() => {
+      const nowMs = this.#replica.time.now();
+      const commands = floors.flatMap(({ topic, partition, search }): FloorRaised[] => {
+        // The limits may have been loosened since the search, or a queue may have begun to keep records.
+        const { offset: startOffset, bytesBelow, olderThanMs, dropToBytes } = search;
+        const keptOffset = this.#queues.keptOffset(topic.id, partition);
+        const due = searchOf(topic, partition, pass.limitsOf(topic, partition), nowMs, keptOffset);
+        const isDue = due.olderThanMs >= olderThanMs && due.dropToBytes >= dropToBytes;
+        if (!isDue || startOffset > keptOffset) return [];
+        return [{ kind: "floorRaised", topicId: topic.id, partition, startOffset, bytesBelow }];
+      });
+      return commands.length === 0 ? { answer: done } : { commands, outcome: () => done };
+    });
+    void raised.then(() => {
+      pass.isWaiting = false;
+    });
+  }
+}
+
+/** Creates the retention search for a partition's new start offset. It begins at the current start offset, and ends before `keptOffset`. */
+const searchOf = (
+  topic: Topic,
+  partition: number,
+  { ttlMs, maxBytes }: RetentionRule,
+  nowMs: number,
+  keptOffset: number,
+): FloorSearch => ({
+  key: partitionKey(topic.id, partition),
+  endOffset: Math.min(topic.nextOffset[partition] ?? 0, keptOffset),
+  olderThanMs: ttlMs > 0 ? nowMs - ttlMs : -1,
+  dropToBytes:
+    maxBytes > 0
+      ? Math.max(
+          0,
+          (topic.bytesTotal[partition] ?? 0) -
+            (topic.marks.get(partition)?.removedBytes ?? 0) -
+            maxBytes,
+        )
+      : 0,
+  offset: topic.startOffset[partition] ?? 0,
+  bytesBelow: topic.bytesBelow[partition] ?? 0,
+  oldestMs: undefined,
+  isNewest: false,
+});

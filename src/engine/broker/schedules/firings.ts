@@ -1,0 +1,144 @@
+// Fires the schedules that are due, on the leader. The records of a firing and the schedule's progress share one log entry, so
+// a new leader finds both or neither.
+
+import { decodeText } from "../../../base/lib/bytes.ts";
+import { CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";
+import { type After, dueTimesOfRow, lastDue } from "../../../base/model/due-times.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { isShortKey, lengthened } from "../../../base/model/fired-timers.ts";
+import { requestFor } from "../../../base/model/produce.ts";
+import { decodeRow, encodeRow, type ScheduleRow } from "../../../base/model/schedule.ts";
+import { Batcher, type Replica } from "../../replica/mod.ts";
+import type { StoredSchedule, Topic } from "../../topics/mod.ts";
+import { nextPartition } from "../produce.ts";
+import type { RecordRules } from "../record-rules.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { entryBytesOf, firingOf, type Schedules } from "./schedules.ts";
+
+/** The last firing that a topic has refused. */
+export interface RefusedFiring {
+  readonly name: string;
+  readonly refusal: Refusal;
+  readonly atMs: number;
+}
+
+/** Writes the records of due schedules. */
+export class Firings {
+  /** Since the start of the node: records written, times that a schedule passed over due times, and refused attempts. */
+  readonly counts = { fired: 0, skips: 0, refusals: 0 };
+  readonly #replica: Replica;
+  readonly #schedules: Schedules;
+  readonly #rules: RecordRules;
+  readonly #tuning: BrokerTuning;
+  readonly #refused = new WeakMap<Topic, RefusedFiring>();
+  /** Topics take turns, in case the work of one tick does not reach them all. */
+  #turn = 0;
+  #work = 0;
+
+  constructor(replica: Replica, schedules: Schedules, rules: RecordRules, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#schedules = schedules;
+    this.#rules = rules;
+    this.#tuning = tuning;
+  }
+
+  /** A firing that a topic is refusing. */
+  refusedIn(topic: Topic): RefusedFiring | undefined {
+    const { isLeading, time } = this.#replica;
+    const refused = isLeading ? this.#refused.get(topic) : undefined;
+    const isRecent = refused && time.now() - refused.atMs < 3 * this.#tuning.firingAgainMs;
+    return isRecent ? refused : undefined;
+  }
+
+  /** Does a bounded amount of work, of which each topic with a due schedule gets the same share. */
+  tick(): void {
+    const { state, writes, gate, isLeading } = this.#replica;
+    state.schedules.sweep();
+    if (state.schedules.size === 0 || !isLeading) return;
+    const { firingWorkMax, firingAgainMs, backlogBytes } = this.#tuning;
+    if ((gate.refusal?.code ?? "disk_full") !== "disk_full") return;
+    if (writes.unapplied.bytes > backlogBytes) return;
+    const nowMs = writes.entryMs;
+    const topicIds = state.schedules.dueTopics(nowMs);
+    this.#work = 0;
+    for (let left = topicIds.length; left > 0 && this.#work < firingWorkMax; left--) {
+      const topic = state.byId(topicIds[this.#turn++ % topicIds.length] ?? 0);
+      const workEnd = this.#work + (firingWorkMax - this.#work) / left;
+      while (topic?.isBeingDeleted === false && this.#work < workEnd) {
+        const due = state.schedules.takeDue(topic.id, nowMs, nowMs + firingAgainMs);
+        if (due === undefined) break;
+        this.#work += 1;
+        if (!this.#schedules.isChanging(topic.id, due.name)) this.#fire(topic, due, nowMs, workEnd);
+      }
+    }
+  }
+
+  #fire(topic: Topic, stored: StoredSchedule, nowMs: number, workEnd: number): void {
+    const { gate, writes } = this.#replica;
+    const row = decodeRow(isShortKey(stored.name) ? lengthened(stored.row) : stored.row);
+    const place = { topic, name: stored.name, before: stored.row };
+    const { record } = row;
+    if (record === undefined) {
+      if (gate.refusal !== undefined) return;
+      const removal = { ...place, after: undefined };
+      writes.together(entryBytesOf(removal), () => this.#schedules.add(removal));
+      return;
+    }
+    const name = decodeText(stored.name);
+    const after = dueTimesOfRow(row);
+    const sample = requestFor(topic.id, 0, this.#schedules.firing(name, record, nowMs, nowMs));
+    const recordBytes = Batcher.dataBytes(sample) + CHUNK_COMMAND_BYTES;
+    const rowBytes = entryBytesOf({ ...place, after: stored.row });
+    const refusal = after.ok
+      ? (this.#schedules.refusal(topic, firingOf(name, record, nowMs)) ??
+        gate.refusal ??
+        gate.sizeRefusal(rowBytes + recordBytes))
+      : after.error;
+    if (refusal !== undefined) {
+      this.counts.refusals += 1;
+      this.#refused.set(topic, { name, refusal, atMs: nowMs });
+    }
+    if (refusal !== undefined || !after.ok) return;
+    const fits = (count: number): boolean =>
+      this.#work < workEnd && gate.sizeRefusal(rowBytes + count * recordBytes) === undefined;
+    const { times, next } = this.#step(row, after.value, nowMs, recordBytes, fits);
+    const progress = { ...place, after: encodeRow(next) };
+    writes.together(entryBytesOf(progress) + times.length * recordBytes, () => {
+      for (const [i, dueMs] of times.entries()) {
+        const partition = row.partition >= 0 ? row.partition : nextPartition(topic, record.key);
+        const firing = this.#schedules.firing(name, record, dueMs, times[i - 1] ?? row.lastMs);
+        const request = requestFor(topic.id, partition, firing);
+        this.#rules.append(topic, partition, request);
+      }
+      this.#schedules.add(progress);
+    });
+    this.counts.fired += times.length;
+  }
+
+  /** The due times that a schedule fires in one step, and its row afterwards. @param fits Whether a step may have so many. */
+  #step(
+    row: ScheduleRow,
+    dueAfter: After,
+    nowMs: number,
+    recordBytes: number,
+    fits: (count: number) => boolean,
+  ): { readonly times: readonly number[]; readonly next: ScheduleRow } {
+    const after: After = (timeMs) => {
+      if (row.timing.kind === "cron") this.#work += this.#tuning.cronWork;
+      return dueAfter(timeMs);
+    };
+    const times: number[] = [];
+    let { dueMs, lastMs, late } = row;
+    do {
+      const keepsAll = row.missed === "all" && late < this.#tuning.lateFiringsMax;
+      lastMs = keepsAll ? dueMs : lastDue(after, dueMs, nowMs);
+      if (lastMs > dueMs) this.counts.skips += 1;
+      times.push(lastMs);
+      dueMs = after(lastMs);
+      late = dueMs <= nowMs ? late + 1 : 0;
+      this.#work += (times.length > 1 ? 1 : 0) + recordBytes / this.#tuning.firingWorkBytes;
+    } while (dueMs <= nowMs && fits(times.length + 1));
+    if (Number.isFinite(dueMs)) return { times, next: { ...row, dueMs, lastMs, late } };
+    return { times, next: this.#schedules.ended({ ...row, lastMs }, nowMs) };
+  }
+}

@@ -1,0 +1,241 @@
+// Shows the monitor the topics, groups, queues and members of a node, and carries its reports to the other nodes.
+
+import { decodeText } from "../../base/lib/bytes.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import { hourOf, hoursBetween } from "../../base/model/group-commands.ts";
+import { REDRIVE_GROUP } from "../../base/model/queue.ts";
+import type { Vitals } from "../../base/model/vitals.ts";
+import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
+import type { Broker } from "./broker.ts";
+import type { QueueStatus } from "./queues/queues.ts";
+import type { Stall } from "./queues/stalls.ts";
+import type { RefusedFiring } from "./schedules/firings.ts";
+
+/** A topic. `written` counts the records that the log ever had of it; undefined for a rocket topic. */
+export interface TopicFinding {
+  readonly kind: "topic";
+  readonly topicId: number;
+  readonly topic: string;
+  readonly written: number | undefined;
+  readonly bytes: number;
+  /** The oldest open transaction that holds its readers back. */
+  readonly heldBy: { readonly id: string; readonly ageMs: number } | undefined;
+  /** A firing that the topic refuses. Only the leader has it. */
+  readonly refused?: RefusedFiring | undefined;
+}
+
+interface Reader {
+  readonly topicId: number;
+  readonly topic: string;
+  readonly name: string;
+  /** Changes whenever records are processed. */
+  readonly position: number;
+}
+
+/** A consumer group. */
+export interface GroupFinding extends Reader {
+  readonly kind: "group";
+  readonly lag: number;
+  /** Its lag in the partitions in which it has committed. It may not want the others, unless its members get all. */
+  readonly ownLag: number;
+  /** Full hours of the clock that have passed since its last use. */
+  readonly idleHours: number;
+  /** Set if it has never committed: the time from its first read to its last. */
+  readonly readMs?: number;
+}
+
+/** A work queue. */
+export interface QueueFinding extends Reader {
+  readonly kind: "queue";
+  /** Dead jobs that a redrive can bring back, at most. */
+  readonly letters: number;
+  /** All jobs that it has given up; 0 if it has a dead-letter topic. */
+  readonly dropped: number;
+  readonly lost: number;
+  /** Only the leader has it. */
+  readonly status: QueueStatus | undefined;
+  /** Ready jobs that neither a pause nor the rate holds. */
+  readonly free: number;
+  readonly stall: Stall | undefined;
+}
+
+/** One step of a survey. `looks` is its cost: a group in a partition is one look. */
+export type Finding = (
+  | TopicFinding
+  | GroupFinding
+  | QueueFinding
+  | { readonly kind: "nothing" }
+) & { readonly looks: number };
+
+const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => sum + one, 0);
+
+/** The monitor's view of one broker. */
+export class Survey {
+  readonly broker: Broker;
+
+  constructor(broker: Broker) {
+    this.broker = broker;
+  }
+
+  /** Yields each topic, followed by its groups and queues, and then the groups that have never committed. The state may change between any two steps. */
+  *findings(): Generator<Finding, void> {
+    const { state } = this.broker.replica;
+    this.broker.stalls.mark();
+    for (const topic of state.topics()) {
+      const { id: topicId, name, partitions } = topic;
+      const isSealed = topic.mode === "sealed";
+      const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
+      const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
+      const [heldBy, looks] = [this.#heldBy(topic), 1 + (partitions >> 4)];
+      const refused = this.broker.firings.refusedIn(topic);
+      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, looks };
+      // Only the leader knows the offsets of a rocket topic.
+      if (isSealed || this.broker.replica.isLeading) yield* this.#groupsOf(topic);
+      for (const queue of state.queues.all(topicId)) yield this.#queueOf(topic, queue);
+    }
+    yield* this.#newGroups();
+  }
+
+  *#newGroups(): Generator<Finding, void> {
+    const { groupMembers, newReaders, replica } = this.broker;
+    // Kafka's members read without naming their group.
+    for (const { topicId, group } of groupMembers.groups()) {
+      newReaders.note(topicId, group);
+      yield { kind: "nothing", looks: 2 };
+    }
+    for (const { topicId, group: name, firstMs, lastMs } of newReaders.all()) {
+      const topic = replica.state.byId(topicId);
+      if (topic === undefined || (topic.mode !== "sealed" && !replica.isLeading)) continue;
+      const lag = this.#recordsOf(topic);
+      const figures = { position: 0, lag, ownLag: lag, idleHours: 0, readMs: lastMs - firstMs };
+      yield {
+        kind: "group",
+        topicId,
+        topic: topic.name,
+        name,
+        ...figures,
+        looks: 4 + topic.partitions,
+      };
+    }
+  }
+
+  #recordsOf({ id, partitions }: Topic): number {
+    let count = 0;
+    for (let partition = 0; partition < partitions; partition++)
+      count += this.broker.recordCount(id, partition);
+    return count;
+  }
+
+  #heldBy(topic: Topic): TopicFinding["heldBy"] {
+    const { state, time } = this.broker.replica;
+    const [oldest] = Array.from(topic.ranges.keys())
+      .flatMap((partition) => state.transactions.holding(topic, partition) ?? [])
+      .sort((one, other) => one.startMs - other.startMs);
+    return oldest && { id: oldest.id, ageMs: time.now() - oldest.startMs };
+  }
+
+  *#groupsOf(topic: Topic): Generator<Finding, void> {
+    const { state, time } = this.broker.replica;
+    for (let after: Uint8Array | undefined; state.groups.sizeOf(topic.id) > 0; ) {
+      const [first] = state.groups.slots(topic.id, after);
+      if (first === undefined) return;
+      after = first.name.slice();
+      let [position, lag, ownLag, hour] = [0, this.#recordsOf(topic), 0, 0];
+      for (const slot of state.groups.named(topic.id, after)) {
+        const left = this.broker.recordCount(topic.id, slot.partition, slot.committedOffset + 1);
+        lag -= this.broker.recordCount(topic.id, slot.partition) - left;
+        ownLag += left;
+        position += slot.committedOffset + 1;
+        hour = Math.max(hour, slot.hour);
+      }
+      const name = decodeText(after);
+      if (name === REDRIVE_GROUP) continue;
+      if (lag > ownLag && this.broker.groupMembers.count(topic.id, name).protocol === "http")
+        ownLag = lag;
+      const idleHours = hour === 0 ? Infinity : hoursBetween(hour, hourOf(time.now()));
+      const place = { topicId: topic.id, topic: topic.name, name };
+      yield {
+        kind: "group",
+        ...place,
+        position,
+        lag,
+        ownLag,
+        idleHours,
+        looks: 4 + topic.partitions,
+      };
+    }
+  }
+
+  #queueOf(topic: Topic, queue: Queue): Finding {
+    const { state, isLeading } = this.broker.replica;
+    const shown = isLeading ? this.broker.queues.show(topic.name, queue.group) : undefined;
+    const { deadLetter } = queue.settings;
+    const letters = state.byName(deadLetter);
+    const kept = letters === undefined ? 0 : recordTotalOf(letters);
+    const dead = queue.total("deadCount");
+    const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
+    const position = 2 * passed - queue.messages.size;
+    const status = shown?.ok ? shown.value.status : undefined;
+    const seen = status && this.broker.stalls.look(queue, topic, status, position);
+    return {
+      kind: "queue",
+      topicId: topic.id,
+      topic: topic.name,
+      name: queue.group,
+      position,
+      letters: Math.min(kept, dead - queue.total("redrivenCount")),
+      dropped: deadLetter === "" ? dead : 0,
+      lost: queue.total("lostCount"),
+      status,
+      free: seen?.free ?? 0,
+      stall: seen?.stall,
+      looks: 10 + topic.partitions + (seen?.looks ?? 0),
+    };
+  }
+
+  get leaderId(): string | undefined {
+    return this.broker.replica.raft.leaderId;
+  }
+
+  /** The condition of this node. */
+  get own() {
+    const { log, healing, raft, isLeading, writes } = this.broker.replica;
+    const { freeBytes, reserveBytes, reclaimableBytes } = log.counts;
+    return {
+      nodeId: raft.nodeId,
+      isLeading,
+      lastIndex: raft.lastIndex,
+      commitIndex: raft.commitIndex,
+      /** Undefined until the node has asked its disk. */
+      freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
+      reserveBytes,
+      reclaimableBytes,
+      lackingBytes: healing.shortage.lacking.count,
+      damagedFiles: healing.repairs.size,
+      hasTooManyKeys: this.broker.keyBudget.isOver,
+      latencyMs: writes.latencyMs,
+    };
+  }
+
+  /** Sends this node's report to its peers, with the new groups that have read here. */
+  tell(report: Vitals): void {
+    const vitals = { ...report, newReaders: this.broker.newReaders.takeUntold() };
+    const { consensus, membership, settings } = this.broker.replica;
+    // A node of a lower level would log each report as malformed.
+    if (settings.clusterLevel >= FEATURE.vitals)
+      for (const { nodeId } of membership.members)
+        if (nodeId !== consensus.self.nodeId && consensus.transport.link(nodeId).isConnected)
+          consensus.sendControl(nodeId, { kind: "vitals", vitals });
+  }
+
+  /** Passes on the reports that have arrived since the last call. */
+  hear(take: (vitals: Vitals, nodeId: string) => void): void {
+    const { peerVitals } = this.broker.replica;
+    for (const [nodeId, vitals] of peerVitals) {
+      take(vitals, nodeId);
+      for (const [topicId, group] of vitals.newReaders ?? [])
+        this.broker.newReaders.note(topicId, group, false);
+    }
+    peerVitals.clear();
+  }
+}

@@ -1,0 +1,304 @@
+// Creates topics, adds partitions and changes settings. `Controls` runs each request in turn. All topics of a request go
+// into one log entry, and a refused topic does not stop the others.
+
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import { type ControlCommand, RETENTION_ALL_PARTITIONS } from "../../base/model/command-codec.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import { topicConfigured } from "../../base/model/keyed-commands.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
+import type { Scope } from "../../base/model/scopes.ts";
+import type { SharedLimit, Shares } from "../../base/model/shares.ts";
+import type { Replica } from "../replica/mod.ts";
+import {
+  type CreatedTopic,
+  changeNotes,
+  changeSettings,
+  differencesOf,
+  isCompacting,
+  isName,
+  modeNumber,
+  NAME_RULE,
+  NO_RULE,
+  NO_SETTINGS,
+  noSuchTopic,
+  type Partitioner,
+  type RetentionRule,
+  type SettingChanges,
+  settingsTextOf,
+  type Topic,
+  type TopicRequest,
+  topicExists,
+} from "../topics/mod.ts";
+import type { ControlLimits, Controls } from "./controls.ts";
+import { partsByName } from "./owned.ts";
+
+/** A request to change settings of a topic. */
+export interface SettingsRequest {
+  readonly name: string;
+  /** Computes the changes from the topic as it is when the request has its turn. */
+  readonly changesOf: (topic: Pick<Topic, "settings" | "rule">) => Result<SettingChanges, Refusal>;
+  /** A new replication factor to show to Kafka's clients. */
+  readonly replicas?: number;
+}
+
+/** The outcome for each topic of a request, in order; or the refusal of the whole request. */
+type Outcomes<T> = Promise<Result<readonly Result<T, Refusal>[], Refusal>>;
+
+/** What the leader has decided for one topic. */
+type Decided<T> = Result<
+  {
+    readonly outcome: T;
+    readonly commands: readonly ControlCommand[];
+    readonly topicsAdded?: number;
+    readonly partitionsAdded?: number;
+  },
+  Refusal
+>;
+
+/** Upper bound of the bytes of a command, besides the name or the settings of its topic. */
+const CONTROL_BYTES = 48;
+
+const invalid = (message: string) => fail(refuse("invalid_parameter", message));
+
+const tooEarly = (act: string) =>
+  fail(
+    refuse(
+      "upgrade_pending",
+      `Cannot ${act} yet: some nodes of the cluster run an older version that does not support it`,
+    ),
+  );
+
+/** What a dry run would have added. A run counts on in it, so that the next one finds the limits as if it were done. */
+interface Added {
+  topics: number;
+  partitions: number;
+}
+
+/** Decides the requests that create topics or change their partitions and settings. */
+export class TopicChanges {
+  readonly #replica: Replica;
+  readonly #controls: Controls;
+  readonly #shares: Shares;
+  readonly #topics: SharedLimit;
+  readonly #partitions: SharedLimit;
+
+  constructor(replica: Replica, controls: Controls, limits: ControlLimits, shares: Shares) {
+    this.#replica = replica;
+    this.#controls = controls;
+    this.#shares = shares;
+    const { state } = replica;
+    const partsOf = (amount: (topic: Topic) => number) =>
+      partsByName(
+        shares,
+        () => replica.appliedIndex,
+        () => Array.from(state.topics(), (topic) => [topic.name, amount(topic)]),
+      );
+    this.#topics = shares.limit({
+      name: "topics",
+      max: limits.topicsMax,
+      total: () => state.topicCount,
+      parts: partsOf(() => 1),
+    });
+    this.#partitions = shares.limit({
+      name: "partitions",
+      max: limits.partitionsMax,
+      total: () => state.partitionCount,
+      parts: partsOf(({ partitions }) => partitions),
+    });
+  }
+
+  /**
+   * Creates topics. An existing topic gets more partitions if the request asks for more. Its other settings stay as they are,
+   * and the outcome names those that differ from the request. @param isDryRun Only tells what would happen.
+   */
+  create(
+    requests: readonly TopicRequest[],
+    isDryRun = false,
+    assumed: Added = { topics: 0, partitions: 0 },
+  ): Outcomes<CreatedTopic> {
+    return this.#submit(requests, isDryRun ? assumed : undefined, (request, topicId) => {
+      const known = this.#replica.state.byName(request.name);
+      const partitions =
+        request.partitions ?? known?.partitions ?? request.defaults?.partitions ?? 0;
+      if (!isName(request.name)) return invalid(`A topic name ${NAME_RULE}`);
+      if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_PER_TOPIC_MAX)
+        return invalid(`partitions is an integer from 1 to ${PARTITIONS_PER_TOPIC_MAX}`);
+      if (known !== undefined) return this.#existing(known, request);
+      if (request.expects === "smaller") return fail(noSuchTopic(request.name));
+      return this.#new(request, topicId, partitions);
+    });
+  }
+
+  /** Changes settings of topics. The partitioner stays as it is. @param isDryRun Only tells what would happen. */
+  configure(requests: readonly SettingsRequest[], isDryRun = false): Outcomes<undefined> {
+    return this.#submit(
+      requests,
+      isDryRun ? { topics: 0, partitions: 0 } : undefined,
+      ({ name, changesOf, replicas }) => {
+        const topic = this.#replica.state.byName(name);
+        if (topic === undefined) return fail(noSuchTopic(name));
+        if (replicas !== undefined && this.#replica.state.featureLevel < FEATURE.exactSettings)
+          return tooEarly("change the replication factor");
+        const changes = changesOf(topic);
+        if (!changes.ok) return changes;
+        const { partitioner } = topic.settings;
+        const commands = this.#commandsFor(topic, partitioner, topic.rule, changes.value, replicas);
+        return commands.ok ? succeed({ outcome: undefined, commands: commands.value }) : commands;
+      },
+    );
+  }
+
+  /** Decides each name once: the commands of a request are not applied before all are decided. */
+  #submit<Request extends { readonly name: string }, T>(
+    requests: readonly Request[],
+    dryRun: Added | undefined,
+    decide: (request: Request, newTopicId: number) => Decided<T>,
+  ): Outcomes<T> {
+    return this.#controls.submit(() => {
+      const { state, gate } = this.#replica;
+      const commands: ControlCommand[] = [];
+      const added = { topics: 0, partitions: 0, ...dryRun, bytes: 0 };
+      const take = (request: Request): Result<T, Refusal> => {
+        const decided = decide(request, state.topicIdMax + added.topics + 1);
+        if (!decided.ok) return decided;
+        const { outcome, topicsAdded = 0, partitionsAdded = 0 } = decided.value;
+        const owner = this.#shares.ownerOfName(request.name);
+        if (topicsAdded > 0 && !this.#topics.fits(owner, added.topics + topicsAdded))
+          return fail(this.#tooMany(this.#topics, owner));
+        if (
+          partitionsAdded > 0 &&
+          !this.#partitions.fits(owner, added.partitions + partitionsAdded)
+        )
+          return fail(this.#tooMany(this.#partitions, owner));
+        const bytes = decided.value.commands.reduce((sum, one) => sum + bytesOf(one), added.bytes);
+        if (commands.length > 0 && gate.sizeRefusal(bytes) !== undefined)
+          return fail(refuse("limit_exceeded", "The request changes too many topics at once"));
+        commands.push(...decided.value.commands);
+        added.topics += topicsAdded;
+        added.partitions += partitionsAdded;
+        added.bytes = bytes;
+        return succeed(outcome);
+      };
+      const byName = new Map<string, Result<T, Refusal>>();
+      const answer = succeed(
+        requests.map((request) => {
+          const outcome = byName.get(request.name) ?? take(request);
+          byName.set(request.name, outcome);
+          return outcome;
+        }),
+      );
+      if (dryRun !== undefined) Object.assign(dryRun, added);
+      return dryRun !== undefined || commands.length === 0
+        ? { answer }
+        : { commands, outcome: () => answer };
+    }, requests[0]?.name);
+  }
+
+  #new(request: TopicRequest, topicId: number, partitions: number): Decided<CreatedTopic> {
+    const { name, ttlMs = 0, maxBytes = 0, partitioner = "xxhash32", defaults } = request;
+    const mode = request.mode ?? defaults?.mode ?? "sealed";
+    const blank = { id: topicId, name, mode, settings: NO_SETTINGS, rule: NO_RULE };
+    const changes = request.settings ?? new Map();
+    const rule = { ttlMs, maxBytes };
+    const configured = this.#commandsFor(blank, partitioner, rule, changes, request.replicas);
+    if (!configured.ok) return configured;
+    const createdMs = this.#replica.time.now();
+    return succeed({
+      outcome: { topicId, partitions, created: true, differs: [] },
+      commands: [
+        { kind: "topicCreated", topicId, partitions, mode: modeNumber(mode), createdMs, name },
+        ...configured.value,
+      ],
+      topicsAdded: 1,
+      partitionsAdded: partitions,
+    });
+  }
+
+  #existing(topic: Topic, request: TopicRequest): Decided<CreatedTopic> {
+    const { id: topicId, name, mode, createdMs } = topic;
+    if (request.expects === "missing") return fail(refuse("topic_exists", `Topic ${name} exists`));
+    const valid = changeSettings({}, topic.rule, request.settings ?? new Map());
+    if (!valid.ok) return valid;
+    const differences = differencesOf(topic, request);
+    if (request.isStrict === true && differences.length > 0)
+      return fail(topicExists(name, differences));
+    const partitions = Math.max(topic.partitions, request.partitions ?? 0);
+    const differs = differences
+      .filter(({ setting, asked }) => setting !== "partitions" || asked !== partitions)
+      .map(({ setting }) => setting);
+    const outcome = { topicId, partitions, created: false, differs };
+    const partitionsAdded = partitions - topic.partitions;
+    if (partitionsAdded === 0)
+      return request.expects === "smaller"
+        ? invalid(`Topic ${name} has ${partitions} partitions: their number can only grow`)
+        : succeed({ outcome, commands: [] });
+    if (this.#replica.state.featureLevel < FEATURE.topicGrowth) return tooEarly("add partitions");
+    const grown = { topicId, partitions, mode: modeNumber(mode), createdMs, name };
+    return succeed({ outcome, commands: [{ kind: "topicCreated", ...grown }], partitionsAdded });
+  }
+
+  /** The commands that give a topic a partitioner, and a retention rule and its present settings with changes. */
+  #commandsFor(
+    topic: Pick<Topic, "id" | "name" | "mode" | "settings" | "rule">,
+    partitioner: Partitioner,
+    rule: RetentionRule,
+    changes: SettingChanges,
+    replicas?: number,
+  ): Result<readonly ControlCommand[], Refusal> {
+    const { id: topicId, settings } = topic;
+    const { mayHaveHoles } = settings;
+    const changed = changeSettings(settings.named, rule, changes);
+    if (!changed.ok) return changed;
+    const obstacle = isCompacting(changed.value.named) ? this.#againstCompaction(topic) : undefined;
+    if (obstacle !== undefined) return invalid(`cleanup.policy cannot have compact: ${obstacle}`);
+    const commands: ControlCommand[] = [];
+    const { ttlMs, maxBytes } = changed.value.rule;
+    const partition = RETENTION_ALL_PARTITIONS;
+    if (ttlMs !== topic.rule.ttlMs || maxBytes !== topic.rule.maxBytes)
+      commands.push({ kind: "retentionSet", topicId, partition, ttlMs, maxBytes });
+    const notes = this.#replica.state.featureLevel >= FEATURE.exactSettings && {
+      ...changeNotes(settings.notes, changed.value.rule, changes),
+      ...(replicas !== undefined && { replicas: `${replicas}` }),
+    };
+    const text = settingsTextOf(partitioner, { ...changed.value.named, ...notes }, mayHaveHoles);
+    const before = { ...settings.named, ...settings.notes };
+    if (text === settingsTextOf(settings.partitioner, before, mayHaveHoles))
+      return succeed(commands);
+    if (this.#replica.state.featureLevel < FEATURE.kafka)
+      return tooEarly("store the settings of a topic");
+    return succeed([...commands, topicConfigured(topicId, text)]);
+  }
+
+  /** Why a topic cannot be compacted by key; undefined when it can. */
+  #againstCompaction({ id, name, mode }: Pick<Topic, "id" | "name" | "mode">): string | undefined {
+    const { packs, queues } = this.#replica.state;
+    if (mode !== "sealed") return "the topic is kept in memory only";
+    if (packs.seriesOf(id).length > 0) return "the topic has records in the bucket";
+    for (const { topicId, group, settings } of queues.all()) {
+      if (topicId === id) return `the topic has the work queue ${group}`;
+      if (settings.deadLetter === name)
+        return `the topic takes the dead letters of the work queue ${group}`;
+    }
+    return undefined;
+  }
+
+  #tooMany(limit: SharedLimit, owner: Scope): Refusal {
+    const [topicsMax, partitionsMax] = [this.#topics.table.max, this.#partitions.table.max];
+    const { fields, sentence } = limit.refused(owner);
+    return refuse(
+      "limit_exceeded",
+      `Cannot create more: the limits are ${topicsMax} topics and ${partitionsMax} partitions${sentence}`,
+      { ...fields, limit: "topics", max: topicsMax, max_partitions: partitionsMax },
+    );
+  }
+}
+
+function bytesOf(command: ControlCommand): number {
+  if (command.kind === "topicCreated") return CONTROL_BYTES + command.name.length;
+  return command.kind === "keyedSet" ? CONTROL_BYTES + command.value.length : CONTROL_BYTES;
+}
+
+/** The outcome of a request that names one topic. */
+export const onlyOutcome = <T>(outcomes: Awaited<Outcomes<T>>): Result<T, Refusal> =>
+  outcomes.ok ? (outcomes.value[0] as Result<T, Refusal>) : outcomes;

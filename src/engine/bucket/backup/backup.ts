@@ -1,0 +1,140 @@
+// The continuous backup of one open log. While the node leads, it uploads the log and checkpoints, checks them, and deletes
+// old objects.
+
+import { fail, type Result } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";
+import { Deposed } from "../../replica/mod.ts";
+import type { Rounds } from "../packs/rounds.ts";
+import type { BucketParts } from "../parts.ts";
+import { Audit } from "./audit.ts";
+import { Checkpoints } from "./checkpoints.ts";
+import { hasClaims } from "./claims.ts";
+import { Guard } from "./guard.ts";
+import { isPassing, Loops } from "./loops.ts";
+import { claimFolder } from "./naming.ts";
+import { Progress } from "./progress.ts";
+import { Shipper } from "./shipper.ts";
+import { Sweeper } from "./sweeper.ts";
+
+/** Starts and ends the backup with this node's terms as the leader. */
+export class Backup {
+  readonly #parts: BucketParts;
+  readonly #rounds: Rounds;
+  readonly #progress: Progress;
+  #leading:
+    | {
+        readonly lead: Loops;
+        readonly shipper: Shipper;
+        readonly checkpoints: Checkpoints;
+        readonly hasClaim: boolean;
+      }
+    | undefined;
+  /** Set while an operator's claim is carried out. */
+  #claiming: Loops | undefined;
+  /** The last entry of the newest checkpoint that an earlier term of this node knew. */
+  #checkpointIndex = 0;
+
+  constructor(parts: BucketParts, rounds: Rounds) {
+    this.#rounds = rounds;
+    this.#parts = parts;
+    this.#progress = new Progress(parts);
+    parts.broker.backups.claimBucket = (request) => this.#claim(request);
+  }
+
+  /** Pauses the backup for an operator's claim. It then begins again with a first look. */
+  async #claim(request: BucketClaim): Promise<Result<BucketClaimed, Refusal>> {
+    const { gate } = this.#parts.replica;
+    if (gate.refusal !== undefined) return fail(gate.refusal);
+    if (this.#claiming !== undefined) return fail(refuse("change_in_progress"));
+    this.#endLead();
+    // A claim may discard the backup.
+    this.#checkpointIndex = 0;
+    this.#claiming = new Loops(this.#parts);
+    try {
+      return await claimFolder(this.#claiming, request);
+    } catch (error) {
+      if (error instanceof Deposed) return fail(gate.refusalOfOthers);
+      if (!isPassing(error)) throw error;
+      return fail(refuse("bucket_unavailable", `${error.message}. Repeat the request`));
+    } finally {
+      this.#claiming = undefined;
+    }
+  }
+
+  tick(): void {
+    const { replica, status } = this.#parts;
+    // A leader needs a claim as soon as the feature level allows one, or its successor may not know its objects.
+    if (this.#leading?.lead.isOver || this.#leading?.hasClaim === !hasClaims(replica))
+      this.#endLead();
+    if (this.#leading === undefined) this.#progress.follow();
+    if (this.#leading === undefined && this.#claiming === undefined && replica.isLeading)
+      this.#lead();
+    if (this.#leading === undefined) return;
+    const { lead, shipper, checkpoints } = this.#leading;
+    const nowMs = replica.time.now();
+    const lackingMs = Math.min(nowMs, shipper.lackingMs);
+    this.#progress.lead(shipper.shipped, lackingMs);
+    status.backupLagMs = nowMs - lackingMs;
+    status.flaw = shipper.flaw?.why;
+    status.checkpointLateMs = checkpoints.lateMs;
+    lead.tick();
+  }
+
+  /** See `BucketService.flush`. */
+  flush(): () => boolean {
+    const { replica, status } = this.#parts;
+    const index = replica.appliedIndex;
+    // The loops may begin again within a term.
+    return () => {
+      const shipper = this.#leading?.shipper;
+      if (shipper !== undefined) shipper.wantedIndex = index;
+      const isHopeless = status.isReachable === false || status.failures.has("upload");
+      return !replica.isLeading || isHopeless || (shipper?.shipped ?? 0) >= index;
+    };
+  }
+
+  close(): void {
+    this.#claiming?.end();
+    this.#endLead();
+  }
+
+  #endLead(): void {
+    const { replica, status } = this.#parts;
+    this.#leading?.lead.end();
+    this.#checkpointIndex = Math.max(this.#checkpointIndex, this.#leading?.checkpoints.index ?? 0);
+    this.#leading = undefined;
+    // Without claims, only this memory keeps a copy fenced.
+    if (status.fence !== "diverged" || hasClaims(replica)) status.fence = "unchecked";
+    // Only the leader knows these.
+    status.isContested = false;
+    status.unclearFolders = [];
+    status.missingPacks = 0;
+    status.archivedPacks = new Map();
+    status.restorableFromMs = 0;
+    status.backupLagMs = 0;
+    status.checkpointLateMs = 0;
+    status.flaw = undefined;
+    for (const work of status.failures.keys())
+      if (work !== "credentials") status.failures.delete(work);
+  }
+
+  #lead(): void {
+    const lead = new Loops(this.#parts);
+    const guard = new Guard(lead);
+    const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
+    const checkpoints = new Checkpoints(lead, guard, shipper);
+    this.#leading = { lead, shipper, checkpoints, hasClaim: hasClaims(this.#parts.replica) };
+    lead.run(async () => {
+      const found = await lead.persist("upload", () => guard.first());
+      lead.check();
+      shipper.start(found);
+      const isLost = (found.done?.applied.index ?? 0) < this.#checkpointIndex;
+      if (isLost && found.gap === undefined) shipper.lose(undefined, found.lackingMs);
+      this.#checkpointIndex = 0;
+      checkpoints.start(found);
+      new Audit(lead, guard, shipper, checkpoints).start(found);
+      new Sweeper(lead, guard, this.#rounds).start();
+    });
+  }
+}

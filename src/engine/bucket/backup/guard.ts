@@ -1,0 +1,258 @@
+// Decides whether the leader may write to its folder and delete there. A copy of a data directory has the same cluster id, so
+// the leader compares the claims and the newest objects with its own log. If it cannot tell which of two copies is the original,
+// it contests the folder, and neither deletes anything until an operator names one.
+
+import { encodeText } from "../../../base/lib/bytes.ts";
+import {
+  claimKey,
+  contestKey,
+  type LogName,
+  logFolder,
+  markerKey,
+  parseLogKey,
+  windowKey,
+} from "../layout.ts";
+import type { Fence } from "../parts.ts";
+import { listAll } from "../port.ts";
+import { foldersOf, listCheckpoints, packsOf } from "./catalog.ts";
+import { type Found, findEnd, readHeader } from "./chain.ts";
+import {
+  changeClaims,
+  claimsOf,
+  drawClaim,
+  foreignAmong,
+  hasClaims,
+  uploadBound,
+} from "./claims.ts";
+import { type Loops, NotNow, rhythmOf } from "./loops.ts";
+import { readSigns, type Signs } from "./signs.ts";
+
+const FENCES = {
+  foreign: {
+    event: "bucket_foreign",
+    why: "The bucket has no folder of this cluster, whose state names packs",
+  },
+  diverged: {
+    event: "bucket_diverged",
+    why: "A copy of this cluster writes to the bucket",
+  },
+  inherited: {
+    event: "bucket_inherited",
+    why: "A restored cluster has taken over this cluster's folder",
+  },
+} as const;
+
+/** Stands for the window of a version that recorded none. */
+const UNKNOWN_WINDOW_MS = Number.MAX_SAFE_INTEGER;
+/** One look allows this many deletions, which start together. A listing costs as much as an upload. */
+const DELETIONS_AT_ONCE = 16;
+
+/** The looks of one leader at its folder. */
+export class Guard {
+  /** The keys that this leader has uploaded since its last look. They need no comparison. */
+  readonly uploaded = new Set<string>();
+  /** What the last look has seen. */
+  signs: Signs | undefined;
+  /** What the first look has found, even if it could not write its claim. */
+  found: Found | undefined;
+  /** The windows of the leaders before this one. */
+  windows: readonly number[] = [];
+  readonly #lead: Loops;
+  /** The next look lists the log objects after this key. */
+  #after: string | undefined;
+  #lookedMs = -Infinity;
+  #looking: Promise<void> | undefined;
+  #hasDrawn = false;
+
+  constructor(lead: Loops) {
+    this.#lead = lead;
+  }
+
+  /** The first look of a term. Rejects if the leader is fenced. */
+  async first(): Promise<Found> {
+    const lead = this.#lead;
+    const { nowMs, parts } = lead;
+    this.#refuseIfDiverged();
+    if (!this.#hasDrawn) await drawClaim(lead);
+    this.#hasDrawn = true;
+    const found = await findEnd(lead);
+    this.found = found;
+    // A claim is in the bucket before its leader's objects, so it is listed after them.
+    const signs = await this.#lookAtSigns();
+    const ends = endsOf(found);
+    let differs = false;
+    for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
+    const bound = uploadBound(signs.claims, claimsOf(parts.replica));
+    if (differs || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
+      await this.#diverge(bound === undefined);
+    const isUsed = signs.hasMarker || signs.hasPacks || ends.length > 0;
+    this.windows = isUsed && signs.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : signs.windows;
+    for (const keepMs of [...this.windows, parts.settings.keepMs])
+      if (!signs.windows.includes(keepMs))
+        await lead.bucket.put(windowKey(lead.clusterId, keepMs), encodeText(lead.clusterId));
+    if (!signs.hasMarker)
+      await lead.bucket.put(markerKey(lead.clusterId), encodeText(lead.clusterId));
+    await this.#showClaim();
+    this.#after = found.lastKey;
+    this.#passed(nowMs);
+    return found;
+  }
+
+  /** Of two copies that show their claims at once, at least one sees the other's in the look that follows. */
+  async #showClaim(): Promise<void> {
+    const lead = this.#lead;
+    const { history } = claimsOf(lead.parts.replica);
+    const own = history.at(-1);
+    if (own === undefined) return;
+    await lead.bucket.put(claimKey(lead.clusterId, own), encodeText(lead.clusterId));
+    await this.#lookAtSigns();
+    if (history.length > lead.parts.tuning.claimsKept)
+      await changeClaims(lead, () => ({ history: [own] }));
+  }
+
+  /** Rejects if the leader is fenced. Looks again if the last look is older than `ageMsMax`. */
+  async permit(ageMsMax = rhythmOf(this.#lead.parts).lookMs): Promise<void> {
+    const { nowMs, parts } = this.#lead;
+    this.#refuseIfDiverged();
+    if (parts.status.fence === undefined && nowMs - this.#lookedMs < ageMsMax) return;
+    this.#looking ??= this.#look().finally(() => {
+      this.#looking = undefined;
+    });
+    await this.#looking;
+  }
+
+  /** Deletes objects straight after a look, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
+  async delete(...keys: readonly string[]): Promise<void> {
+    const { bucket, parts } = this.#lead;
+    if (keys.length === 0) return;
+    await this.permit();
+    if (parts.status.isContested || (await this.#lookAtSigns()).isContested) return;
+    if (parts.status.fence !== undefined) throw new NotNow("Another look has found a copy");
+    await Promise.all(keys.map((key) => bucket.delete(key)));
+  }
+
+  /** Deletes any number of objects, in no certain order. */
+  async deleteAll(keys: AsyncIterable<string> | Iterable<string>): Promise<void> {
+    const batch: string[] = [];
+    for await (const key of keys)
+      if (batch.push(key) === DELETIONS_AT_ONCE) await this.delete(...batch.splice(0));
+    await this.delete(...batch);
+  }
+
+  async #look(): Promise<void> {
+    const lead = this.#lead;
+    const { bucket, clusterId, nowMs } = lead;
+    let newest: LogName | undefined;
+    let after = this.#after;
+    for await (const { key } of listAll(bucket, logFolder(clusterId), after)) {
+      const name = parseLogKey(key);
+      if (name === undefined) continue;
+      if (!this.uploaded.has(key) && name.last > (newest?.last ?? 0)) newest = name;
+      after = key;
+    }
+    const signs = await this.#lookAtSigns();
+    const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
+    const { replica, settings } = lead.parts;
+    // The folder was emptied, or has lost a sign of this leader, so the backup must begin again.
+    const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
+    if (!isSigned || (hasClaims(replica) && bound !== Infinity)) lead.end();
+    // Without claims, a checkpoint may be all that a copy has written.
+    const checkpoint = hasClaims(replica)
+      ? undefined
+      : (await listCheckpoints(bucket, clusterId)).at(-1);
+    const isAhead = await this.#isAhead(checkpoint?.index ?? 0);
+    if (isAhead || (newest && (await this.#differs(newest.last, newest.checksum))))
+      await this.#diverge(bound === undefined);
+    this.uploaded.clear();
+    this.#after = after;
+    this.#passed(nowMs);
+  }
+
+  /** Fences the leader if its folder has an heir, or the signs of a copy. */
+  async #lookAtSigns(): Promise<Signs> {
+    const lead = this.#lead;
+    const { replica } = lead.parts;
+    const signs = await readSigns(lead.bucket, lead.clusterId);
+    this.signs = signs;
+    if (signs.hasHeir) this.#fence("inherited");
+    const isEmpty = !signs.hasMarker && !signs.hasPacks;
+    if (isEmpty && foldersOf(packsOf(replica.state)).has(lead.clusterId)) this.#fence("foreign");
+    const isOtherNamed = (): boolean => signs.named.some((one) => one !== claimsOf(replica).named);
+    const isClaimed = (): boolean => foreignAmong(signs.claims, claimsOf(replica)).length > 0;
+    // The signs may be those of a newer leader of this cluster.
+    if (isOtherNamed() || isClaimed()) await lead.confirm();
+    if (isOtherNamed() || isClaimed()) await this.#diverge(!isOtherNamed());
+    this.#noteContest(signs.isContested);
+    return signs;
+  }
+
+  /** Whether the log lacks a committed entry. That may also come from a newer leader of this cluster. */
+  async #isAhead(index: number): Promise<boolean> {
+    const { replica } = this.#lead.parts;
+    if (index > replica.appliedIndex) await this.#lead.confirm();
+    return index > replica.appliedIndex;
+  }
+
+  /** Compares a committed entry with the log's. A reclaimed one proves nothing: if this is a copy, its original will notice. */
+  async #differs(index: number, checksum: number): Promise<boolean> {
+    const lead = this.#lead;
+    const { replica } = lead.parts;
+    if (await this.#isAhead(index)) return true;
+    lead.check();
+    const { compacted } = replica.log.segments;
+    if (index < compacted.index) return false;
+    const { checksum: own } = index > compacted.index ? await readHeader(lead, index) : compacted;
+    return own !== checksum;
+  }
+
+  #passed(lookedMs: number): void {
+    this.#lead.check();
+    this.#lead.parts.status.fence = undefined;
+    this.#lookedMs = lookedMs;
+  }
+
+  async #contest(): Promise<void> {
+    const { bucket, clusterId } = this.#lead;
+    await bucket.put(contestKey(clusterId), encodeText(clusterId));
+    this.#noteContest(true);
+  }
+
+  #noteContest(isContested: boolean): void {
+    const { logger, status } = this.#lead.parts;
+    if (isContested && !status.isContested) logger.error("bucket_contested");
+    status.isContested = isContested;
+  }
+
+  /**
+   * Fences this copy for good, because the signs of the other may go.
+   * @param mayBeOriginal False: the other has gone on from their common past without a restart, or an operator has named it.
+   */
+  async #diverge(mayBeOriginal: boolean): Promise<never> {
+    const lead = this.#lead;
+    // No upload or deletion may begin while the verdict is stored.
+    lead.parts.status.fence ??= "unchecked";
+    if (mayBeOriginal) await this.#contest();
+    await changeClaims(lead, () => ({ fencedAt: lead.parts.settings.place }));
+    this.#fence("diverged");
+  }
+
+  #refuseIfDiverged(): void {
+    const { replica, settings, status } = this.#lead.parts;
+    if (status.fence === "diverged" || claimsOf(replica).fencedAt === settings.place)
+      this.#fence("diverged");
+  }
+
+  #fence(fence: Exclude<Fence, "unchecked">): never {
+    const { logger, status } = this.#lead.parts;
+    this.#lead.check();
+    if (status.fence !== fence) logger.error(FENCES[fence].event);
+    status.fence = fence;
+    throw new NotNow(FENCES[fence].why);
+  }
+}
+
+/** The last entries of the newest checkpoint and log object, the highest last. */
+const endsOf = ({ done, newest }: Found): readonly { index: number; checksum: number }[] =>
+  [done?.applied, newest && { index: newest.last, checksum: newest.checksum }]
+    .filter((end) => end !== undefined)
+    .sort((one, other) => one.index - other.index);

@@ -1,0 +1,159 @@
+// The loops in which a leader runs its backup. Every wait rejects once the term is over, so no loop touches the log or the
+// bucket after that.
+
+import { DiskFailure } from "../../../base/lib/fatal.ts";
+import { Deposed, type Term } from "../../replica/mod.ts";
+import { Backoff } from "../backoff.ts";
+import type { BucketParts, BucketWork } from "../parts.ts";
+import { type Bucket, BucketError } from "../port.ts";
+
+/** The main thread copies this many bytes between two pauses. */
+export const STEP_BYTES = 1 << 18;
+
+/** The log event of the first failure of each kind of work. */
+const EVENTS = {
+  upload: "backup_upload_failed",
+  checkpoint: "checkpoint_failed",
+  delete: "bucket_sweep_failed",
+  erase: "bucket_sweep_failed",
+  check: "bucket_check_failed",
+  listing: "bucket_check_failed",
+  notice: "bucket_check_failed",
+} as const satisfies Partial<Record<BucketWork, string>>;
+
+/** A reason outside the bucket to try again later. */
+export class NotNow extends Error {}
+
+/** How often the backup does each kind of work. A short window shortens all of them. */
+export const rhythmOf = ({ settings, tuning }: BucketParts, keepMs = settings.keepMs) => ({
+  lookMs: Math.min(tuning.lookMs, keepMs / 3),
+  sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
+  checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),
+});
+
+/** What the loops of one term share. */
+export class Loops {
+  readonly parts: BucketParts;
+  readonly clusterId: string;
+  readonly bucket: Bucket;
+  /** Called when the term ends. */
+  onEnd: () => void = () => undefined;
+  readonly #term: Term;
+  readonly #waiting = new Map<() => void, () => boolean>();
+  #isEnded = false;
+
+  constructor(parts: BucketParts) {
+    const { bucket, replica } = parts;
+    this.parts = parts;
+    this.clusterId = replica.self.clusterId;
+    this.#term = replica.leadership.term();
+    this.bucket = {
+      put: (key, bytes) => this.during(() => bucket.put(key, bytes)),
+      get: (key, range) => this.during(() => bucket.get(key, range)),
+      list: (prefix, options) => this.during(() => bucket.list(prefix, options)),
+      delete: (key) => this.during(() => bucket.delete(key)),
+    };
+  }
+
+  get isOver(): boolean {
+    return this.#isEnded || this.#term.isOver;
+  }
+
+  get nowMs(): number {
+    return this.parts.replica.clock.monotonicMs();
+  }
+
+  /** Wakes the loops whose conditions hold. */
+  tick(): void {
+    for (const [wake, isDue] of this.#waiting) {
+      if (!this.isOver && !isDue()) continue;
+      this.#waiting.delete(wake);
+      wake();
+    }
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    this.onEnd();
+    this.tick();
+  }
+
+  /** Throws if the term is over. */
+  check(): void {
+    if (this.isOver) throw new Deposed();
+  }
+
+  /** Runs an operation, and passes on its outcome only within the term. */
+  async during<T>(act: () => Promise<T>): Promise<T> {
+    this.check();
+    try {
+      return await act();
+    } finally {
+      this.check();
+    }
+  }
+
+  /** Waits for the next tick at which a condition holds. */
+  until(isDue: () => boolean): Promise<void> {
+    return this.during(() => new Promise((wake) => this.#waiting.set(wake, isDue)));
+  }
+
+  /** Waits for a time. */
+  sleep(pauseMs: number): Promise<void> {
+    const untilMs = this.nowMs + pauseMs;
+    return this.until(() => this.nowMs >= untilMs);
+  }
+
+  /** Lets the node serve requests between two steps of long work. */
+  breathe(): Promise<void> {
+    return this.during(async () => this.parts.breathe?.());
+  }
+
+  /** Waits until this node has applied every entry that any leader had committed before the call. */
+  confirm(): Promise<void> {
+    return this.during(
+      () =>
+        new Promise((resolve, reject) =>
+          this.parts.replica.confirm(resolve, ({ message }) => reject(new NotNow(message))),
+        ),
+    );
+  }
+
+  /** Starts a loop. An error that it does not expect ends the process. */
+  run(loop: () => Promise<void>): void {
+    loop().catch((error: unknown) => {
+      if (!(error instanceof Deposed)) this.parts.fail(error);
+    });
+  }
+
+  /**
+   * Repeats an operation, with growing pauses, until it succeeds. Logs its first failure, and reports it while it keeps failing.
+   * @param restMs A further pause while it keeps failing, for work that is costly and can wait.
+   * @param untilMs When to give up, and reject.
+   */
+  async persist<T>(
+    work: keyof typeof EVENTS,
+    act: () => Promise<T>,
+    { restMs = 0, untilMs = Infinity } = {},
+  ): Promise<T> {
+    const backoff = new Backoff(this.parts, work);
+    for (let isFirst = true; ; isFirst = false) {
+      try {
+        const outcome = await act();
+        backoff.succeeded();
+        return outcome;
+      } catch (error) {
+        if (!isPassing(error) || this.nowMs >= untilMs) throw error;
+        if (isFirst) this.parts.logger.warn(EVENTS[work], { why: error.message });
+        this.check();
+        backoff.failed(error);
+      }
+      if (backoff.isFailing && restMs > 0) await this.sleep(restMs);
+      await this.until(() => backoff.isOver);
+    }
+  }
+}
+
+/** Whether another attempt may succeed after this error. */
+export const isPassing = (error: unknown): error is Error =>
+  error instanceof BucketError || error instanceof DiskFailure || error instanceof NotNow;

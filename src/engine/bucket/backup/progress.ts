@@ -1,0 +1,79 @@
+// How far the upload is, as every node knows it. The leader tells its followers. Each holds its log from there, so that it can
+// continue the backup without a gap if it becomes the leader.
+
+import { FEATURE } from "../../../base/model/features.ts";
+import type { Hold } from "../../log/mod.ts";
+import type { BucketParts } from "../parts.ts";
+
+/** The longest pause between two reports. */
+const REPORT_MS = 1000;
+
+/** One node's knowledge of the upload. */
+export class Progress {
+  readonly #parts: BucketParts;
+  /** The last entry that needs no upload; 0 if it is not known. */
+  #shipped = 0;
+  #lackingMs: number | undefined;
+  /** When the node stops relying on these. Its leader may have no bucket, or be fenced. */
+  #endMs: number;
+  #reportMs = 0;
+
+  constructor(parts: BucketParts) {
+    this.#parts = parts;
+    this.#endMs = this.#nowMs + parts.tuning.lookMs;
+    parts.replica.log.holds.add(() => this.holds());
+  }
+
+  get #nowMs(): number {
+    return this.#parts.replica.clock.monotonicMs();
+  }
+
+  get #isFenced(): boolean {
+    return (this.#parts.status.fence ?? "unchecked") !== "unchecked";
+  }
+
+  get #hasReports(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.uploadReports;
+  }
+
+  /** See `Shipper.lackingMs`; the present if the node has heard nothing. */
+  get lackingMs(): number {
+    return this.#lackingMs ?? this.#parts.replica.time.now();
+  }
+
+  /** The entries that wait for their upload. */
+  holds(): readonly Hold[] {
+    const isLeader = this.#parts.replica.raft.role === "leader";
+    const isHolding = isLeader ? !this.#isFenced : this.#hasReports && this.#nowMs < this.#endMs;
+    return isHolding ? [{ holder: "bucket", index: this.#shipped && this.#shipped + 1 }] : [];
+  }
+
+  /** Notes this leader's own progress, and tells the followers. */
+  lead(shipped: number, lackingMs: number): void {
+    const { replica, tuning } = this.#parts;
+    const isDue = shipped !== this.#shipped || this.#nowMs >= this.#reportMs;
+    this.#note(shipped, lackingMs);
+    if (!isDue || this.#isFenced || !this.#hasReports) return;
+    this.#reportMs = this.#nowMs + Math.min(REPORT_MS, tuning.lookMs / 4);
+    for (const { nodeId } of replica.membership.members)
+      if (nodeId !== replica.self.nodeId)
+        replica.consensus.sendControl(nodeId, { kind: "uploaded", index: shipped, lackingMs });
+  }
+
+  /** Takes the leader's last report. */
+  follow(): void {
+    const { replica, tuning } = this.#parts;
+    const report = replica.uploadReport;
+    replica.uploadReport = undefined;
+    if (report !== undefined) this.#note(report.index, report.lackingMs);
+    else if (this.#nowMs >= this.#endMs) [this.#shipped, this.#lackingMs] = [0, undefined];
+    // Without a leader nobody can report, and the log does not grow.
+    else if (replica.raft.leaderId === undefined) this.#endMs = this.#nowMs + tuning.lookMs;
+  }
+
+  #note(shipped: number, lackingMs: number): void {
+    this.#shipped = shipped;
+    this.#lackingMs = lackingMs;
+    this.#endMs = this.#nowMs + this.#parts.tuning.lookMs;
+  }
+}

@@ -1,0 +1,100 @@
+// The background jobs of compaction by key. Each reads a few chunks of one file, and changes no file.
+
+import { assert } from "../../../base/lib/assert.ts";
+import { AbortedRuns } from "../../../base/model/holes.ts";
+import { holeSize, RecordCursor } from "../../../base/model/record.ts";
+import type { ReadableFiles } from "../disk.ts";
+import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
+import {
+  CHUNK_FIELDS,
+  chunkAt,
+  type PlannedChunk,
+  pushChunk,
+  recordsOf,
+  walkOf,
+} from "../reclaim/archive-jobs.ts";
+import { KeyMap } from "./key-map.ts";
+import { Sieve } from "./sieve.ts";
+
+/** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
+export function mapKeys(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
+  const map = new KeyMap(order.map);
+  const walk = walkOf(files, source);
+  const cursor = new RecordCursor();
+  const partitions = new Map<number, MappedPartition>();
+  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
+    const chunk = chunkAt(chunks, at);
+    const { key, baseOffset } = chunk;
+    const wanted = order.partitions.get(key);
+    assert(wanted !== undefined, `Partition ${key} must be part of the pass`);
+    const { mappedTo, cleanTo, purgeTo } = wanted;
+    const aborted = new AbortedRuns(wanted.aborted);
+    const seen = partitions.get(key) ?? { mappedTo, tombstonesFrom: Infinity, tombstonesTo: 0 };
+    partitions.set(key, seen);
+    const records = recordsOf(walk, chunk);
+    cursor.reset(records, 0, records.length, baseOffset);
+    while (cursor.next()) {
+      const { offset, isNull, keyStart, keyEnd } = cursor;
+      if (offset < mappedTo || keyStart < 0 || aborted.has(offset)) continue;
+      map.find(key, records.subarray(keyStart, keyEnd));
+      if (!map.note(offset, isNull && offset < cleanTo)) {
+        seen.mappedTo = offset;
+        return { partitions, isFull: true };
+      }
+      if (!isNull || offset < purgeTo) continue;
+      seen.tombstonesFrom = Math.min(seen.tombstonesFrom, offset);
+      seen.tombstonesTo = offset + 1;
+    }
+    assert(!cursor.isBroken, "A verified chunk must be readable");
+    seen.mappedTo = baseOffset + chunk.count;
+  }
+  return { partitions, isFull: false };
+}
+
+/** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
+export function siftChunks(files: ReadableFiles, { source, chunks, order }: KeyJob): SiftedChunks {
+  const sieve = new Sieve(order, files);
+  const walk = walkOf(files, source);
+  const plan: number[] = [];
+  let hole: PlannedChunk | undefined;
+  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
+    const chunk = chunkAt(chunks, at);
+    const isNext = hole?.key === chunk.key && hole.baseOffset === chunk.baseOffset;
+    // A chunk's count has 32 bits.
+    const joined = isNext && (hole?.lead ?? 0) + chunk.count < 2 ** 31 ? hole : undefined;
+    if (joined !== undefined) chunk.lead = joined.lead;
+    else if (hole !== undefined) pushChunk(plan, hole);
+    hole = undefined;
+    if (!order.partitions.has(chunk.key)) {
+      pushChunk(plan, chunk);
+      continue;
+    }
+    const before = sieve.removed;
+    const size = sieve.sift(chunk, recordsOf(walk, chunk));
+    if (!sieve.hasRecords) {
+      const lead = chunk.lead + chunk.count;
+      const baseOffset = chunk.baseOffset + chunk.count;
+      const siftedBytes = holeSize(lead);
+      hole = {
+        ...chunk,
+        baseOffset,
+        lead,
+        siftedBytes,
+        count: 0,
+        bytes: 0,
+        checksum: 0,
+        batchBytes: 0,
+      };
+      continue;
+    }
+    // A batch that loses nothing stays whole, so the hole before it remains a chunk of its own.
+    if (joined !== undefined && chunk.batchBytes > 0 && sieve.removed === before) {
+      pushChunk(plan, joined);
+      chunk.lead = 0;
+    }
+    if (sieve.removed > before || chunk.lead > 0) chunk.siftedBytes = size;
+    pushChunk(plan, chunk);
+  }
+  if (hole !== undefined) pushChunk(plan, hole);
+  return { chunks: Float64Array.from(plan), removed: sieve.removed, isForced: sieve.isForced };
+}

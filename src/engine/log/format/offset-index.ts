@@ -1,0 +1,470 @@
+// The sparse index of one segment: which partitions have records in it, and from where to search for an offset. Each
+// partition has an index point at its first chunk (record batch), and another one at its first chunk that lies 256 KiB
+// (`pointSpacingBytes`) or more after its last point. The index is in memory while the segment grows, and then in an `.index` file.
+//
+// header 48 | directory, sorted by topic and partition, 64 each | points, 32 each | [stored sizes] | checksum u32
+//
+//  0 magic u64 | 8 version u32 | 12 directory entries u32 | 16 sequence u64 | 24 points u32 | 28 sizes u32 | 32 cluster id 16
+//
+// directory: topic u32 | partition u16, zero u16 | first offset u64 | next offset u64 | plain bytes u64 | first timestamp u64
+//            | last timestamp u64 | first point u32 | points u32 | chunks u32 | zero u32
+// point: base offset u64 | position u64 | timestamp u64 | plain bytes of the partition before it in this segment u64
+// stored sizes, if the file has whole batches: the same bytes as they are stored, u64 for each directory entry and each point
+
+import { assert } from "../../../base/lib/assert.ts";
+import { getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
+import { crc32 } from "../../../base/lib/checksum.ts";
+import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import { DiskBytes } from "../disk-bytes.ts";
+import { LOG_TUNING } from "../tuning.ts";
+import { FORMAT_VERSION } from "./files.ts";
+import { ENTRY_HEADER_BYTES, type EntryHeader } from "./segment.ts";
+
+const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an index file's magic number "AYDEINDX".
+const MAGIC_HIGH = 0x58_44_4e_49; // "INDX": the second half of an index file's magic number "AYDEINDX".
+const HEADER_BYTES = 48;
+const DIRECTORY_BYTES = 64;
+const POINT_BYTES = 32;
+
+/** Combines a topic id and a partition number into one number, the partition key. */
+export const partitionKey = (topicId: number, partition: number): number =>
+  topicId * PARTITIONS_PER_TOPIC_MAX + partition;
+
+/** The offset range, size and timestamps of one partition's records in one segment. */
+export interface PartitionRange {
+  readonly key: number;
+  readonly firstOffset: number;
+  readonly nextOffset: number;
+  /** Plain bytes of the partition's records in this segment. */
+  readonly bytes: number;
+  /** What they take in the segment before its compression. It differs for whole batches. */
+  readonly stored: DiskBytes;
+  /** Number of chunks (record batches) that the partition has in this segment. */
+  readonly chunks: number;
+  readonly firstTimestampMs: number;
+  readonly lastTimestampMs: number;
+}
+
+/** A point of the sparse index: the log entry that contains `baseOffset`. Scans for this or later offsets start there. */
+export interface IndexPoint {
+  readonly baseOffset: number;
+  /** Byte position in the segment of the log entry to which this entry of the sparse index refers. */
+  readonly position: number;
+  readonly timestampMs: number;
+  /** Plain and stored bytes of the partition's records in this segment before this entry of the sparse index. */
+  readonly bytesBefore: number;
+  readonly storedBefore: DiskBytes;
+}
+
+interface GrowingRange {
+  readonly key: number;
+  readonly firstOffset: number;
+  nextOffset: number;
+  bytes: number;
+  stored: DiskBytes;
+  chunks: number;
+  readonly firstTimestampMs: number;
+  lastTimestampMs: number;
+  readonly points: IndexPoint[];
+}
+
+/** The interface of a segment's sparse offset index, in memory or in a file. */
+export interface SegmentIndex {
+  /** Every partition with records in the segment, in no particular order. */
+  ranges(): Iterable<PartitionRange>;
+  range(key: number): PartitionRange | undefined;
+  /** A partition's last entry in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
+  find(key: number, offset: number): IndexPoint | undefined;
+  /** A partition's first entry in the segment's sparse index after `offset`; undefined if there is none. */
+  findAfter(key: number, offset: number): IndexPoint | undefined;
+  /** A partition's last entry in the segment's sparse index whose time is at most `timestampMs`, or else its first entry. */
+  findTime(key: number, timestampMs: number): IndexPoint | undefined;
+  /** The last sparse index entry of a partition that has at most `bytes` of the partition's plain bytes before it, or else its first entry. */
+  findBytes(key: number, bytes: number): IndexPoint | undefined;
+}
+
+/** The in-memory offset index of a segment, built while the segment is written or scanned. */
+export class GrowingIndex implements SegmentIndex {
+  readonly #ranges = new Map<number, GrowingRange>();
+  readonly #cursor = new CommandCursor();
+  /** Byte positions in the segment of the last damage of any kind, and of the last unreadable log entry; -1 if there is none. */
+  #damagedAt = -1;
+  #unreadableAt = -1;
+  /** Called when a partition gets its first record batch in the segment. */
+  onFirst: (key: number, firstOffset: number) => void = () => undefined;
+  /** Bytes of the segment between two points of a partition. Readers work with any spacing, also with a mix. */
+  spacingBytes: number;
+
+  constructor(spacingBytes = LOG_TUNING.pointSpacingBytes) {
+    this.spacingBytes = spacingBytes;
+  }
+
+  /** Adds the record batches of one log entry to the segment's offset index. Entries must come in log order. */
+  addEntry(
+    bytes: Uint8Array,
+    view: DataView,
+    at: number,
+    header: EntryHeader,
+    position: number,
+  ): void {
+    const commandsStart = at + ENTRY_HEADER_BYTES + header.dataBytes;
+    const cursor = this.#cursor.reset(
+      bytes,
+      view,
+      commandsStart,
+      commandsStart + header.commandBytes,
+    );
+    while (cursor.next())
+      if (cursor.kind === COMMAND.chunk) this.#addChunk(cursor, position, header.timestampMs);
+  }
+
+  #addChunk(chunk: CommandCursor, position: number, timestampMs: number): void {
+    const key = partitionKey(chunk.topicId, chunk.partition);
+    const baseOffset = chunk.chunkBaseOffset;
+    const range = this.#rangeOf(key, baseOffset, timestampMs);
+    const last = range.points.at(-1);
+    const isBehindDamage = last !== undefined && last.position <= this.#damagedAt;
+    if (isBehindDamage && baseOffset > range.nextOffset)
+      this.addLost(key, range.nextOffset, baseOffset, this.#unreadableAt, timestampMs);
+    assert(
+      range.nextOffset === baseOffset,
+      `Partition ${key} continues at ${baseOffset}, not at ${range.nextOffset}`,
+    );
+    if (isBehindDamage || last === undefined || position - last.position >= this.spacingBytes)
+      addPoint(range, position, timestampMs);
+    range.nextOffset = baseOffset + chunk.chunkCount;
+    range.bytes += chunk.chunkPlainBytes;
+    range.stored = new DiskBytes(range.stored.count + chunk.chunkDataBytes);
+    range.chunks += 1;
+    range.lastTimestampMs = timestampMs;
+  }
+
+  #rangeOf(key: number, firstOffset: number, timestampMs: number): GrowingRange {
+    const known = this.#ranges.get(key);
+    if (known !== undefined) return known;
+    const range: GrowingRange = {
+      key,
+      firstOffset,
+      nextOffset: firstOffset,
+      bytes: 0,
+      stored: DiskBytes.NONE,
+      chunks: 0,
+      firstTimestampMs: timestampMs,
+      lastTimestampMs: timestampMs,
+      points: [],
+    };
+    this.#ranges.set(key, range);
+    this.onFirst(key, firstOffset);
+    return range;
+  }
+
+  /**
+   * Notes a damaged position in the segment. After it, each partition gets a new sparse index entry, so that a read that reaches
+   * the damage knows where to continue.
+   * @param isUnreadable Whether entries are lost there, so that partitions may continue at later offsets. Otherwise only
+   *   records are damaged.
+   */
+  addDamage(position: number, isUnreadable: boolean): void {
+    this.#damagedAt = position;
+    if (isUnreadable) this.#unreadableAt = position;
+  }
+
+  /** Adds offsets whose records are lost to the sparse index. They point to `position`, which has no readable log entry, so reading them fails. */
+  addLost(key: number, from: number, to: number, position: number, timestampMs: number): void {
+    const range = this.#rangeOf(key, from, timestampMs);
+    assert(
+      range.nextOffset === from && to > from,
+      `Lost offsets of partition ${key} must follow its last one`,
+    );
+    addPoint(range, position, timestampMs);
+    range.nextOffset = to;
+    // Count the lost offsets as one record batch. Otherwise compaction would consider the range empty, and drop it before retention deletes it.
+    range.chunks += 1;
+  }
+
+  /**
+   * Removes a truncated log entry from the segment's offset index. All later entries must be removed too, in any order.
+   * Timestamps are not corrected: if a partition's records seem newer than they are, retention only keeps them longer.
+   */
+  removeEntry(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
+    const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
+    const cursor = this.#cursor.reset(bytes, view, start, start + header.commandBytes);
+    while (cursor.next()) {
+      if (cursor.kind !== COMMAND.chunk) continue;
+      const key = partitionKey(cursor.topicId, cursor.partition);
+      const range = this.#ranges.get(key);
+      if (range === undefined) continue;
+      range.nextOffset = Math.min(range.nextOffset, cursor.chunkBaseOffset);
+      range.bytes -= cursor.chunkPlainBytes;
+      range.stored = new DiskBytes(range.stored.count - cursor.chunkDataBytes);
+      range.chunks -= 1;
+      while ((range.points.at(-1)?.baseOffset ?? -1) >= range.nextOffset) range.points.pop();
+      if (range.points.length === 0) this.#ranges.delete(key);
+    }
+  }
+
+  ranges(): Iterable<PartitionRange> {
+    return this.#ranges.values();
+  }
+
+  range(key: number): PartitionRange | undefined {
+    return this.#ranges.get(key);
+  }
+
+  find(key: number, offset: number): IndexPoint | undefined {
+    return lastPoint(this.#ranges.get(key)?.points, (point) => point.baseOffset <= offset);
+  }
+
+  findAfter(key: number, offset: number): IndexPoint | undefined {
+    return this.#ranges.get(key)?.points.find((point) => point.baseOffset > offset);
+  }
+
+  findTime(key: number, timestampMs: number): IndexPoint | undefined {
+    return lastPoint(this.#ranges.get(key)?.points, (point) => point.timestampMs <= timestampMs);
+  }
+
+  findBytes(key: number, bytes: number): IndexPoint | undefined {
+    return lastPoint(this.#ranges.get(key)?.points, (point) => point.bytesBefore <= bytes);
+  }
+
+  /** Encodes the segment's offset index as the contents of an `.index` file. */
+  encode(sequence: number, clusterId: string): Uint8Array {
+    const ranges = [...this.#ranges.values()].sort((left, right) => left.key - right.key);
+    const points = ranges.reduce((sum, range) => sum + range.points.length, 0);
+    const sizes = storedSizesOf(ranges);
+    const bytes = new Uint8Array(
+      HEADER_BYTES + ranges.length * DIRECTORY_BYTES + points * POINT_BYTES + 8 * sizes.length + 4,
+    );
+    const view = viewOf(bytes);
+    view.setUint32(0, MAGIC_LOW, true);
+    view.setUint32(4, MAGIC_HIGH, true);
+    view.setUint32(8, FORMAT_VERSION, true);
+    view.setUint32(12, ranges.length, true);
+    putU64(view, 16, sequence);
+    view.setUint32(24, points, true);
+    view.setUint32(28, sizes.length, true);
+    bytes.set(Uint8Array.fromHex(clusterId), 32);
+    let at = HEADER_BYTES;
+    let firstPoint = 0;
+    for (const range of ranges) {
+      view.setUint32(at, Math.floor(range.key / PARTITIONS_PER_TOPIC_MAX), true);
+      view.setUint32(at + 4, range.key % PARTITIONS_PER_TOPIC_MAX, true);
+      putU64(view, at + 8, range.firstOffset);
+      putU64(view, at + 16, range.nextOffset);
+      putU64(view, at + 24, range.bytes);
+      putU64(view, at + 32, range.firstTimestampMs);
+      putU64(view, at + 40, range.lastTimestampMs);
+      view.setUint32(at + 48, firstPoint, true);
+      view.setUint32(at + 52, range.points.length, true);
+      view.setUint32(at + 56, range.chunks, true);
+      firstPoint += range.points.length;
+      at += DIRECTORY_BYTES;
+    }
+    for (const range of ranges) {
+      for (const point of range.points) {
+        putU64(view, at, point.baseOffset);
+        putU64(view, at + 8, point.position);
+        putU64(view, at + 16, point.timestampMs);
+        putU64(view, at + 24, point.bytesBefore);
+        at += POINT_BYTES;
+      }
+    }
+    for (const { count } of sizes) {
+      putU64(view, at, count);
+      at += 8;
+    }
+    view.setUint32(at, crc32(bytes.subarray(0, at)), true);
+    return bytes;
+  }
+}
+
+function addPoint(range: GrowingRange, position: number, timestampMs: number): void {
+  const { nextOffset: baseOffset, bytes: bytesBefore, stored: storedBefore } = range;
+  range.points.push({ baseOffset, position, timestampMs, bytesBefore, storedBefore });
+}
+
+/** None if all equal the plain ones, so that a file without whole batches has the index that every release reads. */
+function storedSizesOf(ranges: readonly GrowingRange[]): readonly DiskBytes[] {
+  const points = ranges.flatMap((range) => range.points);
+  const isPlain =
+    ranges.every(({ bytes, stored }) => bytes === stored.count) &&
+    points.every(({ bytesBefore, storedBefore }) => bytesBefore === storedBefore.count);
+  return isPlain
+    ? []
+    : [...ranges.map(({ stored }) => stored), ...points.map(({ storedBefore }) => storedBefore)];
+}
+
+function lastPoint(
+  points: readonly IndexPoint[] | undefined,
+  isBefore: (point: IndexPoint) => boolean,
+): IndexPoint | undefined {
+  if (points === undefined) return undefined;
+  let low = 0;
+  let high = points.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBefore(points[middle] as IndexPoint)) low = middle + 1;
+    else high = middle;
+  }
+  return points[Math.max(0, low - 1)];
+}
+
+/** The offset index of a sealed segment, read in place: `bytes` is usually a memory-mapped file. */
+export class IndexFile implements SegmentIndex {
+  readonly #view: DataView;
+  readonly #entries: number;
+  readonly #pointsStart: number;
+  /** 0 if the file has no stored sizes. */
+  readonly #sizesStart: number;
+
+  private constructor(view: DataView, entries: number) {
+    this.#view = view;
+    this.#entries = entries;
+    this.#pointsStart = HEADER_BYTES + entries * DIRECTORY_BYTES;
+    const pointsEnd = this.#pointsStart + view.getUint32(24, true) * POINT_BYTES;
+    this.#sizesStart = view.getUint32(28, true) === 0 ? 0 : pointsEnd;
+  }
+
+  /** Opens and verifies an index file; undefined if it is damaged or belongs to another segment. */
+  static open(bytes: Uint8Array, sequence: number, clusterId: string): IndexFile | undefined {
+    const view = viewOf(bytes);
+    if (
+      bytes.length < HEADER_BYTES + 4 ||
+      view.getUint32(0, true) !== MAGIC_LOW ||
+      view.getUint32(4, true) !== MAGIC_HIGH
+    ) {
+      return undefined;
+    }
+    const entries = view.getUint32(12, true);
+    const [points, sizes] = [view.getUint32(24, true), view.getUint32(28, true)];
+    const end = HEADER_BYTES + entries * DIRECTORY_BYTES + points * POINT_BYTES + 8 * sizes;
+    const isWhole =
+      view.getUint32(8, true) === FORMAT_VERSION &&
+      (sizes === 0 || sizes === entries + points) &&
+      bytes.length === end + 4 &&
+      view.getUint32(end, true) === crc32(bytes.subarray(0, end)) &&
+      getU64(view, 16) === sequence &&
+      bytes.subarray(32, 48).toHex() === clusterId;
+    return isWhole ? new IndexFile(view, entries) : undefined;
+  }
+
+  *ranges(): Iterable<PartitionRange> {
+    for (let i = 0; i < this.#entries; i++) yield this.#rangeAt(HEADER_BYTES + i * DIRECTORY_BYTES);
+  }
+
+  range(key: number): PartitionRange | undefined {
+    const at = this.#directoryAt(key);
+    return at < 0 ? undefined : this.#rangeAt(at);
+  }
+
+  find(key: number, offset: number): IndexPoint | undefined {
+    return this.#lastPoint(key, 0, offset);
+  }
+
+  findAfter(key: number, offset: number): IndexPoint | undefined {
+    const directory = this.#directoryAt(key);
+    if (directory < 0) return undefined;
+    const first = this.#view.getUint32(directory + 48, true);
+    const end = first + this.#view.getUint32(directory + 52, true);
+    const at = this.#behind(first, end, 0, offset);
+    return at < end ? this.#pointAt(at) : undefined;
+  }
+
+  findTime(key: number, timestampMs: number): IndexPoint | undefined {
+    return this.#lastPoint(key, 16, timestampMs);
+  }
+
+  findBytes(key: number, bytes: number): IndexPoint | undefined {
+    return this.#lastPoint(key, 24, bytes);
+  }
+
+  #rangeAt(at: number): PartitionRange {
+    const view = this.#view;
+    return {
+      key: partitionKey(view.getUint32(at, true), view.getUint16(at + 4, true)),
+      firstOffset: getU64(view, at + 8),
+      nextOffset: getU64(view, at + 16),
+      bytes: getU64(view, at + 24),
+      stored: this.#stored((at - HEADER_BYTES) / DIRECTORY_BYTES, at + 24),
+      chunks: view.getUint32(at + 56, true),
+      firstTimestampMs: getU64(view, at + 32),
+      lastTimestampMs: getU64(view, at + 40),
+    };
+  }
+
+  #directoryAt(key: number): number {
+    let low = 0;
+    let high = this.#entries;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const at = HEADER_BYTES + middle * DIRECTORY_BYTES;
+      if (partitionKey(this.#view.getUint32(at, true), this.#view.getUint16(at + 4, true)) < key)
+        low = middle + 1;
+      else high = middle;
+    }
+    const at = HEADER_BYTES + low * DIRECTORY_BYTES;
+    return low < this.#entries &&
+      partitionKey(this.#view.getUint32(at, true), this.#view.getUint16(at + 4, true)) === key
+      ? at
+      : -1;
+  }
+
+  /** A partition's last entry in the sparse index whose 64-bit field `field` is at most `wanted`, or else its first entry. */
+  #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
+    const directory = this.#directoryAt(key);
+    if (directory < 0) return undefined;
+    const first = this.#view.getUint32(directory + 48, true);
+    const end = first + this.#view.getUint32(directory + 52, true);
+    return this.#pointAt(Math.max(first, this.#behind(first, end, field, wanted) - 1));
+  }
+
+  /** Binary search in the sparse index: the first entry in `[first, end)` whose 64-bit field `field` is above `wanted`, or else `end`. */
+  #behind(first: number, end: number, field: number, wanted: number): number {
+    let low = first;
+    let high = end;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (getU64(this.#view, this.#pointsStart + middle * POINT_BYTES + field) <= wanted)
+        low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #pointAt(point: number): IndexPoint {
+    const view = this.#view;
+    const at = this.#pointsStart + point * POINT_BYTES;
+    return {
+      baseOffset: getU64(view, at),
+      position: getU64(view, at + 8),
+      timestampMs: getU64(view, at + 16),
+      bytesBefore: getU64(view, at + 24),
+      storedBefore: this.#stored(this.#entries + point, at + 24),
+    };
+  }
+
+  /** The stored size with a number, or the plain one at a position if there are none. */
+  #stored(number: number, plainAt: number): DiskBytes {
+    const at = this.#sizesStart === 0 ? plainAt : this.#sizesStart + 8 * number;
+    return new DiskBytes(getU64(this.#view, at));
+  }
+}
+
+/** Rewrites the index of a segment or archive that was copied into another cluster's data directory; undefined if the index is damaged. */
+export function renamedIndex(
+  index: Uint8Array,
+  oldSequence: number,
+  oldClusterId: string,
+  sequence: number,
+  clusterId: string,
+): Uint8Array | undefined {
+  if (IndexFile.open(index, oldSequence, oldClusterId) === undefined) return undefined;
+  const bytes = index.slice();
+  const view = viewOf(bytes);
+  putU64(view, 16, sequence);
+  bytes.set(Uint8Array.fromHex(clusterId), 32);
+  const end = bytes.length - 4;
+  view.setUint32(end, crc32(bytes.subarray(0, end)), true);
+  return bytes;
+}

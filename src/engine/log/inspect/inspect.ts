@@ -1,0 +1,336 @@
+// Reports the contents of a data directory, for `ayder inspect`: reads everything, changes nothing, and continues after
+// damage.
+
+import { recordsIn } from "../../../base/model/holes.ts";
+import { PlainFiles } from "../compression/plain-files.ts";
+import { FileError, type Files, isUnreadable } from "../disk.ts";
+import { scanArchive } from "../format/archive.ts";
+import { extentOf, segmentFiles } from "../format/extents.ts";
+import { fileName, parseFileName } from "../format/files.ts";
+import { endOf, type Manifest, manifestOf, missingFiles } from "../format/manifest.ts";
+import {
+  decodeChecked,
+  MANIFEST_FILE,
+  META_FILE,
+  type Meta,
+  readState,
+  readWhole,
+  STATE_FILE,
+} from "../format/metadata.ts";
+import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
+import {
+  CHAIN_START,
+  type ChainEnd,
+  ENTRY_HEADER_BYTES,
+  SEGMENT_DATA_START,
+} from "../format/segment.ts";
+import { findMarks, isZeroFrom, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
+import { chainBefore, openArchive } from "../live-segment.ts";
+import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
+import type { RecordRange } from "../repair/packed-tally.ts";
+import { withFiller } from "../repair/salvage.ts";
+import { verifyBase } from "../state/state-file.ts";
+import { type TopicReport, TopicTally } from "./topics.ts";
+import { startProblems } from "./trial-start.ts";
+
+/** What `ayder inspect` found in one segment file. */
+export interface SegmentReport {
+  readonly name: string;
+  /** State of the segment: `sealed`, `open`, `prepared`, `half-prepared`, `replaced` or `unreadable`. */
+  readonly state: string;
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  readonly entries: number;
+  readonly records: number;
+  readonly validBytes: number;
+  /** The highest log index that a write frame (header of one disk write) in the segment reports as durable. */
+  readonly syncedIndex: number;
+  readonly fault: string | undefined;
+}
+
+/** What `ayder inspect` found in one archive file. */
+export interface ArchiveReport {
+  readonly name: string;
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  readonly chunks: number;
+  readonly records: number;
+  readonly validBytes: number;
+  readonly fault: string | undefined;
+}
+
+interface CompressedReport {
+  readonly name: string;
+  readonly plainBytes: number;
+  readonly diskBytes: number;
+}
+
+/** What `ayder inspect` found in a data directory. */
+export interface DirectoryReport {
+  readonly nodeId: string | undefined;
+  readonly clusterId: string | undefined;
+  readonly problems: readonly string[];
+  readonly segments: readonly SegmentReport[];
+  readonly archives: readonly ArchiveReport[];
+  /** The segments and archives that are compressed, with their sizes before and after that. */
+  readonly compressed: readonly CompressedReport[];
+  readonly topics: readonly TopicReport[];
+  /** The records that are in the bucket. */
+  readonly packed: readonly RecordRange[];
+  /** Index of the last compacted log entry. The log has every later entry. */
+  readonly compactedIndex: number;
+  /** Live and dead bytes in sealed segments and archives, judged by the partitions' start offsets in the state snapshots on disk. */
+  readonly liveBytes: number;
+  readonly deadBytes: number;
+  /** Whether any synced data in the data directory is damaged or missing. */
+  readonly isDamaged: boolean;
+}
+
+/** Whether a directory contains any file that an Ayder node writes. */
+export const isOfNode = (files: Files): boolean =>
+  files
+    .list()
+    .some(
+      (name) =>
+        name === META_FILE ||
+        name === MANIFEST_FILE ||
+        name === STATE_FILE ||
+        parseFileName(name) !== undefined,
+    );
+
+/** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. */
+export function inspectLog(directory: Files): DirectoryReport {
+  const files = PlainFiles.of(directory);
+  const problems: string[] = [];
+  const checked = (name: string): unknown => {
+    const bytes = readWhole(files, name);
+    const value = bytes && decodeChecked(bytes);
+    if (value === undefined)
+      problems.push(`${name} is ${bytes === undefined ? "missing" : "damaged"}`);
+    return value;
+  };
+  const meta = checked(META_FILE) as Meta | undefined;
+  const manifest = checked(MANIFEST_FILE) === undefined ? undefined : manifestOf(files);
+  const stateBytes = readWhole(files, STATE_FILE);
+  const state = stateBytes && readState(stateBytes)?.state;
+  if (state === undefined) problems.push(`${STATE_FILE} is missing or damaged`);
+  const absent = (manifest?.segments ?? [])
+    .map(({ sequence }) => fileName(sequence, "log"))
+    .filter((name) => files.size(name) === undefined);
+  for (const name of manifest === undefined ? [] : [...absent, ...missingFiles(files, manifest)])
+    problems.push(`${name} is missing, although the manifest lists it`);
+  if (manifest !== undefined) problems.push(...damagedTables(files, manifest));
+  if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);
+
+  const topics = new TopicTally();
+  if (manifest !== undefined) topics.readState(files, manifest);
+  const floorOf = topics.floors();
+  const { segments, chain, syncedIndex } = segmentsOf(files, manifest, topics, problems);
+  const archives = archivesOf(files, manifest, meta?.clusterId ?? "");
+  for (const { name, fault } of archives)
+    if (fault !== undefined) problems.push(`${name}: ${fault}`);
+  const compressed = compressedOf(files, [...segments, ...archives], problems);
+  const durableIndex = Math.max(syncedIndex, state?.commitIndex ?? 0);
+  if (chain.index < durableIndex)
+    problems.push(`the log ends at index ${chain.index}, but index ${durableIndex} was durable`);
+  // A start stops at its first problem, and would only repeat one of those above.
+  if (problems.length === 0) problems.push(...startProblems(files));
+  return {
+    nodeId: meta?.nodeId,
+    clusterId: meta?.clusterId,
+    problems,
+    segments,
+    archives,
+    compressed,
+    topics: topics.report(),
+    packed: topics.packed.ranges(),
+    compactedIndex: manifest?.compacted?.index ?? 0,
+    ...sharesOf(files, manifest, meta?.clusterId ?? "", floorOf),
+    isDamaged: problems.length > 0,
+  };
+}
+
+/** Describes those of the files that are compressed, and adds damage outside their entries to `problems`. */
+function compressedOf(
+  files: PlainFiles,
+  found: readonly { readonly name: string; readonly validBytes: number }[],
+  problems: string[],
+): readonly CompressedReport[] {
+  return found.flatMap(({ name, validBytes }) => {
+    const diskBytes = files.compressedBytes(name);
+    try {
+      files.verifyRest(name, validBytes);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      problems.push(error.message);
+    }
+    return diskBytes === undefined ? [] : { name, plainBytes: files.size(name) ?? 0, diskBytes };
+  });
+}
+
+/** Reads all segments in log order, and adds what is wrong with them to `problems`. */
+function segmentsOf(
+  files: Files,
+  manifest: Manifest | undefined,
+  topics: TopicTally,
+  problems: string[],
+): {
+  readonly segments: readonly SegmentReport[];
+  /** The last entry of the log. */
+  readonly chain: ChainEnd;
+  /** The highest log index that a write frame (header of one disk write) of any segment reports as durable. */
+  readonly syncedIndex: number;
+} {
+  const segments: SegmentReport[] = [];
+  const readable = withFiller(files);
+  let chain = CHAIN_START;
+  let syncedIndex = 0;
+  const { sealed: listed, replaced, open } = segmentFiles(files, manifest);
+  for (const file of [...listed, ...replaced, ...open]) {
+    const { name, sealed } = file;
+    const header = readSegmentHeader(readable, name);
+    const empty = {
+      name,
+      firstIndex: 0,
+      lastIndex: 0,
+      entries: 0,
+      records: 0,
+      validBytes: 0,
+      syncedIndex: 0,
+    };
+    const size = files.size(name) ?? 0;
+    if (replaced.includes(file)) {
+      // Another file has replaced this segment, so damage in it does not matter. The next start moves it to `quarantine/`.
+      segments.push({ ...empty, state: "replaced", fault: undefined });
+      continue;
+    }
+    const isBlank = size === 0 || (header === "empty" && isZeroFrom(files, name, 0, size));
+    if (isBlank && sealed === undefined) {
+      // The segment is being preallocated, or its preallocation was interrupted and the next start deletes it.
+      segments.push({ ...empty, state: "half-prepared", fault: undefined });
+      continue;
+    }
+    if (typeof header === "string") {
+      segments.push({ ...empty, state: "unreadable", fault: header });
+      problems.push(`${name}: ${header}`);
+      continue;
+    }
+    const { end, missingBytes } = extentOf(readable, file, open);
+    if (sealed === undefined && missingBytes > 0)
+      problems.push(`${name} has ${size} bytes, but was created with ${header.fileBytes}`);
+    let records = 0;
+    const compacted = manifest?.compacted ?? CHAIN_START;
+    if (
+      chain.index < compacted.index &&
+      (sealed === undefined || sealed.firstIndex > compacted.index)
+    )
+      chain = compacted;
+    if (sealed !== undefined) chain = chainBefore(sealed, chain);
+    const scan = { salt: header.salt, from: SEGMENT_DATA_START, end, chain };
+    const result = scanSegment(readable, name, scan, (bytes, view, at, entry, position) => {
+      records += entry.recordCount;
+      topics.visit(bytes, view, at, entry, position);
+    });
+    const later =
+      result.fault === undefined
+        ? 0
+        : findMarks(readable, { ...scan, name, from: result.position }).syncedIndex;
+    syncedIndex = Math.max(syncedIndex, result.syncedIndex, later);
+    segments.push({
+      name,
+      state:
+        sealed !== undefined
+          ? "sealed"
+          : result.entries === 0 && result.fault === undefined
+            ? "prepared"
+            : "open",
+      firstIndex: result.firstIndex,
+      lastIndex: result.chain.index,
+      entries: result.entries,
+      records,
+      validBytes: result.position,
+      syncedIndex: Math.max(result.syncedIndex, later),
+      fault: result.fault,
+    });
+    if (sealed !== undefined && result.chain.index !== sealed.lastIndex) {
+      problems.push(
+        `${name} ends at index ${result.chain.index}, the manifest says ${sealed.lastIndex}`,
+      );
+      chain = endOf(sealed);
+    } else {
+      chain = result.chain;
+    }
+  }
+  return { segments, chain, syncedIndex };
+}
+
+/** Describes the damage to the full and incremental state snapshots, from which the node loads its state at startup. */
+function damagedTables(files: Files, { segments, base }: Manifest): readonly string[] {
+  const names = segments
+    .filter(({ isDerived, lastIndex }) => isDerived && lastIndex > (base?.lastIndex ?? 0))
+    .map(({ sequence }) => fileName(sequence, "delta"));
+  if (base !== null) names.unshift(fileName(base.sequence, "base"));
+  return names.flatMap((name) => {
+    try {
+      verifyBase(files, name);
+      return [];
+    } catch (error) {
+      if (!(error instanceof FileError)) throw error;
+      return [error.message];
+    }
+  });
+}
+
+function archivesOf(
+  files: Files,
+  manifest: Manifest | undefined,
+  clusterId: string,
+): readonly ArchiveReport[] {
+  return (manifest?.archives ?? []).map(({ sequence, firstIndex, lastIndex, validBytes }) => {
+    let chunks = 0;
+    let records = 0;
+    let fault: string | undefined;
+    try {
+      scanArchive(files, { sequence, validBytes, clusterId }, (bytes, _view, at, header) => {
+        const start = at + ENTRY_HEADER_BYTES;
+        chunks += 1;
+        const { dataBytes, recordCount: count, timestampMs } = header;
+        const end = start + dataBytes;
+        records += recordsIn({ bytes, start, end, baseOffset: 0, count, timestampMs });
+      });
+    } catch (error) {
+      if (!(error instanceof FileError)) throw error;
+      fault = error.message;
+    }
+    const name = fileName(sequence, "archive");
+    return { name, firstIndex, lastIndex, chunks, records, validBytes, fault };
+  });
+}
+
+/** Sums the live and dead bytes in sealed segments and archives. A file without a readable index counts as live. */
+function sharesOf(
+  files: Files,
+  manifest: Manifest | undefined,
+  clusterId: string,
+  floorOf: ((key: number) => number) | undefined,
+): { readonly liveBytes: number; readonly deadBytes: number } {
+  let live = 0;
+  let total = 0;
+  const derived = (manifest?.segments ?? []).filter(({ isDerived }) => isDerived);
+  for (const { sequence, validBytes } of [...derived, ...(manifest?.archives ?? [])]) {
+    const bytes = files.map(fileName(sequence, "index"));
+    const index = bytes && IndexFile.open(bytes, sequence, clusterId);
+    const share = index && floorOf && shareIn(index, sequence, validBytes, floorOf);
+    live += Math.min(validBytes, share?.keptBytes ?? validBytes);
+    total += validBytes;
+  }
+  return { liveBytes: live, deadBytes: total - live };
+}
+
+const shareIn = (
+  index: SegmentIndex,
+  sequence: number,
+  validBytes: number,
+  floorOf: (key: number) => number,
+): LiveShare =>
+  shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf);

@@ -1,0 +1,171 @@
+// Scans a part of the log for the record batches of all partitions, for retention, searches by time and packs.
+
+import { assert } from "../../../base/lib/assert.ts";
+import { viewOf } from "../../../base/lib/bytes.ts";
+import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import { partitionKey } from "../format/offset-index.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  type EntryHeader,
+  FRAME_BYTES,
+  isFrameAt,
+  newEntryHeader,
+  readEntryHeader,
+  verifyEntry,
+} from "../format/segment.ts";
+import type { LiveSegment } from "../live-segment.ts";
+import type { LogTuning } from "../tuning.ts";
+import type { SegmentFiles } from "./segment-files.ts";
+import type { TailBuffer } from "./tail-buffer.ts";
+
+/**
+ * Callback for each record batch of a log scan: records of one partition (`key`) in `bytes[start, end)`, valid during the
+ * call. Returns false to stop. It must stop after the newest committed batch at the latest, because later parts of the log
+ * may still be being written. The scan does not compare the records with their `checksum`.
+ * @param batchBytes If they are a whole batch, the size of its opened records; otherwise 0.
+ */
+export type ChunkVisitor = (
+  key: number,
+  baseOffset: number,
+  count: number,
+  timestampMs: number,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  entry: EntryHeader,
+  checksum: number,
+  batchBytes: number,
+) => boolean;
+
+/** Visits the record batches of the log, from memory or from the disk. */
+export class ChunkScan {
+  readonly #files: SegmentFiles;
+  readonly #tail: TailBuffer;
+  readonly #tuning: LogTuning;
+  readonly #header = newEntryHeader();
+  readonly #commands = new CommandCursor();
+
+  constructor(files: SegmentFiles, tail: TailBuffer, tuning: LogTuning) {
+    this.#files = files;
+    this.#tail = tail;
+    this.#tuning = tuning;
+  }
+
+  /**
+   * Calls `visit` for the record batches of all partitions, from a log entry on, until the visitor stops or about
+   * `bytesMax` bytes were read. Always completes an entry. Returns the position where it stopped, or a promise if it had
+   * to read from the disk. The promise rejects if the file cannot be read or is damaged.
+   */
+  visit(
+    segment: LiveSegment,
+    position: number,
+    bytesMax: number,
+    visit: ChunkVisitor,
+  ): number | Promise<number> {
+    if (!this.#tail.find(segment.sequence, position))
+      return this.#visitPiece(segment, position, visit);
+    const slab = this.#tail.foundSlab;
+    assert(slab !== undefined, "A successful find must return a slab");
+    const start = this.#tail.foundAt;
+    const end = Math.min(this.#tail.foundEnd, start + segment.position - position);
+    const from = position - start;
+    const { bytes, view } = slab;
+    const stop = Math.min(end, start + bytesMax);
+    const stretch = { segment, bytes, view, start, end, stop, from };
+    const reached = this.#visitBytes(stretch, visit, false);
+    this.#files.walkedBytes += reached - start;
+    return from + reached;
+  }
+
+  async #visitPiece(segment: LiveSegment, position: number, visit: ChunkVisitor): Promise<number> {
+    const files = this.#files;
+    const open = files.acquire(segment);
+    const left = segment.position - position;
+    try {
+      for (let wanted = this.#tuning.readPieceBytes; ; ) {
+        const length = Math.min(wanted, left);
+        const piece = files.buffers.take(length);
+        try {
+          const count = await files.read(open, position, piece, length);
+          if (count < 0) files.damaged(segment, position, "the disk cannot read it");
+          const bytes = piece.subarray(0, count);
+          const view = viewOf(bytes);
+          const stretch = {
+            segment,
+            bytes,
+            view,
+            start: 0,
+            end: count,
+            stop: count,
+            from: position,
+          };
+          const walked = this.#visitBytes(stretch, visit, true);
+          files.walkedBytes += walked;
+          if (walked > 0) return position + walked;
+          // The buffer does not contain a whole log entry: read again, with the size from the entry's header.
+          const need = count >= 4 ? view.getUint32(0, true) : 0;
+          if (need <= wanted || need > left) files.damaged(segment, position, "no valid entry");
+          wanted = need;
+        } finally {
+          // The read buffer can be reused at once, because the `visit` callback keeps no reference to it.
+          files.buffers.giveBack(piece);
+        }
+      }
+    } finally {
+      files.release(open);
+    }
+  }
+
+  /** Visits the record batches of all log entries that begin before `stop` and are completely in `bytes`. Returns where it stopped. */
+  #visitBytes(
+    stretch: {
+      readonly segment: LiveSegment;
+      readonly bytes: Uint8Array;
+      readonly view: DataView;
+      readonly start: number;
+      readonly end: number;
+      readonly stop: number;
+      /** Position of `bytes[0]` in the segment or archive file. */
+      readonly from: number;
+    },
+    visit: ChunkVisitor,
+    isFromDisk: boolean,
+  ): number {
+    const { segment, bytes, view, start, end, stop, from } = stretch;
+    const header = this.#header;
+    const commands = this.#commands;
+    let at = start;
+    let isWanted = true;
+    while (at < stop && isWanted) {
+      if (at + FRAME_BYTES > end) return at;
+      if (isFrameAt(view, at)) {
+        at += FRAME_BYTES;
+        continue;
+      }
+      if (!readEntryHeader(view, at, header))
+        this.#files.damaged(segment, from + at, "no valid entry header");
+      if (at + header.bytes > end) return at;
+      if (isFromDisk && !verifyEntry(bytes, at, header))
+        this.#files.damaged(
+          segment,
+          from + at,
+          `entry ${header.index} has a checksum that does not match`,
+        );
+      let data = at + ENTRY_HEADER_BYTES;
+      const commandsStart = data + header.dataBytes;
+      commands.reset(bytes, view, commandsStart, commandsStart + header.commandBytes);
+      while (commands.next()) {
+        if (commands.kind !== COMMAND.chunk) continue;
+        const chunkStart = data;
+        data += commands.chunkDataBytes;
+        const key = partitionKey(commands.topicId, commands.partition);
+        const { chunkBaseOffset: base, chunkCount: count, chunkChecksum: sum } = commands;
+        const { timestampMs: ms } = header;
+        const { chunkBatchBytes: batch } = commands;
+        isWanted = visit(key, base, count, ms, bytes, chunkStart, data, header, sum, batch);
+      }
+      at += header.bytes;
+    }
+    return at;
+  }
+}

@@ -1,0 +1,334 @@
+// Says what can be freed, and chooses the files and records for the rewriter. Files without live records are removed, and files
+// with few are rewritten. There is one task at a time, in small steps, so that a sync of the log waits for one step at most.
+// Only files that the full state snapshot covers are touched, and none that the register of holds keeps.
+
+import { assert } from "../../../base/lib/assert.ts";
+import type { KeyCompactor } from "../compaction/key-compactor.ts";
+import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
+import { SPILL_FILE } from "../compaction/key-spill.ts";
+import { DiskBytes } from "../disk-bytes.ts";
+import { isReleased, type LogHolds } from "../holds.ts";
+import type { ArchivePlan, JobResult } from "../jobs.ts";
+import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
+import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
+import { NoRoom } from "../upkeep/space.ts";
+import { sourceOf } from "./archive-jobs.ts";
+import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
+import { Purge } from "./purge.ts";
+import type { LogParts, Rewriter } from "./rewriter.ts";
+
+interface ReclaimOptions extends LogParts {
+  readonly keys: KeyCompactor;
+  readonly holds: LogHolds;
+  readonly rewriter: Rewriter;
+}
+
+/** The two sizes of a file. */
+export interface Sizes {
+  readonly plainBytes: number;
+  readonly disk: DiskBytes;
+}
+
+/** Reclaims the disk space of one log's deleted records. */
+export class Reclaimer {
+  /** The plain bytes of sealed files that are live and dead, as of the last look. */
+  readonly probe = { liveBytes: 0, deadBytes: 0 };
+  /** About what the files that are worth a rewrite now will free. */
+  reclaimable = DiskBytes.NONE;
+  /** Whether it wants a newer full state snapshot: it can only reclaim segments that the snapshot covers. */
+  wantsBase = false;
+  readonly purge: Purge;
+  readonly lane: Lane;
+  readonly #options: ReclaimOptions;
+  readonly #shares: LiveShares;
+  /** A pass of compaction by key. It takes turns with other tasks, file by file. */
+  #pass: KeySteps | undefined;
+  #passMs = Number.NEGATIVE_INFINITY;
+  /** Whether the pass has begun its temporary file. */
+  #hasSpill = false;
+  #isHurried = false;
+  /** Plain size of the files that are worth a rewrite. */
+  #waitingBytes = 0;
+  #nowMs = Number.POSITIVE_INFINITY;
+  /** Version stamp of the log when the last look found nothing to do. */
+  #settled = "";
+
+  constructor(options: ReclaimOptions) {
+    const { jobs, keys, tuning } = options;
+    this.#options = options;
+    this.purge = new Purge(options);
+    this.lane = new Lane(
+      jobs,
+      () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
+    );
+    this.#shares = new LiveShares(tuning.rangesPerStepMax);
+  }
+
+  /** Turns off the throttle until there is no more disk space to reclaim. */
+  hurry(): void {
+    this.#options.keys.hurry();
+    this.#options.rewriter.wake();
+    this.#isHurried = true;
+    this.#settled = "";
+    this.#passMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Whether at most half of a file is live, so that each byte of a rewrite frees one. */
+  isSparse(file: LiveSegment): boolean {
+    return 2 * this.#shares.of(file).keptBytes <= file.position;
+  }
+
+  /** The sizes that reclaiming will leave of a file that nobody holds, with these start offsets. */
+  resting(file: LiveSegment, floorOf: Floors["floorOf"]): Sizes {
+    const { keptBytes } = shareOf(file, floorOf);
+    const plainBytes = this.#isWorthIt(file, keptBytes) ? keptBytes : file.position;
+    return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
+  }
+
+  #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
+    const { space, tuning } = this.#options;
+    const deadBytes = file.position - keptBytes;
+    // The dead records may be the ones that did not shrink. A full disk tries that too.
+    const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
+    return Math.max(deadBytes / file.position, shareAtMost) >= deadShareMin(space, tuning);
+  }
+
+  #gainOf(file: LiveSegment): DiskBytes {
+    return diskBytesOf(file).times(1 - this.#shares.of(file).keptBytes / file.position);
+  }
+
+  /** Takes the next step, if one is due. @param rival What other work would free that waits for this lane on a short disk. */
+  step(nowMs: number, floors: Floors, rival: DiskBytes): void {
+    const { keys, rewriter, segmentBytes, space, tuning } = this.#options;
+    const { lane } = this;
+    // The rate grows with the amount of space that waits to be reclaimed.
+    const haste = space.isShort ? Infinity : 1 + (2 * this.#waitingBytes) / segmentBytes;
+    const rate = tuning.reclaimBytesPerSecond * Math.min(tuning.reclaimHasteMax, haste);
+    const earned = (rate * Math.max(0, nowMs - this.#nowMs)) / 1000;
+    // Cap the unused allowance, so that an idle period does not cause a long burst.
+    lane.allowance = Math.min(
+      lane.allowance + earned,
+      Math.max(tuning.reclaimPieceBytes, rate / 4),
+    );
+    this.#nowMs = nowMs;
+    keys.tick(nowMs, space.usable.minus(space.reserve.times(2)));
+    lane.continue();
+    if (lane.isBusy) return;
+    // The next pass does without the temporary file.
+    if (this.#hasSpill && space.isShort) this.#endPass(true);
+    this.#look(floors, rival);
+    if (lane.isBusy || rival.isPositive) return;
+    const dirty = this.purge.next(floors, this.#baseIndex);
+    if (dirty === "base") this.wantsBase = true;
+    else if (dirty !== undefined && rewriter.mayRewrite(dirty, nowMs))
+      lane.begin(this.#rewrite([dirty], floors, this.purge.noting()));
+    if (lane.isBusy || nowMs < this.#passMs) return;
+    this.#pass ??= keys.due(floors.floorOf);
+    if (this.#pass !== undefined) lane.begin(this.#turnOf(this.#pass));
+  }
+
+  get #baseIndex(): number {
+    return this.#options.manifest.current.base?.lastIndex ?? 0;
+  }
+
+  /** Begins to reclaim files, if some are worth it. */
+  #look(floors: Floors, rival: DiskBytes): void {
+    const { holds, manifest, segments, space, tuning } = this.#options;
+    const sealed = segments.all().filter((file) => file.isDerived);
+    const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version}`;
+    if (!this.#shares.step(sealed, files, floors)) return;
+    const unneededIndex = holds.releasedIndex(true);
+    const spareIndex = Math.max(holds.spareIndex(), space.isFull ? unneededIndex : 0);
+    const free = sealed.filter(
+      (file) => isReleased(file, spareIndex) && !file.isRepairing && file.chain.index > 1,
+    );
+    // No event tells that room has become free, so time counts too.
+    const period = Math.floor(this.#nowMs / (1 + tuning.reclaimAgainMs / 5));
+    const seen = `${this.#shares.seen} ${this.#baseIndex} ${space.isFull} ${free.length} ${rival.count} ${period}`;
+    if (seen === this.#settled) return;
+    // A small gain does not cost a reader its entries, unless the disk is full.
+    const waiting = free.filter((file) =>
+      space.isFull || isReleased(file, unneededIndex) ? this.#isWorthIt(file) : this.isSparse(file),
+    );
+    this.#count(sealed, waiting);
+    const isCovered = (file: LiveSegment): boolean => file.chain.index <= this.#baseIndex;
+    const aboveBase = plainBytesOf(waiting.filter((file) => !isCovered(file)));
+    // Unless space is urgent, a newer state snapshot must free at least its own size.
+    const isUrgent = this.#isHurried || space.isShort;
+    this.wantsBase =
+      aboveBase > 0 && (isUrgent || aboveBase >= (manifest.current.base?.bytes ?? 0));
+    const task = this.#choose(waiting.filter(isCovered), free.filter(isCovered), floors, rival);
+    if (task !== undefined) this.lane.begin(task);
+    else {
+      this.#settled = seen;
+      this.#isHurried &&= this.wantsBase;
+    }
+  }
+
+  #count(sealed: readonly LiveSegment[], waiting: readonly LiveSegment[]): void {
+    const live = sealed.map((file) => Math.min(file.position, this.#shares.of(file).keptBytes));
+    this.probe.liveBytes = live.reduce((sum, bytes) => sum + bytes, 0);
+    this.probe.deadBytes = plainBytesOf(sealed) - this.probe.liveBytes;
+    this.reclaimable = DiskBytes.sum(waiting.map((file) => this.#gainOf(file)));
+    this.#waitingBytes = plainBytesOf(waiting);
+  }
+
+  #choose(
+    waiting: readonly LiveSegment[],
+    free: readonly LiveSegment[],
+    floors: Floors,
+    rival: DiskBytes,
+  ): Task | undefined {
+    const { rewriter, segmentBytes, space, tuning } = this.#options;
+    // The cached size may be stale. Start offsets never decrease, so a fresh result of zero stays true.
+    const dead = waiting.filter(
+      (file) =>
+        this.#shares.of(file).keptBytes === 0 && shareOf(file, floors.floorOf).keptBytes === 0,
+    );
+    if (dead.length > 0) return this.#drop(dead);
+    const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
+    const ready = waiting.filter(mayRewrite);
+    let olds: readonly LiveSegment[] | undefined;
+    if (space.isShort) {
+      let most = rival;
+      for (const file of ready)
+        if (most.isBelow(this.#gainOf(file))) [most, olds] = [this.#gainOf(file), [file]];
+    } else [olds] = this.#runsOf(ready, tuning.reclaimSourcesMax);
+    if (olds === undefined && !rival.isPositive) {
+      const small = free.filter(
+        (file) => file.kind === "archive" && file.position < segmentBytes / 4 && mayRewrite(file),
+      );
+      // No archive makes up more than half of a merge, so a byte is moved a logarithmic number of times.
+      olds = this.#runsOf(small, Infinity).find(
+        (run) =>
+          run.length >= tuning.smallArchivesMin &&
+          2 * Math.max(...run.map(({ position }) => position)) <= plainBytesOf(run),
+      );
+    }
+    return olds && this.#rewrite(olds, floors);
+  }
+
+  /** For each of these files, it and those after it that can become one archive. */
+  *#runsOf(files: readonly LiveSegment[], countMax: number): Generator<LiveSegment[], undefined> {
+    const { rewriter, segments, segmentBytes, tuning } = this.#options;
+    const all = segments.all();
+    let at = 0;
+    for (const [from, first] of files.entries()) {
+      at = all.indexOf(first, at);
+      const run: LiveSegment[] = [];
+      let [keptBytes, memoryBytes] = [0, 0];
+      for (let file = files[from]; file !== undefined; file = files[from + run.length]) {
+        keptBytes += this.#shares.of(file).keptBytes;
+        if (file.isCompressed) memoryBytes += file.position;
+        const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
+        const fits =
+          run.length < countMax &&
+          keptBytes <= segmentBytes &&
+          memoryBytes <= Math.min(segmentBytes, tuning.rewriteMemoryBytes);
+        if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
+        run.push(file);
+      }
+      yield run;
+    }
+  }
+
+  *#drop(dead: readonly LiveSegment[]): Task {
+    yield (then) => this.#options.rewriter.replace(dead, undefined, then);
+  }
+
+  /** Moves the live records of adjacent files to an archive. @param onPurged Set for a step of a purge. It gets the archive. */
+  *#rewrite(
+    olds: readonly LiveSegment[],
+    { floorOf }: Floors,
+    onPurged?: (archive: LiveSegment) => void,
+  ): Task {
+    const { meta, rewriter } = this.#options;
+    rewriter.keep(olds);
+    try {
+      const plans: ArchivePlan[] = [];
+      for (const old of olds) {
+        const live = [...old.index.ranges()].filter(
+          ({ key, nextOffset }) => floorOf(key) < nextOffset,
+        );
+        const floors = Float64Array.from(live.flatMap(({ key }) => [key, floorOf(key)]));
+        const source = sourceOf(old, meta.clusterId);
+        const result = yield {
+          kind: "plan_archive",
+          source,
+          floors,
+          isExact: onPurged !== undefined,
+        };
+        assert(result?.plan !== undefined, "A plan_archive job must return a plan");
+        plans.push(result.plan);
+        this.lane.allowance -= old.position * READ_COST;
+      }
+      const archive = yield* rewriter.rewrite({ olds, plans });
+      this.lane.allowance -= (archive?.position ?? 0) * READ_COST;
+      if (archive !== undefined) onPurged?.(archive);
+    } catch (error) {
+      rewriter.failed(error, olds, this.#nowMs);
+    }
+    rewriter.keep([]);
+  }
+
+  /** Runs a pass of compaction by key until it pauses. If a step fails, the pass is given up. */
+  *#turnOf(pass: KeySteps): Task {
+    const { rewriter, tuning } = this.#options;
+    // A pause lasts until the next step of the reclaimer. With many small files, it would take longer than the work.
+    const endMs = this.#nowMs + tuning.keyLookMs;
+    let olds: readonly LiveSegment[] = [];
+    try {
+      for (let result: JobResult | undefined; ; ) {
+        const { done, value: step } = pass.next(result);
+        if (done === true) this.#endPass(false);
+        if (
+          done === true ||
+          step.kind === "wait" ||
+          (step.kind === "pause" && this.#nowMs >= endMs)
+        )
+          break;
+        if ("file" in step && step.file !== olds[0]) {
+          olds = [step.file];
+          rewriter.keep(olds);
+        }
+        if (step.kind === "rewrite") yield* this.#sift(step);
+        else if (step.kind !== "pause") {
+          this.#hasSpill ||= step.kind === "spill";
+          result = yield step.job;
+          this.lane.allowance -=
+            step.kind === "job" ? step.readBytes * READ_COST : step.writtenBytes;
+        }
+      }
+    } catch (error) {
+      rewriter.failed(error, olds, this.#nowMs);
+      this.#endPass(true);
+    }
+    rewriter.keep([]);
+  }
+
+  /** A file whose rewrite has no room is left out, because later ones may free some. */
+  *#sift({ file, plan, order, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
+    const { keys, rewriter } = this.#options;
+    if (!rewriter.wouldFree(file)) return;
+    try {
+      const archive = yield* rewriter.rewrite({ olds: [file], plans: [plan], order });
+      keys.version += 1;
+      keys.probe.records += removed;
+      keys.probe.bytes += Math.max(0, file.position - (archive?.position ?? 0));
+    } catch (error) {
+      if (!(error instanceof NoRoom)) throw error;
+    }
+  }
+
+  #endPass(isGivenUp: boolean): void {
+    const { jobs, keys, tuning } = this.#options;
+    if (this.#hasSpill) jobs.removeFiles([SPILL_FILE]);
+    [this.#pass, this.#hasSpill] = [undefined, false];
+    if (!isGivenUp) return;
+    this.#passMs = this.#nowMs + tuning.reclaimAgainMs;
+    if (keys.isHurried) keys.hurry();
+  }
+}
+
+const plainBytesOf = (files: readonly LiveSegment[]): number =>
+  files.reduce((sum, { position }) => sum + position, 0);

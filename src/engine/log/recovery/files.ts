@@ -1,0 +1,186 @@
+// Opens files during recovery: sealed segments, archives, segments that the manifest does not list, and saved state.
+
+import { FatalError } from "../../../base/lib/fatal.ts";
+import type { CommandCursor } from "../../../base/model/command-codec.ts";
+import { FileError, type Files, isUnreadable } from "../disk.ts";
+import { indexArchive } from "../format/archive.ts";
+import { corrupt } from "../format/damage.ts";
+import { fileName } from "../format/files.ts";
+import {
+  type ArchiveFile,
+  endOf,
+  type Manifest,
+  type SealedSegment,
+  unbrokenTo,
+} from "../format/manifest.ts";
+import type { Meta } from "../format/metadata.ts";
+import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
+import {
+  type ChainEnd,
+  encodeSegmentHeader,
+  SEGMENT_DATA_START,
+  type SegmentHeader,
+} from "../format/segment.ts";
+import { type FrameSearch, readSegmentHeader } from "../format/segment-scan.ts";
+import { type LiveSegment, openArchive } from "../live-segment.ts";
+import { runJob } from "../run-job.ts";
+import { StateFileReader, verifyBase } from "../state/state-file.ts";
+
+/** Callback that writes a step of recovery to the node's log output: the name of an event and its fields. */
+export type Report = (event: string, fields: Readonly<Record<string, unknown>>) => void;
+
+/** The byte range of a segment that may contain write frames (headers of disk writes). */
+export const markRange = (files: Files, header: SegmentHeader): FrameSearch => {
+  const name = fileName(header.sequence, "log");
+  const end = Math.min(files.size(name) ?? 0, header.fileBytes);
+  return { name, salt: header.salt, from: SEGMENT_DATA_START, end };
+};
+
+/**
+ * Rewrites a range of a file with the same bytes, and syncs it. After a failed sync the kernel may have the bytes in
+ * memory only, marked as written: a start can read them, but no later sync would write them to the disk.
+ */
+export function writeAgain(files: Files, name: string, from: number, to: number): void {
+  const bytes = new Uint8Array(to - from);
+  files.write(name, from, bytes.subarray(0, files.read(name, from, bytes)));
+  files.sync(name);
+}
+
+/** Creates a segment that is filled with zeros after its header. */
+export function prepareSegment(files: Files, header: SegmentHeader): void {
+  const name = fileName(header.sequence, "log");
+  runJob(files, {
+    kind: "prepare_segment",
+    name,
+    bytes: header.fileBytes,
+    header: encodeSegmentHeader(header),
+  });
+}
+
+/** Opens a sealed segment during recovery. Its offset index is not loaded yet. */
+export function openSealed(
+  files: Files,
+  segment: SealedSegment,
+  meta: Meta,
+  previous: ChainEnd,
+): LiveSegment {
+  const name = fileName(segment.sequence, "log");
+  const size = files.size(name);
+  if (size === undefined || size < segment.validBytes) {
+    throw corrupt(
+      `Cannot find all of ${name}: it has ${size ?? "no"} bytes of ${segment.validBytes}`,
+    );
+  }
+  const header = readSegmentHeader(files, name);
+  if (typeof header === "string") throw corrupt(`Cannot read ${name}: ${header}`);
+  if (header.clusterId !== meta.clusterId)
+    throw corrupt(`Cannot use ${name}: it belongs to cluster ${header.clusterId}`);
+  return {
+    kind: "log",
+    sequence: segment.sequence,
+    salt: header.salt,
+    fileBytes: header.fileBytes,
+    firstIndex: segment.firstIndex,
+    previous,
+    chain: endOf(segment),
+    position: segment.validBytes,
+    isDerived: segment.isDerived,
+    isDamaged: false,
+    isRepairing: false,
+    deltaBytes: 0,
+    index: new GrowingIndex(),
+    terms: segment.terms.map(([index, term]) => [index, term]),
+    entryPoints: [],
+  };
+}
+
+/** Opens an archive file with its offset index during recovery. A missing or damaged index is rebuilt. */
+export function recoverArchive(
+  files: Files,
+  archive: ArchiveFile,
+  meta: Meta,
+  report: Report,
+): LiveSegment {
+  const { sequence, validBytes } = archive;
+  const name = fileName(sequence, "archive");
+  const size = files.size(name);
+  if (size === undefined || size < validBytes)
+    throw corrupt(`Cannot find all of ${name}: it has ${size ?? "no"} bytes of ${validBytes}`);
+  const bytes = files.map(fileName(sequence, "index"));
+  const index = bytes && IndexFile.open(bytes, sequence, meta.clusterId);
+  if (index !== undefined) return openArchive(archive, index);
+  report("index_rebuilt", { segment: sequence });
+  try {
+    return openArchive(archive, indexArchive(files, { ...archive, clusterId: meta.clusterId }));
+  } catch (error) {
+    if (error instanceof FileError && error.kind === "damaged") throw corrupt(error.message);
+    throw error;
+  }
+}
+
+/** Whether all items in a segment's file of state changes (delta) have valid checksums. */
+export function isWhole(files: Files, name: string): boolean {
+  try {
+    verifyBase(files, name);
+    return true;
+  } catch (error) {
+    if (isUnreadable(error)) return false;
+    throw error;
+  }
+}
+
+/**
+ * Loads the full state snapshot. Returns undefined if there is no snapshot, or if it is damaged but not needed:
+ * as long as no entry was compacted, the log contains everything that the snapshot does.
+ */
+export function foldBase(
+  files: Files,
+  { base, compacted, segments }: Manifest,
+  {
+    fold,
+    startOver,
+    report,
+  }: {
+    readonly fold: (item: CommandCursor) => void;
+    readonly startOver: () => void;
+    readonly report: Report;
+  },
+): ReturnType<typeof foldFile> | undefined {
+  if (base === null) return undefined;
+  const name = fileName(base.sequence, "base");
+  try {
+    return foldFile(files, name, fold);
+  } catch (error) {
+    const isDamaged =
+      isUnreadable(error) || (error instanceof FatalError && error.reason === "log_corrupt");
+    if (!isDamaged || compacted !== null || segments[0]?.firstIndex !== 1) throw error;
+    startOver();
+    report("base_rebuilt", { what: error.message });
+    return undefined;
+  }
+}
+
+/**
+ * Version 0.3.0 could write an earlier compaction point back, so that reclaimed entries seem to be missing. The base has
+ * their state and the archives have their records, so the end of the base is a valid compaction point.
+ * Returns `manifest` itself if it has no such gap.
+ */
+export function withoutGap(files: Files, manifest: Manifest): Manifest {
+  const { base } = manifest;
+  if (base === null || unbrokenTo(manifest) >= base.lastIndex) return manifest;
+  const { header } = new StateFileReader(files, fileName(base.sequence, "base"), corrupt);
+  return { ...manifest, compacted: header.chain };
+}
+
+/** Passes every item of a full or incremental state snapshot to the callback `fold`. */
+export function foldFile(
+  files: Files,
+  name: string,
+  fold: (item: CommandCursor) => void,
+): { readonly chain: ChainEnd; readonly topicIdMax: number } {
+  const reader = new StateFileReader(files, name, corrupt);
+  while (reader.next()) fold(reader.item);
+  reader.beginWindow();
+  while (reader.next()) fold(reader.item);
+  return { chain: reader.header.chain, topicIdMax: reader.header.topicIdMax };
+}

@@ -1,0 +1,70 @@
+// Reads the metadata files of a single-node cluster. A damaged or missing one is rebuilt from the others and the log, except
+// the Raft `state` file: without it, nothing shows that the node had no peers.
+
+import { FatalError } from "../../../base/lib/fatal.ts";
+import { isAlone } from "../../../base/model/cluster.ts";
+import type { Files } from "../disk.ts";
+import { unusable } from "../format/damage.ts";
+import { headerOf } from "../format/damaged-segment.ts";
+import { dataFormat, parseFileName } from "../format/files.ts";
+import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
+import { type HardState, MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
+import { readMeta, readPromises } from "../recovery/identity.ts";
+
+/** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */
+interface Metadata {
+  readonly meta: Meta;
+  readonly hardState: HardState;
+  readonly manifest: Manifest;
+  readonly isMetaLost: boolean;
+  /** Whether the manifest is lost. Then every file of the log must be read, because nothing lists the files in use. */
+  readonly isManifestLost: boolean;
+}
+
+/** Reads the metadata files of a data directory for a repair, and adds what is wrong with them to `problems`. Throws `FatalError`. */
+export function readMetadata(files: Files, problems: string[]): Metadata {
+  const { state: hardState } = readPromises(files);
+  const { membership } = hardState;
+  const known = readable(() => readMeta(files));
+  const nodeId = known?.nodeId ?? membership.voters[0] ?? "";
+  if (!isAlone(membership, nodeId))
+    throw unusable(
+      `Cannot repair the directory: ${nodeId} is one of ${membership.voters.length} members of a cluster. Start the node: it fetches the lost data from the other members`,
+    );
+  const meta = known ?? metaOf(files, nodeId, hardState);
+  if (meta === undefined || meta.clusterId === "")
+    throw unusable("Cannot repair the directory: it contains no log");
+  if (known === undefined) problems.push(`${META_FILE} is missing or damaged`);
+  const manifest = readable(() => manifestOf(files));
+  if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);
+  if (manifest === undefined) problems.push(`${MANIFEST_FILE} is missing or damaged`);
+  return {
+    meta,
+    hardState,
+    manifest: { ...(manifest ?? EMPTY_MANIFEST), damage: null },
+    isMetaLost: known === undefined,
+    isManifestLost: manifest === undefined,
+  };
+}
+
+/** Rebuilds `meta.json` from the headers of segments and from the membership. */
+function metaOf(files: Files, nodeId: string, { membership }: HardState): Meta | undefined {
+  const logs = files.list().filter((name) => parseFileName(name)?.kind === "log");
+  const clusterId = logs
+    .map((name) => headerOf(files, name)?.clusterId)
+    .find((id) => id !== undefined);
+  const member = membership.members.find((known) => known.nodeId === nodeId);
+  if (clusterId === undefined || member === undefined) return undefined;
+  // The log may contain commands that older versions cannot read, so the rebuilt `meta.json` gets the newer format version.
+  return { format: dataFormat(1), nodeId, clusterId, incarnation: member.incarnation };
+}
+
+/** Reads a metadata file; undefined if it is missing or damaged. Throws for a file of a newer format version, which is not damage. */
+function readable<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof FatalError && error.reason === "data_unusable") return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,391 @@
+// Reads the records of a data directory that may be too damaged for a node to open: all entries with a valid checksum, file
+// by file. It needs no manifest, index or saved state, but uses them where they are readable. It changes nothing.
+
+import { isZero } from "../../../base/lib/bytes.ts";
+import { crc32 } from "../../../base/lib/checksum.ts";
+import { FatalError } from "../../../base/lib/fatal.ts";
+import { opened } from "../../../base/model/batches/open.ts";
+import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import { hideAborted } from "../../../base/model/holes.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import {
+  FileError,
+  type Files,
+  isUnreadable,
+  type ReadableFiles,
+  UNREADABLE_BYTE,
+} from "../disk.ts";
+import { lastIndexOf, segmentFiles } from "../format/extents.ts";
+import { parseFileName } from "../format/files.ts";
+import { type Manifest, manifestOf } from "../format/manifest.ts";
+import { partitionKey } from "../format/offset-index.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  ENTRY_KIND,
+  type EntryHeader,
+  FRAME_BYTES,
+  isFrameAt,
+  newEntryHeader,
+  readEntryHeader,
+  SEGMENT_DATA_START,
+  verifyEntry,
+} from "../format/segment.ts";
+import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
+import { SECTOR_BYTES } from "../read/walk.ts";
+import { StateFileReader } from "../state/state-file.ts";
+import {
+  type FoundEntry,
+  type IndexedFile,
+  indexedEntries,
+  indexedFiles,
+} from "./indexed-entries.ts";
+import { PackedTally, type RecordRange } from "./packed-tally.ts";
+import { TransactionTally } from "./transaction-tally.ts";
+
+/** Consecutive records of one partition, salvaged from a damaged log. Valid until the next records are requested. */
+export interface SalvagedRecords {
+  readonly topicId: number;
+  /** Name of the topic; undefined if the command that created it is lost. */
+  readonly topic: string | undefined;
+  readonly partition: number;
+  readonly baseOffset: number;
+  readonly count: number;
+  /** The first offset among these records that is neither deleted nor already returned. */
+  readonly firstOffset: number;
+  readonly timestampMs: number;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Records that are missing. */
+export type MissingRecords = RecordRange;
+
+/** A segment or archive that salvage has found, and the range of its entries that belong to the log. */
+interface SalvagedFile {
+  readonly name: string;
+  /** Set if the file need not be scanned. */
+  readonly indexed: IndexedFile | undefined;
+  readonly firstIndex: number;
+  /** What follows this entry, or this position, does not count. */
+  readonly lastIndex: number;
+  readonly end: number | undefined;
+}
+
+/** The files of a log: a data directory or a backup. */
+export type SalvageableFiles = Pick<Files, "list" | "read" | "size">;
+
+/** Log entries start at file positions that are a multiple of this number. */
+const ALIGNMENT = 8;
+
+/** Options for salvaging the records of a damaged log. */
+export interface SalvageOptions {
+  /**
+   * The only topic that the caller needs. Salvage then skips what the indexes show to belong to other topics, and does not
+   * notice damage there. It may still yield their records. Not for use with the other options.
+   */
+  readonly topic?: string | undefined;
+  /** Salvage ignores the log entries after this index. */
+  readonly lastIndex?: number;
+  /**
+   * Called with every salvaged command and the log index up to which it is valid: first the commands of state snapshots, then
+   * those of log entries, roughly in log order. The command is valid only during the call.
+   */
+  readonly onCommand?: (command: CommandCursor, index: number) => void;
+}
+
+/** Salvages the intact records of one data directory, which may be damaged. */
+export class Salvage {
+  /** Number of damaged file regions: those that contain neither a valid log entry nor unused space. */
+  damagedPlaces = 0;
+  /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
+  readonly missing: MissingRecords[] = [];
+  readonly #packed = new PackedTally();
+  readonly #transactions = new TransactionTally((topicId) => this.#isDeleted(topicId));
+  readonly #files: SalvageableFiles;
+  readonly #readable: ReadableFiles;
+  readonly #names = new Map<number, string>();
+  readonly #deleted = new Set<number>();
+  /** The topics of a whole base. It has no commands for those that were deleted before it. */
+  #based = { idMax: 0, topicIds: new Set<number>() };
+  /** The first offset of each partition that is neither deleted nor packed. */
+  readonly #floors = new Map<number, number>();
+  /** For each partition, the offset after the last record that was salvaged. */
+  readonly #ends = new Map<number, number>();
+  /** The next offset of each partition, according to the state snapshots on disk. */
+  readonly #expectedEnds = new Map<number, number>();
+
+  #logFiles: readonly SalvagedFile[] | undefined;
+  readonly #topic: string | undefined;
+  readonly #lastIndex: number;
+  readonly #onCommand: (command: CommandCursor, index: number) => void;
+
+  constructor(files: SalvageableFiles, options: SalvageOptions = {}) {
+    this.#files = files;
+    this.#readable = withFiller(files);
+    this.#topic = options.topic;
+    this.#lastIndex = options.lastIndex ?? Number.POSITIVE_INFINITY;
+    this.#onCommand = options.onCommand ?? (() => undefined);
+  }
+
+  /** Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet. */
+  look(): void {
+    if (this.#logFiles !== undefined) return;
+    const commands = new CommandCursor();
+    this.#readStateFiles(commands);
+    this.#logFiles = this.#look(commands, this.#indexedFiles());
+    this.damagedPlaces = 0;
+    for (const [key, { nextOffset }] of this.#packed.ends)
+      this.#floors.set(key, Math.max(this.#floors.get(key) ?? 0, nextOffset));
+  }
+
+  /** The records that are in the bucket. They are neither salvaged nor missing. Complete after `look`. */
+  get packed(): readonly RecordRange[] {
+    return this.#packed.ranges();
+  }
+
+  /** The files of which only the wanted topic's entries need to be read. The state files must have been read. */
+  #indexedFiles(): ReadonlyMap<string, IndexedFile> {
+    if (this.#topic === undefined || this.damagedPlaces > 0) return new Map();
+    // A number may be the id of a topic without a name. Only the log tells whether that topic was deleted.
+    if (/^\d+$/.test(this.#topic) && this.#topicIds().size === 0) return new Map();
+    return indexedFiles(this.#files, this.#files.list());
+  }
+
+  #topicIds(): ReadonlySet<number> {
+    const named = [...this.#names].filter(([, name]) => name === this.#topic);
+    return new Set(named.map(([topicId]) => topicId).filter((id) => !this.#isDeleted(id)));
+  }
+
+  #isDeleted(topicId: number): boolean {
+    const { idMax, topicIds } = this.#based;
+    return this.#deleted.has(topicId) || (topicId <= idMax && !topicIds.has(topicId));
+  }
+
+  /** Yields all intact records, in offset order within each partition, with holes for those of open and aborted transactions. Scans each file twice. Throws `FileError`. */
+  *records(): Generator<SalvagedRecords> {
+    const commands = new CommandCursor();
+    this.look();
+    const wanted = this.#topicIds();
+    for (const file of this.#logFiles ?? [])
+      for (const { bytes, view, at, header, topicIds } of this.#entriesOf(file, wanted)) {
+        let data = at + ENTRY_HEADER_BYTES;
+        const commandsStart = data + header.dataBytes;
+        commands.reset(bytes, view, commandsStart, commandsStart + header.commandBytes);
+        while (commands.next()) {
+          if (commands.kind !== COMMAND.chunk) continue;
+          const start = data;
+          data += commands.chunkDataBytes;
+          if (topicIds?.has(commands.topicId) === false) continue;
+          const records = this.#take(commands, header, bytes, start, data);
+          if (records !== undefined) yield records;
+        }
+      }
+    for (const [key, end] of this.#expectedEnds) this.#miss(key, end);
+  }
+
+  /** Notes that the records of a partition are missing up to `endOffset`. */
+  #miss(key: number, endOffset: number): void {
+    const topicId = Math.floor(key / PARTITIONS_PER_TOPIC_MAX);
+    const offset = Math.max(this.#ends.get(key) ?? 0, this.#floors.get(key) ?? 0);
+    if (offset >= endOffset || this.#isDeleted(topicId)) return;
+    const partition = key % PARTITIONS_PER_TOPIC_MAX;
+    this.missing.push({ topicId, topic: this.#names.get(topicId), partition, offset, endOffset });
+  }
+
+  #take(
+    commands: CommandCursor,
+    { timestampMs }: EntryHeader,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+  ): SalvagedRecords | undefined {
+    const { topicId, partition, chunkBaseOffset: baseOffset, chunkCount: count } = commands;
+    const key = partitionKey(topicId, partition);
+    const firstOffset = Math.max(this.#ends.get(key) ?? 0, this.#floors.get(key) ?? 0, baseOffset);
+    if (this.#isDeleted(topicId) || baseOffset + count <= firstOffset) return undefined;
+    if (end > bytes.length || crc32(bytes.subarray(start, end)) !== commands.chunkChecksum) {
+      this.damagedPlaces += 1;
+      return undefined;
+    }
+    this.#miss(key, baseOffset);
+    this.#ends.set(key, baseOffset + count);
+    const topic = this.#names.get(topicId);
+    const place = { topicId, topic, partition, baseOffset, count, firstOffset, timestampMs };
+    const records = opened({ ...place, bytes, start, end });
+    const hidden = this.#transactions.uncommitted(key);
+    return hidden === undefined ? records : { ...records, ...hideAborted(records, hidden) };
+  }
+
+  /** Reads topic names, topic deletions and start offsets from full and incremental state snapshots. A damaged file is read up to the damage. */
+  #readStateFiles(commands: CommandCursor): void {
+    for (const name of this.#files.list()) {
+      const kind = parseFileName(name)?.kind;
+      if (kind !== "base" && kind !== "delta") continue;
+      try {
+        const reader = new StateFileReader(this.#files, name);
+        const topicIds = new Set<number>();
+        while (reader.next()) {
+          const { bytes, view, start, bodyEnd } = reader.item;
+          if (reader.item.kind === COMMAND.topicCreated) topicIds.add(reader.item.topicId);
+          commands.reset(bytes, view, start, bodyEnd);
+          while (commands.next()) this.#note(commands, reader.header.chain.index, true);
+        }
+        if (kind !== "base") continue;
+        this.#transactions.restOn(reader.header.chain.index);
+        if (reader.header.topicIdMax >= this.#based.idMax)
+          this.#based = { idMax: reader.header.topicIdMax, topicIds };
+      } catch (error) {
+        if (!(error instanceof FileError) || error.kind !== "damaged") throw error;
+        this.damagedPlaces += 1;
+      }
+    }
+  }
+
+  /** Reads the commands of all log entries outside the `indexed` files once, and returns the log's files in log order. */
+  #look(
+    commands: CommandCursor,
+    indexed: ReadonlyMap<string, IndexedFile>,
+  ): readonly SalvagedFile[] {
+    const files: SalvagedFile[] = [];
+    const { sealed, open } = segmentFiles(this.#files, this.#manifest());
+    const segments = new Map([...sealed, ...open].map((file) => [file.name, file]));
+    for (const name of this.#files.list().sort()) {
+      const segment = segments.get(name);
+      // An archive has only committed records.
+      if (segment === undefined && parseFileName(name)?.kind !== "archive") continue;
+      const lastIndex = segment ? lastIndexOf(this.#readable, segment, open) : Infinity;
+      const file = {
+        name,
+        lastIndex,
+        end: segment?.sealed?.validBytes,
+        indexed: indexed.get(name),
+      };
+      const firstIndex = file.indexed?.firstIndex ?? this.#entries(file).next().value?.header.index;
+      if (firstIndex !== undefined) files.push({ ...file, firstIndex });
+    }
+    // The repaired copy of a segment has a later number than its successors.
+    files.sort((left, right) => left.firstIndex - right.firstIndex);
+    for (const file of files)
+      for (const { bytes, view, at, header } of file.indexed ? [] : this.#entries(file)) {
+        if (header.kind !== ENTRY_KIND.commands) continue;
+        const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
+        commands.reset(bytes, view, start, start + header.commandBytes);
+        while (commands.next()) this.#note(commands, header.index, false);
+      }
+    return files;
+  }
+
+  #manifest(): Manifest | undefined {
+    try {
+      return manifestOf(this.#readable);
+    } catch (error) {
+      if (error instanceof FatalError) return undefined;
+      throw error;
+    }
+  }
+
+  #note(item: CommandCursor, index: number, isSaved: boolean): void {
+    this.#onCommand(item, index);
+    this.#transactions.take(item, index, isSaved);
+    this.#packed.take(item);
+    const isKnown =
+      item.kind === COMMAND.topicCreated ||
+      item.kind === COMMAND.topicDeleted ||
+      item.kind === COMMAND.progressed ||
+      item.kind === COMMAND.floorRaised;
+    const command = isKnown ? item.control() : undefined;
+    if (command?.kind === "topicCreated") this.#names.set(command.topicId, command.name);
+    else if (command?.kind === "topicDeleted") this.#deleted.add(command.topicId);
+    else if (command?.kind === "progressed") {
+      const key = partitionKey(command.topicId, command.partition);
+      const end = Math.max(this.#expectedEnds.get(key) ?? 0, command.nextOffset);
+      this.#expectedEnds.set(key, end);
+    } else if (command?.kind === "floorRaised") {
+      const key = partitionKey(command.topicId, command.partition);
+      this.#floors.set(key, Math.max(this.#floors.get(key) ?? 0, command.startOffset));
+    }
+  }
+
+  /** Yields the entries of a file through its index as far as that works, and scans the rest. */
+  *#entriesOf(file: SalvagedFile, topicIds: ReadonlySet<number>): Generator<FoundEntry> {
+    const from =
+      file.indexed === undefined
+        ? SEGMENT_DATA_START
+        : yield* indexedEntries(this.#readable, file.indexed, topicIds, this.#floors);
+    if (from !== undefined) yield* this.#entries(file, from);
+  }
+
+  /** Yields a file's log entries that have a valid checksum. After damage, continues with the next intact entry. */
+  *#entries(
+    { name, lastIndex, end }: Omit<SalvagedFile, "firstIndex">,
+    from = SEGMENT_DATA_START,
+  ): Generator<FoundEntry, undefined> {
+    const size = Math.min(end ?? Infinity, this.#files.size(name) ?? 0);
+    const header = newEntryHeader();
+    const window = new Window(this.#readable, name, PIECE_BYTES);
+    let isDamaged = false;
+    for (let position = from; position + ENTRY_HEADER_BYTES <= size; ) {
+      let at = window.need(position, ENTRY_HEADER_BYTES);
+      if (at < 0) return;
+      if (isFrameAt(window.view, at)) {
+        position += FRAME_BYTES;
+        continue;
+      }
+      const isBlank = window.view.getUint32(at, true) === 0;
+      if (!isBlank && readEntryHeader(window.view, at, header) && position + header.bytes <= size)
+        at = window.need(position, header.bytes);
+      else at = -1;
+      if (at >= 0 && verifyEntry(window.bytes, at, header)) {
+        isDamaged = false;
+        if (header.index > Math.min(lastIndex, this.#lastIndex)) return;
+        yield { bytes: window.bytes, view: window.view, at, header };
+        if (header.index === lastIndex) return;
+        position += header.bytes;
+        continue;
+      }
+      if (!isBlank && !isDamaged) this.damagedPlaces += 1;
+      isDamaged = !isBlank;
+      position += isBlank ? blankBytes(window, position) : ALIGNMENT;
+    }
+  }
+}
+
+/** How far a scan may advance from a zero word. A segment's unused space is skipped a sector at a time. */
+function blankBytes(window: Window, position: number): number {
+  const at = position % SECTOR_BYTES === 0 ? window.need(position, SECTOR_BYTES) : -1;
+  return at >= 0 && isZero(window.bytes.subarray(at, at + SECTOR_BYTES)) ? SECTOR_BYTES : ALIGNMENT;
+}
+
+/** A view of files that reads with `readAround`. */
+export const withFiller = (files: ReadableFiles): ReadableFiles => ({
+  size: (name) => files.size(name),
+  read: (name, position, into) => readAround(files, name, position, into),
+});
+
+/** Reads a log file. Every sector that the disk cannot read is filled with bytes that cannot begin a log entry or match a checksum. */
+export function readAround(
+  files: ReadableFiles,
+  name: string,
+  position: number,
+  into: Uint8Array,
+): number {
+  try {
+    return files.read(name, position, into);
+  } catch (error) {
+    if (!isUnreadable(error)) throw error;
+  }
+  const count = Math.min(into.length, (files.size(name) ?? 0) - position);
+  for (let at = 0; at < count; ) {
+    const end = Math.min(count, at + SECTOR_BYTES - ((position + at) % SECTOR_BYTES));
+    const sector = into.subarray(at, end);
+    try {
+      files.read(name, position + at, sector);
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      sector.fill(UNREADABLE_BYTE);
+    }
+    at = end;
+  }
+  return count;
+}

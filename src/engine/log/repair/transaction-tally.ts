@@ -1,0 +1,228 @@
+// Finds out from the commands in the files of a log which records belong to transactions that are not committed. Any command may
+// be lost, so the removal of a range counts only with its reason: a commit, a join, or the end of its records. Otherwise a lost
+// entry could show aborted records, or a part of a transaction.
+
+import { COMMAND, type CommandCursor } from "../../../base/model/command-codec.ts";
+import { AbortedRuns } from "../../../base/model/holes.ts";
+import {
+  KEYED_TABLE,
+  type KeyedCommand,
+  keyedPlaceOf,
+  keyedTableOf,
+  keyedValueOf,
+} from "../../../base/model/keyed-commands.ts";
+import { decodePackedEnd } from "../../../base/model/pack-commands.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import {
+  ABORTED_LATE,
+  decodeRange,
+  decodeTransaction,
+  isCommitNote,
+  NO_LOG_TAG,
+  numberIn,
+  type PartitionPlace,
+  rangeRemoved,
+  rangeSet,
+  type TransactionHead,
+  type TransactionRange,
+  transactionRemoved,
+  transactionSet,
+} from "../../../base/model/transaction-commands.ts";
+import { partitionKey } from "../format/offset-index.ts";
+
+interface Noted<Value> {
+  /** The last known value, also of one that is removed. */
+  value: Value | undefined;
+  /** The log index of the entry or state file that first names it. */
+  readonly notedAt: number;
+  /** The log index of the entry or state file that removes it; 0 if none does. */
+  removedAt: number;
+  /** The log index of the state file that has it; 0 if it comes from an entry. */
+  savedAt: number;
+}
+
+type Table<Value> = Map<number, Noted<Value>>;
+
+/** A range that hides records unless its transaction has committed. */
+type Hiding = TransactionRange & Pick<Noted<unknown>, "notedAt" | "removedAt">;
+
+/** Takes the commands of state files in any order, and then those of entries in log order. Ask it after the last command. */
+export class TransactionTally {
+  readonly #heads: Table<TransactionHead> = new Map();
+  /** By partition key and first offset. */
+  readonly #ranges = new Map<number, Table<TransactionRange>>();
+  readonly #committed = new Set<number>();
+  readonly #uncommitted = new Map<number, AbortedRuns>();
+  /** By partition key: the offsets below which records were deleted or packed, each with the log index of that. */
+  readonly #floors = new Map<number, { readonly offset: number; readonly index: number }[]>();
+  readonly #isDeleted: (topicId: number) => boolean;
+  /** The ranges that were removed when their records were already deleted or packed, by the number of their transaction. */
+  readonly #freed = new Map<number, (readonly [key: number, range: Hiding])[]>();
+  /** By the number of a transaction: the log index of the last removal of one of its offsets. */
+  readonly #releasedAt = new Map<number, number>();
+  #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
+  #baseIndex = 0;
+
+  constructor(isDeleted: (topicId: number) => boolean) {
+    this.#isDeleted = isDeleted;
+  }
+
+  take(item: CommandCursor, index: number, isSaved: boolean): void {
+    if (index <= this.#baseIndex) return;
+    const offset = floorIn(item);
+    if (offset > 0) {
+      const place = partitionKey(item.topicId, item.partition);
+      this.#floors.getOrInsertComputed(place, () => []).push({ offset, index });
+    }
+    const isSet = item.kind === COMMAND.keyedSet;
+    if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
+    const table = keyedTableOf(item);
+    if (table === KEYED_TABLE.positionPending && !isSet)
+      this.#releasedAt.set(numberIn(keyedPlaceOf(item).key), index);
+    if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
+    const { key, topicId, partition } = keyedPlaceOf(item);
+    const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
+      const noted = into.getOrInsert(numberIn(key), {
+        value,
+        notedAt: index,
+        removedAt: 0,
+        savedAt: 0,
+      });
+      const isStale = noted.savedAt >= index + Number(isSaved);
+      if (!isStale || noted.removedAt > 0) noted.value = value ?? noted.value;
+      if (isStale) return;
+      noted.removedAt = isSet ? 0 : index;
+      noted.savedAt = isSaved ? index : 0;
+    };
+    if (table === KEYED_TABLE.transactionRange) {
+      const place = partitionKey(topicId, partition);
+      const ranges = this.#ranges.getOrInsertComputed(place, () => new Map());
+      note(ranges, isSet ? decodeRange(key, keyedValueOf(item)) : undefined);
+    } else if (isCommitNote(key)) this.#committed.add(numberIn(key));
+    else if (key.length > 0) {
+      const head = isSet ? decodeTransaction(key, keyedValueOf(item)) : undefined;
+      if (head?.isCommitted === true) this.#committed.add(head.number);
+      note(this.#heads, head);
+    }
+  }
+
+  /** Notes that a whole base was taken. It does not list what is removed, so older files count for nothing. */
+  restOn(baseIndex: number): void {
+    this.#baseIndex = Math.max(this.#baseIndex, baseIndex);
+    for (const table of [this.#heads, ...this.#ranges.values()])
+      for (const [number, { savedAt }] of table) if (savedAt < baseIndex) table.delete(number);
+  }
+
+  /** The ranges of each partition in order, without those that were joined to an earlier one or removed after their records. */
+  #settle(): ReadonlyMap<number, readonly Hiding[]> {
+    if (this.#hiding !== undefined) return this.#hiding;
+    const all = new Map<number, Hiding[]>();
+    for (const [key, table] of this.#ranges) {
+      if (this.#isDeleted(placeOf(key).topicId)) continue;
+      const known = [...table.values()].flatMap(({ value, notedAt, removedAt }) =>
+        value === undefined ? [] : { ...value, notedAt, removedAt },
+      );
+      /** The earliest is last. Those that end before the present range are dropped. */
+      const floors = (this.#floors.get(key) ?? []).sort((left, right) => right.index - left.index);
+      const hiding: Hiding[] = [];
+      let end = 0;
+      for (const range of known.sort((left, right) => left.first - right.first)) {
+        const { next, number, removedAt } = range;
+        if (next <= end) continue;
+        end = next;
+        while ((floors.at(-1)?.offset ?? Infinity) < next) floors.pop();
+        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) {
+          this.#freed.getOrInsertComputed(number, () => []).push([key, range]);
+          continue;
+        }
+        hiding.push(range);
+        // A committed transaction is removed after its ranges, and an aborted one before them.
+        const endedAt = this.#heads.get(number)?.removedAt ?? 0;
+        if (removedAt > 0 && removedAt <= endedAt) this.#committed.add(number);
+      }
+      all.set(key, hiding);
+    }
+    this.#hiding = all;
+    return all;
+  }
+
+  isCommitted(number: number): boolean {
+    this.#settle();
+    return this.#committed.has(number);
+  }
+
+  /** The offsets of a partition that are open or aborted. */
+  uncommitted(key: number): AbortedRuns | undefined {
+    const hiding = this.#settle().get(key);
+    if (hiding === undefined) return undefined;
+    return this.#uncommitted.getOrInsertComputed(key, () => {
+      const hidden = hiding.filter(({ number }) => !this.#committed.has(number));
+      return new AbortedRuns(AbortedRuns.boundsOf(hidden.map(({ first, next }) => [first, next])));
+    });
+  }
+
+  /** The transactions whose end is not known, the oldest first. */
+  open(): TransactionHead[] {
+    return [...this.#heads.values()]
+      .flatMap(({ value, removedAt }) => (removedAt === 0 && value) || [])
+      .filter(({ isCommitted }) => !isCommitted)
+      .sort((left, right) => left.number - right.number);
+  }
+
+  /**
+   * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
+   * has the tag of another log.
+   * @param holding The numbers of the transactions that still hold offsets of groups.
+   * @param baseIndex The end of a whole base. Its ranges without a transaction were aborted in the ordinary way.
+   */
+  *commands(
+    holding: readonly number[],
+    packedEndOf: (key: number) => number,
+    baseIndex: number,
+  ): Generator<KeyedCommand> {
+    const mayBeInPack = (key: number, { first, number, notedAt }: Hiding): boolean =>
+      first < packedEndOf(key) && (notedAt > baseIndex || this.#heads.has(number));
+    const hide = (key: number, range: Hiding): KeyedCommand =>
+      rangeSet(placeOf(key), mayBeInPack(key, range) ? { ...range, number: ABORTED_LATE } : range);
+    const [swept, open] = [new Set<number>(), this.open()];
+    // A state file that removes a transaction and one of its offsets has its end too. Other offsets lack only their removal.
+    const unended = holding.filter(
+      (number) => (this.#releasedAt.get(number) ?? -1) !== this.#heads.get(number)?.removedAt,
+    );
+    const unfinished = new Set([...unended, ...open.map(({ number }) => number)]);
+    for (const [key, hiding] of this.#settle()) {
+      for (const range of hiding) {
+        unfinished.add(range.number);
+        const isCommitted = this.#committed.has(range.number);
+        if (!isCommitted && (range.removedAt > 0 || mayBeInPack(key, range)))
+          yield hide(key, range);
+        if (!isCommitted || range.removedAt > 0) continue;
+        yield rangeRemoved(placeOf(key), range.first);
+        swept.add(range.number);
+      }
+    }
+    // The order of the removals must prove the commit to the next repair or export too.
+    for (const number of swept) yield transactionRemoved(number);
+    // If a commit is lost with all its proofs, a pack may have these records.
+    for (const number of unfinished.difference(this.#committed))
+      for (const [key, range] of this.#freed.get(number) ?? []) yield hide(key, range);
+    const newest = new Map(open.map((head) => [head.id, head]));
+    for (const head of open)
+      yield newest.get(head.id) === head
+        ? transactionSet({ ...head, logTag: NO_LOG_TAG })
+        : transactionRemoved(head.number);
+  }
+}
+
+const placeOf = (key: number): PartitionPlace => ({
+  topicId: Math.floor(key / PARTITIONS_PER_TOPIC_MAX),
+  partition: key % PARTITIONS_PER_TOPIC_MAX,
+});
+
+/** The offset below which a command deletes or packs the records of a partition; 0 for any other command. */
+function floorIn(item: CommandCursor): number {
+  if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.packedUpTo)
+    return decodePackedEnd(keyedValueOf(item)).nextOffset;
+  const command = item.kind === COMMAND.floorRaised ? item.control() : undefined;
+  return command?.kind === "floorRaised" ? command.startOffset : 0;
+}

@@ -1,0 +1,151 @@
+// Runs the log's background jobs. Each can be interrupted after any file operation, and run again after a restart.
+
+import { assertNever } from "../../base/lib/assert.ts";
+import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
+import { KeySpill } from "./compaction/key-spill.ts";
+import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compress-jobs.ts";
+import { keepSources, sourcesIn } from "./compression/kept-sources.ts";
+import { PlainFiles } from "./compression/plain-files.ts";
+import type { Files } from "./disk.ts";
+import { scanArchive } from "./format/archive.ts";
+import { fileName } from "./format/files.ts";
+import { META_FILE } from "./format/metadata.ts";
+import { verifySegment } from "./format/segment-scan.ts";
+import type { DiskJob, JobResult } from "./jobs.ts";
+import { deriveArchive, planArchive, readContent } from "./reclaim/archive-jobs.ts";
+import { deriveSegment } from "./state/derive.ts";
+import { mergeBase } from "./state/merge.ts";
+import { verifyBase } from "./state/state-file.ts";
+
+/** A new segment is zero-filled and synced in steps of this size, so that a concurrent fsync of the log waits for one step at most. */
+const ZERO_PIECE_BYTES = 1 << 20;
+
+/** Runs one background file job of the log. Throws `FileError`. */
+export function runJob(directory: Files, job: DiskJob): JobResult {
+  const files = PlainFiles.of(directory);
+  const sources = sourcesIn(directory);
+  switch (job.kind) {
+    case "prepare_segment":
+      return prepare(files, job);
+    case "replace_file": {
+      replaceFile(files, job.name, job.bytes);
+      return {};
+    }
+    case "write_slot": {
+      files.write(job.name, job.position, job.bytes);
+      files.sync(job.name);
+      return {};
+    }
+    case "write_piece": {
+      if (job.isNew) {
+        files.remove(job.name);
+        files.create(job.name);
+      }
+      files.write(job.name, job.position, job.bytes);
+      return {};
+    }
+    case "sync_file": {
+      files.sync(job.name);
+      files.syncDirectory();
+      return {};
+    }
+    case "verify_segment": {
+      verifySegment(files, job);
+      files.verifyRest(fileName(job.sequence, "log"), job.validBytes);
+      return {};
+    }
+    case "verify_archive": {
+      scanArchive(files, job, () => undefined);
+      files.verifyRest(fileName(job.sequence, "archive"), job.validBytes);
+      return {};
+    }
+    case "verify_base": {
+      verifyBase(files, job.name);
+      return {};
+    }
+    case "remove_files": {
+      for (const name of job.names) files.remove(name);
+      files.syncDirectory();
+      return {};
+    }
+    case "free_bytes":
+      if (files.size(META_FILE) === undefined) return { isGone: true };
+      files.keepRoom();
+      return { freeBytes: files.freeBytes() };
+    case "derive_segment":
+      deriveSegment(files, job);
+      return {};
+    case "merge_base":
+      return { base: mergeBase(files, job) };
+    case "plan_archive":
+      return { plan: planArchive(sources, job) };
+    case "map_keys":
+      return { mapped: mapKeys(sources, job) };
+    case "spill_keys":
+      new KeySpill(job.map, job.salt).write(files, job);
+      return {};
+    case "merge_keys":
+      new KeySpill(job.map, job.salt).merge(files, job);
+      return {};
+    case "sift_chunks":
+      return { sifted: siftChunks(sources, job) };
+    case "write_archive":
+      if (job.position === 0) {
+        files.remove(job.name);
+        files.create(job.name);
+      }
+      files.write(job.name, job.position, readContent(sources, job.content, job.rest));
+      files.sync(job.name);
+      return {};
+    case "trim_file":
+      directory.truncate(job.name, job.bytes);
+      directory.sync(job.name);
+      return {};
+    case "keep_sources":
+      keepSources(directory, job.sources);
+      return {};
+    case "derive_archive":
+      deriveArchive(files, job);
+      return {};
+    case "sample_blocks": {
+      const samples = job.samples.values().map((sample) => readContent(sources, sample));
+      return { share: sampleBlocks(samples.map((bytes) => bytes.subarray(0, job.blockBytes))) };
+    }
+    case "compress_blocks":
+      return compressBlocks(directory, job, readContent(sources, job.content, job.rest));
+    case "finish_blocks":
+      finishBlocks(directory, job);
+      return {};
+    default:
+      return assertNever(job);
+  }
+}
+
+function prepare(files: Files, job: Extract<DiskJob, { kind: "prepare_segment" }>): JobResult {
+  const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
+  if (position === 0) files.create(job.name);
+  const isUnwritten = job.isUnwritten === true && files.allocate(job.name, job.bytes);
+  if (isUnwritten) files.sync(job.name);
+  const end = isUnwritten ? 0 : Math.min(position + bytes, job.bytes);
+  const zeros = new Uint8Array(Math.min(ZERO_PIECE_BYTES, Math.max(0, end - position)));
+  for (let at = position; at < end; at += zeros.length) {
+    files.write(job.name, at, zeros.subarray(0, Math.min(zeros.length, end - at)));
+    files.sync(job.name);
+  }
+  if (!isUnwritten && end < job.bytes) return {};
+  files.write(job.name, 0, job.header);
+  files.sync(job.name);
+  files.syncDirectory();
+  return { freeBytes: files.freeBytes(), ...(isUnwritten && { isUnwritten }) };
+}
+
+/** Replaces a file atomically: after a crash it has either the old or the new content. */
+export function replaceFile(files: Files, name: string, bytes: Uint8Array): void {
+  const temporary = `${name}.tmp`;
+  files.remove(temporary);
+  files.create(temporary);
+  files.write(temporary, 0, bytes);
+  files.sync(temporary);
+  files.rename(temporary, name);
+  files.syncDirectory();
+}

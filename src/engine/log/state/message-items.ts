@@ -1,0 +1,67 @@
+// Collects the last change of each work queue message in one segment, for its file of state changes. There may be a million
+// messages, so their commands are in one buffer. A message that the queue first saw and also settled in this segment is
+// left out: no older file has it.
+
+import { ByteWriter, viewOf } from "../../../base/lib/bytes.ts";
+import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import {
+  HELD,
+  heldHowOf,
+  MESSAGE_HELD_BYTES,
+  messageOffsetOf,
+} from "../../../base/model/queue-codec.ts";
+import type { StateFileWriter } from "./state-file.ts";
+
+/** Upper bound for the number of partitions of a topic. */
+const PARTITIONS = 1 << 16;
+
+const isFirst = (item: CommandCursor): boolean =>
+  item.kind === COMMAND.messageHeld && heldHowOf(item) === HELD.first;
+
+/** Collects a segment's changes to work queue messages, and writes the last change of each, sorted, to the segment's file of state changes. */
+export class MessageItems {
+  readonly #items = new ByteWriter(1 << 12);
+  /**
+   * Buffer position of the last change of each work queue message, by queue and partition, then by offset. Negative (-1 -
+   * position) when the queue first saw the message in this segment.
+   */
+  readonly #places = new Map<number, Map<number, number>>();
+  /** Free positions in the buffer of work queue changes. A message frees its position if it is first seen and settled in the same segment. */
+  readonly #free: number[] = [];
+
+  /** Adds a change of a work queue message to the state changes collected for a segment. Changes must come in log order. */
+  add(item: CommandCursor): void {
+    const key = item.topicId * PARTITIONS + item.partition;
+    const places = this.#places.get(key) ?? new Map<number, number>();
+    this.#places.set(key, places);
+    const offset = messageOffsetOf(item);
+    const known = places.get(offset);
+    if (known !== undefined && known < 0 && item.kind === COMMAND.messageSettled) {
+      places.delete(offset);
+      this.#free.push(-1 - known);
+      return;
+    }
+    const at = known === undefined ? this.#take() : Math.max(known, -1 - known);
+    const isNew = known === undefined ? isFirst(item) : known < 0;
+    this.#items.bytes.set(item.bytes.subarray(item.start, item.bodyEnd), at);
+    places.set(offset, isNew ? -1 - at : at);
+  }
+
+  /** Allocates buffer space that fits any command about a work queue message. Returns its position. */
+  #take(): number {
+    return this.#free.pop() ?? this.#items.reserve(MESSAGE_HELD_BYTES);
+  }
+
+  /** Writes the collected message changes to a state file, sorted by queue, partition and offset, like `compareItems`. */
+  write(writer: StateFileWriter): void {
+    const { bytes, length } = this.#items;
+    const item = new CommandCursor();
+    const view = viewOf(bytes);
+    for (const [, places] of [...this.#places].sort(([left], [right]) => left - right)) {
+      for (const [, place] of [...places].sort(([left], [right]) => left - right)) {
+        item.reset(bytes, view, Math.max(place, -1 - place), length).next();
+        writer.item(bytes, item.start, item.bodyEnd);
+      }
+    }
+  }
+}

@@ -1,0 +1,586 @@
+// Background work of the log: it preallocates the next segment, writes each sealed segment's index and incremental state snapshot, and
+// merges those snapshots into a full one. Jobs run one at a time on another thread. Each can be interrupted and run again.
+
+import { assert } from "../../../base/lib/assert.ts";
+import { KeyCompactor } from "../compaction/key-compactor.ts";
+import { Compressor } from "../compression/compressor.ts";
+import { PlainFiles } from "../compression/plain-files.ts";
+import type { Disk, FileError, Files } from "../disk.ts";
+import { DiskBytes } from "../disk-bytes.ts";
+import { writeFailed } from "../format/damage.ts";
+import { fileName } from "../format/files.ts";
+import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
+import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
+import { IndexFile } from "../format/offset-index.ts";
+import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
+import type { FileSetHost } from "../healing/incoming-files.ts";
+import { LogHolds } from "../holds.ts";
+import type { DiskJob } from "../jobs.ts";
+import {
+  archiveOf,
+  diskBytesOf,
+  type LiveSegment,
+  nameOf,
+  newSegmentHeader,
+  sealedOf,
+  tailOf,
+} from "../live-segment.ts";
+import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
+import type { Floors } from "../reclaim/live-share.ts";
+import { Reclaimer } from "../reclaim/reclaim.ts";
+import { Rewriter } from "../reclaim/rewriter.ts";
+import type { RecoveredLog } from "../recovery/recovery.ts";
+import type { SegmentSet } from "../segment-set.ts";
+import { LOG_TUNING, type LogTuning } from "../tuning.ts";
+import { DiskJobs } from "./disk-jobs.ts";
+import { isSurvived } from "./lane.ts";
+import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
+import { SavedState } from "./saved-state.ts";
+import { Scrubber } from "./scrubber.ts";
+import { DiskSpace } from "./space.ts";
+import { WriteSizes } from "./write-sizes.ts";
+
+/** Settings of the log, and limits that differ from those of production. */
+export interface LogLimits extends Partial<LogTuning> {
+  readonly segmentBytes: number;
+  /** Size of a segment that the node must create at startup, such as its first one; `segmentBytes` if absent. */
+  readonly startSegmentBytes?: number;
+  /** With fewer free bytes on the disk than this, the node refuses new records. */
+  readonly reserveBytes: number;
+  readonly slabBytes: number;
+  readonly tailBytes: number;
+  /** Whether sealed files are compressed, once the feature level allows it. Compressed files are read in any case. */
+  readonly compresses?: boolean;
+}
+
+/** Schedules the background work of one log: preallocation, indexes, state snapshots, compaction and scrubbing. */
+export class Upkeep {
+  /** Called with a segment that a background job found damaged. Returns whether the segment is being repaired. */
+  onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
+  /** Called after compaction has removed files: old log entries are gone, or records have moved. */
+  onReclaimed: (olds: readonly LiveSegment[]) => void = () => undefined;
+  /** Called when a compressed file has replaced a plain one, whose space is free once it is closed. */
+  onCompressed: (segment: LiveSegment) => void = () => undefined;
+  readonly compressor: Compressor;
+  readonly rewriter: Rewriter;
+  readonly reclaimer: Reclaimer;
+  readonly keys: KeyCompactor;
+  readonly holds: LogHolds;
+  /** Number of times since startup that incremental state snapshots were merged into a new full snapshot. */
+  merges = 0;
+  /** The log's background file jobs that are in progress. */
+  readonly jobs: DiskJobs;
+  readonly space: DiskSpace;
+  readonly manifest: ManifestOwner;
+  readonly savedState: SavedState;
+  readonly scrubber: Scrubber;
+  readonly #files: Files;
+  readonly #limits: LogLimits;
+  readonly #tuning: LogTuning;
+  readonly #segments: SegmentSet;
+  readonly #clusterId: string;
+  readonly #randomSalt: () => number;
+  #spare: SegmentHeader | undefined;
+  /** Whether the manifest on disk lists the preallocated next segment. Nothing may be written to that segment before. */
+  #isSpareNamed = true;
+  /** The segment that is being preallocated (filled with zeros). */
+  #preparing: SegmentHeader | undefined;
+  /** Whether the spare and the active segment were preallocated without written zeros. */
+  readonly #unwritten = { spare: false, active: false };
+  readonly #sizes: WriteSizes;
+  readonly #underived: LiveSegment[];
+  /** The segment whose index is being written, or whose damage has stopped that. */
+  #deriving: LiveSegment | undefined;
+  #isMerging = false;
+  #isTrimming = false;
+
+  constructor(options: {
+    readonly disk: Disk;
+    readonly recovered: RecoveredLog;
+    readonly limits: LogLimits;
+    readonly segments: SegmentSet;
+    readonly randomSalt: () => number;
+  }) {
+    const { disk, recovered, segments } = options;
+    this.#files = disk.files;
+    this.#limits = options.limits;
+    this.#tuning = { ...LOG_TUNING, ...options.limits };
+    this.#sizes = new WriteSizes(this.#tuning);
+    this.#segments = segments;
+    this.#randomSalt = options.randomSalt;
+    this.#clusterId = recovered.meta.clusterId;
+    this.#spare = recovered.spare;
+    const jobs = new DiskJobs(disk);
+    this.jobs = jobs;
+    const { files } = disk;
+    const baseBytes = (): number => this.manifest.current.base?.bytes ?? 0;
+    const space = new DiskSpace({ ...options.limits, jobs, files, segments, baseBytes });
+    this.space = space;
+    if (this.#spare === undefined) space.owed = this.#segmentRoom;
+    for (const segment of recovered.sealed) this.#measure(segment);
+    this.manifest = new ManifestOwner(recovered, jobs, this.space, (manifest) =>
+      this.#openFiles(manifest),
+    );
+    const { manifest } = this;
+    this.savedState = new SavedState(recovered, jobs, this.space, manifest);
+    const clusterId = this.#clusterId;
+    const failed = (error: FileError, segment?: LiveSegment) => this.#jobFailed(error, segment);
+    this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed });
+    this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
+    const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
+    this.holds = holds;
+    const parts = {
+      ...{ holds, segments, files, jobs, manifest, space, clusterId, meta: recovered.meta },
+      segmentBytes: options.limits.segmentBytes,
+      tuning: this.#tuning,
+      onDamage: (segment: LiveSegment, message: string) => this.onDamage(segment, message),
+      onReclaimed: (olds: readonly LiveSegment[]) => this.onReclaimed(olds),
+      onCompressed: (segment: LiveSegment) => this.onCompressed(segment),
+    };
+    const rewriter = new Rewriter(parts);
+    this.rewriter = rewriter;
+    this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt: options.randomSalt });
+    this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
+    const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
+    this.compressor = new Compressor({ ...parts, rewriter, isSparse });
+    // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
+  }
+
+  get #segmentRoom(): DiskBytes {
+    return new DiskBytes(this.#limits.segmentBytes);
+  }
+
+  #measure(segment: LiveSegment): void {
+    const compressed = PlainFiles.of(this.#files).compressedBytes(nameOf(segment));
+    const size = compressed ?? this.#files.size(nameOf(segment)) ?? 0;
+    this.#segments.noteStored(segment, new DiskBytes(size), compressed !== undefined);
+  }
+
+  /** The last log index that the state snapshot (base) includes. */
+  get baseIndex(): number {
+    return this.manifest.current.base?.lastIndex ?? 0;
+  }
+
+  /** Number of sealed segments whose index file has not been written yet. */
+  get underivedCount(): number {
+    return this.#underived.length;
+  }
+
+  /** Notes the size of a write. Returns whether the log should leave the active segment early, for one that suits small writes. */
+  noteWrite(bytes: number): boolean {
+    this.#sizes.note(bytes);
+    return this.#unwritten.active && !this.#sizes.areLarge;
+  }
+
+  /**
+   * Takes the preallocated segment for new writes, because `sealed` is full. Returns undefined if no segment is
+   * preallocated yet, or too many sealed segments wait for their index.
+   * @param readyIndex Log entries up to this index are committed and synced.
+   * @param isNeeded Whether a write waits for it.
+   */
+  takeSpare(
+    sealed: LiveSegment | undefined,
+    readyIndex: number,
+    isNeeded: boolean,
+  ): SegmentHeader | undefined {
+    if (this.#spare === undefined || !this.#isSpareNamed) {
+      this.#prepareSpare(isNeeded);
+      return undefined;
+    }
+    // A segment with uncommitted entries gets no index file yet, and must not stall writes either: a new leader commits
+    // the entries of earlier terms only by writing another entry after them.
+    const ready = this.#underived.filter(({ chain }) => chain.index <= readyIndex);
+    if (ready.length >= this.#tuning.underivedMax) return undefined;
+    if (!isNeeded && this.space.isShort) return undefined;
+    const spare = this.#spare;
+    this.#spare = undefined;
+    this.space.owed = this.#segmentRoom;
+    this.#unwritten.active = this.#unwritten.spare;
+    if (sealed !== undefined && !sealed.isDerived && !this.#underived.includes(sealed))
+      this.#underived.push(sealed);
+    this.#prepareSpare();
+    return spare;
+  }
+
+  /**
+   * The snapshot files from which another node can re-sync: the archives, and the indexed segments up to the first gap after
+   * the last compacted entry. Undefined if there are none. Compaction may remove these files later, so the caller must open
+   * them before it yields to the event loop.
+   */
+  offer(): OfferedFiles | undefined {
+    const { compacted } = this.#segments;
+    const segments: OfferedSegment[] = [];
+    const archives: ArchiveFile[] = [];
+    for (const live of this.#segments.all()) {
+      if (!live.isDerived) break;
+      if (live.kind === "archive") archives.push(archiveOf(live));
+      else segments.push({ ...sealedOf(live), salt: live.salt });
+    }
+    const last = segments.at(-1);
+    const end =
+      last === undefined || last.lastIndex <= compacted.index
+        ? compacted
+        : { index: last.lastIndex, term: last.lastTerm };
+    if (end.index === 0) return undefined;
+    const { base, clean, reclaimedAt } = this.manifest.current;
+    const compactedAt = compacted.index === 0 ? null : compacted;
+    return {
+      index: end.index,
+      term: end.term,
+      segments,
+      archives,
+      compacted: compactedAt,
+      base,
+      clean,
+      reclaimedAt,
+    };
+  }
+
+  /** Takes the next steps that free disk space. On a short disk one task runs at a time, the one that frees most. */
+  reclaim(nowMs: number, floors: Floors, writtenBytes: number, readBytes: number): void {
+    const { compressor, reclaimer } = this;
+    const { isShort } = this.space;
+    const rival = !isShort
+      ? DiskBytes.NONE
+      : compressor.lane.isBusy
+        ? new DiskBytes(Infinity)
+        : compressor.gain();
+    reclaimer.step(nowMs, floors, rival);
+    compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.lane.isBusy);
+  }
+
+  /** Whether work is under way or due after which more space may be free. */
+  get #isFreeing(): boolean {
+    const { compressor, reclaimer } = this;
+    const isPreparing = this.#isTrimming || this.#isMerging || this.#deriving?.isDamaged === false;
+    const isRewriting = reclaimer.lane.isBusy || compressor.lane.isBusy;
+    return isPreparing || isRewriting || compressor.gain().isPositive;
+  }
+
+  /** The operations that a re-sync, repair or compaction needs to create new files next to those of this log. */
+  get host(): FileSetHost {
+    const { jobs, manifest } = this;
+    return {
+      get manifest() {
+        return manifest.current;
+      },
+      allocate: (count) => Array.from({ length: count }, () => manifest.allocate()),
+      run: (job, done) =>
+        jobs.run(job, (error, result) => {
+          done(error, result);
+          return undefined;
+        }),
+      noteIncoming: (sequences, then) =>
+        manifest.change(({ incoming }) => ({ incoming: [...incoming, ...sequences] }), then),
+    };
+  }
+
+  /** Replaces a damaged log segment by its repaired copy. The copy's index and its file of state changes must already exist. */
+  replaceSegment(old: LiveSegment, fresh: LiveSegment, then: () => void): void {
+    const { sequence } = fresh;
+    fresh.isDerived = true;
+    fresh.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
+    const bytes = this.#files.map(fileName(sequence, "index"));
+    fresh.index = (bytes && IndexFile.open(bytes, sequence, this.#clusterId)) ?? old.index;
+    fresh.terms.push(...old.terms);
+    this.#endDeriving(old);
+    this.#segments.replace(old, fresh);
+    this.#measure(fresh);
+    this.keys.forget();
+    this.manifest.change(this.#listing(fresh, old), () => {
+      const names = (["log", "index", "delta"] as const).map((kind) =>
+        fileName(old.sequence, kind),
+      );
+      this.jobs.removeFiles(names);
+      then();
+    });
+  }
+
+  /** Updates the manifest after the log was truncated. All remaining segments are sealed now, and the files of the `dropped` segments are removed. */
+  cut(dropped: readonly LiveSegment[], then: () => void): void {
+    for (const segment of dropped) this.#endDeriving(segment);
+    // Use up a file sequence number, and save the raised counter with the Raft state too. Recovery can then recognise an older
+    // manifest that was restored from a copy, which would bring back the log entries that are truncated here.
+    this.manifest.allocate();
+    const openFrom = (this.#spare ?? this.#preparing)?.sequence ?? this.manifest.nextSequence;
+    // Leave out the segments that the manifest marks for deletion (`incoming`): they must not be listed as part of the log again.
+    const edit: ManifestEdit = ({ incoming }) => ({
+      segments: this.#segments
+        .all()
+        .filter(({ kind, sequence }) => kind === "log" && !incoming.includes(sequence))
+        .map(sealedOf),
+      openFrom,
+    });
+    this.manifest.change(edit, () => {
+      const names = dropped.map((segment) => fileName(segment.sequence, "log"));
+      if (names.length > 0) this.jobs.removeFiles(names);
+      this.savedState.nameManifest(then);
+    });
+  }
+
+  /**
+   * Starts the log's background work that is due.
+   * @param appliedIndex A segment gets its offset index and its file of state changes only once it is applied and synced.
+   */
+  maintain(appliedIndex: number, syncedIndex: number): void {
+    this.#trim();
+    if (this.space.has(DiskBytes.NONE)) this.manifest.retry();
+    this.#prepareSpare();
+    // A merge begins only between two derivations, and under steady writes the next of those is always due.
+    this.#merge();
+    this.#derive(Math.min(appliedIndex, syncedIndex));
+  }
+
+  /** Cuts the unused end off a segment that the manifest lists with its length. */
+  #trim(): void {
+    const segments = this.#segments;
+    if (this.#isTrimming || this.space.isOut || !segments.sums.tails.isPositive) return;
+    const file = segments
+      .all()
+      .findLast((one) => one.isDerived && one !== this.#deriving && tailOf(one).isPositive);
+    if (file === undefined) return;
+    const tail = tailOf(file);
+    const size = diskBytesOf(file).minus(tail);
+    this.#isTrimming = true;
+    this.jobs.run({ kind: "trim_file", name: nameOf(file), bytes: size.count }, (error) => {
+      this.#isTrimming = false;
+      if (error !== undefined && !isSurvived(error)) return this.#jobFailed(error);
+      // After an error the end stays until the next start, and does not count as space that comes back.
+      if (error === undefined) this.space.free = this.space.free.plus(tail);
+      segments.noteStored(file, size);
+      this.#trim();
+      return undefined;
+    });
+  }
+
+  /** Starts a background check of the free disk space. */
+  askRoom(): void {
+    this.space.ask(() => {
+      if (!this.space.isFull) this.space.isOut = false;
+      this.savedState.retry();
+    });
+  }
+
+  /** @param isNeeded Whether a write waits. Only then does a segment come out of the reserve. */
+  #prepareSpare(isNeeded = false): void {
+    if (this.#spare !== undefined || this.#preparing !== undefined) return;
+    const { space } = this;
+    if ((space.isFull && !isNeeded) || !space.has(this.#segmentRoom)) return;
+    // A follower that catches up would otherwise take the room in which its files can be compressed.
+    if (!space.has(this.#segmentRoom.times(2)) && this.#isFreeing) return;
+    const header = newSegmentHeader(
+      this.manifest.allocate(),
+      { segmentBytes: this.#limits.segmentBytes, randomSalt: this.#randomSalt },
+      this.#clusterId,
+    );
+    this.#preparing = header;
+    this.#preparePart(header, 0);
+  }
+
+  /** Fills the next segment with zeros from `position` on, in steps, so that saving a Raft vote waits for one step at most. */
+  #preparePart(header: SegmentHeader, position: number): void {
+    const { space } = this;
+    const name = fileName(header.sequence, "log");
+    const job: DiskJob = {
+      kind: "prepare_segment",
+      name,
+      bytes: header.fileBytes,
+      header: encodeSegmentHeader(header),
+      part: { position, bytes: this.#tuning.prepareJobBytes },
+      isUnwritten: position === 0 && this.#sizes.areLarge,
+    };
+    this.jobs.run(job, (error, result) => {
+      const next = position + this.#tuning.prepareJobBytes;
+      this.#unwritten.spare = result?.isUnwritten === true;
+      if (error === undefined && !this.#unwritten.spare && next < header.fileBytes) {
+        const part = new DiskBytes(next - position);
+        [space.free, space.owed] = [space.free.minus(part), space.owed.minus(part)];
+        // Recovery removes a segment whose preallocation has not ended.
+        if (!this.jobs.isEnding) this.#preparePart(header, next);
+        return undefined;
+      }
+      if (error === undefined) {
+        this.#preparing = undefined;
+        this.#spare = header;
+        this.#isSpareNamed = false;
+        [space.free, space.owed] = [new DiskBytes(result?.freeBytes ?? 0), DiskBytes.NONE];
+        this.manifest.save(() => {
+          this.#isSpareNamed = true;
+        });
+        return undefined;
+      }
+      if (error.kind !== "no_space") throw writeFailed("Cannot prepare a segment", error);
+      // The disk is full: remove the partly preallocated segment and try again later.
+      space.ranOut();
+      space.owed = this.#segmentRoom;
+      this.jobs.run({ kind: "remove_files", names: [name] }, () => {
+        this.#preparing = undefined;
+        return undefined;
+      });
+      return undefined;
+    });
+  }
+
+  #derive(readyIndex: number): void {
+    const segment = this.#underived[0];
+    if (segment === undefined || this.#deriving !== undefined) return;
+    if (segment.chain.index > readyIndex) return;
+    // Its index and its state changes take no more than what is not a record in it.
+    const records = DiskBytes.sum([...segment.index.ranges()].map(({ stored }) => stored));
+    if (!this.space.has(new DiskBytes(segment.position).minus(records))) return;
+    this.#deriving = segment;
+    const { sequence, salt, position, previous, chain } = segment;
+    const job: DiskJob = {
+      kind: "derive_segment",
+      pointSpacingBytes: this.#segments.pointSpacingBytes,
+      sequence,
+      salt,
+      clusterId: this.#clusterId,
+      validBytes: position,
+      chain: previous,
+      lastIndex: chain.index,
+    };
+    this.jobs.run(job, (error) => {
+      // A repair has replaced the segment meanwhile.
+      if (this.#deriving !== segment) return undefined;
+      if (error?.kind === "no_space") {
+        this.#deriving = undefined;
+        this.space.ranOut();
+        return undefined;
+      }
+      if (error !== undefined) return this.#jobFailed(error, segment);
+      segment.isDerived = true;
+      segment.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
+      this.manifest.change(this.#listing(segment, segment), () => {
+        const bytes = this.#files.map(fileName(sequence, "index"));
+        const index = bytes && IndexFile.open(bytes, sequence, this.#clusterId);
+        if (index !== undefined) segment.index = index;
+        this.#endDeriving(segment);
+        this.#trim();
+      });
+      return undefined;
+    });
+  }
+
+  /** Takes a segment off the list of those that wait for their index. */
+  #endDeriving(segment: LiveSegment): void {
+    const at = this.#underived.indexOf(segment);
+    if (at >= 0) this.#underived.splice(at, 1);
+    if (this.#deriving === segment) this.#deriving = undefined;
+  }
+
+  /** Sequence numbers of the segment files that a manifest does not list as sealed. */
+  #openFiles({ segments, incoming }: Manifest): readonly number[] {
+    const known = new Set([...segments.map(({ sequence }) => sequence), ...incoming]);
+    const live = this.#segments
+      .all()
+      .filter(({ kind, sequence }) => kind === "log" && !known.has(sequence))
+      .map(({ sequence }) => sequence);
+    return this.#spare === undefined ? live : [...live, this.#spare.sequence];
+  }
+
+  /** The change that lists `sealed` in the manifest, in place of `old`. */
+  #listing(sealed: LiveSegment, old: LiveSegment): ManifestEdit {
+    return (newest) => {
+      const others = newest.segments.filter(({ sequence }) => sequence !== old.sequence);
+      const segments = inLogOrder([...others, sealedOf(sealed)]);
+      const incoming = newest.incoming.filter((noted) => noted !== sealed.sequence);
+      const known = new Set([...segments.map(({ sequence }) => sequence), ...incoming]);
+      const open = this.#segments
+        .all()
+        .find(({ kind, sequence }) => kind === "log" && !known.has(sequence));
+      return { segments, incoming, openFrom: open?.sequence ?? newest.openFrom };
+    };
+  }
+
+  /** Whether a damaged segment may be replaced now. All segments before it must be in the manifest. */
+  mayReplace(segment: LiveSegment): boolean {
+    if (this.manifest.current.incoming.includes(segment.sequence)) return false;
+    return segment.isDerived || this.#underived[0] === segment;
+  }
+
+  #merge(): void {
+    if (this.#isMerging || this.#deriving !== undefined) return;
+    const baseIndex = this.manifest.current.base?.lastIndex ?? 0;
+    const unmerged = this.#segments
+      .all()
+      .filter(
+        ({ kind, isDerived, chain }) => kind === "log" && isDerived && chain.index > baseIndex,
+      );
+    const bytes = unmerged.reduce((sum, segment) => sum + segment.deltaBytes, 0);
+    const isDue =
+      (unmerged.length > 0 && (this.reclaimer.wantsBase || this.keys.wantsBase)) ||
+      unmerged.length > this.#tuning.mergeDeltasMax ||
+      (bytes > this.#tuning.mergeBytesMin && bytes > (this.manifest.current.base?.bytes ?? 0) / 4);
+    if (!isDue) return;
+    const sources = new DiskBytes(bytes + (this.manifest.current.base?.bytes ?? 0));
+    // The result is no larger than its sources, and much smaller after deletions, so a segment's room is worth a try.
+    if (!this.space.has(sources) && !this.space.has(this.#segmentRoom)) return;
+    this.#isMerging = true;
+    const sequence = this.manifest.allocate();
+    const replaced = this.manifest.current.base;
+    const deltaSequences = unmerged.map((segment) => segment.sequence);
+    const job: DiskJob = {
+      kind: "merge_base",
+      sequence,
+      clusterId: this.#clusterId,
+      baseSequence: replaced?.sequence,
+      deltaSequences,
+      clean: this.manifest.current.clean,
+    };
+    this.jobs.run(job, (error, result) => {
+      if (error?.kind === "no_space") {
+        this.#isMerging = false;
+        this.space.ranOut();
+        this.jobs.removeFiles([fileName(sequence, "base")]);
+        return undefined;
+      }
+      if (error !== undefined) return this.#jobFailed(error);
+      assert(result?.base !== undefined, "A merge must return a base");
+      const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
+      const room = this.space.room(sources);
+      room.use(new DiskBytes(base.bytes));
+      const edit: ManifestEdit = () => ({ base });
+      this.manifest.change(edit, () => {
+        this.#isMerging = false;
+        this.reclaimer.wantsBase = false;
+        this.merges += 1;
+        // The order matters: the new snapshot is synced, then the manifest is written, then the merged state files are removed.
+        const names = deltaSequences.map((delta) => fileName(delta, "delta"));
+        if (replaced !== null) names.push(fileName(replaced.sequence, "base"));
+        this.jobs.run({ kind: "remove_files", names }, () => void room.end());
+      });
+      return undefined;
+    });
+  }
+
+  /** Writes `meta.json` again, in the background. */
+  saveMeta(meta: Meta): void {
+    this.jobs.run(
+      {
+        kind: "replace_file",
+        name: META_FILE,
+        bytes: encodeChecked(this.rewriter.stamped(meta)),
+      },
+      (error) => {
+        // On a full disk the old `meta.json` stays. The node writes the new one at its next start.
+        if (error === undefined || error.kind === "no_space") return undefined;
+        return this.#jobFailed(error);
+      },
+    );
+  }
+
+  /**
+   * Handles a failed background job. Only data that was read and is wrong counts as damage to the log. An I/O error stops
+   * the node, but the node can start again.
+   */
+  #jobFailed(error: FileError, segment?: LiveSegment): undefined {
+    if (error.kind === "damaged" && segment !== undefined) {
+      // A damaged segment whose index and file of state changes exist can stay in use: only its damaged records cannot be served.
+      // Without those files, the next start would have to replay the damaged entries.
+      if (this.onDamage(segment, error.message) || segment.isDerived) return undefined;
+    }
+    if (error.kind === "damaged") return this.manifest.condemn(error.message);
+    throw writeFailed("Cannot maintain the log's files", error);
+  }
+}

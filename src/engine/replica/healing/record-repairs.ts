@@ -1,0 +1,182 @@
+// Repairs a damaged segment or archive whose log entries no node has any more. Its records are fetched from a peer,
+// partition by partition, and stored as an archive that replaces the file. The records carry their own checksums and must
+// cover every live offset. The log's chain of checksums does not cover them any more.
+
+import type { Logger } from "../../../base/lib/logger.ts";
+import {
+  type ArchiveRepair,
+  encodeKept,
+  type LiveSegment,
+  partitionKey,
+  type SegmentLog,
+  type StoredSlice,
+} from "../../log/mod.ts";
+import type { PartitionOffsets } from "../partition-offsets.ts";
+import type { ControlMessage } from "../peer-codec.ts";
+import type { ReplicaTuning } from "../tuning.ts";
+import type { TombstoneGuard } from "./tombstone-guard.ts";
+
+/** Dependencies of the repair of damaged log files with records from peers (`RecordRepairs`). */
+interface RecordRepairOptions {
+  readonly tuning: ReplicaTuning;
+  readonly log: SegmentLog;
+  readonly logger: Logger;
+  readonly nowMs: () => number;
+  readonly sendControl: (to: string, message: ControlMessage) => void;
+  readonly sendRecords: (to: string, repair: number, floor: number, kept: Uint8Array) => void;
+  readonly peers: () => readonly string[];
+  readonly offsets: PartitionOffsets;
+  readonly guard: TombstoneGuard;
+}
+
+/** Repairs damaged log files with records fetched from peers, one file at a time. */
+export class RecordRepairs {
+  readonly #options: RecordRepairOptions;
+  #repair: ArchiveRepair | undefined;
+  #asked: { readonly peer: string; readonly atMs: number } | undefined;
+  #isBusy = false;
+  #turn = 0;
+  #notBeforeMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: RecordRepairOptions) {
+    this.#options = options;
+  }
+
+  /** Starts to repair the file `damaged` when no repair is in progress, or asks another peer when the last one has not answered. */
+  tick(damaged: LiveSegment | undefined): void {
+    if (this.#isBusy) return;
+    const { log, nowMs, offsets } = this.#options;
+    if (this.#repair !== undefined) {
+      if (
+        this.#asked === undefined ||
+        nowMs() - this.#asked.atMs >= this.#options.tuning.repairAnswerMs
+      )
+        this.#ask();
+      return;
+    }
+    if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
+    if (!log.mayKeepRecordsAlone(damaged)) {
+      // The damaged segment's log entries are needed until a full state snapshot includes their state changes. If the segment's
+      // file of state changes was never written, no snapshot can include them, so the repair is impossible.
+      if (damaged.isDerived) log.reclaimer.wantsBase = true;
+      else log.giveUp(damaged, "no peer has its entries");
+      return;
+    }
+    const repair = log.repairRecords(damaged, offsets.floorOf);
+    this.#repair = repair;
+    this.#isBusy = true;
+    repair.begin((error) => {
+      this.#isBusy = false;
+      if (error === undefined) this.#goOn(repair);
+      else this.#startOver(error.message);
+    });
+  }
+
+  #goOn(repair: ArchiveRepair): void {
+    if (repair.wanted.length > 0) this.#ask();
+    else this.#finish(repair);
+  }
+
+  #ask(): void {
+    const peers = this.#options.peers();
+    const peer = peers[this.#turn++ % Math.max(1, peers.length)];
+    if (peer !== undefined) this.#askPeer(peer);
+  }
+
+  #askPeer(peer: string): void {
+    const { guard, nowMs, sendControl } = this.#options;
+    const [wanted] = this.#repair?.wanted ?? [];
+    if (this.#repair === undefined || wanted === undefined) return;
+    this.#asked = { peer, atMs: nowMs() };
+    const { key, offset, endOffset } = wanted;
+    sendControl(peer, {
+      kind: "wantRecords",
+      index: this.#repair.sequence,
+      key,
+      offset,
+      endOffset,
+      ...guard.ask(key),
+    });
+  }
+
+  /** Answers a peer's request for records that it lost. Sends nothing if this node has not applied those records yet. */
+  serve(to: string, asked: Extract<ControlMessage, { kind: "wantRecords" }>): void {
+    const { guard, log, offsets, sendControl, sendRecords } = this.#options;
+    const { index: repair, key, offset, endOffset } = asked;
+    if (!offsets.knows(key)) return;
+    const floor = Math.min(offsets.floorOf(key), Number.MAX_SAFE_INTEGER);
+    if (floor < endOffset && offsets.endOf(key) < endOffset) return;
+    const from = Math.max(offset, floor);
+    if (from >= endOffset) {
+      sendRecords(to, repair, endOffset, new Uint8Array(0));
+      return;
+    }
+    const verdict = guard.judge(key, from, endOffset, asked);
+    if (verdict === "never") sendControl(to, { kind: "lacksTombstones", index: repair });
+    if (verdict !== "serve") return;
+    const partitions = partitionKey(1, 0);
+    const found = log.reader.read({
+      topicId: Math.floor(key / partitions),
+      partition: key % partitions,
+      offset: from,
+      endOffset,
+      maxRecords: Number.MAX_SAFE_INTEGER,
+      maxBytes: this.#options.tuning.repairAnswerBytes,
+    });
+    const answer = (slices: readonly StoredSlice[]): void => {
+      if (slices.length > 0) sendRecords(to, repair, floor, encodeKept(key, slices));
+    };
+    // If reading the records fails, send no reply: the reader reports the damage, and the peer asks another node.
+    if (found instanceof Promise) found.then(answer, () => undefined);
+    else answer(found);
+  }
+
+  /** Handles a peer's reply that it has removed tombstones for records which this node may still have in other files. */
+  lacksTombstones(from: string, sequence: number): void {
+    const repair = this.#repair;
+    if (repair?.sequence !== sequence || this.#isBusy || this.#asked?.peer !== from) return;
+    this.#isBusy = true;
+    this.#options.log.giveUp(repair.damaged, "the other nodes have removed its tombstones");
+  }
+
+  /** Handles records that a peer has sent for the repair of a damaged file. */
+  take(from: string, sequence: number, floor: number, kept: Uint8Array): void {
+    const repair = this.#repair;
+    if (repair === undefined || repair.sequence !== sequence) return;
+    if (this.#isBusy || this.#asked?.peer !== from) return;
+    this.#isBusy = true;
+    const isTaken = repair.add(kept, floor, (error) => {
+      this.#isBusy = false;
+      if (error !== undefined) this.#startOver(error.message);
+      else if (repair.wanted.length > 0) this.#askPeer(from);
+      else this.#finish(repair);
+    });
+    if (isTaken) return;
+    this.#isBusy = false;
+    this.#ask();
+  }
+
+  #finish(repair: ArchiveRepair): void {
+    const { log, logger } = this.#options;
+    this.#isBusy = true;
+    log.repairedRecords(repair, (error) => {
+      if (error !== undefined) {
+        this.#startOver(error.message);
+        return;
+      }
+      this.#isBusy = false;
+      this.#repair = undefined;
+      const { sequence: segment } = repair.damaged;
+      logger.info("segment_repaired", { segment, by: repair.sequence, entries: 0 });
+    });
+  }
+
+  #startOver(message: string): void {
+    this.#options.logger.warn("repair_failed", { message });
+    this.#repair?.discard();
+    this.#repair = undefined;
+    this.#notBeforeMs = this.#options.nowMs() + this.#options.tuning.repairAgainMs;
+    this.#asked = undefined;
+    this.#isBusy = false;
+  }
+}

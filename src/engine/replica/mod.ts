@@ -1,0 +1,15 @@
+// The engine of one node: drives Raft, log and state in synchronous turns of a loop, batches requests, and wakes waiting
+// readers. Never speaks HTTP, never touches a file. Invariants: a request is answered only once its entry is committed and
+// as durable as asked; state is derived from the log alone. Driven by `lifecycle/`.
+
+export { Batcher } from "./batcher.ts";
+export { Forming, type ListedNode } from "./forming.ts";
+export { Deposed, type Term } from "./leadership.ts";
+export type { Members } from "./members.ts";
+export { ALONE, noPeers } from "./no-peers.ts";
+export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
+export type { Pending } from "./pending.ts";
+export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
+export { Replica } from "./replica.ts";
+export type { Tuning } from "./tuning.ts";
+export { namespaceWaitKey, topicRecordsKey } from "./waiters.ts";

@@ -1,0 +1,599 @@
+// The engine of one node: drives consensus, log and state in turns. A turn is one synchronous function. It takes messages from
+// peers and completions from the disk, commits and applies entries, answers requests, submits the next write, and sends each
+// follower the entries that it lacks. The simulator runs this same class.
+
+import type { Logger } from "../../base/lib/logger.ts";
+import type { KafkaAddresses, Membership } from "../../base/model/cluster.ts";
+import { isAlone, isMember } from "../../base/model/cluster.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import type { ProduceSink } from "../../base/model/produce.ts";
+import type { RelayMessage } from "../../base/model/relayed.ts";
+import type { Vitals } from "../../base/model/vitals.ts";
+import type { KvState } from "../kv/mod.ts";
+import {
+  type ChainEnd,
+  dropLog,
+  type HardState,
+  type IncomingFiles,
+  LOG_TUNING,
+  PlainDisk,
+  type SegmentLog,
+} from "../log/mod.ts";
+import { type RaftState, termAt } from "../raft/mod.ts";
+import type { TopicsState } from "../topics/mod.ts";
+import { isOtherThan, peersOf } from "./addresses.ts";
+import type { Applier } from "./apply.ts";
+import type { Batcher } from "./batcher.ts";
+import { ClusterSettings } from "./cluster-settings.ts";
+import { Compaction } from "./compaction.ts";
+import { Consensus } from "./consensus.ts";
+import { Elections } from "./elections.ts";
+import { Followers } from "./followers.ts";
+import { Gate } from "./gate.ts";
+import { Healing } from "./healing/healing.ts";
+import { Inbox } from "./inbox.ts";
+import { Incarnations } from "./incarnations.ts";
+import { Intake } from "./intake.ts";
+import { Leadership } from "./leadership.ts";
+import { LogClock } from "./log-clock.ts";
+import { MemberHolds } from "./member-holds.ts";
+import { Members } from "./members.ts";
+import type { ReplicaOptions } from "./options.ts";
+import { PartitionOffsets } from "./partition-offsets.ts";
+import type { UploadReport } from "./peer-codec.ts";
+import type { Clock, PeerHello } from "./ports.ts";
+import { Reads } from "./reads.ts";
+import { recoverState } from "./recovered-state.ts";
+import { Transfers } from "./transfers.ts";
+import { TurnWatch } from "./turn-watch.ts";
+import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
+import { Writes } from "./writes.ts";
+
+/** Ids of linearizable reads start at the wall clock times this number, so that they keep rising across restarts. */
+const READS_PER_MS = 1024;
+
+const REPLACED = refuse("not_ready", "The node has just been re-synced from another node");
+const STOPPING = refuse("not_ready", "The node is stopping");
+const UNKNOWN = refuse(
+  "timeout",
+  "The node stopped leading before the write was confirmed: it may have been stored or not",
+  { outcome: "unknown" },
+);
+
+const ignore = (): void => undefined;
+
+/** Callbacks by which the replica notifies the broker. */
+export interface ReplicaEvents {
+  /** Called periodically, so that the broker can do its background work. */
+  readonly tick: () => void;
+  /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */
+  readonly topicChanged: (topicId: number) => void;
+  /** Called when the applied log entry at `index` has changed a namespace of keys. */
+  readonly keyChanged: (namespaceId: number, index: number) => void;
+  /** Called when another node has sent the names of topics that its Kafka clients want. */
+  readonly topicsWanted: (names: readonly string[], partitions: number) => void;
+  /** Called when another node has passed on a request of a Kafka client, or has answered one. */
+  readonly relayed: (nodeId: string, message: RelayMessage) => void;
+  /** Called when another node has sent the address of its Kafka listener. */
+  readonly advertised: (nodeId: string, address: KafkaAddresses) => void;
+}
+
+/** The engine of one node: its log, its state and Raft, driven by `turn` and `tick`. */
+export class Replica {
+  readonly state: TopicsState;
+  readonly kv: KvState;
+  readonly disk: PlainDisk;
+  readonly sink: ProduceSink;
+  readonly consensus: Consensus;
+  readonly raft: RaftState;
+  readonly log: SegmentLog;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly batcher: Batcher;
+  readonly gate: Gate;
+  readonly writes: Writes;
+  readonly transfers: Transfers;
+  readonly members: Members;
+  readonly healing: Healing;
+  readonly compaction: Compaction;
+  readonly reads: Reads;
+  readonly concerns: Concerns;
+  readonly settings: ClusterSettings;
+  readonly time: LogClock;
+  readonly turns: TurnWatch;
+  readonly leadership = new Leadership(this);
+  readonly callbacks = new EntryCallbacks();
+  readonly readers = new WaitingReaders();
+  /** The latest report of each peer, until the monitor takes it. */
+  readonly peerVitals = new Map<string, Vitals>();
+  /** The leader's latest report of its backup, until the work with the bucket takes it. */
+  uploadReport: UploadReport | undefined;
+  /** Number of log entries that were replayed at start-up, for log messages and metrics. */
+  readonly replayedEntries: number;
+  /** Number of elections that this node has won. */
+  elections = 0;
+  /** Callbacks to the broker, which installs them. */
+  events: ReplicaEvents = {
+    tick: ignore,
+    topicChanged: ignore,
+    keyChanged: ignore,
+    advertised: ignore,
+    topicsWanted: ignore,
+    relayed: ignore,
+  };
+  /** Called when this replica's log files were replaced, or its data directory got a new id: the caller must open a new replica. */
+  onReplaced: () => void = ignore;
+  readonly #options: ReplicaOptions;
+  readonly #applier: Applier;
+  readonly #offsets: PartitionOffsets;
+  readonly #incarnations: Incarnations;
+  readonly #followers: Followers;
+  readonly #holds: MemberHolds;
+  readonly #inbox: Inbox;
+  readonly #elections: Elections;
+  readonly #scrubPassMs: number;
+  #appliedChain: ChainEnd;
+  #isAskingReady = false;
+  #isDetached = false;
+  /** A counter that grows whenever a topic is created, changed or deleted, so also when a partition's start offset rises. */
+  #floorsVersion = 0;
+  #lastUpkeepMs = Number.NEGATIVE_INFINITY;
+  #lastRoomMs = Number.NEGATIVE_INFINITY;
+  #nextScrubMs = 0;
+  #positionSavedMs = 0;
+
+  /** Recovers the node's log and state from disk, and blocks until that is done. Throws `FatalError`, `FileError`. */
+  constructor(options: ReplicaOptions) {
+    const { clock, cluster, limits, logger } = options;
+    const disk = new PlainDisk(options.disk, { ...LOG_TUNING, ...limits });
+    const { addresses, electionTicks, tickMs } = cluster;
+    this.#options = options;
+    this.disk = disk;
+    this.clock = clock;
+    this.logger = logger;
+    this.sink = options.sink;
+    const recovered = recoverState(disk.files, options.tuning ?? {}, {
+      identity: options.identity,
+      segmentBytes: limits.segmentBytes,
+      startSegmentBytes: limits.startSegmentBytes ?? limits.segmentBytes,
+      randomId: options.randomId,
+      randomSalt: options.randomSalt,
+      report: (event, fields) => logger.warn(event, fields),
+    });
+    this.state = recovered.state;
+    this.kv = recovered.kv;
+    this.#applier = recovered.applier;
+    this.#appliedChain = recovered.log.appliedChain;
+    this.replayedEntries = recovered.log.replayedEntries;
+
+    const consensus = new Consensus({ ...options, disk }, recovered, {
+      lose: () => this.#lose(),
+      truncate: (index) => this.writes.truncate(index, this.#appliedChain),
+      confirmRead: (context, index) => this.reads.confirmed(context, index),
+      takeOffer: (from, index) => this.healing.offered(from, index),
+      failRead: (context) => this.reads.failed(context),
+      lead: () => this.#lead(),
+      turn: () => this.turn(),
+    });
+    this.consensus = consensus;
+    this.raft = consensus.raft;
+    this.log = consensus.log;
+    this.turns = new TurnWatch(clock, logger, consensus.tuning, options.trace);
+    this.time = new LogClock(consensus, recovered.log.active.chain.timestampMs);
+    this.writes = new Writes(consensus, this.time, recovered.log, electionTicks * tickMs);
+    this.batcher = this.writes.batcher;
+    this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
+    this.transfers = new Transfers(consensus, this.gate, this.writes);
+    this.members = new Members(this, addresses);
+    this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
+    this.concerns = new Concerns(consensus, cluster.writeConcern);
+    this.reads = new Reads(consensus, Math.floor(clock.wallMs()) * READS_PER_MS);
+    const intake = new Intake();
+    this.#offsets = new PartitionOffsets(this.state);
+    this.#incarnations = new Incarnations(consensus, addresses);
+    this.healing = new Healing(consensus, disk, this.#offsets, intake, () => this.gate.isReady);
+    this.compaction = new Compaction(this, options.randomId);
+    this.#followers = new Followers(consensus, this.writes, this.healing, cluster.catchUpBytes);
+    this.#holds = new MemberHolds(consensus);
+    this.#inbox = new Inbox(this, this.#incarnations, intake);
+    this.#elections = new Elections(consensus, options);
+    this.#scrubPassMs = limits.scrubPassMs ?? LOG_TUNING.scrubPassMs;
+    this.#connect();
+  }
+
+  /** Installs the callbacks between the components of this replica. */
+  #connect(): void {
+    const { consensus, log } = this;
+    this.#applier.readers = this.readers;
+    this.#applier.onTopicChange = (topicId) => {
+      this.#floorsVersion += 1;
+      this.events.topicChanged(topicId);
+    };
+    this.#applier.onKeyChange = (namespace, index) => {
+      this.events.keyChanged(namespace.id, index);
+      this.readers.grant(namespaceWaitKey(namespace.id), index + 1);
+      // The namespace may be new. Readers that wait for a namespace which does not exist yet do not know its id, so wake all of them.
+      if (namespace.changedIndex === 0) this.readers.grant(namespaceWaitKey(undefined), index + 1);
+    };
+    this.#applier.onConfigured = (membership, index) => consensus.saveMembership(membership, index);
+    log.onCompacted = (index) => {
+      if (index > this.raft.compactedIndex) consensus.drive({ kind: "compacted", index });
+    };
+    log.onDamaged = (segment, message) => {
+      this.healing.repairs.add(segment, message);
+      // A single-node cluster has no peer to repair from.
+      return !isAlone(this.membership, this.self.nodeId);
+    };
+    log.rewriter.onFailed = (message) => this.logger.warn("rewrite_failed", { message });
+    log.reader.buffers.onRetire = () => consensus.wantTurn();
+    this.disk.onWake = () => consensus.wantTurn();
+    // Handle messages from peers at once: a follower must not answer a read before it has processed a commit index that has already arrived.
+    consensus.transport.onWake = () => this.turn();
+    consensus.transport.introduce(this.self, () => log.syncedIndex);
+    if (this.isListOther) {
+      const members = this.membership.members.map((member) => member.nodeId).join(",");
+      this.logger.warn("node_list_differs", { members });
+    }
+    this.#meetPeers(this.membership);
+  }
+
+  /** What this node tells its peers about itself in the handshake. */
+  get self(): PeerHello {
+    return this.consensus.self;
+  }
+
+  /** The members of the cluster, as far as this node has applied and saved them. */
+  get membership(): Membership {
+    return this.consensus.membership;
+  }
+
+  /** Whether this node may answer reads: after its start, it has applied everything that the leader had committed. */
+  get isReady(): boolean {
+    return this.gate.isReady;
+  }
+
+  /** Whether this node accepts writes: it is the leader, and has applied the first entry of its term. */
+  get isLeading(): boolean {
+    return this.gate.isLeading;
+  }
+
+  get appliedIndex(): number {
+    return this.#applier.appliedIndex;
+  }
+
+  /** The last log entry that this node has applied. */
+  get appliedChain(): ChainEnd {
+    return this.#appliedChain;
+  }
+
+  /** Whether this node was removed from the cluster, as far as it knows. */
+  get isRemoved(): boolean {
+    return this.#incarnations.isRemoved;
+  }
+
+  /** Whether this node is or was a member of the cluster, rather than a new node that waits to be added. */
+  get wasMember(): boolean {
+    return this.#incarnations.wasMember;
+  }
+
+  /** Whether the configured node list differs from the cluster's members. If so, the list only supplies addresses. */
+  get isListOther(): boolean {
+    return isOtherThan(this.#options.cluster.addresses, this.membership);
+  }
+
+  /**
+   * Calls `run` asynchronously, once everything that this node has accepted so far is applied and a majority has confirmed
+   * that the node is still the leader. Calls `lost` when that cannot be confirmed.
+   */
+  confirm(run: () => void, lost: (refusal: Refusal) => void): void {
+    const refuseIt = (): void => lost(this.gate.refusalOfOthers);
+    const term = this.leadership.term();
+    const confirm = (): void => {
+      this.reads.confirmLead((answer) => {
+        if (answer.ok && !term.isOver) run();
+        else refuseIt();
+      });
+    };
+    const { pendingIndex } = this.writes;
+    if (pendingIndex > this.appliedIndex) this.callbacks.add(pendingIndex, confirm, refuseIt);
+    else confirm();
+  }
+
+  /** Runs one iteration of the replica's loop. Throws `FatalError` and `InvariantError`: both stop the node. */
+  turn(): void {
+    this.batcher.assertWhole();
+    this.consensus.turnBegins();
+    if (this.#isDetached) return;
+    this.turns.begin("peers");
+    this.#turn();
+    this.turns.end();
+  }
+
+  #turn(): void {
+    const { buffers } = this.log.reader;
+    const hasPeers = this.consensus.transport.hasNoPeers !== true;
+    if (buffers.hasRetired) buffers.recycle();
+    this.log.tail.turnBegins();
+    if (this.#incarnations.isOldCopy || this.healing.shortage.dropsLog) {
+      this.#reincarnate();
+      return;
+    }
+    if (hasPeers) {
+      const files = this.healing.newerFiles();
+      if (files !== undefined) {
+        this.#makeWay(files);
+        return;
+      }
+      this.#inbox.receive();
+      this.healing.flush();
+    }
+    this.turns.enter("disk");
+    this.#complete();
+    this.turns.enter("apply");
+    this.#applyCommitted();
+    this.turns.enter("submit");
+    this.writes.submit(this.gate.isEstablished, this.appliedIndex);
+    if (hasPeers) {
+      this.turns.enter("followers");
+      this.#followers.replicate();
+    }
+    this.turns.enter("readers");
+    this.concerns.widened(this.membership, this.#matchOf, this.sink);
+    if (this.appliedIndex >= this.reads.dueIndex) this.reads.wake(this.appliedIndex);
+    if (this.readers.wakeSome(this.consensus.tuning.wokenPerTurnMax)) this.consensus.wantTurn();
+  }
+
+  readonly #matchOf = (nodeId: string): number => this.raft.progress.get(nodeId)?.matchIndex ?? 0;
+
+  /** Closes this replica once no disk operation is in flight, so that a new replica can open the files. Returns false if it must still wait. */
+  #isOver(): boolean {
+    this.gate.isReady = false;
+    this.#complete();
+    if (!this.log.isQuiet) return false;
+    this.log.jobs.isEnding = true;
+    this.leadership.close();
+    this.#isDetached = true;
+    // Wake the waiting readers, so that they retry on the replica that replaces this one.
+    this.readers.wakeAll();
+    this.healing.close();
+    this.reads.close(REPLACED);
+    return true;
+  }
+
+  /**
+   * Gives this node a new incarnation id, under which it has never voted. A node that starts from an old copy of its data directory
+   * needs one, because it may have forgotten votes. So does one that drops its log, and with it entries that it acknowledged.
+   */
+  #reincarnate(): void {
+    // The node reads no message until its jobs have ended, so it must not start further ones.
+    this.log.jobs.isEnding = true;
+    if (!this.#isOver()) return;
+    this.log.reincarnate({
+      ...this.consensus.identity.meta,
+      incarnation: this.#options.randomId(),
+    });
+    if (this.healing.shortage.dropsLog) {
+      dropLog(this.disk.files);
+      this.logger.warn("log_dropped", { index: this.log.syncedIndex });
+    }
+    this.onReplaced();
+  }
+
+  /** Replaces this node's log by a complete snapshot from a peer. */
+  #makeWay(incoming: IncomingFiles): void {
+    if (!this.#isOver()) return;
+    this.log.replaceBy(incoming);
+    const { index } = incoming.offer;
+    this.logger.info("files_installed", { index });
+    this.healing.installed(index);
+    this.onReplaced();
+  }
+
+  /** Handles the disk operations that have completed. */
+  #complete(): void {
+    for (const completion of this.disk.poll()) {
+      const event = this.log.completed(completion);
+      if (event === undefined) continue;
+      if (event.kind === "synced") {
+        this.writes.synced();
+        const term = termAt(this.raft, event.index) ?? 0;
+        this.consensus.drive({ kind: "persisted", index: event.index, term });
+        this.concerns.synced(event.index, this.raft.commitIndex, this.sink);
+      } else this.#stateSaved(event.state);
+    }
+  }
+
+  #stateSaved(state: HardState): void {
+    const { consensus } = this;
+    const { term, vote, configurationIndex: index, membership } = state;
+    consensus.drive({ kind: "stateSaved", term, vote });
+    if (index <= this.raft.configurationIndex) return;
+    // A new cluster membership takes effect only once it is saved: a restart would not know of an unsaved one.
+    consensus.drive({ kind: "configured", configuration: membership, index });
+    this.#incarnations.configured(membership);
+    this.#reportApplied();
+    const isFenced = this.#incarnations.isOldCopy || !isMember(membership, this.self);
+    if (isFenced !== this.raft.isFenced) consensus.drive({ kind: "fence", isFenced });
+    // A node that was removed from the cluster stops serving reads: it gets no more log entries, so its data would silently become stale.
+    if (this.isRemoved) this.gate.isReady = false;
+    this.logger.info("membership", {
+      index,
+      epoch: membership.epoch,
+      voters: membership.voters.join(","),
+      learners: membership.learners.join(","),
+    });
+    this.#meetPeers(membership);
+    this.members.tick();
+  }
+
+  #meetPeers(membership: Membership): void {
+    const { addresses } = this.#options.cluster;
+    this.consensus.transport.setPeers(peersOf(this.self.nodeId, membership, addresses));
+  }
+
+  #applyCommitted(): void {
+    // Only log entries that are committed, and durable on this node, are applied.
+    const applied = this.writes.unapplied.apply(this.consensus.durableCommit, this.#applier);
+    if (applied === undefined) return;
+    this.#appliedChain = applied;
+    if (this.state.featureLevel !== this.settings.savedLevel) this.settings.saveFormat();
+    this.#reportApplied();
+    this.writes.applied(this.appliedIndex);
+    this.sink.submittedMs = this.writes.submittedMs;
+    this.concerns.applied(this.appliedIndex, this.sink);
+    this.callbacks.wake(this.appliedIndex);
+  }
+
+  /**
+   * Tells Raft how far this node has applied the log. A membership entry, and all entries after it, count as applied only
+   * once the membership is saved.
+   */
+  #reportApplied(): void {
+    const { configurationIndex, isSavingMembership } = this.consensus;
+    const index = isSavingMembership
+      ? Math.min(this.appliedIndex, configurationIndex - 1)
+      : this.appliedIndex;
+    if (index > this.raft.appliedIndex) this.consensus.drive({ kind: "applied", index });
+  }
+
+  /** Drives elections, background work, and the empty write with which an idle log records its durable index. Must be called every `tickMs`. */
+  tick(): void {
+    if (this.#isDetached) return;
+    this.turns.begin("elections");
+    this.#elections.tick();
+    const now = this.clock.monotonicMs();
+    const isDue = now - this.#lastUpkeepMs >= this.consensus.tuning.upkeepIntervalMs;
+    if (isDue && !this.log.jobs.isEnding) {
+      this.#lastUpkeepMs = now;
+      this.#upkeep(now);
+    }
+    this.reads.tick();
+    this.turn();
+    this.turns.end();
+  }
+
+  #upkeep(now: number): void {
+    if (now - this.#lastRoomMs >= this.consensus.tuning.roomIntervalMs) {
+      this.#lastRoomMs = now;
+      this.log.askRoom();
+      this.log.reader.shrink();
+      this.disk.shrink();
+      this.settings.tellOutlook();
+    }
+    this.gate.logRoom();
+    this.time.tick(now);
+    this.turns.enter("log upkeep");
+    this.log.maintain(this.appliedIndex);
+    this.turns.enter("reclaiming");
+    this.#holds.tick(now);
+    const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
+    this.log.reclaim(now, floors, this.settings.clusterLevel >= FEATURE.compressedFiles);
+    this.compaction.tick(now);
+    this.turns.enter("keys");
+    this.events.tick();
+    this.turns.enter("upkeep");
+    if (this.gate.isEstablished) this.settings.raiseLevel(this.appliedIndex);
+    this.writes.appendIdleFrame(now);
+    this.members.tick();
+    this.#incarnations.tick(now);
+    this.healing.tick();
+    this.#scrubWhenDue(now);
+    if (now - this.#positionSavedMs >= this.consensus.tuning.positionSaveMs) {
+      this.#positionSavedMs = now;
+      this.consensus.savePosition();
+    }
+    this.transfers.tick(now);
+    if (this.isRemoved) this.gate.isReady = false;
+    else if (!this.isReady && !this.gate.isStopping && !this.#isAskingReady) this.#askReady();
+  }
+
+  /** Scrubs sealed segments again and again, to find damage while peers still have the same entries. */
+  #scrubWhenDue(now: number): void {
+    if (now < this.#nextScrubMs) return;
+    if (this.#nextScrubMs > 0) this.log.scrub();
+    const passMs = this.#scrubPassMs;
+    this.#nextScrubMs =
+      now + Math.max(this.consensus.tuning.scrubIntervalMsMin, passMs / this.log.counts.segments);
+  }
+
+  /** Asks the leader for its commit index. This node is ready for reads once it has applied the log up to that index. */
+  #askReady(): void {
+    this.#isAskingReady = true;
+    this.reads.barrier(this.consensus.tuning.readyTimeoutMs, (answer) => {
+      this.#isAskingReady = false;
+      if (answer.ok) this.#becomeReady();
+    });
+  }
+
+  #becomeReady(): void {
+    if (this.gate.isStopping || this.isReady || this.isRemoved) return;
+    this.gate.isReady = true;
+    this.logger.info("ready", { applied_index: this.appliedIndex, term: this.raft.term });
+  }
+
+  /** Begins this leader's term with a no-op entry, then updates the cluster settings. The leader accepts writes once both are applied. */
+  #lead(): void {
+    this.elections += 1;
+    const { state, raft } = this;
+    this.logger.info("became_leader", { term: raft.term, index: raft.lastIndex });
+    state.dropPending();
+    this.transfers.lead();
+    this.time.lead();
+    this.batcher.addNoOp();
+    this.settings.propose();
+    this.callbacks.add(raft.lastIndex, () => this.#establish(), ignore);
+    this.consensus.wantTurn();
+  }
+
+  /** Called when the first entries of this leader's term are applied: from now on, the leader accepts writes. */
+  #establish(): void {
+    this.state.dropPending();
+    this.gate.isEstablished = true;
+    if (this.gate.isLeading) this.leadership.begin();
+    this.#becomeReady();
+    this.members.tick();
+  }
+
+  /** Drops pending state because this node is no longer the leader. The node does not know the outcome of its uncommitted writes. */
+  #lose(): void {
+    this.logger.warn("lost_leadership", { term: this.raft.term });
+    this.gate.isEstablished = false;
+    this.batcher.dropOpen();
+    const { proposedIndex } = this.consensus;
+    const refusal = this.gate.refusalOfOthers;
+    // Requests without a log index were never stored, so clients may retry them on another node. Requests with an index
+    // may be stored already, and must not be repeated.
+    const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
+    this.state.dropPending();
+    this.leadership.end();
+    this.concerns.lost(refusalOf, this.sink);
+    this.callbacks.refuse(refusalOf);
+    this.reads.close(refusal, "ofLeader");
+  }
+
+  /** Stops accepting requests. Further calls of `turn` finish the requests in flight; `isIdle` tells when that is done. */
+  stop(): void {
+    this.#incarnations.noteAcknowledged();
+    this.gate.isStopping = true;
+    this.leadership.close();
+    this.gate.isReady = false;
+    this.reads.close(STOPPING);
+  }
+
+  /** Whether no write is in flight. A stopping leader must also have handed over leadership, if another voter can take it. */
+  get isIdle(): boolean {
+    return this.writes.isDrained && !this.transfers.isOwed;
+  }
+
+  /**
+   * Stops all work of this replica, before the disk is closed. Background jobs in flight end on the disk and their results are
+   * ignored, as after a crash: the next start repeats them.
+   */
+  detach(): void {
+    this.consensus.savePosition();
+    this.log.jobs.isEnding = true;
+    this.leadership.close();
+    this.#isDetached = true;
+  }
+}

@@ -1,0 +1,273 @@
+// Work queues, as the log defines them: settings, positions and messages. A queue is a consumer group that delivers
+// messages one by one. Each message below a queue's next offset (`nextOf`) is held (leased or deferred) or settled; the
+// queue has not seen the later ones. So a settled message takes no memory, however many there are.
+
+import { assert } from "../../base/lib/assert.ts";
+import type { PrintSum } from "../../base/lib/checksum.ts";
+import {
+  COMMAND,
+  type CommandCursor,
+  type ControlCommand,
+} from "../../base/model/command-codec.ts";
+import {
+  FIRST_POSITION,
+  type QueuePosition,
+  type QueueSettings,
+  REDRIVEN_QUEUE,
+} from "../../base/model/queue.ts";
+import {
+  HELD,
+  heldHowOf,
+  heldMessageOf,
+  messageOffsetOf,
+  settledTagOf,
+} from "../../base/model/queue-codec.ts";
+import { MessageTable } from "./message-table.ts";
+import { QueueMessages } from "./queue-messages.ts";
+import type { TopicsTuning } from "./tuning.ts";
+
+type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
+
+/** The state of one work queue: its settings, its position in each partition, and its unsettled messages. */
+export class Queue {
+  readonly id: number;
+  readonly topicId: number;
+  readonly topicName: string;
+  readonly group: string;
+  settings: QueueSettings;
+  readonly messages: QueueMessages;
+  readonly #positions: QueuePosition[] = [];
+
+  constructor(
+    { queueId, topicId, group, settings }: QueueSet,
+    topicName: string,
+    table: MessageTable,
+  ) {
+    this.id = queueId;
+    this.topicId = topicId;
+    this.topicName = topicName;
+    this.group = group;
+    this.settings = settings;
+    this.messages = new QueueMessages(table, queueId);
+  }
+
+  positionOf(partition: number): QueuePosition {
+    return this.#positions[partition] ?? FIRST_POSITION;
+  }
+
+  /** The first offset of a partition that the work queue has not seen yet. */
+  nextOf(partition: number): number {
+    return this.positionOf(partition).nextOffset;
+  }
+
+  /** One of the counts of the queue's positions, over all partitions. */
+  total(count: Exclude<keyof QueuePosition, "nextOffset">): number {
+    return this.#positions.reduce((sum, position) => sum + position[count], 0);
+  }
+
+  advance(partition: number, position: QueuePosition): void {
+    assert(position.nextOffset >= this.nextOf(partition), "A queue's offset must not decrease");
+    this.#positions[partition] = position;
+  }
+
+  /** Adds the whole state of this work queue to the hash by which nodes compare their state. */
+  addTo(sum: PrintSum): void {
+    const { id, topicId, group, settings } = this;
+    const all = (name: keyof QueuePosition): number[] => this.#positions.map((one) => one[name]);
+    const state = [id, topicId, group, settings, all("nextOffset"), all("deadCount")];
+    // A state without the counts of feature level 3 has the same hash as in older versions.
+    if (this.total("redrivenCount") + this.total("lostCount") > 0)
+      state.push(all("redrivenCount"), all("lostCount"));
+    sum.add(sum.print().bytes(Buffer.from(JSON.stringify(state))));
+    sum.addAll(this.messages.sum);
+  }
+}
+
+/** The in-memory state of all work queues. */
+export class QueueTable {
+  readonly #messages: MessageTable;
+  readonly #byId = new Map<number, Queue>();
+  /** The work queues, by topic id and group name. */
+  readonly #byName = new Map<number, Map<string, Queue>>();
+  /** Messages of deleted work queues, whose memory is freed in small steps. */
+  readonly #forgotten: Iterator<void>[] = [];
+  readonly #settlements: Settlements;
+
+  constructor(tuning: TopicsTuning) {
+    this.#messages = new MessageTable(tuning);
+    this.#settlements = new Settlements(tuning.settlementsKept);
+  }
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  /** Number of unsettled (leased or deferred) messages in all queues. */
+  get heldCount(): number {
+    return this.#messages.size;
+  }
+
+  /** Bytes of memory that the unsettled messages of all work queues take. */
+  get memoryBytes(): number {
+    let bytes = this.#messages.memoryBytes;
+    for (const { messages } of this.#byId.values()) bytes += messages.heapBytes;
+    return bytes;
+  }
+
+  byName(topicId: number, group: string): Queue | undefined {
+    return this.#byName.get(topicId)?.get(group);
+  }
+
+  byId(id: number): Queue | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** All work queues that clients have made, or those of one topic. */
+  *all(topicId?: number): Generator<Queue> {
+    const queues = topicId === undefined ? this.#byId : this.#byName.get(topicId);
+    for (const queue of queues?.values() ?? []) if (queue.group !== REDRIVEN_QUEUE) yield queue;
+  }
+
+  /**
+   * Whether a queue message that is no longer leased was settled under the lease `tag`. Returns true when this node does
+   * not know, so that a worker that repeats its request does not get an error for finished work.
+   */
+  wasSettledBy(queue: Queue, partition: number, offset: number, tag: number): boolean {
+    return (this.#settlements.tagOf(queue.id, partition, offset) ?? tag) === tag;
+  }
+
+  /**
+   * Applies a command about a queue message, or loads it from saved state. Skips messages of a queue that was deleted before.
+   * @param isSaved Whether the command comes from saved state, which has only the last change of each message.
+   */
+  apply(command: CommandCursor, isSaved: boolean): void {
+    // In commands about queue messages, the `topicId` field holds the id of the queue.
+    const queue = this.#byId.get(command.topicId);
+    if (queue === undefined) return;
+    if (command.kind === COMMAND.messageHeld) this.#hold(queue, command, isSaved);
+    else this.#settle(queue, command, isSaved);
+  }
+
+  #hold(queue: Queue, command: CommandCursor, isSaved: boolean): void {
+    const message = heldMessageOf(command);
+    const { partition, offset } = message;
+    if (!isSaved) {
+      const how = heldHowOf(command);
+      const isNew = offset >= queue.nextOf(partition);
+      assert(
+        isNew === (how === HELD.first),
+        `Message ${offset} of ${queue.group} must be held only once`,
+      );
+      assert(
+        isNew || (queue.messages.find(partition, offset) === undefined) === (how === HELD.back),
+        `Message ${offset} of ${queue.group} must be held unless it comes back`,
+      );
+    }
+    queue.messages.put(message);
+  }
+
+  #settle(queue: Queue, command: CommandCursor, isSaved: boolean): void {
+    const offset = messageOffsetOf(command);
+    const { partition } = command;
+    const tag = settledTagOf(command);
+    const wasHeld = queue.messages.remove(partition, offset);
+    // Version 0.2.0 logs a settlement twice if a transaction names its lease twice.
+    assert(
+      wasHeld ||
+        isSaved ||
+        (offset < queue.nextOf(partition) && this.wasSettledBy(queue, partition, offset, tag)),
+      `Message ${offset} of ${queue.group} must be settled under only one lease`,
+    );
+    this.#settlements.add(queue.id, partition, offset, tag);
+  }
+
+  /** The work queues of a topic. */
+  ofTopic(topicId: number): Iterable<Queue> {
+    return this.#byName.get(topicId)?.values() ?? [];
+  }
+
+  /** Creates a work queue, or changes its settings. */
+  set(command: QueueSet, topicName: string): void {
+    const { queueId, topicId, group, settings } = command;
+    const known = this.#byId.get(queueId);
+    if (known !== undefined) {
+      known.settings = settings;
+      return;
+    }
+    const queue = new Queue(command, topicName, this.#messages);
+    const ofTopic = this.#byName.get(topicId) ?? new Map<string, Queue>();
+    assert(!ofTopic.has(group), `Queue ${group} must be created only once`);
+    this.#byId.set(queueId, queue);
+    this.#byName.set(topicId, ofTopic.set(group, queue));
+  }
+
+  /** Deletes a work queue. Its memory is freed by later calls of `sweep`. */
+  delete(queueId: number): void {
+    const queue = this.#byId.get(queueId);
+    if (queue === undefined) return;
+    const { id, topicId, group, messages } = queue;
+    this.#byId.delete(id);
+    const ofTopic = this.#byName.get(topicId);
+    ofTopic?.delete(group);
+    if (ofTopic?.size === 0) this.#byName.delete(topicId);
+    this.#forgotten.push(messages.drain());
+  }
+
+  /** Deletes all work queues of a topic. */
+  forgetTopic(topicId: number): void {
+    for (const { id } of [...(this.#byName.get(topicId)?.values() ?? [])]) this.delete(id);
+  }
+
+  /** Frees the memory of at most `max` messages of deleted queues. */
+  sweep(max: number): void {
+    for (let left = max; left > 0; left--) {
+      const [messages] = this.#forgotten;
+      if (messages === undefined) return;
+      if (messages.next().done === true) this.#forgotten.shift();
+    }
+  }
+
+  /** Adds the whole state of all work queues to the hash by which nodes compare their state. */
+  addTo(sum: PrintSum): void {
+    for (const queue of this.#byId.values()) queue.addTo(sum);
+  }
+}
+
+/**
+ * Remembers under which leases queue messages were settled, so that a repeated acknowledgement gets the same answer as the
+ * first. This cache is not replicated state: it has room for a fixed number of settlements, and a restart clears it.
+ */
+class Settlements {
+  readonly #capacity: number;
+  #offsets = new Float64Array(0);
+  #queues = new Uint32Array(0);
+  #tags = new Uint32Array(0);
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  #placeOf(queueId: number, partition: number, offset: number): number {
+    return (queueId * 31 + partition * 17 + offset) % this.#capacity;
+  }
+
+  add(queueId: number, partition: number, offset: number, tag: number): void {
+    if (this.#offsets.length === 0) {
+      this.#offsets = new Float64Array(this.#capacity).fill(-1);
+      this.#queues = new Uint32Array(this.#capacity);
+      this.#tags = new Uint32Array(this.#capacity);
+    }
+    const place = this.#placeOf(queueId, partition, offset);
+    this.#offsets[place] = offset * 256 + partition;
+    this.#queues[place] = queueId;
+    this.#tags[place] = tag;
+  }
+
+  /** The lease under which a queue message was settled; undefined when this is not known. */
+  tagOf(queueId: number, partition: number, offset: number): number | undefined {
+    const place = this.#placeOf(queueId, partition, offset);
+    const isHere =
+      this.#offsets[place] === offset * 256 + partition && this.#queues[place] === queueId;
+    return isHere ? this.#tags[place] : undefined;
+  }
+}

@@ -1,0 +1,463 @@
+// The state of topics, consumer groups and idempotency keys, and how commands change it. `apply` handles commands of log
+// entries, in log order; `fold` loads items of saved state (snapshots and deltas), which describe the same changes without
+// the records.
+
+import { assert } from "../../base/lib/assert.ts";
+import { decodeText } from "../../base/lib/bytes.ts";
+import { FatalError } from "../../base/lib/fatal.ts";
+import {
+  COMMAND,
+  type CommandCursor,
+  type ControlCommand,
+  isKeyed,
+  isMessage,
+  newRemembered,
+  RETENTION_ALL_PARTITIONS,
+  RETENTION_ALL_TOPICS,
+} from "../../base/model/command-codec.ts";
+import { decodeMarks } from "../../base/model/compaction-marks.ts";
+import { FEATURE_LEVEL } from "../../base/model/features.ts";
+import { isOfGroup, noteOf } from "../../base/model/group-commands.ts";
+import {
+  KEYED_NO_TOPIC,
+  KEYED_TABLE,
+  type KeyedCommand,
+  keyedPlaceOf,
+  keyedTableOf,
+  keyedValueOf,
+} from "../../base/model/keyed-commands.ts";
+import { decodePackedEnd, markOf } from "../../base/model/pack-commands.ts";
+import { GroupTable } from "./groups.ts";
+import { HookEvents } from "./hook-events.ts";
+import { IdTable } from "./id-table.ts";
+import { KeyWindow } from "./key-window.ts";
+import { KeyedValues } from "./keyed-values.ts";
+import { PackTable } from "./packs.ts";
+import { ProducerTable } from "./producers.ts";
+import { QueueTable } from "./queues.ts";
+import { effectiveRule, NO_RULE, type RetentionRule } from "./retention.ts";
+import { ScheduleTable } from "./schedules.ts";
+import { parseSettings } from "./settings.ts";
+import { addPartitions, newTopic, type Topic } from "./topic.ts";
+import { renewStableEnd, TransactionTable } from "./transactions.ts";
+import { TOPICS_TUNING, type TopicsTuning } from "./tuning.ts";
+
+/** The state of all topics, groups and idempotency keys, as the log defines it. */
+export class TopicsState {
+  readonly groups: GroupTable;
+  readonly queues: QueueTable;
+  readonly keys: KeyWindow;
+  readonly keyed = new KeyedValues();
+  /** The members of groups, which only a new leader reads. */
+  readonly groupRows = new KeyedValues();
+  /** The events of webhooks, by the id of their topic. */
+  readonly hookEvents = new Map<number, HookEvents>();
+  readonly packs = new PackTable(this.keyed);
+  readonly producers = new ProducerTable();
+  readonly transactions = new TransactionTable();
+  readonly ids: IdTable;
+  readonly schedules: ScheduleTable;
+  readonly #byId = new Map<number, Topic>();
+  readonly #byName = new Map<string, Topic>();
+  topicIdMax = 0;
+  /** Number of topic deletions and changes of settings that were applied to this in-memory state. */
+  topicsChanged = 0;
+  /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
+  featureLevel = 0;
+  idempotencyTtlMs = 0;
+  idempotencyKeysMax = 0;
+  /** Number of idempotency keys evicted before their expiry because there were too many: the limit may be too small. */
+  keysDroppedEarly = 0;
+  #allTopicsRule: RetentionRule = NO_RULE;
+  #partitionCount = 0;
+  readonly #outcome = newRemembered();
+
+  readonly tuning: TopicsTuning;
+
+  /** @param tuning Overrides for the default sizes of the in-memory tables. */
+  constructor(tuning: Partial<TopicsTuning> = {}) {
+    const whole = { ...TOPICS_TUNING, ...tuning };
+    this.tuning = whole;
+    this.groups = new GroupTable(whole);
+    this.queues = new QueueTable(whole);
+    this.keys = new KeyWindow(whole);
+    this.ids = new IdTable(whole);
+    this.schedules = new ScheduleTable(whole);
+  }
+
+  /** Whether the log contains the cluster-wide settings. The first leader writes them into a new log. */
+  get hasSettings(): boolean {
+    return this.idempotencyKeysMax > 0;
+  }
+
+  get topicCount(): number {
+    return this.#byId.size;
+  }
+
+  get partitionCount(): number {
+    return this.#partitionCount;
+  }
+
+  byId(id: number): Topic | undefined {
+    return this.#byId.get(id);
+  }
+
+  byName(name: string): Topic | undefined {
+    return this.#byName.get(name);
+  }
+
+  /** Every topic, in order of creation. */
+  topics(): Iterable<Topic> {
+    return this.#byId.values();
+  }
+
+  /** A group's committed offset for HTTP readers: at most that of the last record, which a Kafka client may exceed. -1: none. */
+  committedIn(topicId: number, partition: number, group: Uint8Array): number {
+    const nextOffset = this.#byId.get(topicId)?.writtenOffset[partition] ?? 0;
+    return Math.min(this.groups.get(topicId, partition, group), nextOffset - 1);
+  }
+
+  /** The retention rule that applies to a partition. */
+  ruleOf(topic: Topic, partition: number): RetentionRule {
+    if (topic.settings.isKept) return NO_RULE;
+    return effectiveRule([topic.partitionRules.get(partition), topic.rule, this.#allTopicsRule]);
+  }
+
+  /** The retention rule that is set for exactly one partition, one topic or all topics. Needed to change only one of its limits. */
+  ruleAt(topic: Topic | undefined, partition: number | undefined): RetentionRule {
+    if (topic === undefined) return this.#allTopicsRule;
+    return (partition === undefined ? topic.rule : topic.partitionRules.get(partition)) ?? NO_RULE;
+  }
+
+  /** Applies a batch of records to its partition. The leader chose the batch's base offset, and it is verified here. */
+  applyChunk(
+    topicId: number,
+    partition: number,
+    baseOffset: number,
+    count: number,
+    bytes: number,
+  ): Topic {
+    const topic = this.#byId.get(topicId);
+    assert(topic !== undefined, `Topic ${topicId} of the records must exist`);
+    const nextOffset = topic.writtenOffset[partition];
+    assert(
+      nextOffset === baseOffset,
+      `Partition ${partition} of ${topic.name} continues at ${nextOffset}, not at ${baseOffset}`,
+    );
+    topic.writtenOffset[partition] = baseOffset + count;
+    // An open transaction keeps the stable end below the records.
+    if (topic.nextOffset[partition] === baseOffset)
+      topic.nextOffset[partition] = baseOffset + count;
+    topic.bytesTotal[partition] = (topic.bytesTotal[partition] ?? 0) + bytes;
+    if ((topic.reservedOffset[partition] ?? 0) < baseOffset + count)
+      topic.reservedOffset[partition] = baseOffset + count;
+    return topic;
+  }
+
+  /** Applies any log command except a record batch. Returns the topic whose waiting readers must be woken. */
+  apply(command: CommandCursor): Topic | undefined {
+    if (command.kind === COMMAND.keyedSet) this.#verifyPacks(command);
+    if (command.kind === COMMAND.keyedRemoved)
+      this.transactions.verify({ kind: "keyedRemoved", ...keyedPlaceOf(command) });
+    return this.#apply(command);
+  }
+
+  #apply(command: CommandCursor): Topic | undefined {
+    if (isKeyed(command.kind) && keyedTableOf(command) === KEYED_TABLE.producerAdvanced) {
+      if (this.#byId.has(command.topicId)) this.producers.apply(command);
+      return undefined;
+    }
+    switch (command.kind) {
+      case COMMAND.remembered:
+        this.#remember(command);
+        return undefined;
+      case COMMAND.groupCommitted:
+      case COMMAND.groupDeleted:
+      case COMMAND.groupReset:
+      case COMMAND.groupPositioned:
+        this.#verifyReset(command);
+        this.#moveGroup(command);
+        return undefined;
+      case COMMAND.messageHeld:
+      case COMMAND.messageSettled:
+        this.queues.apply(command, false);
+        return undefined;
+      default: {
+        const control = command.control();
+        assert(control !== undefined, `Command kind ${command.kind} must be known`);
+        return this.#control(control);
+      }
+    }
+  }
+
+  /** Loads one item from a full or incremental snapshot of the state. Items of deleted topics are skipped. */
+  fold(item: CommandCursor): void {
+    const isOfTopic =
+      item.kind === COMMAND.progressed ||
+      item.kind === COMMAND.floorRaised ||
+      isOfGroup(item.kind) ||
+      item.kind === COMMAND.rocketReserved;
+    if (isOfTopic && !this.#byId.has(item.topicId)) return;
+    if (isOfGroup(item.kind)) this.#moveGroup(item);
+    else if (isMessage(item.kind)) this.queues.apply(item, true);
+    else this.#apply(item);
+  }
+
+  #remember(command: CommandCursor): void {
+    const outcome = this.#outcome;
+    command.remembered(outcome);
+    // Evict expired idempotency keys before adding this one. The leader ignores expired keys, so the log may contain the same key again.
+    const expiredMs = outcome.timestampMs - this.idempotencyTtlMs;
+    this.keys.trim(Number.MAX_SAFE_INTEGER, expiredMs);
+    this.keys.add(
+      command.bytes.subarray(command.rememberedKeyStart, command.rememberedKeyEnd),
+      outcome,
+    );
+    this.keysDroppedEarly += this.keys.trim(this.idempotencyKeysMax, expiredMs);
+  }
+
+  /** Asserts that a consumer group is not reset past the end of its partition: it would skip the records that are written next. */
+  #verifyReset({ kind, topicId, partition, committedOffset }: CommandCursor): void {
+    const topic = this.#byId.get(topicId);
+    if (kind !== COMMAND.groupReset || topic === undefined) return;
+    const nextOffset = topic.writtenOffset[partition];
+    assert(
+      nextOffset !== undefined && committedOffset < nextOffset,
+      `A group of ${topic.name} is reset to ${committedOffset}, within partition ${partition} that ends at ${nextOffset}`,
+    );
+  }
+
+  /** Asserts that no pack is recorded twice, and that only records which exist leave the disks. */
+  #verifyPacks(command: CommandCursor): void {
+    const { topicId, partition } = command;
+    const topic = this.#byId.get(topicId);
+    if (topic === undefined) return;
+    const verify = (what: string, least: number, most: number): void => {
+      const mark = markOf(keyedValueOf(command));
+      assert(
+        least <= mark && mark <= most,
+        `The ${what} of ${topic.name} must be from ${least} to ${most}, not ${mark}`,
+      );
+    };
+    const table = keyedTableOf(command);
+    if (table === KEYED_TABLE.packStored)
+      verify("next pack", this.packs.nextNumber(topicId), Number.POSITIVE_INFINITY);
+    if (table === KEYED_TABLE.packsDropped)
+      verify("first pack", this.packs.firstKept(topicId), this.packs.nextNumber(topicId));
+    if (table === KEYED_TABLE.packedUpTo)
+      verify("packed end", topic.packedEnd[partition] ?? 0, topic.nextOffset[partition] ?? 0);
+  }
+
+  #moveGroup(command: CommandCursor): void {
+    if (!this.#byId.has(command.topicId)) return;
+    const { kind, topicId, partition, committedOffset, committedHour } = command;
+    const group = command.bytes.subarray(command.groupStart, command.bodyEnd);
+    if (kind !== COMMAND.groupCommitted) this.groups.remove(topicId, partition, group);
+    if (kind !== COMMAND.groupDeleted)
+      this.groups.commit(
+        topicId,
+        partition,
+        group,
+        committedOffset,
+        committedHour,
+        noteOf(command),
+      );
+  }
+
+  #control(command: ControlCommand): Topic | undefined {
+    switch (command.kind) {
+      case "settings":
+        this.idempotencyTtlMs = command.idempotencyTtlMs;
+        this.idempotencyKeysMax = command.idempotencyKeysMax;
+        return undefined;
+      case "topicCreated":
+        return this.#create(command);
+      case "topicDeleted":
+        return this.#delete(command.topicId);
+      case "retentionSet":
+        this.#setRule(command);
+        return undefined;
+      case "keyedSet":
+      case "keyedRemoved":
+        return this.#setKeyed(command);
+      case "featureLevel":
+        this.#raiseFeatureLevel(command.level);
+        return undefined;
+      case "queueSet": {
+        this.topicIdMax = Math.max(this.topicIdMax, command.queueId);
+        const topic = this.#byId.get(command.topicId);
+        if (topic !== undefined) this.queues.set(command, topic.name);
+        return undefined;
+      }
+      case "queueAdvanced":
+        this.queues.byId(command.queueId)?.advance(command.partition, command);
+        return undefined;
+      case "queueDeleted":
+        this.queues.delete(command.queueId);
+        return undefined;
+      case "configured":
+      case "namespaceCreated":
+      case "namespaceRemoved":
+      case "namespaceFloor":
+        // These commands do not concern topics: `replica/` handles the cluster membership, and `kv/` the key-value store.
+        return undefined;
+      case "progressed": {
+        const topic = this.#byId.get(command.topicId);
+        assert(topic !== undefined, `Topic ${command.topicId} of a progress item must exist`);
+        topic.writtenOffset[command.partition] = command.nextOffset;
+        renewStableEnd(topic, command.partition);
+        topic.reservedOffset[command.partition] = command.nextOffset;
+        topic.bytesTotal[command.partition] =
+          (topic.bytesTotal[command.partition] ?? 0) + command.bytesAdded;
+        return undefined;
+      }
+      case "floorRaised": {
+        const topic = this.#byId.get(command.topicId);
+        // The topic was deleted before this retention command was applied.
+        if (topic === undefined) return undefined;
+        const { partition, startOffset } = command;
+        const isHigher = startOffset > (topic.startOffset[partition] ?? 0);
+        if (isHigher) topic.startOffset[partition] = startOffset;
+        if (isHigher) topic.bytesBelow[partition] = command.bytesBelow;
+        return topic;
+      }
+      case "rocketReserved":
+        this.#reserve(command);
+        return undefined;
+    }
+  }
+
+  /**
+   * Applies a reservation of offsets in a rocket (in-memory) partition. The log knows nothing else of such a partition:
+   * its records are only in the leader's memory, and are lost with it.
+   */
+  #reserve(command: Extract<ControlCommand, { kind: "rocketReserved" }>): void {
+    const topic = this.#byId.get(command.topicId);
+    // The in-memory topic was deleted before this reservation of offsets was applied.
+    if (topic === undefined) return;
+    const { partition, reservedEnd } = command;
+    assert(
+      topic.mode === "rocket",
+      `Offsets can be reserved only for a rocket topic, not for ${topic.name}`,
+    );
+    assert(
+      reservedEnd >= (topic.nextOffset[partition] ?? 0),
+      `Partition ${partition} of ${topic.name} is reserved to ${topic.nextOffset[partition]}, not back to ${reservedEnd}`,
+    );
+    topic.startOffset[partition] = reservedEnd;
+    topic.nextOffset[partition] = reservedEnd;
+    topic.writtenOffset[partition] = reservedEnd;
+    topic.reservedOffset[partition] = reservedEnd;
+  }
+
+  /** Applies a keyed command, unless its topic was deleted. Returns the topic if its settings or its local records have changed. */
+  #setKeyed(command: KeyedCommand): Topic | undefined {
+    const topic = this.#byId.get(command.topicId);
+    if (topic === undefined && command.topicId !== KEYED_NO_TOPIC) return undefined;
+    const { table } = command;
+    if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
+    if (table === KEYED_TABLE.hookEvent) return void this.#setHookEvent(command);
+    if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
+    if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
+    if (table === KEYED_TABLE.transactionRange)
+      return void (topic && this.transactions.applyRange(command, topic));
+    this.keyed.apply(command);
+    if (table === KEYED_TABLE.transaction) this.transactions.applyHead(command);
+    if (table === KEYED_TABLE.positionPending) return void this.transactions.applyPosition(command);
+    if (topic === undefined) return undefined;
+    this.packs.changed(topic.id);
+    if (command.table === KEYED_TABLE.packedUpTo && command.kind === "keyedSet") {
+      const { nextOffset, bytesEnd, lastMs } = decodePackedEnd(command.value);
+      topic.packedEnd[command.partition] = nextOffset;
+      topic.packedBytes[command.partition] = bytesEnd;
+      topic.packedMs[command.partition] = lastMs;
+      return topic;
+    }
+    if (command.table === KEYED_TABLE.compactionMarks && command.kind === "keyedSet") {
+      const marks = decodeMarks(command.value);
+      this.transactions.release(topic, command.partition, marks.releasedTo);
+      topic.marks.set(command.partition, marks);
+    }
+    if (command.table !== KEYED_TABLE.topicConfigured) return undefined;
+    topic.settingsText = command.kind === "keyedSet" ? decodeText(command.value) : "";
+    topic.settings = parseSettings(topic.settingsText);
+    this.topicsChanged += 1;
+    return topic;
+  }
+
+  #setHookEvent(command: KeyedCommand): void {
+    const { topicId } = command;
+    const events = this.hookEvents.get(topicId) ?? new HookEvents(topicId);
+    events.apply(command);
+    if (events.size > 0) this.hookEvents.set(topicId, events);
+    else this.hookEvents.delete(topicId);
+  }
+
+  #raiseFeatureLevel(level: number): void {
+    if (level > FEATURE_LEVEL)
+      throw new FatalError(
+        "data_format",
+        `Cannot read this log: it has feature level ${level}, and this version of the program knows levels up to ${FEATURE_LEVEL}. Start the newer version that wrote it`,
+      );
+    this.featureLevel = Math.max(this.featureLevel, level);
+  }
+
+  #create(command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic {
+    const known = this.#byId.get(command.topicId);
+    if (known !== undefined) {
+      // A full snapshot and the incremental one after it may both contain the same topic. The number of partitions never decreases.
+      const added = command.partitions - known.partitions;
+      if (added <= 0) return known;
+      addPartitions(known, command.partitions);
+      this.#partitionCount += added;
+      return known;
+    }
+    assert(!this.#byName.has(command.name), `Topic ${command.name} must be created only once`);
+    const topic = newTopic(command);
+    this.#byId.set(topic.id, topic);
+    this.#byName.set(topic.name, topic);
+    this.#partitionCount += topic.partitions;
+    this.topicIdMax = Math.max(this.topicIdMax, topic.id);
+    return topic;
+  }
+
+  #delete(topicId: number): Topic | undefined {
+    this.topicIdMax = Math.max(this.topicIdMax, topicId);
+    const topic = this.#byId.get(topicId);
+    if (topic === undefined) return undefined;
+    this.#byId.delete(topicId);
+    this.#byName.delete(topic.name);
+    this.topicsChanged += 1;
+    this.#partitionCount -= topic.partitions;
+    this.groups.forget(topicId);
+    this.queues.forgetTopic(topicId);
+    this.keyed.forgetTopic(topicId);
+    this.groupRows.forgetTopic(topicId);
+    this.schedules.forgetTopic(topicId);
+    this.hookEvents.delete(topicId);
+    this.packs.changed(topicId);
+    this.producers.forgetTopic(topicId);
+    this.transactions.forgetTopic(topic);
+    return topic;
+  }
+
+  #setRule(command: Extract<ControlCommand, { kind: "retentionSet" }>): void {
+    const rule: RetentionRule = { ttlMs: command.ttlMs, maxBytes: command.maxBytes };
+    if (command.topicId === RETENTION_ALL_TOPICS) {
+      this.#allTopicsRule = rule;
+      return;
+    }
+    const topic = this.#byId.get(command.topicId);
+    if (topic === undefined) return;
+    if (command.partition === RETENTION_ALL_PARTITIONS) topic.rule = rule;
+    else topic.partitionRules.set(command.partition, rule);
+  }
+
+  /** Drops the leader's uncommitted topic state: each partition's next offset to assign goes back to its applied end offset. */
+  dropPending(): void {
+    for (const topic of this.#byId.values()) {
+      topic.reservedOffset.set(topic.writtenOffset);
+      topic.isBeingDeleted = false;
+    }
+  }
+}

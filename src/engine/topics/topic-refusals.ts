@@ -1,0 +1,29 @@
+// The errors for requests that name a topic or partition that does not exist, or use a rocket (in-memory) topic for what it does not support.
+
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import type { Topic } from "./topic.ts";
+
+/** The error for a request that names a topic which does not exist. */
+export const noSuchTopic = (name: string): Refusal =>
+  refuse("topic_not_found", `Topic ${name} does not exist`, { topic: name });
+
+/** The error for a request that names a partition which its topic does not have. */
+export const noSuchPartition = (
+  { name, partitions }: Pick<Topic, "name" | "partitions">,
+  partition: number,
+): Refusal =>
+  refuse(
+    "partition_not_found",
+    `Topic ${name} has no partition ${partition}: it has ${partitions}, from 0`,
+    { partitions },
+  );
+
+/** The refusal of a produce request with an idempotency key to a rocket (in-memory) topic. */
+export const NO_ROCKET_KEY = refuse(
+  "invalid_parameter",
+  "A rocket topic takes no idempotency_key: the leader keeps its data in memory only",
+);
+
+/** The error for a request that does not fit a consumer group's mode: cursor group (committed offsets) or work queue. */
+export const wrongMode = (group: string, mode: "a cursor group" | "a work queue"): Refusal =>
+  refuse("wrong_group_mode", `Group ${group} is ${mode}`);

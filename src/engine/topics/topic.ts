@@ -1,0 +1,111 @@
+// A topic and its partitions, as the log defines them.
+
+import type { ControlCommand } from "../../base/model/command-codec.ts";
+import type { CompactionMarks } from "../../base/model/compaction-marks.ts";
+import type { Ranges } from "./ranges.ts";
+import { NO_RULE, type RetentionRule } from "./retention.ts";
+import { NO_SETTINGS, type TopicSettings } from "./settings.ts";
+
+/** The write modes, which define how a topic's records are stored. A mode's position in this list is its number in the log. */
+const WRITE_MODES = ["sealed", "rocket"] as const;
+
+/** A topic's write mode. `sealed`: records are written to the log. `rocket`: the leader keeps them in memory only. */
+export type WriteMode = (typeof WRITE_MODES)[number];
+
+/** The stored size of a partition's live records. With compaction by key, that is their size on the leader. */
+export const storedBytesOf = (topic: Topic, partition: number): number =>
+  Math.max(
+    0,
+    (topic.bytesTotal[partition] ?? 0) -
+      (topic.bytesBelow[partition] ?? 0) -
+      (topic.marks.get(partition)?.removedBytes ?? 0),
+  );
+
+/** The number that encodes a topic's write mode in the log. */
+export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode);
+
+/**
+ * A topic and its partitions; the arrays have one element per partition. In an in-memory ("rocket") topic both `startOffset` and
+ * `nextOffset` are the end of the reserved offsets, because its records are only in the leader's memory and not in the log.
+ */
+export interface Topic {
+  readonly id: number;
+  readonly name: string;
+  readonly mode: WriteMode;
+  readonly createdMs: number;
+  /** The topic's number of partitions, which never decreases. When it grows, the per-partition arrays are replaced by longer ones. */
+  partitions: number;
+  startOffset: Float64Array;
+  /** Per partition: the stable end. Readers get the records below it; an open transaction begins there, or nothing does. */
+  nextOffset: Float64Array;
+  /** Per partition: the offset after the last applied record, also of an open transaction. Not for readers. */
+  writtenOffset: Float64Array;
+  /** The offsets that belong to transactions, for the partitions that have some. Readers get holes for the aborted ones. */
+  readonly ranges: Map<number, Ranges>;
+  /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
+  bytesTotal: Float64Array;
+  bytesBelow: Float64Array;
+  /** Per partition: the records below this offset are in packs or deleted, and no disk keeps them. 0 without packs. */
+  packedEnd: Float64Array;
+  /** Per partition: stored bytes of all records ever written below `packedEnd`, and the append time of the last of them. */
+  packedBytes: Float64Array;
+  packedMs: Float64Array;
+  /** Per partition, on the leader: the next offset after all records in its log, committed or not. On other nodes equal to `writtenOffset`. */
+  reservedOffset: Float64Array;
+  /** The marks of the partitions that are compacted by key, or once were. */
+  readonly marks: Map<number, CompactionMarks>;
+  rule: RetentionRule;
+  readonly partitionRules: Map<number, RetentionRule>;
+  /** The JSON text of the topic's last `topicConfigured` command; empty if there was none. */
+  settingsText: string;
+  settings: TopicSettings;
+  /** The leader's position in its round-robin assignment of records to the topic's partitions. */
+  rotation: number;
+  /** Whether the leader has written a deletion of this topic to its log, and has not applied it yet. */
+  isBeingDeleted: boolean;
+}
+
+/** The topic that a command creates, without records. */
+export const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated" }>): Topic => ({
+  id: command.topicId,
+  name: command.name,
+  partitions: command.partitions,
+  mode: WRITE_MODES[command.mode] ?? "sealed",
+  createdMs: command.createdMs,
+  startOffset: new Float64Array(command.partitions),
+  nextOffset: new Float64Array(command.partitions),
+  writtenOffset: new Float64Array(command.partitions),
+  ranges: new Map(),
+  marks: new Map(),
+  bytesTotal: new Float64Array(command.partitions),
+  bytesBelow: new Float64Array(command.partitions),
+  packedEnd: new Float64Array(command.partitions),
+  packedBytes: new Float64Array(command.partitions),
+  packedMs: new Float64Array(command.partitions),
+  reservedOffset: new Float64Array(command.partitions),
+  rule: NO_RULE,
+  partitionRules: new Map(),
+  settingsText: "",
+  settings: NO_SETTINGS,
+  rotation: 0,
+  isBeingDeleted: false,
+});
+
+/** Gives a topic more partitions, all of them empty. */
+export function addPartitions(topic: Topic, partitions: number): void {
+  const longer = (numbers: Float64Array): Float64Array => {
+    const copy = new Float64Array(partitions);
+    copy.set(numbers);
+    return copy;
+  };
+  topic.partitions = partitions;
+  topic.startOffset = longer(topic.startOffset);
+  topic.nextOffset = longer(topic.nextOffset);
+  topic.writtenOffset = longer(topic.writtenOffset);
+  topic.bytesTotal = longer(topic.bytesTotal);
+  topic.bytesBelow = longer(topic.bytesBelow);
+  topic.packedEnd = longer(topic.packedEnd);
+  topic.packedBytes = longer(topic.packedBytes);
+  topic.packedMs = longer(topic.packedMs);
+  topic.reservedOffset = longer(topic.reservedOffset);
+}

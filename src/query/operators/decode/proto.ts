@@ -1,0 +1,240 @@
+// Decodes Protobuf records, binary or as JSON. Unknown fields are ignored.
+
+import { type DescMessage, type FileRegistry, fromJson, type JsonValue } from "@bufbuild/protobuf";
+import { type Json, parseJson } from "../../../base/lib/json.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { Fields } from "../compare.ts";
+import { setField } from "../path.ts";
+import { SchemaError } from "./avro-schema.ts";
+import type { Tap } from "./avro-tap.ts";
+import { type PayloadReader, type Referred, schemaOf, unframe } from "./confluent.ts";
+import { DecodeError, type Decoder } from "./decoder.ts";
+import { loadWithImports } from "./proto-imports.ts";
+import { impliedEntries, parseProto } from "./proto-parse.ts";
+import { resolveProto } from "./proto-resolve.ts";
+import { MessageViewer } from "./proto-values.ts";
+import { readMessage } from "./proto-wire.ts";
+import { readSchema } from "./quoted-schema.ts";
+
+/** The parameters of a Protobuf decoder. */
+export interface ProtoSpec {
+  readonly text: string;
+  /** Full or short name of the Protobuf message type; undefined when the `.proto` file has only one top-level message. */
+  readonly message: string | undefined;
+  readonly encoding: "binary" | "json";
+  /** Alternative names of fields in JSON records, by the field's name in the `.proto` file. */
+  readonly aliases: Readonly<Record<string, readonly string[]>>;
+}
+
+const utf8 = new TextDecoder("utf-8", { fatal: true });
+const NAMES_SHOWN_MAX = 10;
+/** Upper estimates of a Protobuf decoder's memory in bytes, per message type and per character of the schema. */
+const MESSAGE_BYTES = 4000;
+const CHAR_BYTES = 200;
+
+/** Creates a Protobuf decoder. Fails with `invalid_schema`, which says where the schema is invalid, or lists the messages to choose from. */
+export const makeProtoDecoder = (spec: ProtoSpec): Result<Decoder, Refusal> =>
+  decoderOf(() => {
+    const schema = load(spec.text);
+    const { registry, viewer } = schema;
+    const type = choose(schema.messages, spec.message);
+    const json = { ignoreUnknownFields: true, registry };
+    const renames = renamesOf(type, spec.aliases);
+    const read =
+      spec.encoding === "binary"
+        ? (bytes: Uint8Array) => readMessage(type, bytes)
+        : (bytes: Uint8Array) => fromJson(type, jsonOf(bytes, renames), json);
+    return { bytes: schema.bytes, read: (bytes) => viewer.fields(type, read(bytes)) };
+  });
+
+/**
+ * Creates a Protobuf decoder for records in Confluent's wire format. Each record has the registry id of its schema, and
+ * the position of its message type in the schema.
+ */
+export const makeFramedProtoDecoder = (
+  texts: ReadonlyMap<number, string>,
+): Result<Decoder, Refusal> =>
+  decoderOf(() => {
+    const schemas = new Map([...texts].map(([number, text]) => [number, load(text)]));
+    return {
+      bytes: schemas.values().reduce((sum, { bytes }) => sum + bytes, 0),
+      read: (bytes) => {
+        const { number, tap } = unframe(bytes);
+        const { messages, viewer } = schemaOf(schemas, number);
+        const type = messageAt(messages, tap, nestedAt);
+        return viewer.fields(type, readMessage(type, bytes.subarray(tap.at)));
+      },
+    };
+  });
+
+/** Reads the records of a registry's Protobuf schema. @throws SchemaError */
+export function registeredProto(text: string, referred: readonly Referred[]): PayloadReader {
+  const { registry, file } = loadWithImports(text, referred);
+  const viewer = new MessageViewer(registry);
+  const chars = referred.reduce((sum, one) => sum + one.text.length, text.length);
+  return {
+    bytes: chars * CHAR_BYTES,
+    read: (framed) => {
+      const { tap } = unframe(framed);
+      const type = messageAt(file.messages, tap, storedNestedAt);
+      return viewer.fields(type, readMessage(type, framed.subarray(tap.at)));
+    },
+    typeOf: (framed) => messageAt(file.messages, unframe(framed).tap, storedNestedAt).typeName,
+  };
+}
+
+/**
+ * Registries print fields before nested messages, so the text does not tell how many entry types of maps the writer counted
+ * before a message. A guess would give a sibling's fields without an error.
+ */
+function storedNestedAt(outer: DescMessage, index: number): DescMessage | undefined {
+  const maps = outer.proto.nestedType.filter((type) => impliedEntries.has(type)).length;
+  if (maps === 0) return nestedAt(outer, index);
+  const [only, other] = outer.nestedMessages.filter((_, at) => at <= index && index <= at + maps);
+  if (other === undefined) return only;
+  throw new DecodeError(
+    `Its index can mean ${only?.name} or ${other.name}, because ${outer.name} has map fields`,
+  );
+}
+
+/** Reads Confluent's message indexes: the path to a possibly nested message type. An empty path means the first type. */
+function messageAt(
+  messages: readonly DescMessage[],
+  tap: Tap,
+  inside: typeof nestedAt,
+): DescMessage {
+  const length = tap.int();
+  if (length < 0) throw new DecodeError("It has no message indexes");
+  let found = messages[length > 0 ? tap.int() : 0];
+  for (let i = 1; i < length && found !== undefined; i++) found = inside(found, tap.int());
+  if (found === undefined) throw new DecodeError("Its schema has no message at this position");
+  return found;
+}
+
+/**
+ * Confluent's indexes count the hidden entry types of maps. Its Java client leaves them out if it normalizes schemas, which
+ * shows only when the index would name such a type.
+ */
+function nestedAt({ proto, nestedMessages }: DescMessage, index: number): DescMessage | undefined {
+  const counted = proto.nestedType[index];
+  return nestedMessages.find((nested) => nested.proto === counted) ?? nestedMessages[index];
+}
+
+interface ProtoSchema {
+  readonly registry: FileRegistry;
+  readonly messages: readonly DescMessage[];
+  readonly viewer: MessageViewer;
+  readonly bytes: number;
+}
+
+/** Parses a Protobuf schema. @throws SchemaError or RangeError when it is invalid. */
+function load(text: string): ProtoSchema {
+  const parsed = readSchema(text, parseProto);
+  const registry = resolveProto(parsed);
+  const messages = [...registry.files]
+    .filter(({ proto }) => proto === parsed.file)
+    .flatMap((file) => file.messages);
+  const bytes = parsed.file.messageType.length * MESSAGE_BYTES + text.length * CHAR_BYTES;
+  return { registry, messages, viewer: new MessageViewer(registry), bytes };
+}
+
+/** Creates a Protobuf decoder from a function that prepares its schemas. Schema errors become refusals; decoding errors become texts. */
+function decoderOf(
+  prepare: () => { readonly bytes: number; readonly read: (bytes: Uint8Array) => Fields },
+): Result<Decoder, Refusal> {
+  try {
+    const { bytes: size, read } = prepare();
+    return succeed({
+      bytes: size,
+      decode(bytes, take) {
+        let fields: Fields;
+        try {
+          fields = read(bytes);
+        } catch (error) {
+          return error instanceof Error ? error.message : String(error);
+        }
+        take(fields);
+        return undefined;
+      },
+    });
+  } catch (error) {
+    if (error instanceof SchemaError || error instanceof RangeError)
+      return fail(refuse("invalid_schema", `Protobuf schema is not valid: ${error.message}`));
+    throw error;
+  }
+}
+
+/** All message types of a `.proto` file. Nested messages follow the message that contains them. */
+const withNested = (messages: readonly DescMessage[]): DescMessage[] =>
+  messages.flatMap((message) => [message, ...withNested(message.nestedMessages)]);
+
+function choose(messages: readonly DescMessage[], name: string | undefined): DescMessage {
+  const shown = (some: readonly DescMessage[]): string =>
+    some
+      .slice(0, NAMES_SHOWN_MAX)
+      .map(({ typeName }) => typeName)
+      .join(", ");
+  if (name === undefined) {
+    const [only, ...others] = messages;
+    if (only === undefined) throw new SchemaError("The schema has no message");
+    if (others.length > 0)
+      throw new SchemaError(
+        `"message" must name one of the messages in the schema: ${shown(messages)}`,
+      );
+    return only;
+  }
+  const all = withNested(messages);
+  const wanted = name.replace(/^\./, "");
+  const exact = all.find(({ typeName }) => typeName === wanted);
+  if (exact !== undefined) return exact;
+  const short = all.filter((message) => message.name === wanted);
+  if (short.length > 1) throw new SchemaError(`Message ${wanted} is ambiguous: ${shown(short)}`);
+  const [found] = short;
+  if (found === undefined)
+    throw new SchemaError(
+      `The schema has no message ${wanted.slice(0, 80)}, only ${shown(messages)}`,
+    );
+  return found;
+}
+
+/** Maps each alternative JSON name of a field to the field's name in the `.proto` file. */
+function renamesOf(type: DescMessage, aliases: ProtoSpec["aliases"]): ReadonlyMap<string, string> {
+  const renames = new Map<string, string>();
+  for (const [name, others] of Object.entries(aliases)) {
+    if (!type.fields.some((field) => field.name === name))
+      throw new SchemaError(
+        `"field_aliases" names ${name.slice(0, 80)}, which is not a field of ${type.name}`,
+      );
+    for (const other of others) renames.set(other, name);
+  }
+  return renames;
+}
+
+function jsonOf(bytes: Uint8Array, renames: ReadonlyMap<string, string>): JsonValue {
+  const value = parseJson(utf8.decode(bytes));
+  if (typeof value !== "object" || value === null || Array.isArray(value))
+    throw new DecodeError("Not a JSON object");
+  if (renames.size === 0) return plain(value);
+  const renamed: Record<string, Json> = {};
+  for (const [key, item] of Object.entries(value)) {
+    const name = renames.get(key) ?? key;
+    // If a JSON record has the Protobuf field under its own name, the field's alternative names are ignored.
+    if (name !== key && Object.hasOwn(value, name)) continue;
+    setField(renamed, name, item);
+  }
+  return plain(renamed);
+}
+
+/** Converts large integers to texts, as the Protobuf library expects them. */
+function plain(value: Json): JsonValue {
+  if (typeof value === "bigint") return value.toString();
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(plain);
+  const fields: Record<string, JsonValue> = {};
+  for (const [key, item] of Object.entries(value)) {
+    if (key === "__proto__") continue;
+    fields[key] = plain(item);
+  }
+  return fields;
+}

@@ -1,0 +1,104 @@
+// Decodes the records of one topic for a query. Records that cannot be decoded are counted, or fail the query if its request says so.
+
+import { refuse } from "../../../base/model/errors.ts";
+import {
+  type Decoder,
+  type Fields,
+  isFields,
+  loadDecoders,
+  type RegistryDecoder,
+  type Value,
+} from "../../operators/mod.ts";
+import type { Decoding } from "../sql-request.ts";
+import { inflate } from "./inflate.ts";
+import type { NodeChannel } from "./node-channel.ts";
+import { accepted, Refused } from "./refused.ts";
+import { openRegistry } from "./registry-topic.ts";
+
+/** Why a record cannot be decoded is told in so many characters. */
+export const REASON_CHARS_MAX = 200;
+
+/** Caches the record decoders of earlier queries, because parsing a schema can take long. */
+let known: InstanceType<Awaited<ReturnType<typeof loadDecoders>>["Decoders"]> | undefined;
+
+/** What the reply to a query reports about records that could not be decoded. */
+export interface SkippedRecords {
+  readonly skipped: number;
+  readonly first_skipped?: {
+    readonly offset: number;
+    readonly partition: number;
+    readonly reason: string;
+  };
+  readonly undecoded_keys?: number;
+}
+
+/** Decodes the records of a query, and counts those that cannot be decoded. */
+export class RecordDecoder {
+  readonly #decoder: Decoder;
+  /** Set if framed keys and values are decoded by their registry. `#decoder` then gets only the other values. */
+  readonly registry: RegistryDecoder | undefined;
+  readonly #topic: string;
+  readonly #failsOnError: boolean;
+  /** Statistics of the records that the query could not decode. */
+  failures: SkippedRecords = { skipped: 0 };
+
+  private constructor(
+    decoder: Decoder,
+    registry: RegistryDecoder | undefined,
+    topic: string,
+    failsOnError: boolean,
+  ) {
+    this.#decoder = decoder;
+    this.registry = registry;
+    this.#topic = topic;
+    this.#failsOnError = failsOnError;
+  }
+
+  /** @param parameter Name of the parameter with the decoding options, for error messages. */
+  static async open(
+    node: NodeChannel,
+    decode: Decoding,
+    topic: string,
+    parameter: string,
+  ): Promise<RecordDecoder> {
+    known ??= new (await loadDecoders()).Decoders(inflate);
+    const decoder = accepted(known.get(decode, parameter));
+    const registry = decode.type === "registry" ? await openRegistry(node, topic) : undefined;
+    return new RecordDecoder(decoder, registry, topic, decode.on_error === "fail");
+  }
+
+  /** Decodes a record, and passes the fields of each object in it to `take`. @param takeOther Takes a framed value that is no object. */
+  decode(
+    value: Uint8Array,
+    { partition, offset }: Readonly<Record<"partition" | "offset", number>>,
+    take: (fields: Fields) => void,
+    takeOther?: (value: Value) => void,
+  ): void {
+    const framed = this.registry?.value(value);
+    let cause: string | undefined;
+    if (typeof framed !== "object") cause = framed ?? this.#decoder.decode(value, take);
+    else if (isFields(framed.value)) take(framed.value);
+    else if (takeOther === undefined) cause = "Not a record";
+    else takeOther(framed.value);
+    if (cause === undefined) return;
+    const reason = cause.slice(0, REASON_CHARS_MAX);
+    if (this.#failsOnError)
+      throw new Refused(
+        refuse(
+          "undecodable_record",
+          `Record ${offset} of partition ${partition} of ${this.#topic} cannot be decoded: ${reason}`,
+          { offset, partition },
+        ),
+      );
+    const { skipped, first_skipped: first = { offset, partition, reason } } = this.failures;
+    this.failures = { ...this.failures, skipped: skipped + 1, first_skipped: first };
+  }
+
+  /** Decodes a framed key. Undefined: the key stays as it is. */
+  key(bytes: Uint8Array): Value | undefined {
+    const framed = this.registry?.key(bytes);
+    if (typeof framed !== "string") return framed?.value;
+    this.failures = { ...this.failures, undecoded_keys: (this.failures.undecoded_keys ?? 0) + 1 };
+    return undefined;
+  }
+}

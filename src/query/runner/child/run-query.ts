@@ -1,0 +1,88 @@
+// Runs a query: filters, groups, aggregates and projects the records of a topic.
+
+import { limits } from "../../../base/config/mod.ts";
+import { writeJson } from "../../../base/lib/json.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { compileQuery, type Fields, QueryRun, type Value } from "../../operators/mod.ts";
+import type { StreamRequest, StreamSource } from "../stream-request.ts";
+import type { NodeChannel } from "./node-channel.ts";
+import type { PartitionFeed } from "./record-feed.ts";
+import { accepted, throwIf } from "./refused.ts";
+import { ReplyWriter } from "./reply-writer.ts";
+import { detailsIn, StreamInput } from "./stream-input.ts";
+import { LineOutput, ObjectOutput, type StreamOutput } from "./stream-output.ts";
+
+/** Limits of every query and join. */
+export const STREAM_LIMITS = {
+  groupsMax: limits.STREAM_GROUPS_MAX,
+  stateBytesMax: limits.STREAM_STATE_BYTES_MAX,
+  pairsMax: limits.STREAM_PAIRS_MAX,
+};
+
+/** Runs a query. The last chunk of the reply stays in `node.body`, for the caller to send. */
+export async function runQuery(
+  node: NodeChannel,
+  { isLines, sources: [source] }: StreamRequest,
+  body: Uint8Array,
+): Promise<void> {
+  const { spec, decode, warnings } = detailsIn<Parameters<typeof compileQuery>[0]>(body);
+  const plan = accepted(compileQuery(spec));
+  const input = await StreamInput.open(node, 0, source as StreamSource, decode[0], "source");
+  const reply = new ReplyWriter(node);
+  const output = isLines ? new LineOutput(reply) : new ObjectOutput(reply, true);
+  const query = new QueryRun(plan, STREAM_LIMITS, {
+    row: (row) => output.row(writeJson(row)),
+    aggregate: (row) => output.aggregate(writeJson(row)),
+  });
+  scan(input, query, output);
+  for (const _ of query.finish()) if (output.isFull) query.shut();
+  output.end(tailOf(input, query, warnings));
+  reply.end();
+}
+
+function scan(input: StreamInput, query: QueryRun, output: StreamOutput): void {
+  let record: PartitionFeed | undefined;
+  let refusal: Refusal | undefined;
+  const take = (fields: Fields): void => {
+    if (record === undefined) return;
+    record.value = fields;
+    refusal ??= query.take(record);
+  };
+  while (!query.isFull) {
+    record = input.feed.next();
+    if (record === undefined) return;
+    input.decode(record, take);
+    throwIf(refusal);
+    input.feed.consume(record);
+    if (output.isFull) query.shut();
+  }
+}
+
+/** The JSON fields that follow the rows and aggregates in the reply to a query. */
+function tailOf(input: StreamInput, query: QueryRun, given: readonly string[]): string {
+  const { topic, group } = input.source;
+  const { consumed } = input.feed;
+  const { groups, late, withoutTime, notMeasured } = query.counts;
+  const shown: Value = {
+    topic,
+    ...(group !== undefined && { group }),
+    partition: input.partition,
+    next_offset: input.nextOffset,
+    consumed,
+  };
+  const warnings = [...given, ...query.warnings, ...(query.readsAll ? input.warnings : [])];
+  const stats: Value = {
+    scanned: consumed,
+    matched: query.matched,
+    ...input.failures,
+    rows: query.rows,
+    rows_left_out: query.rowsLeftOut,
+    groups,
+    late,
+    without_time: withoutTime,
+    not_measured: notMeasured,
+    covers: input.covers,
+    ...(warnings.length > 0 && { warnings }),
+  };
+  return `"source":${writeJson(shown)},"stats":${writeJson(stats)}`;
+}

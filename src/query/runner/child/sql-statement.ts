@@ -1,0 +1,197 @@
+// Prepares SQL statements. SQLite itself tells which tables a statement names and whether it only reads.
+
+import { constants, DatabaseSync, type StatementSync } from "node:sqlite";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { tableSql } from "./database-image.ts";
+import { Refused } from "./refused.ts";
+import type { Cell } from "./row-writer.ts";
+import { parametersOf, tokensOf } from "./sql-text.ts";
+
+/** Maximum number of tables in one SQL statement: their names must fit into the first page of the SQLite database. */
+const TABLES_MAX = 16;
+/** Maximum bytes of one SQL value, so that a short statement cannot create a huge value. Larger than any record. */
+const VALUE_BYTES_MAX = 100_000_000;
+
+const { SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE } = constants;
+const READING = new Set<number>([SQLITE_SELECT, SQLITE_READ, SQLITE_FUNCTION, SQLITE_RECURSIVE]);
+
+const READS = /^(?:select|with|values)$/i;
+
+const SQLITE_NOMEM = 7;
+const SQLITE_TOOBIG = 18;
+const SQLITE_AUTH = 23;
+
+const ONLY_READS = "Statement must read and change nothing: one select, with or values";
+
+/** Converts an error of SQLite into a refusal for the client. */
+export function refusalOf(error: unknown): Refusal {
+  const { message, errcode } = error as { readonly message: string; readonly errcode?: number };
+  if (errcode === SQLITE_AUTH) return refuse("invalid_sql", ONLY_READS);
+  if (errcode === SQLITE_NOMEM) return refuse("limit_exceeded", message, { limit: "memory_bytes" });
+  if (errcode === SQLITE_TOOBIG)
+    return refuse(
+      "limit_exceeded",
+      `Statement creates a value of more than ${VALUE_BYTES_MAX} bytes`,
+      {
+        limit: "value_bytes",
+        max: VALUE_BYTES_MAX,
+      },
+    );
+  if (/^near "[-.]"/.test(message))
+    return refuse("invalid_sql", `${message}. Write a topic name with - or . in double quotes`);
+  if (message === "malformed JSON")
+    return refuse(
+      "invalid_sql",
+      `A value is not JSON: leave it out with where json_valid(value), or read the table with a decoder of type json. Records from a schema registry's serializer need "decode":{"type":"registry"}, which is --decode on the command line, or a decoder with "encoding":"confluent"`,
+    );
+  return refuse("invalid_sql", message);
+}
+
+/** Calls SQLite, and throws its errors as refusals. */
+export function attempt<T>(call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw new Refused(refusalOf(error));
+  }
+}
+
+/** Opens an SQLite database in memory. @param image The bytes of the database file; their memory is freed by this call. */
+export function openDatabase(image?: Uint8Array): DatabaseSync {
+  const database = new DatabaseSync(":memory:", {
+    readBigInts: true,
+    returnArrays: true,
+    limits: { length: VALUE_BYTES_MAX },
+  });
+  if (image !== undefined) {
+    database.deserialize(image);
+    // SQLite has copied the database image, so free the original.
+    if (image.buffer instanceof ArrayBuffer) image.buffer.transfer(0);
+  }
+  // Keep temporary data in memory: by default SQLite writes large intermediate results to files.
+  database.exec("pragma temp_store = memory");
+  allowOnlyReads(database);
+  return database;
+}
+
+const allowOnlyReads = (database: DatabaseSync): void =>
+  database.setAuthorizer((action) =>
+    READING.has(action) ? constants.SQLITE_OK : constants.SQLITE_DENY,
+  );
+
+/** Prepares the SQL text in `sql`, which must contain exactly one statement. */
+export function prepare(database: DatabaseSync, sql: string): StatementSync {
+  const first = tokensOf(sql).next().value;
+  if (first === undefined)
+    throw new Refused(
+      refuse(
+        "invalid_sql",
+        `${ONLY_READS}. This one is empty or only a comment; curl -d @file removes line ends, --data-binary keeps them`,
+      ),
+    );
+  if (!READS.test(first.text)) throw new Refused(refuse("invalid_sql", ONLY_READS));
+  const statement = attempt(() => database.prepare(sql));
+  if (tokensOf(sql.slice(statement.sourceSQL.length)).next().done !== true)
+    throw new Refused(refuse("invalid_sql", "Request has more than one statement"));
+  return statement;
+}
+
+/** An error of SQLite that the further columns of a table may cure. */
+const LACKS_COLUMN = /\bcolumn\b.*\b(?:event_time_ms|header_list)\b/i;
+
+/**
+ * The names of the tables that an SQL statement reads, spelled as in the statement. The tables get their further columns only
+ * if the statement is invalid without them, so that they change neither `select *` nor an alias with the same name.
+ */
+export function tablesOf(sql: string): {
+  readonly names: readonly string[];
+  readonly isWide: boolean;
+} {
+  try {
+    return { names: namesOf(sql, false), isWide: false };
+  } catch (error) {
+    if (!(error instanceof Refused && LACKS_COLUMN.test(error.message))) throw error;
+    return { names: namesOf(sql, true), isWide: true };
+  }
+}
+
+function namesOf(sql: string, isWide: boolean): readonly string[] {
+  const names: string[] = [];
+  using database = openDatabase();
+  for (;;) {
+    const missing = missingTable(database, sql);
+    if (missing === undefined) return names;
+    if (names.includes(missing))
+      throw new Refused(
+        refuse(
+          "invalid_sql",
+          `No such table: ${missing}. Write a topic name with . in double quotes`,
+        ),
+      );
+    if (names.length === TABLES_MAX)
+      throw new Refused(refuse("invalid_sql", `Statement reads more than ${TABLES_MAX} tables`));
+    database.setAuthorizer(null);
+    attempt(() => database.exec(tableSql(missing, isWide)));
+    allowOnlyReads(database);
+    names.push(missing);
+  }
+}
+
+function missingTable(database: DatabaseSync, sql: string): string | undefined {
+  try {
+    prepare(database, sql);
+    return undefined;
+  } catch (error) {
+    const message = error instanceof Refused ? error.message : "";
+    const name = /^no such table: ([\s\S]+)$/.exec(message)?.[1];
+    if (name === undefined) throw error;
+    return name;
+  }
+}
+
+/** Starts a statement. `params` has one value per parameter, in the order of their numbers, also for those with a name. */
+export function rowsOf(
+  statement: StatementSync,
+  params: readonly unknown[],
+): Iterator<readonly Cell[]> {
+  const { count, named } = parametersOf(statement.sourceSQL);
+  if (params.length > count) throw wrongCount(count, params.length);
+  const values = params.map(cellOf);
+  const numbers = new Set(named.values());
+  const byName = Object.fromEntries(
+    named.entries().map(([name, number]) => [name, values[number - 1] ?? null]),
+  );
+  const others = values.filter((_, i) => !numbers.has(i + 1));
+  statement.setAllowBareNamedParameters(false);
+  return attempt(() => statement.iterate(byName, ...others)) as unknown as Iterator<
+    readonly Cell[]
+  >;
+}
+
+/** Integers are bound as bigints, because SQLite would store a JavaScript number as a float. Those beyond its range become texts. */
+function cellOf(value: unknown): Cell {
+  if (typeof value === "bigint") return BigInt.asIntN(64, value) === value ? value : String(value);
+  return typeof value === "boolean" || Number.isSafeInteger(value)
+    ? BigInt(value as number)
+    : (value as Cell);
+}
+
+const wrongCount = (wanted: number, given: number): Refused =>
+  new Refused(
+    refuse("invalid_sql", `Statement has ${wanted} parameters, but params has ${given} values`),
+  );
+
+/** Checks that an SQL statement has as many parameters as the request has values: SQLite would use null for missing ones. */
+export function checkParameters(database: DatabaseSync, sql: string, given: number): void {
+  const steps = attempt(() => database.prepare(`explain ${sql}`).all()) as unknown as (
+    | string
+    | bigint
+    | null
+  )[][];
+  const wanted = steps.reduce(
+    (most, [, operation, number]) =>
+      operation === "Variable" ? Math.max(most, Number(number)) : most,
+    0,
+  );
+  if (wanted > given) throw wrongCount(wanted, given);
+}

@@ -1,0 +1,67 @@
+// The memory that all query processes share: what the node's own process leaves of the machine or container. The node must
+// end a query before the kernel does, because Kubernetes answers a lack of memory by killing the whole container.
+
+import { readFileSync } from "node:fs";
+import { limits } from "../../base/config/mod.ts";
+
+/** The reserve is this share of the memory, up to `RESERVE_BYTES_MAX`: once for the kernel, and once for each running query. */
+const RESERVE_SHARE = 1 / 32;
+const RESERVE_BYTES_MAX = 64 << 20;
+/** How fast a process is assumed to fill new memory: 2 GB a second. */
+const GROWTH_BYTES_PER_MS = 2_000_000;
+const LOOK_MS_MIN = 4;
+/** Memory that must be free for one more query to begin beside others: a new process and its first records. */
+const START_BYTES = 48 << 20;
+
+/** Bytes of private memory of a process, which the kernel cannot drop; 0 when the process has ended. */
+export function privateBytes(pid: number): number {
+  try {
+    const status = readFileSync(`/proc/${pid}/status`, "latin1");
+    return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(status)?.[1] ?? 0);
+  } catch {
+    return 0;
+  }
+}
+
+/** The shared memory of query processes at one moment. */
+export class MemoryBudget {
+  readonly #leftBytes: number;
+  readonly #reserveBytes: number;
+
+  /** @param nodeBytes The memory that the node's own process takes now. */
+  constructor(limitBytes: number, nodeBytes: number) {
+    this.#leftBytes = limitBytes - nodeBytes;
+    this.#reserveBytes = Math.min(RESERVE_BYTES_MAX, Math.floor(limitBytes * RESERVE_SHARE));
+  }
+
+  /** Bytes that so many running queries may take together. The reserve covers their growth until the next measurement. */
+  bytesFor(queries: number): number {
+    return Math.max(0, this.#leftBytes - (queries + 1) * this.#reserveBytes);
+  }
+
+  /** Whether one more query may begin. @param running The bytes of each running query. */
+  admits(running: readonly number[]): boolean {
+    return running.length === 0 || sum(running) + START_BYTES <= this.bytesFor(running.length + 1);
+  }
+
+  /**
+   * The index of the query to end; -1 if all fit. It is the newest query with more than an equal share, so small queries and
+   * the work of old ones are spared.
+   * @param running The bytes of each running query, oldest first.
+   */
+  victimOf(running: readonly number[]): number {
+    const bytesMax = this.bytesFor(running.length);
+    if (sum(running) <= bytesMax) return -1;
+    return running.findLastIndex((bytes) => bytes > bytesMax / running.length);
+  }
+
+  /** Milliseconds until the next measurement: the time in which the queries and the node could fill the free memory. */
+  lookMs(running: readonly number[]): number {
+    const freeBytes = this.bytesFor(running.length) - sum(running);
+    const fullMs = freeBytes / (GROWTH_BYTES_PER_MS * (running.length + 1));
+    return Math.max(LOOK_MS_MIN, Math.min(limits.QUERY_LOOK_MS, Math.floor(fullMs)));
+  }
+}
+
+/** Adds up the bytes of several processes. */
+export const sum = (bytes: readonly number[]): number => bytes.reduce((all, one) => all + one, 0);

@@ -1,0 +1,48 @@
+// An SQL statement as the node hands it to a query process, and the offset ranges from which the process loads its tables.
+
+import type { Decoders } from "../operators/mod.ts";
+
+/** The output formats of a query result. */
+export type ReplyForm = "json" | "lines" | "csv";
+
+/** An SQL statement for a query process to run. */
+export interface SqlRequest {
+  readonly kind: "sql";
+  readonly sql: string;
+  readonly params: readonly (string | number | bigint | boolean | null)[];
+  readonly form: ReplyForm;
+  /** Warnings of the node about the request, for the reply. */
+  readonly warnings?: readonly string[];
+  /** Set if CSV has the exact texts, even those that a spreadsheet would run. */
+  readonly keepsFormulas?: boolean;
+  /** Set if lines of CSV end in LF instead of CRLF. */
+  readonly hasBareLineFeeds?: boolean;
+  /** Maximum bytes of memory that the tables of the SQL statement may take. */
+  readonly tableBytesMax: number;
+}
+
+/** An offset range of a partition: `from` is inclusive, `to` is exclusive. */
+export interface PartitionRange {
+  readonly partition: number;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Describes which records are loaded into an SQL table. */
+export interface TableSource {
+  readonly topic: string;
+  readonly ranges: readonly PartitionRange[];
+  /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
+  readonly sinceMs?: number;
+  /** Whether the SQL table's offset ranges cover all readable records that the request asks for. */
+  readonly isWhole: boolean;
+  /** Approximate bytes of the records that are loaded into the SQL table. */
+  readonly bytes: number;
+  /** How to decode the record values for the SQL table. Undefined: they are loaded as they are. */
+  readonly decode?: Decoding;
+}
+
+/** How to decode records, and what to do with a record that cannot be decoded. */
+export type Decoding = Parameters<Decoders["get"]>[0] & {
+  readonly on_error?: "skip" | "fail" | undefined;
+};

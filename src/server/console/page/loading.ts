@@ -1,0 +1,74 @@
+// Loads what a view shows, and keeps it up to date while the page is visible.
+
+import { useEffect, useState } from "preact/hooks";
+import type { Call } from "../../../client/client/mod.ts";
+import { ask, type Fields } from "./node.ts";
+
+const REFRESH_MS = 2000;
+const refreshers = new Set<() => void>();
+
+/** Loads everything on the page again at once, as after an action. */
+export function refreshAll(): void {
+  for (const refresh of refreshers) refresh();
+}
+
+document.addEventListener("visibilitychange", () => document.hidden || refreshAll());
+
+/** The latest result. It stays when a later attempt fails. */
+export interface Loaded<T> {
+  readonly data?: T | undefined;
+  readonly error?: unknown;
+}
+
+/**
+ * Runs `load` when `key` changes, and again after every action and `everyMs` after each result. Undefined as key: nothing is loaded.
+ * @param everyMs `Infinity`: only when the key changes.
+ */
+export function useLoaded<T>(
+  key: string | undefined,
+  load: (signal: AbortSignal) => Promise<T>,
+  everyMs = REFRESH_MS,
+): Loaded<T> {
+  const [state, setState] = useState<Loaded<T> & { readonly key?: string }>({});
+  useEffect(() => {
+    if (key === undefined) return undefined;
+    let control = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const stop = (): void => {
+      control.abort();
+      clearTimeout(timer);
+    };
+    const refresh = (): void => {
+      stop();
+      control = new AbortController();
+      const { signal } = control;
+      const end = (outcome: Loaded<T>): void => {
+        if (signal.aborted) return;
+        setState((old) => ({ key, data: old.key === key ? old.data : undefined, ...outcome }));
+        if (everyMs < Infinity) timer = setTimeout(() => document.hidden || refresh(), everyMs);
+      };
+      load(signal).then(
+        (data) => end({ data }),
+        (error: unknown) => end({ error }),
+      );
+    };
+    if (everyMs < Infinity) refreshers.add(refresh);
+    refresh();
+    return () => {
+      refreshers.delete(refresh);
+      stop();
+    };
+  }, [key, everyMs]);
+  return state.key === key ? state : {};
+}
+
+/** The reply to a call, kept up to date. `replies.ts` has its types. */
+export function useReply<Reply = Fields>(
+  call: Call | string | undefined,
+  everyMs?: number,
+): Loaded<Reply> {
+  const whole = typeof call === "string" ? { path: call } : call;
+  const load = (signal: AbortSignal): Promise<Reply> =>
+    ask({ path: "", attemptsMax: 3, ...whole, signal });
+  return useLoaded(whole && JSON.stringify(whole), load, everyMs);
+}

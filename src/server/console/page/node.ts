@@ -1,0 +1,111 @@
+// The console's calls to its node, through the client library, and the same calls as `curl` commands.
+
+import { Ayder, AyderError, type Call } from "../../../client/client/mod.ts";
+import { parseExactly } from "./exact-json.ts";
+
+/** The key under which the browser keeps the token. */
+const STORED = "ayder.token";
+/** The token of a node that has none of its own. */
+const KNOWN_TOKEN = "dev";
+/** A person waits for each call, and views ask again by themselves. */
+const TIMEOUT_MS = 8000;
+
+/** The parsed JSON of a reply. The OpenAPI document describes its fields. */
+export type Fields = ReturnType<typeof JSON.parse>;
+
+const token = (): string => localStorage.getItem(STORED) ?? KNOWN_TOKEN;
+
+const connect = (bearer = token()): Ayder =>
+  new Ayder({
+    nodes: [location.origin],
+    token: bearer,
+    timeoutMs: TIMEOUT_MS,
+    silenceMs: 2000,
+    // The page may not follow a redirect to the leader, so a follower must forward its requests.
+    fetch: (url, init) => {
+      const headers = new Headers(init.headers);
+      headers.set("ayder-forward", "1");
+      return fetch(url, { ...init, headers });
+    },
+  });
+
+/** The client of the node that has served the page. */
+export let ayder = connect();
+
+/** The route that tells what a token permits. */
+export const RIGHTS = "/auth/token";
+
+/** Uses another token from now on, and keeps it in the browser, if the node accepts it. Throws `AyderError`. */
+export async function setToken(text: string): Promise<void> {
+  await connect(text.trim()).cluster.text({ path: RIGHTS });
+  localStorage.setItem(STORED, text.trim());
+  ayder = connect();
+}
+
+/** Makes a call, and parses its reply without rounding numbers. Throws `AyderError`. */
+export const ask = async (call: Call): Promise<Fields> =>
+  parseExactly(await ayder.cluster.text(call));
+
+/** A call with a JSON body. */
+export const withJson = (path: string, body: unknown, method = "POST"): Call => ({
+  method,
+  path,
+  body: JSON.stringify(body),
+});
+
+/** A browser resolves `.` and `..` in a path even if they are encoded. */
+export const isAddressable = (name: string | number): boolean => name !== "." && name !== "..";
+
+/** A tag for paths that percent-encodes each inserted value: path`/kv/${namespace}`. Throws if one is not addressable. */
+export function path(parts: TemplateStringsArray, ...values: readonly (string | number)[]): string {
+  const dots = values.find((value) => !isAddressable(value));
+  if (dots !== undefined) throw new Error(`A browser cannot send the name ${dots} in a path`);
+  return String.raw(parts, ...values.map(encodeURIComponent));
+}
+
+/** The parameters of a URL. Undefined and empty ones are left out. */
+export type Query = Readonly<Record<string, string | number | undefined>>;
+
+/** A query with its `?`; empty if it has no parameter. */
+export function queryOf(query: Query): string {
+  const pairs = Object.entries(query).flatMap(([name, value = ""]) =>
+    value === "" ? [] : [`${name}=${encodeURIComponent(value)}`],
+  );
+  return pairs.length === 0 ? "" : `?${pairs.join("&")}`;
+}
+
+const quoted = (text: string): string =>
+  /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+
+/** The shell command that makes a call. A token of the user's own is left to `$AYDER_TOKEN`, so that the command can be shared. */
+export function curlOf({ method, path: target, body, headers = {} }: Call): string {
+  const isText = typeof body === "string";
+  const usual = body === undefined ? "GET" : "POST";
+  const words = [
+    ...(body === undefined || isText ? [] : [`echo ${body.toBase64()} | base64 -d |`]),
+    "curl",
+    ...((method ?? usual) === usual ? [] : [`-X ${method}`]),
+    ...(/%2F\.|[[{]/i.test(target) ? ["--path-as-is --globoff"] : []),
+    quoted(location.origin + target),
+    `-H "Authorization: Bearer ${token() === KNOWN_TOKEN ? KNOWN_TOKEN : "$AYDER_TOKEN"}"`,
+    ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
+    ...(isInCluster ? ["-H 'Ayder-Forward: 1'"] : []),
+    ...(body === undefined ? [] : [isText ? `--data-raw ${quoted(body)}` : "--data-binary @-"]),
+  ];
+  return words.join(" ");
+}
+
+let isInCluster = false;
+
+/** Tells `curlOf` whether the node may be a follower, which would answer with a redirect. */
+export function setInCluster(isMember: boolean): void {
+  isInCluster = isMember;
+}
+
+/** The code of a failed call; undefined for other errors. */
+export const codeOf = (error: unknown): AyderError["code"] | undefined =>
+  error instanceof AyderError ? error.code : undefined;
+
+/** The message of an error, as the user sees it. */
+export const wordsOf = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);

@@ -1,0 +1,131 @@
+// Sets where a group continues. A dry run shows what a choice would change before it is made.
+
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Call } from "../../../../../client/client/mod.ts";
+import { counted } from "../../format.ts";
+import { useLoaded } from "../../loading.ts";
+import { named } from "../../names.ts";
+import { ask, type Fields, path, withJson, wordsOf } from "../../node.ts";
+import { FormButton, type Values, valuesOf } from "../../parts/action.tsx";
+import { Field } from "../../parts/field.tsx";
+
+/** A group or a queue in its topic. */
+export interface GroupName {
+  readonly topic: string;
+  readonly group: string;
+}
+
+/** The path of a group or a queue in the API. */
+export const groupPath = ({ topic, group }: GroupName): string =>
+  path`/broker/groups/${topic}/${group}`;
+
+/** A choice that is a number is milliseconds from now. */
+const TARGETS: Readonly<Record<string, string>> = {
+  earliest: "the first record",
+  latest: "the next new record",
+  "-900000": "the records of the last 15 minutes",
+  "-86400000": "the records of the last 24 hours",
+  time: "the records from a time on",
+  offset: "an offset",
+};
+
+function targetOf({ to = "earliest", time = "", offset = "" }: Values): unknown {
+  if (to === "earliest" || to === "latest") return to;
+  if (to === "offset" && offset !== "") return { offset: Number(offset) };
+  if (to === "time" && time !== "") return { time_ms: new Date(time).getTime() };
+  if (Number(to) < 0) return { time_ms: Date.now() + Number(to) };
+  throw new Error(`Enter the ${to}`);
+}
+
+function resetCall(name: GroupName, values: Values, isDryRun = false): Call {
+  const { partition } = values;
+  return withJson(`${groupPath(name)}/reset`, {
+    to: targetOf(values),
+    ...(partition && { partition: Number(partition) }),
+    ...(isDryRun && { dry_run: true }),
+  });
+}
+
+/** What a reset does, from the replies to its dry run and to one that goes to the first record. */
+function effectOf({ partitions }: Fields, first: Fields): string {
+  let [again, skipped] = [0, 0];
+  for (const [i, { committed_offset: to, previous_offset: from }] of partitions.entries()) {
+    // Records that retention has deleted are neither skipped nor read again.
+    const floor = first.partitions[i].committed_offset ?? -1;
+    const moved = (to ?? -1) - Math.max(from ?? -1, floor);
+    if (moved > 0) skipped += moved;
+    else again -= moved;
+  }
+  return `The group reads ${counted(again, "record")} again and skips ${counted(skipped, "record")}.`;
+}
+
+const wasReset = ({ partitions }: Fields): string =>
+  `Reset in ${counted(partitions.length, "partition")}`;
+
+function ResetFields(name: GroupName): VNode {
+  const [values, setValues] = useState<Values>({});
+  const dryRun = async (signal: AbortSignal): Promise<string> => {
+    const run = (chosen: Values) => ask({ ...resetCall(name, chosen, true), signal });
+    return effectOf(await run(values), await run({ ...values, to: "earliest" }));
+  };
+  const { data, error } = useLoaded(JSON.stringify(values), dryRun, Infinity);
+  return (
+    <div
+      class="reset"
+      onInput={({ currentTarget }) => setValues(valuesOf(currentTarget.closest("form")))}
+    >
+      <Field label="Continues with" name="to" value="earliest" options={TARGETS} />
+      {values["to"] === "time" && (
+        <Field label="Time" name="time" type="datetime-local" isRequired />
+      )}
+      {values["to"] === "offset" && <Field label="Offset" name="offset" type="number" isRequired />}
+      <Field key="partition" label="Partition" name="partition" type="number" placeholder="all" />
+      <p class="area quiet" role="status">
+        {error === undefined ? (data ?? "Counting…") : wordsOf(error)}
+      </p>
+    </div>
+  );
+}
+
+/** The button that resets a group. */
+export const ResetGroup = (name: GroupName): VNode => (
+  <FormButton
+    opener="Reset offsets"
+    label="Reset group"
+    needs="write"
+    warning={({ to = "", partition }) =>
+      `In ${partition ? `partition ${partition}` : "all partitions"} of ${named(name.topic)}, ${named(name.group)} continues with ${TARGETS[to]}. Its present offsets are lost. Stop its consumers first.`
+    }
+    call={(values) => resetCall(name, values)}
+    done={wasReset}
+  >
+    <ResetFields {...name} />
+  </FormButton>
+);
+
+/** The button that creates a group, which the API does with a reset. */
+export const NewGroup = (): VNode => (
+  <FormButton
+    opener="New group"
+    label="Create group"
+    needs="write"
+    isPrimary
+    warning={({ topic, group }) =>
+      `If ${named(topic)} has a group ${named(group)} already, it is reset.`
+    }
+    call={(values) =>
+      resetCall({ topic: values["topic"] ?? "", group: values["group"] ?? "" }, values)
+    }
+    done={() => "The group is created"}
+  >
+    <Field label="Topic" name="topic" isRequired />
+    <Field label="Group" name="group" isRequired />
+    <Field
+      label="Begins with"
+      name="to"
+      value="earliest"
+      options={Object.fromEntries(Object.entries(TARGETS).slice(0, -2))}
+    />
+  </FormButton>
+);

@@ -1,0 +1,190 @@
+// Creates a work queue, and changes the settings of one.
+
+import type { VNode } from "preact";
+import type { Call } from "../../../../../client/client/mod.ts";
+import { go } from "../../address.ts";
+import { counted } from "../../format.ts";
+import { named } from "../../names.ts";
+import { type Fields, withJson } from "../../node.ts";
+import { Form, FormButton, type Values } from "../../parts/action.tsx";
+import { Field } from "../../parts/field.tsx";
+import { Card } from "../../parts/layout.tsx";
+import { type GroupName, groupPath } from "../groups/reset.tsx";
+
+function millisecondsOf(seconds: string): number {
+  if (!(Number(seconds) >= 0)) throw new Error(`${seconds} is not a number of seconds`);
+  return Math.round(1000 * Number(seconds));
+}
+
+/** An empty time limit or rate removes it. */
+function limitsOf({ timeout, max, per }: Values): object {
+  if (max && !per) throw new Error("A rate needs its period");
+  return {
+    ...(timeout !== undefined && { timeout_ms: timeout ? millisecondsOf(timeout) : null }),
+    ...(max !== undefined && {
+      rate: max ? { max: Number(max), per_ms: millisecondsOf(per ?? "") } : null,
+    }),
+  };
+}
+
+/** What these settings would cost a queue. */
+function lossesOf(queue: Fields, { letters = "", retain, attempts }: Values): string | undefined {
+  const [before, after] = [queue.dead_letter, letters.trim()];
+  const losses = [
+    before !== null &&
+      after !== before &&
+      `The dead jobs in ${named(before)} can no longer be retried.`,
+    before !== null && after === "" && "Jobs that are given up will be dropped.",
+    after === "" &&
+      attempts &&
+      Number(attempts) < queue.max_attempts &&
+      `Jobs that have failed ${counted(Number(attempts), "time")} are dropped.`,
+    queue.retain &&
+      retain === "false" &&
+      `The retention of ${named(queue.topic)} deletes old jobs, also unfinished ones.`,
+  ];
+  return losses.filter(Boolean).join(" ") || undefined;
+}
+
+/** Other empty fields are left to the node, which keeps their values or takes its defaults. */
+function setCall(name: GroupName, values: Values): Call {
+  const { lease, attempts, backoff, letters, retain, order, from } = values;
+  const body = {
+    mode: "queue",
+    ...(lease && { lease_ms: millisecondsOf(lease) }),
+    ...(attempts && { max_attempts: Number(attempts) }),
+    ...(backoff && { backoff_ms: backoff.match(/[^\s,]+/g)?.map(millisecondsOf) }),
+    ...(letters !== undefined && { dead_letter: letters.trim() || null }),
+    ...(retain && { retain: retain === "true" }),
+    ...limitsOf(values),
+    order,
+    from,
+  };
+  return withJson(groupPath(name), body, "PUT");
+}
+
+const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
+  <>
+    <Field
+      label="Lease in seconds"
+      name="lease"
+      value={queue && queue.lease_ms / 1000}
+      placeholder="30"
+      hint="The time that a worker has for a job."
+    />
+    <Field
+      label="Attempts"
+      name="attempts"
+      type="number"
+      value={queue?.max_attempts}
+      placeholder="5"
+      hint="After that many, a job is given up."
+    />
+    <Field
+      label="Backoff in seconds"
+      name="backoff"
+      value={queue?.backoff_ms.map((ms: number) => ms / 1000).join(", ")}
+      placeholder="1, 10, 60"
+      hint="The pauses between attempts. The last one repeats."
+    />
+    <Field
+      label="Dead-letter topic"
+      name="letters"
+      value={queue?.dead_letter ?? ""}
+      placeholder="none"
+      hint="Keeps the jobs that are given up, and is created if necessary. Without it they are dropped."
+    />
+  </>
+);
+
+/** The settings of a queue as a form. */
+export const Settings = ({ queue }: { readonly queue: Fields }): VNode => (
+  <Card title="Settings" call={{ path: groupPath(queue) }}>
+    <p class="quiet">
+      {queue.order === "key"
+        ? "A job waits for the earlier jobs with its key."
+        : "Jobs do not wait for each other."}{" "}
+      That is fixed when a queue is created.
+    </p>
+    <Form
+      label="Save settings"
+      needs="admin"
+      warning={(values) => lossesOf(queue, values)}
+      call={(values) => setCall(queue, values)}
+      done={() => "The settings are saved"}
+    >
+      <SettingFields queue={queue} />
+      <Field
+        label="Time limit in seconds"
+        name="timeout"
+        value={queue.timeout_ms ? queue.timeout_ms / 1000 : ""}
+        placeholder="none"
+        hint="Ends an attempt, however often its lease is extended."
+      />
+      <Field
+        label="Rate in jobs"
+        name="max"
+        type="number"
+        value={queue.rate?.max}
+        placeholder="unlimited"
+        hint="The most that all workers together get in a period."
+      />
+      <Field
+        label="Period in seconds"
+        name="per"
+        value={(queue.rate?.per_ms ?? 1000) / 1000}
+        hint="The time in which the rate is counted."
+      />
+      <Field
+        label="Unfinished jobs"
+        hint="What the retention of the topic does with them."
+        name="retain"
+        value={String(queue.retain)}
+        options={{ false: "may be deleted", true: "are kept" }}
+      />
+    </Form>
+  </Card>
+);
+
+const nameOf = ({ topic = "", group = "" }: Values): GroupName => ({ topic, group });
+
+/** The button that creates a queue. */
+export const NewQueue = (): VNode => (
+  <FormButton
+    opener="New queue"
+    label="Create queue"
+    needs="admin"
+    isPrimary
+    // A queue of this name may exist, and must not lose its dead-letter topic to an empty field.
+    call={(values) =>
+      setCall(nameOf(values), { ...values, letters: values["letters"] || undefined })
+    }
+    done={({ created }, values) => {
+      go(["queues", nameOf(values).topic, nameOf(values).group]);
+      return created
+        ? "The queue is created"
+        : "The queue existed already, and has these settings now";
+    }}
+  >
+    <Field
+      label="Topic"
+      name="topic"
+      isRequired
+      hint="An existing topic, whose messages are the jobs."
+    />
+    <Field label="Name" name="group" isRequired />
+    <SettingFields />
+    <Field
+      label="Order"
+      name="order"
+      value="none"
+      options={{ none: "any order", key: "one job of a key at a time" }}
+    />
+    <Field
+      label="Begins with"
+      name="from"
+      value="earliest"
+      options={{ earliest: "the first message", latest: "the next new message" }}
+    />
+  </FormButton>
+);

@@ -1,0 +1,97 @@
+// Turns a record or a value in a validated JSON body into bytes.
+
+import type { InferOutput, ObjectSchema } from "valibot";
+import { limits } from "../../../base/config/mod.ts";
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { type Json, writeJson } from "../../../base/lib/json.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { headerBytes, parseHeaderList, textHeader } from "../../../base/model/header-list.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { PlainRecord } from "../../../base/model/produce.ts";
+import {
+  type Delay,
+  HEADERS_RULE,
+  isHeaderObject,
+  isShortList,
+  LIST_RULE,
+  listedRecord,
+} from "../record-headers.ts";
+import type { recordMembers } from "../schemas/keys.ts";
+
+type ProducePart = InferOutput<ObjectSchema<typeof recordMembers, undefined>>;
+
+/** A refusal that names the part of a transaction which caused it. */
+export const failedPart = (refusal: Refusal, part: string, at: number): Result<never, Refusal> =>
+  fail({ ...refusal, fields: { ...refusal.fields, failed: { [part]: at } } });
+
+/** The delay of a record; undefined when it has none. */
+export const delayOf = (
+  part: Pick<ProducePart, "delay_ms" | "not_before_ms">,
+): Delay | undefined =>
+  (part.delay_ms ?? part.not_before_ms) === undefined
+    ? undefined
+    : { delayMs: part.delay_ms ?? -1, notBeforeMs: part.not_before_ms ?? -1 };
+
+/**
+ * The `headers` of an object as they were sent: Valibot drops the names `constructor`, `prototype` and `__proto__`.
+ * @param name Their place in the body, for the refusal.
+ */
+export function sentHeaders(
+  sent: unknown,
+  name: string,
+): Result<Record<string, string> | undefined, Refusal> {
+  const { headers } = sent as { readonly headers?: object };
+  if (headers === undefined) return succeed(undefined);
+  // Valibot also takes a list for an object, with its indexes as names.
+  const all = { ...headers };
+  return isHeaderObject(all) ? succeed(all) : fail(invalidParameter(name, headers, HEADERS_RULE));
+}
+
+/** Encodes the record of a part. @param wideBytesMax A record of up to this size may exceed the limits of a key and of `header_list`. */
+export function recordOf(part: ProducePart, wideBytesMax: number): Result<PlainRecord, Refusal> {
+  const { key: text, key_b64: base64, header_list: list, event_time_ms: eventTimeMs = -1 } = part;
+  // `"value":null` is the JSON text, as it was before records could be null.
+  const isNull = part.value_b64 === null;
+  const value = contentOf(part.value, part.value_b64 === null ? "" : part.value_b64);
+  const key = text === undefined ? fromBase64(base64) : encodeText(text);
+  if (value === undefined || key === null) return fail(BAD_VALUE);
+  if (text !== undefined && base64 !== undefined) return fail(BAD_VALUE);
+  const headers = list ? parseHeaderList(list) : Object.entries(part.headers ?? {}).map(textHeader);
+  if (headers === undefined) return fail(invalidParameter("header_list", list, LIST_RULE));
+  const keyBytes = key?.length ?? 0;
+  if (wideBytesMax === 0 || keyBytes + headerBytes(headers) + value.length > wideBytesMax) {
+    if (keyBytes > limits.KEY_BYTES_MAX) return fail(LONG_KEY);
+    if (list && !isShortList(headers))
+      return fail(invalidParameter("header_list", list, LIST_RULE));
+  }
+  return succeed(listedRecord({ key, headers, value, isNull, eventTimeMs }, delayOf(part)));
+}
+
+/** The refusal of a value that is given twice, not at all, or as bad base64. */
+export const BAD_VALUE = refuse(
+  "invalid_parameter",
+  "Specify a value either in value or as base64 in value_b64, and a key either in key or in key_b64",
+);
+
+const LONG_KEY = refuse(
+  "invalid_parameter",
+  `A record key must have at most ${limits.KEY_BYTES_MAX} bytes`,
+);
+
+/** The bytes of a value that a transaction gives as JSON or as base64; undefined when neither or both are given, or the base64 is invalid. */
+export function contentOf(value: unknown, base64: string | undefined): Uint8Array | undefined {
+  if ((value === undefined) === (base64 === undefined)) return undefined;
+  if (value === undefined) return fromBase64(base64) ?? undefined;
+  return encodeText(typeof value === "string" ? value : writeJson(value as Json));
+}
+
+/** Decodes base64. Returns null when the text is invalid. */
+function fromBase64(text: string | undefined): Uint8Array | undefined | null {
+  if (text === undefined) return undefined;
+  try {
+    return Uint8Array.fromBase64(text);
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,194 @@
+// The table of errors: every code with its status, its message and the page in the docs that explains it.
+// Only this file creates replies with `"ok": false`.
+
+import type { ErrorCode, Refusal } from "../../base/model/errors.ts";
+import { looksExpired } from "../serving/mod.ts";
+import { targetOf } from "./target.ts";
+
+/** The HTTP status, default message and documentation link of an error code. */
+export interface ErrorFacts {
+  readonly status: number;
+  /** The default error message, used when a refusal has no message of its own. */
+  readonly message: string;
+  /** The documentation page and heading that explain the error, relative to the base URL of the docs. */
+  readonly docs: string;
+}
+
+const facts = (status: number, message: string, docs?: string) => ({ status, message, docs });
+
+const TABLE: Readonly<
+  Record<ErrorCode, { status: number; message: string; docs: string | undefined }>
+> = {
+  invalid_json: facts(400, "Request body must be a JSON object"),
+  missing_fields: facts(400, "Required fields are missing"),
+  // The published API example of `missing_topic` links to the produce documentation, so this link must not point to the list of errors.
+  missing_topic: facts(400, "Topic name is required", "api/produce"),
+  missing_source: facts(400, "Source is required"),
+  missing_join_keys: facts(400, "Join keys are required"),
+  invalid_parameter: facts(400, "Parameter is invalid"),
+  invalid_schema: facts(400, "Schema is invalid"),
+  invalid_sql: facts(400, "SQL statement is invalid"),
+  no_valid_messages: facts(400, "Request body has no messages: every line is empty"),
+  unauthorized: facts(401, "Authorization header must carry a known bearer token"),
+  invalid_signature: facts(401, "Signature of the webhook is not valid"),
+  forbidden: facts(403, "Token does not allow this request"),
+  not_found: facts(404, "Nothing is stored under this name"),
+  topic_not_found: facts(404, "Topic does not exist"),
+  partition_not_found: facts(404, "Partition does not exist"),
+  schedule_not_found: facts(404, "Schedule does not exist"),
+  route_not_found: facts(404, "No route has this path"),
+  method_not_allowed: facts(405, "Route does not support this method"),
+  cas_mismatch: facts(409, "Current value is not the expected one"),
+  not_a_counter: facts(409, "Value of the key is not a whole number"),
+  topic_exists: facts(409, "Topic exists with other settings"),
+  node_exists: facts(409, "Node or address belongs to the cluster already"),
+  offset_mismatch: facts(409, "Record would not get the expected offset"),
+  out_of_sequence: facts(409, "Batch does not continue the sequence of its producer"),
+  stale_epoch: facts(409, "Producer has a newer epoch"),
+  wrong_group_mode: facts(409, "Group is not of the mode that this needs"),
+  lease_expired: facts(409, "Another worker may have the message"),
+  partition_reassigned: facts(409, "Another member of the group may have the partition"),
+  change_in_progress: facts(409, "Another change is in progress"),
+  confirmation_needed: facts(409, "Request would do harm unless it is meant"),
+  upgrade_pending: facts(409, "Some nodes of the cluster run a version that does not support this"),
+  redirect_to_leader: facts(307, "Writes go to the leader"),
+  offset_out_of_range: facts(410, "Offset was removed by retention"),
+  payload_too_large: facts(413, "Request is too large"),
+  unsupported_encoding: facts(415, "Content-Encoding is not known"),
+  idempotency_key_reused: facts(422, "Idempotency key was used for another request"),
+  limit_exceeded: facts(422, "Request exceeds a limit"),
+  event_time_ahead: facts(422, "Event time is too far ahead"),
+  event_time_behind: facts(422, "Event time is too far in the past"),
+  undecodable_record: facts(422, "Record cannot be decoded"),
+  rate_limited: facts(429, "Token is over its rate limit"),
+  not_leader: facts(503, "No leader is known"),
+  no_quorum: facts(503, "Leader cannot reach a majority"),
+  not_ready: facts(503, "Node is not ready"),
+  overloaded: facts(503, "Node has too much work in flight"),
+  bucket_unavailable: facts(503, "Bucket with the records cannot be read"),
+  timeout: facts(504, "Write was not committed in time"),
+  disk_full: facts(507, "Disk is full: the node serves reads only"),
+  records_damaged: facts(500, "Records are damaged on the disk"),
+  records_missing: facts(500, "Records are missing from the bucket"),
+  internal_error: facts(500, "Node failed to handle the request"),
+};
+
+/** The HTTP status, default message and documentation link of every error code. Frozen. */
+export const ERRORS: Readonly<Record<ErrorCode, ErrorFacts>> = Object.freeze(
+  Object.fromEntries(
+    Object.entries(TABLE).map(([code, { docs, ...rest }]) => [
+      code,
+      Object.freeze({ ...rest, docs: docs ?? `reference/errors#${code}` }),
+    ]),
+  ) as Record<ErrorCode, ErrorFacts>,
+);
+
+/** Creates the HTTP error replies for refused requests. */
+export class ErrorReplies {
+  readonly #docsUrl: string;
+  readonly #redirectStatus: 307 | 308 | "never";
+  readonly #onFailedLogin: ((request: Request, why: string) => void) | undefined;
+
+  /**
+   * @param docsUrl Base URL of the `docs` links, without a slash at the end.
+   * @param redirectStatus Status of redirects to the leader. `never`: clients are asked to repeat the request instead.
+   * @param onFailedLogin Told of each request whose token is refused.
+   */
+  constructor(
+    docsUrl: string,
+    redirectStatus: 307 | 308 | "never" = 307,
+    onFailedLogin?: (request: Request, why: string) => void,
+  ) {
+    this.#onFailedLogin = onFailedLogin;
+    this.#docsUrl = docsUrl;
+    this.#redirectStatus = redirectStatus;
+  }
+
+  /**
+   * Creates the reply to a refused request. Every error has the same first four fields, followed by the extra fields of the
+   * refusal.
+   * @param request The refused request: a redirect points to the same path on the leader.
+   */
+  reply(refusal: Refusal, request?: Request, headers?: Readonly<Record<string, string>>): Response {
+    const { status, docs } = ERRORS[refusal.code];
+    const body = {
+      ok: false,
+      error: refusal.code,
+      message: shortened(refusal.message ?? defaultMessage(refusal.code, request)),
+      docs: `${this.#docsUrl}/${docs}`,
+      ...refusal.fields,
+    };
+    if (refusal.code === "unauthorized" && request?.headers.has("authorization"))
+      this.#onFailedLogin?.(request, body.message);
+    if (refusal.code === "redirect_to_leader") {
+      const { leader_url: leaderUrl } = refusal.fields ?? {};
+      // Do not redirect when the leader's address is unknown: the client would be sent to this node again and again.
+      if (typeof leaderUrl !== "string" || leaderUrl === "") return this.reply(LEADER_UNKNOWN);
+      if (this.#redirectStatus === "never") return this.reply(LEADER_CHANGED);
+      return this.#redirect(
+        this.#redirectStatus,
+        body,
+        `${leaderUrl}${request === undefined ? "/" : targetOf(request.url)}`,
+      );
+    }
+    return new Response(`${JSON.stringify(body)}\n`, {
+      status,
+      headers: { "content-type": "application/json", ...headersOf(status, refusal), ...headers },
+    });
+  }
+
+  #redirect(status: 307 | 308, body: object, location: string): Response {
+    const fields = { ...body, retry_after: RETRY_AFTER_S, redirect: { status, location } };
+    return new Response(`${JSON.stringify(fields)}\n`, {
+      status,
+      headers: {
+        "content-type": "application/json",
+        "retry-after": String(RETRY_AFTER_S),
+        location,
+      },
+    });
+  }
+}
+
+const LEADER_UNKNOWN: Refusal = {
+  code: "not_leader",
+  message: "The address of the leader is not known yet",
+};
+
+/** The refusal of a request that reached a former leader, for a client that is not redirected. */
+export const LEADER_CHANGED: Refusal = {
+  code: "not_leader",
+  message: "The leader changed while the request arrived, and nothing of it is stored",
+};
+
+/** Maximum length of an error message in characters. A message can quote a very long name from the request. */
+const MESSAGE_CHARS_MAX = 1000;
+
+/** Cuts the middle out of an error message that is too long: the reason is usually at its start, and the position at its end. */
+function shortened(message: string): string {
+  if (message.length <= MESSAGE_CHARS_MAX) return message;
+  const half = MESSAGE_CHARS_MAX / 2;
+  return `${message.slice(0, half).toWellFormed()}…${message.slice(-half).toWellFormed()}`;
+}
+
+/** Returns the default error message for a refusal that has no message of its own. */
+function defaultMessage(code: ErrorCode, request: Request | undefined): string {
+  if (code !== "unauthorized" || request === undefined) return ERRORS[code].message;
+  if (!request.headers.has("authorization") && /[?&]access_token=/.test(request.url))
+    return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
+  if (looksExpired(request.headers.get("authorization")?.split(" ").at(-1) ?? ""))
+    return "The token in the Authorization header has expired. POST /auth/token makes a new one";
+  return request.headers.has("authorization")
+    ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"
+    : "The Authorization header is missing. Many clients drop it when a redirect leads to another host or port";
+}
+
+/** Seconds after which a client should retry, when no better value is known. */
+const RETRY_AFTER_S = 1;
+
+function headersOf(status: number, { fields }: Refusal): Record<string, string> {
+  if (status === 401) return { "www-authenticate": "Bearer" };
+  if (status !== 503 && status !== 429) return {};
+  const { retry_after: retryAfter = RETRY_AFTER_S } = fields ?? {};
+  return { "retry-after": String(retryAfter) };
+}

@@ -1,0 +1,59 @@
+// Makes the record of a verified webhook, and the digest by which its repeats are known.
+
+import { createHash } from "node:crypto";
+import { type Hook, limits } from "../../../base/config/mod.ts";
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { encodeHeaders } from "../../../base/model/record.ts";
+import type { HookEvent } from "../../../engine/broker/mod.ts";
+import { HOOK_KEY_FIXED_BYTES } from "../../../engine/topics/mod.ts";
+import { type HeaderPair, headerText } from "../record-headers.ts";
+import { jsonOf, textAt } from "./fields.ts";
+import { senderOf } from "./senders.ts";
+import type { Verified } from "./verifier.ts";
+
+/** The header of an event that names its hook. */
+export const HOOK_HEADER = "ayder-hook";
+const HEADER_CHARS_MAX = 512;
+
+/** The event of a request. A body that is not JSON, or lacks a path, has no key and is known by its hash. */
+export function eventOf(
+  hook: Hook,
+  headers: Headers,
+  { body, id: signedId }: Omit<Verified, "key">,
+): HookEvent {
+  const sender = senderOf(hook);
+  const idPath = hook.scheme === "hmac" ? hook.id : sender.idPath;
+  const json = (idPath ?? hook.key) && jsonOf(body, sender.sendsForms);
+  const id = signedId ?? textAt(json, idPath);
+  const digest = digestOf(`${hook.name} ${id === undefined ? "body" : "id"} `, id ?? body);
+  const header = (name: string): string => headers.get(name) ?? "";
+  // A missing header counts as an id: a copy remembered without one would hide all later deliveries.
+  const deliveryId =
+    hook.id_header === undefined
+      ? sender.delivery?.(header)
+      : hook.id_header && header(hook.id_header);
+  const delivery = typeof deliveryId === "string" ? digestOf(digest, deliveryId) : undefined;
+  const pairs: HeaderPair[] = [[HOOK_HEADER, hook.name]];
+  const add = (name: string, text: string): number =>
+    pairs.push([name, text.slice(0, HEADER_CHARS_MAX).toWellFormed()]);
+  if (id !== undefined) add("ayder-hook-id", id);
+  for (const name of hook.headers ?? sender.headers ?? []) {
+    const value = headers.get(name);
+    if (value !== null) add(name, headerText(value));
+  }
+  const keyText = textAt(json, hook.key);
+  const key =
+    keyText === undefined ? undefined : encodeText(keyText).subarray(0, limits.KEY_BYTES_MAX);
+  const record = { key, headers: encodeHeaders(pairs), value: body };
+  return {
+    topic: hook.topic,
+    digest,
+    delivery,
+    checksum: Bun.hash.crc32(body),
+    rememberMs: hook.remember,
+    record,
+  };
+}
+
+const digestOf = (lead: string | Uint8Array, rest: string | Uint8Array): Uint8Array =>
+  createHash("sha256").update(lead).update(rest).digest().subarray(0, HOOK_KEY_FIXED_BYTES);

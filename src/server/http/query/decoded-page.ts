@@ -1,0 +1,108 @@
+// Pages and searches messages with their framed keys and values decoded. Only a query process may decode, so a page first
+// collects every framed record as a candidate.
+
+import { limits } from "../../../base/config/mod.ts";
+import { decodeText } from "../../../base/lib/bytes.ts";
+import { isFramed } from "../../../base/lib/framing.ts";
+import { type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
+import type { DecodedRecord, DecodeRequest, EncodedRecord } from "../../../query/runner/mod.ts";
+import type { Browsed } from "../../serving/mod.ts";
+import type { Call } from "../route.ts";
+import type { HttpServices } from "../services.ts";
+import { runByProcess } from "./process-reply.ts";
+import { findSchemas } from "./registry.ts";
+
+/** A record that may belong to a page. */
+export interface Candidate {
+  readonly message: Readonly<
+    Record<"partition" | "offset" | "timestamp_ms" | "value_bytes", number>
+  >;
+  /** Whether its bytes have the text and the key that are searched. */
+  readonly isFound: boolean;
+  readonly hasKey: boolean;
+  readonly framed: EncodedRecord | undefined;
+}
+
+/** The framed parts of the record at a cursor; undefined if it has none. */
+function framedOf(cursor: RecordCursor): EncodedRecord | undefined {
+  const part = (start: number, end: number): string | undefined => {
+    const bytes = cursor.bytes.subarray(start, end);
+    return start >= 0 && isFramed(bytes) ? bytes.toBase64() : undefined;
+  };
+  const key = part(cursor.keyStart, cursor.keyEnd);
+  const value = part(cursor.valueStart, cursor.valueEnd);
+  return (key ?? value) === undefined ? undefined : { key_b64: key, value_b64: value };
+}
+
+/** Collects the framed parts of the records of one page. Without a registry that the client may read, it only notes why. */
+export class FramedParts {
+  readonly #refusal: Refusal | undefined;
+  readonly #isWanted: boolean;
+  /** Why framed records that the page has met are not decoded. */
+  undecoded: { readonly undecoded?: string } = {};
+
+  constructor(services: HttpServices, call: Call, isWanted: boolean) {
+    const schemas = isWanted ? findSchemas(services, call.grant) : undefined;
+    this.#refusal = schemas?.ok === false ? schemas.error : undefined;
+    this.#isWanted = isWanted;
+  }
+
+  get isDecoding(): boolean {
+    return this.#isWanted && this.#refusal === undefined;
+  }
+
+  /** What is to be decoded of the record at a cursor. */
+  of(cursor: RecordCursor): EncodedRecord | undefined {
+    const framed = this.#isWanted ? framedOf(cursor) : undefined;
+    if (framed === undefined || this.#refusal === undefined) return framed;
+    this.undecoded = { undecoded: this.#refusal.message ?? this.#refusal.code };
+    return undefined;
+  }
+}
+
+/** Decodes the candidates, and keeps the first `limit` that are found. */
+export async function decodePage(
+  services: HttpServices,
+  call: Call,
+  page: Browsed<Candidate>,
+  wanted: Omit<DecodeRequest, "kind"> & { readonly limit: number; readonly isBackward: boolean },
+): Promise<Result<Browsed<object>, Refusal>> {
+  const { limit, isBackward, ...request } = wanted;
+  const framed = page.items.flatMap((item) => item.framed ?? []);
+  const decoded =
+    framed.length > 0 ? await decodeAll(services, call, request, framed) : succeed([]);
+  if (!decoded.ok) return decoded;
+  const results = decoded.value.toReversed();
+  const items: object[] = [];
+  const rest = new Map<number, number>();
+  let { reachedMs } = page;
+  for (const candidate of page.items) {
+    const { message } = candidate;
+    // The query process may have stopped early, and the next page begins there.
+    if (items.length === limit || rest.size > 0 || (candidate.framed && results.length === 0)) {
+      if (rest.size === 0) reachedMs = message.timestamp_ms;
+      if (!rest.has(message.partition))
+        rest.set(message.partition, message.offset + (isBackward ? 1 : 0));
+      continue;
+    }
+    const { isFound, hasKey, ...parts } = (candidate.framed && results.pop()) ?? {};
+    if ((candidate.isFound || isFound) && (candidate.hasKey || hasKey))
+      items.push(Object.keys(parts).length === 0 ? message : { ...message, decoded: parts });
+  }
+  return succeed({ items, to: new Map([...page.to, ...rest]), reachedMs });
+}
+
+async function decodeAll(
+  services: HttpServices,
+  call: Call,
+  request: Omit<DecodeRequest, "kind">,
+  records: readonly EncodedRecord[],
+): Promise<Result<readonly DecodedRecord[], Refusal>> {
+  const reply = await runByProcess(services, call, limits.STREAM_TIME_MS_DEFAULT, {
+    request: { kind: "decode", ...request },
+    details: JSON.stringify(records),
+  });
+  return reply.ok ? succeed(JSON.parse(decodeText(reply.value)).records) : reply;
+}

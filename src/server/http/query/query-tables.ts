@@ -1,0 +1,182 @@
+// Finds the topics that an SQL statement reads, and the offset ranges to load from them.
+
+import { limits } from "../../../base/config/mod.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { PartitionRange, TableSource } from "../../../query/runner/mod.ts";
+import {
+  type Counted,
+  findTopic,
+  type Grant,
+  HeldTopic,
+  limitRanges,
+  noTopic,
+  partitionsOf,
+  readGate,
+  recordsGate,
+  sinceOf,
+  timeAt,
+  topicRefusal,
+} from "../../serving/mod.ts";
+import type { SqlQuery } from "../schemas/sql.ts";
+import type { HttpServices } from "../services.ts";
+
+/** Estimated bytes that a row of an SQL table takes besides the record's key, value and headers. */
+const ROW_BYTES = 32;
+
+/** A topic that an SQL statement reads as a table. */
+export interface Table {
+  readonly topic: HeldTopic;
+  readonly source: TableSource;
+}
+
+/** Finds the topics that an SQL statement uses as tables. A token learns nothing about topics outside its scope, not even their names. */
+export async function findTables(
+  services: HttpServices,
+  grant: Grant | undefined,
+  query: SqlQuery,
+  names: readonly string[],
+): Promise<Result<readonly Table[], Refusal>> {
+  const tables: Table[] = [];
+  for (const name of names) {
+    const topic = topicOf(services, grant, query, name);
+    if (!topic.ok) return topic;
+    const elsewhere = recordsGate(services, topic.value);
+    if (elsewhere !== undefined) return fail(elsewhere);
+    const source = await sourceOf(services, topic.value, query, name);
+    if (!source.ok) return source;
+    tables.push({ topic: topic.value, source: source.value });
+  }
+  return succeed(tables);
+}
+
+/** Looks up a table name in a per-table request option, ignoring case as SQL does. */
+const entryOf = <T>(entries: Readonly<Record<string, T>> | undefined, name: string) =>
+  Object.entries(entries ?? {}).find(([key]) => isSameName(key, name))?.[1];
+
+const isSameName = (one: string, other: string): boolean =>
+  one.length === other.length && one.toLowerCase() === other.toLowerCase();
+
+/** The letter cases in which a text has a word. */
+const spellingsOf = (text: string, word: string): ReadonlySet<string> =>
+  new Set(text.match(new RegExp(`(?<!\\w)${word.replace(/\W/g, "\\$&")}(?!\\w)`, "gi")));
+
+function topicOf(
+  services: HttpServices,
+  grant: Grant | undefined,
+  { tables, sql }: SqlQuery,
+  name: string,
+): Result<HeldTopic, Refusal> {
+  // During a re-sync, every topic would seem to be missing.
+  const gate = readGate(services);
+  if (gate !== undefined) return fail(gate);
+  const named = entryOf(tables, name);
+  if (named !== undefined) return findTopic(services, grant, named.topic);
+  const found = Iterator.from(services.broker.topics())
+    .filter(
+      (topic) =>
+        isSameName(topic.name, name) && topicRefusal(grant, "read", topic.name) === undefined,
+    )
+    .map((topic) => new HeldTopic(services, topic))
+    .toArray();
+  const [topic, another] = found;
+  if (topic === undefined) return fail(topicRefusal(grant, "read", name) ?? noTopic(name));
+  if (another === undefined) return succeed(topic);
+  // The exact spelling decides, unless the statement has the other one, too: SQLite would read one table for both.
+  const exact = found.find((candidate) => candidate.name === name);
+  const spellings = spellingsOf(sql, name);
+  if (exact !== undefined && !found.some((other) => other !== exact && spellings.has(other.name)))
+    return succeed(exact);
+  return fail(
+    refuse(
+      "invalid_sql",
+      `Topics ${topic.name} and ${another.name} differ only in case, which SQL ignores: give them other names in tables`,
+    ),
+  );
+}
+
+/** The offset range to read from a partition, with the partition's readable range and size. */
+interface Part extends PartitionRange {
+  readonly startOffset: number;
+  readonly nextOffset: number;
+  readonly bytes: number;
+}
+
+async function sourceOf(
+  services: HttpServices,
+  topic: HeldTopic,
+  query: SqlQuery,
+  name: string,
+): Promise<Result<TableSource, Refusal>> {
+  const offsets = entryOf(query.from_offsets, name);
+  const wanted = await partsOf(services, topic, query, offsets, name);
+  if (!wanted.ok) return wanted;
+  const recordsMax = query.records_max ?? limits.SQL_RECORDS_DEFAULT;
+  // If the SQL request has offsets, read from there on, so that the next request can continue. Otherwise read the newest records.
+  const parts = await limitRanges({ topic, reading: services.reading }, wanted.value, {
+    recordsMax,
+    isNewest: offsets === undefined,
+  });
+  // If the SQL request's record limit cut off a partition's older records, cut all partitions at the same timestamp.
+  let sinceMs: number | undefined;
+  for (const [i, { partition, from }] of parts.entries())
+    if (from !== wanted.value[i]?.from)
+      sinceMs = Math.max(sinceMs ?? 0, (await timeAt(services, topic, partition, from)) ?? 0);
+  const decode = entryOf(query.tables, name)?.decode ?? query.decode;
+  return succeed({
+    topic: topic.name,
+    ranges: parts.map(({ partition, from, to }) => ({ partition, from, to })),
+    ...(sinceMs !== undefined && { sinceMs }),
+    isWhole: parts.every(
+      ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to >= nextOffset,
+    ),
+    bytes: parts.reduce((sum, part) => sum + bytesOf(topic, part), 0),
+    ...(decode !== undefined && { decode }),
+  });
+}
+
+/** The offset ranges that an SQL request selects in a topic, before the record limit is applied. */
+async function partsOf(
+  services: HttpServices,
+  topic: HeldTopic,
+  query: SqlQuery,
+  offsets: readonly number[] | undefined,
+  name: string,
+): Promise<Result<readonly Part[], Refusal>> {
+  if (offsets !== undefined && offsets.length !== topic.partitions)
+    return fail(
+      invalidParameter(
+        `from_offsets.${name}`,
+        offsets,
+        `must have one offset for each partition: ${topic.partitions}`,
+      ),
+    );
+  const since = sinceOf(services, query);
+  if (!since.ok) return since;
+  // A node that lags would answer with offsets below those asked for, and the client would read records twice.
+  if (offsets?.some((offset, at) => offset > topic.writtenOffset(at))) {
+    const confirmed = await topic.broker.readBarrier(services.config.writeTimeoutMs);
+    if (!confirmed.ok) return confirmed;
+  }
+  const partitions = partitionsOf(topic, undefined);
+  const firsts =
+    offsets ?? (since.value === undefined ? [] : await topic.offsetsSince(partitions, since.value));
+  return succeed(
+    partitions.map((partition) => {
+      const readable = topic.partition(partition);
+      const { startOffset, nextOffset } = readable;
+      const first = Math.max(firsts[partition] ?? 0, startOffset);
+      const from = Math.min(first, topic.writtenOffset(partition));
+      return { ...readable, partition, from, to: Math.max(from, nextOffset) };
+    }),
+  );
+}
+
+/** Estimates the size of an offset range as table rows, from the partition's average record size. */
+function bytesOf(topic: HeldTopic, part: Counted<Part>): number {
+  const { partition, from, to, startOffset, nextOffset, bytes, records } = part;
+  if (records === 0) return 0;
+  const offsets = topic.recordCount(partition, from, to);
+  return offsets * (bytes / (nextOffset - startOffset)) + records * ROW_BYTES;
+}

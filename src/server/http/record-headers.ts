@@ -1,0 +1,104 @@
+// Converts what a write says about a record's headers and its delay into the texts that are stored with the record.
+
+import { isUtf8 } from "node:buffer";
+import { limits } from "../../base/config/mod.ts";
+import { unitWarnings } from "../../base/lib/time-number.ts";
+import {
+  type CopiedRecord,
+  HEADER_LIST_RULE,
+  type Header,
+  headerBytes,
+  plainOf,
+  textHeader,
+} from "../../base/model/header-list.ts";
+import type { PlainRecord } from "../../base/model/produce.ts";
+import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../base/model/queue.ts";
+import type { WriteBroker } from "./services.ts";
+
+/** The name and the value of a record header. */
+export type HeaderPair = [string, string];
+
+/** When work queues may deliver a record: after a delay in ms, or at a Unix time in ms; -1: not given. */
+export interface Delay {
+  readonly delayMs: number;
+  readonly notBeforeMs: number;
+}
+
+/** The rule for headers in JSON, as error messages state it. */
+export const HEADERS_RULE = `must be a JSON object of texts with at most ${limits.RECORD_HEADERS_BYTES_MAX} bytes`;
+
+/** The rule for `header_list` with its limit. */
+export const LIST_RULE = `${HEADER_LIST_RULE}, and have at most ${limits.RECORD_HEADERS_BYTES_MAX} bytes`;
+
+/** Whether a list of headers is within the limit. Each header counts two bytes for its lengths. */
+export const isShortList = (headers: readonly Header[]): boolean =>
+  headerBytes(headers) + 2 * headers.length <= limits.RECORD_HEADERS_BYTES_MAX;
+
+/** Encodes a record with a list of headers, after the header for its delay. */
+export function listedRecord(record: CopiedRecord, delay: Delay | undefined): PlainRecord {
+  const first = delay && delayHeaderOf(delay);
+  return plainOf(first ? { ...record, headers: [textHeader(first), ...record.headers] } : record);
+}
+
+/** Whether parsed JSON is a valid set of record headers. */
+export const isHeaderObject = (json: unknown): json is Record<string, string> =>
+  typeof json === "object" &&
+  json !== null &&
+  !Array.isArray(json) &&
+  Object.values(json).every((value) => typeof value === "string") &&
+  JSON.stringify(json).length <= limits.RECORD_HEADERS_BYTES_MAX;
+
+/** Parses record headers that are given as a JSON object; undefined when they break `HEADERS_RULE`. */
+export function parseHeaders(bytes: Uint8Array): HeaderPair[] | undefined {
+  try {
+    const json: unknown = isUtf8(bytes) ? JSON.parse(Buffer.from(bytes).toString()) : undefined;
+    return isHeaderObject(json) ? Object.entries(json) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The text of an HTTP header value, which arrives with one character per byte: UTF-8 if it is valid, else Latin-1. */
+export function headerText(value: string): string {
+  if (!/[\x80-\xff]/.test(value)) return value;
+  const bytes = Buffer.from(value, "latin1");
+  return isUtf8(bytes) ? bytes.toString() : value;
+}
+
+/**
+ * The text of a `ce-` header: unquoted, then percent-decoded once (CloudEvents HTTP binding, 3.1.3.2). A value that is not
+ * validly encoded, like `100%`, is kept.
+ */
+export function attributeText(value: string): string {
+  const text = headerText(value);
+  const unquoted = /^"((?:[^"\\]|\\.)*)"$/.exec(text)?.[1]?.replaceAll(/\\(.)/g, "$1") ?? text;
+  try {
+    return decodeURIComponent(unquoted);
+  } catch {
+    return unquoted;
+  }
+}
+
+/** The record header that stores a delay; undefined when there is none. */
+export function delayHeaderOf({ delayMs, notBeforeMs }: Delay): HeaderPair | undefined {
+  if (delayMs >= 0) return [DELAY_HEADER, `${delayMs}`];
+  return notBeforeMs >= 0 ? [NOT_BEFORE_HEADER, `${notBeforeMs}`] : undefined;
+}
+
+/**
+ * A warning if retention deletes a delayed record before it is due, or if its time seems to have another unit; otherwise undefined.
+ * @param partition -1: any partition.
+ */
+export function delayWarning(
+  broker: Pick<WriteBroker, "topic" | "jobsKeptMs">,
+  name: string,
+  partition: number,
+  { delayMs, notBeforeMs }: Delay,
+): string | undefined {
+  const [odd] = unitWarnings("not_before_ms", notBeforeMs);
+  if (odd !== undefined) return odd;
+  const topic = broker.topic(name);
+  const keptMs = topic === undefined ? Infinity : broker.jobsKeptMs(topic.id, partition);
+  if ((delayMs >= 0 ? delayMs : notBeforeMs - Date.now()) < keptMs) return undefined;
+  return `Topic ${name} keeps records for ${keptMs} ms, so this one may be deleted before it is due: raise ttl_ms, or set "retain":true on the queues`;
+}

@@ -1,0 +1,107 @@
+// Sends replies that are too large to hand to the socket at once. The node buffers their chunks until the client has read
+// them. The buffered bytes count towards the memory limit for replies, and a client that reads nothing for too long is
+// disconnected.
+
+import { limits } from "../../../base/config/mod.ts";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import type { Outcome } from "../route.ts";
+import type { HttpServices } from "../services.ts";
+import { textReply } from "./replies.ts";
+import { streamedReply } from "./streamed-reply.ts";
+
+const encoder = new TextEncoder();
+
+/** Replies with a JSON object of any size. */
+export const largeJsonReply = (services: HttpServices, scope: Scope, body: unknown): Outcome =>
+  largeTextReply(services, scope, JSON.stringify(body));
+
+/** Replies with JSON text of any size. */
+export function largeTextReply(services: HttpServices, scope: Scope, json: string): Outcome {
+  if (json.length <= limits.SMALL_REPLY_BYTES) return succeed(textReply(json));
+  const bytes = encoder.encode(`${json}\n`);
+  const pieces: Uint8Array[] = [];
+  for (let at = 0; at < bytes.length; at += limits.CONSUME_STEP_BYTES)
+    pieces.push(bytes.subarray(at, at + limits.CONSUME_STEP_BYTES));
+  return heldReply(services, scope, pieces, "application/json");
+}
+
+/** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */
+export function piecesReply(
+  services: HttpServices,
+  scope: Scope,
+  pieces: readonly Uint8Array[],
+  contentType: string,
+): Outcome {
+  const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+  if (bytes > limits.SMALL_REPLY_BYTES) return heldReply(services, scope, pieces, contentType);
+  const headers = { "content-type": contentType };
+  return succeed(new Response(Buffer.concat(pieces), { headers }));
+}
+
+/**
+ * Streams the given chunks as a reply. Fails with `overloaded` when the memory limit for replies is reached.
+ * @param reuse Gets each chunk back once the server has copied it to the socket. Only for chunks that are whole, reusable
+ * buffers.
+ */
+export function heldReply(
+  { replyMemory, alarms, logger }: HttpServices,
+  scope: Scope,
+  pieces: readonly Uint8Array[],
+  contentType: string,
+  reuse?: (piece: Uint8Array) => void,
+): Outcome {
+  if (!replyMemory.hasRoom(scope)) return fail(replyMemory.overloaded(scope));
+  let left: readonly Uint8Array[] = pieces;
+  /** The chunk of the reply that the HTTP server is sending. */
+  let underWay: Uint8Array | undefined;
+  const sizeOf = (piece: Uint8Array): number =>
+    reuse === undefined ? piece.length : piece.buffer.byteLength;
+  let cancelStall = (): void => undefined;
+  let cutOff = (): void => undefined;
+  const bytes = pieces.reduce((sum, piece) => sum + sizeOf(piece), 0);
+  const held = replyMemory.hold(scope, bytes, () => cutOff());
+  const release = (): void => {
+    cancelStall();
+    left = [];
+    held.release();
+  };
+  const body = new ReadableStream<Uint8Array>(
+    {
+      start: (controller) => {
+        cutOff = () => {
+          replyMemory.cutOff += 1;
+          logger.info("reader_cut_off", {
+            bytes_left: left.reduce((sum, { length }) => sum + length, underWay?.length ?? 0),
+          });
+          release();
+          controller.error(new Error("The client read nothing for too long"));
+        };
+        cancelStall = alarms.after(limits.TAIL_STALL_MS, () => cutOff());
+      },
+      pull: (controller) => {
+        cancelStall();
+        // The HTTP server asks for the next chunk only once it has copied the previous chunk, whose memory is now free.
+        if (underWay !== undefined) {
+          held.taken(sizeOf(underWay));
+          reuse?.(underWay);
+          underWay = undefined;
+        }
+        const [next] = left;
+        if (next === undefined) {
+          release();
+          controller.close();
+          return;
+        }
+        left = left.slice(1);
+        underWay = next;
+        controller.enqueue(next);
+        cancelStall = alarms.after(limits.TAIL_STALL_MS, () => cutOff());
+      },
+      cancel: release,
+    },
+    { highWaterMark: 0 },
+  );
+  const headers = { "content-type": contentType };
+  return succeed(streamedReply(body, { headers }));
+}

@@ -1,0 +1,59 @@
+// Builds the reply to a work queue's lease request: writes the records of the leased messages as JSON.
+
+import { limits } from "../../../base/config/mod.ts";
+import { type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import type { LeasedMessage } from "../../../base/model/queue.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import type { LeaseVisitor } from "../../serving/mod.ts";
+import type { HttpServices } from "../services.ts";
+import { heldReply } from "./held-reply.ts";
+import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
+
+/** Builds the JSON reply to a work queue's lease request from the records of the leased messages. */
+export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
+  readonly #services: HttpServices;
+  readonly #scope: Scope;
+  readonly #writer = new RecordWriter();
+  #count = 0;
+
+  /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
+  constructor(
+    services: HttpServices,
+    scope: Scope,
+    results: readonly object[] | undefined,
+    encoding: Encoding = "text",
+  ) {
+    this.#writer.reset(0, encoding);
+    this.#services = services;
+    this.#scope = scope;
+    const shown = results === undefined ? "" : `"results":${JSON.stringify(results)},`;
+    this.#writer.text(`{"ok":true,${shown}"messages":[`);
+  }
+
+  message(
+    { partition, offset, attempt, lease, leasedUntilMs, timeoutMs }: LeasedMessage,
+    cursor: RecordCursor,
+  ): void {
+    const writer = this.#writer;
+    if (this.#count > 0) writer.comma();
+    writer.ofPartition(partition).record(offset, cursor.timestampMs, cursor);
+    writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
+    if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
+    this.#count += 1;
+  }
+
+  /** Completes the JSON of the leased messages, and returns its bytes, or a streamed reply if they are many. */
+  finish(rateLeft?: number): Result<Uint8Array | Response, Refusal> {
+    const writer = this.#writer;
+    const rate = rateLeft === undefined ? "" : `,"rate_left":${rateLeft}`;
+    writer.text(`],"count":${this.#count}${rate}}\n`);
+    const reply =
+      writer.length <= limits.SMALL_REPLY_BYTES
+        ? succeed(writer.copy())
+        : heldReply(this.#services, this.#scope, [writer.take()], "application/json", reuseMemory);
+    endWriter(writer);
+    return reply;
+  }
+}

@@ -1,0 +1,121 @@
+// Writes a page of records as the JSON of a consume reply.
+
+import { limits } from "../../../base/config/mod.ts";
+import type { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import type { Fetched, Held, PagePart, PageVisitor } from "../../serving/mod.ts";
+import { FairPage } from "../../serving/mod.ts";
+import { damageRefusal, type Outcome } from "../route.ts";
+import type { HttpServices } from "../services.ts";
+import { heldReply } from "./held-reply.ts";
+import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
+import { bytesReply, withLogId } from "./replies.ts";
+
+const BEGINNING = '{"messages":[';
+
+/** The size limits of a page of records. */
+interface PageLimits {
+  readonly limit?: number | undefined;
+  readonly max_bytes?: number | undefined;
+  readonly encoding?: Encoding | undefined;
+}
+
+/**
+ * Reads a page of records and replies with it. Returns no promise when the page is small and its records are in memory.
+ * @param endOf Returns the reply's fields after the records as JSON text, each after a comma.
+ */
+export function replyWithPage(
+  services: HttpServices,
+  scope: Scope,
+  { topic, parts }: Fetched,
+  { limit, max_bytes: maxBytes, encoding = "text" }: PageLimits,
+  endOf: () => string,
+): Outcome | Promise<Outcome> {
+  const max = {
+    records: limit ?? limits.CONSUME_RECORDS_DEFAULT,
+    bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
+  };
+  const json = new JsonPage(services, scope, parts, encoding, endOf);
+  return new FairPage(services, topic, parts, max, json).read();
+}
+
+/** Builds one page of records: the reply to a consume request. */
+class JsonPage implements PageVisitor<Outcome> {
+  readonly #services: HttpServices;
+  readonly #scope: Scope;
+  readonly #parts: readonly PagePart[];
+  readonly #endOf: () => string;
+  readonly #writer: RecordWriter;
+  /** The finished chunks of JSON, if the page of records is too large for one chunk. */
+  readonly #pieces: Uint8Array[] = [];
+  /** The memory reservation for the chunks of the page of records while it is being built. */
+  #held: Held | undefined;
+
+  constructor(
+    services: HttpServices,
+    scope: Scope,
+    parts: readonly PagePart[],
+    encoding: Encoding,
+    endOf: () => string,
+  ) {
+    this.#services = services;
+    this.#scope = scope;
+    this.#parts = parts;
+    this.#endOf = endOf;
+    this.#writer = new RecordWriter().reset(0, encoding);
+  }
+
+  partition(partition: number): void {
+    this.#writer.ofPartition(partition);
+  }
+
+  record(cursor: RecordCursor, index: number): void {
+    const writer = this.#writer;
+    if (index > 0) writer.comma();
+    else writer.text(BEGINNING);
+    writer.record(cursor.offset, cursor.timestampMs, cursor);
+  }
+
+  hasRoom(): boolean {
+    if (this.#writer.length < limits.CONSUME_STEP_BYTES) return true;
+    const { replyMemory } = this.#services;
+    const piece = this.#writer.take();
+    this.#pieces.push(piece);
+    this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
+    this.#held.add(piece.buffer.byteLength);
+    // At the memory limit for replies, return a short page instead of an error: the client can continue with the next page.
+    return replyMemory.hasRoom(this.#scope);
+  }
+
+  drop(): void {
+    this.#held?.release();
+  }
+
+  damaged(error: DamagedRecords, partition: number): Outcome {
+    return fail(damageRefusal(error, partition));
+  }
+
+  finish(count: number): Outcome {
+    const services = this.#services;
+    const writer = this.#writer;
+    if (count === 0) writer.text(BEGINNING);
+    const isTruncated = this.#parts.some(({ nextOffset, endOffset }) => nextOffset < endOffset);
+    writer.text(`],"count":${count}${this.#endOf()},"truncated":${isTruncated}}\n`);
+    this.#held?.release();
+    const reply =
+      this.#pieces.length === 0 && writer.length <= limits.SMALL_REPLY_BYTES
+        ? succeed(bytesReply(writer.view()))
+        : heldReply(
+            services,
+            this.#scope,
+            [...this.#pieces, writer.take()],
+            "application/json",
+            reuseMemory,
+          );
+    endWriter(writer);
+    if (reply.ok) withLogId(reply.value, services.broker.logId);
+    return reply;
+  }
+}

@@ -1,0 +1,312 @@
+// Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
+
+import { limits } from "../../../base/config/mod.ts";
+import { assert } from "../../../base/lib/assert.ts";
+import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import type { ErrorCode, Refusal } from "../../../base/model/errors.ts";
+import { RecordCursor } from "../../../base/model/record.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import type { RecordBatch } from "../../../engine/broker/mod.ts";
+import {
+  ColdPartitions,
+  type HeldTopic,
+  holdTopic,
+  outcomeOf,
+  partitionsOf,
+  readGate,
+  recordsGate,
+} from "../../serving/mod.ts";
+import type { HttpServices } from "../services.ts";
+import { commentAt, endAt } from "./event-stream.ts";
+import { type NextPiece, StreamEnd, type StreamSource } from "./live-stream.ts";
+import { endWriter, RecordWriter } from "./record-writer.ts";
+
+/** Output format of a record stream. `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only values, one per line. */
+export type TailForm = "events" | "lines" | "raw";
+
+/** The parameters of a tail (streaming read): the topic and partition to follow, and the output format. */
+export interface TailRequest {
+  readonly scope: Scope;
+  readonly name: string;
+  /** The partition whose records are streamed. Undefined: all partitions. */
+  readonly partition: number | undefined;
+  readonly form: TailForm;
+  readonly isBase64: boolean;
+  /** Set if the same request would start elsewhere later, because it names no offset. */
+  readonly isRelative: boolean;
+}
+
+/** The topic and offsets at which a tail (streaming read) starts. */
+export interface TailStart {
+  /** The topic whose records are streamed. Undefined: the topic does not exist yet, and will be read from its first record on. */
+  readonly topic: HeldTopic | undefined;
+  /** The first offset to stream from each partition. */
+  readonly offsets: readonly number[];
+}
+
+const EMPTY_LINE = Uint8Array.of(10);
+
+const cursor = new RecordCursor();
+
+const TOPIC_DELETED = "topic_deleted";
+/** The event id that resumes at the first record of every partition. */
+const FROM_FIRST = "-1";
+
+/** The reason with which a stream ends when its topic cannot be read any more. */
+const reasonOf = ({ code }: Refusal): string =>
+  code === "topic_not_found" ? TOPIC_DELETED : code === "not_ready" ? code : "not_leader";
+
+/** Offsets by partition, as requests and event ids state them: `0:5,1:0`. */
+const offsetsText = (offsets: readonly number[]): string =>
+  offsets.map((offset, partition) => `${partition}:${offset}`).join();
+
+/** Produces the stream for one client that tails a topic or one of its partitions. */
+export class TailSource implements StreamSource {
+  readonly #services: HttpServices;
+  readonly #request: TailRequest;
+  /** The topic whose records are streamed; undefined until the topic exists. */
+  #topic: HeldTopic | undefined;
+  /** The next offset to stream from each partition. */
+  #offsets: number[];
+  /** Index in `#offsets` of the next partition to read, in round-robin order. */
+  #turn = 0;
+  readonly #cold = new ColdPartitions();
+  /** Whether an offset was past the end of its partition, when the topic could last be asked. */
+  #isPastEnd = false;
+
+  constructor(services: HttpServices, request: TailRequest, { topic, offsets }: TailStart) {
+    this.#services = services;
+    this.#request = request;
+    this.#topic = topic;
+    this.#offsets = [...offsets];
+    this.#position();
+  }
+
+  get hello(): Uint8Array {
+    return this.#request.form === "events" ? commentAt("open", this.#position()) : EMPTY_LINE;
+  }
+
+  get startsWithHello(): boolean {
+    return this.#request.form === "events" && this.#request.isRelative;
+  }
+
+  /** The event id that resumes the stream where it is now. Undefined past the end, where an id would mean a deleted topic. */
+  #position(): string | undefined {
+    const topic = this.#topic;
+    if (topic === undefined) return FROM_FIRST;
+    const { refusal } = topic;
+    if (refusal === undefined)
+      this.#isPastEnd = this.#offsets.some(
+        (offset, part) => offset > topic.writtenOffset(this.#partitionOf(part)),
+      );
+    if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
+    const { partition } = this.#request;
+    return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
+  }
+
+  get keepAliveMs(): number {
+    return this.#request.form === "events" ? limits.TAIL_KEEP_ALIVE_MS : limits.LINES_KEEP_ALIVE_MS;
+  }
+
+  keepAlive(): Uint8Array {
+    return this.#request.form === "events" ? commentAt("alive", this.#position()) : EMPTY_LINE;
+  }
+
+  cutOff(): void {
+    const { name: topic, partition } = this.#request;
+    this.#services.logger.info("tail_cut_off", { topic, partition });
+  }
+
+  async next(): Promise<NextPiece> {
+    const piece = await outcomeOf(this.#next());
+    return piece.ok ? piece.value : this.end(reasonOf(piece.error));
+  }
+
+  async #next(): Promise<NextPiece> {
+    const reason = this.#reasonToEnd();
+    if (reason !== undefined) return this.end(reason);
+    const topic = this.#topic;
+    // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
+    const next = topic && (await this.#services.reading.run(() => this.#nextPart(topic)));
+    // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
+    if (next === "removed") return this.end("offset_out_of_range");
+    if (topic === undefined || next === undefined) return undefined;
+    await this.#services.replyMemory.room(this.#request.scope);
+    const piece = await this.#read(topic, next);
+    return typeof piece === "string" ? this.end(piece) : (piece ?? "look again");
+  }
+
+  /** The next partition that has records to stream, as an index in `#offsets`. `removed`: the partition's next record was deleted. */
+  #nextPart(topic: HeldTopic): number | undefined | "removed" {
+    const { length } = this.#offsets;
+    // A partition that has left the packs makes room for one that was passed over, so there is a second round.
+    const looks = this.#cold.isEmpty ? length : 2 * length;
+    for (let i = 0; i < looks; i++) {
+      const part = (this.#turn + i) % length;
+      const offset = this.#offsets[part] as number;
+      const range = topic.partition(this.#partitionOf(part));
+      if (offset < range.startOffset) return "removed";
+      if (this.#cold.isWaiting(topic, this.#partitionOf(part), offset)) continue;
+      if (offset < range.nextOffset) return part;
+    }
+    return undefined;
+  }
+
+  #partitionOf(part: number): number {
+    return this.#request.partition ?? part;
+  }
+
+  /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
+  async #read(topic: HeldTopic, part: number): Promise<Uint8Array | undefined | ErrorCode> {
+    try {
+      return await this.#services.reading.run(() => this.#piece(topic, part));
+    } catch (error) {
+      if (!(error instanceof DamagedRecords)) throw error;
+      if (error instanceof ColdFailure) return error.refusal.code;
+      return error.isRepairing ? "not_ready" : "records_damaged";
+    }
+  }
+
+  /** Looks up the streamed topic, and returns the reason why the stream must end; undefined when the stream can continue. */
+  #reasonToEnd(): string | undefined {
+    const services = this.#services;
+    const { name, partition } = this.#request;
+    if (this.#topic === undefined) {
+      if (services.lifecycle.isStopping) return "stopping";
+      if (readGate(services) !== undefined) return "not_ready";
+      const found = holdTopic(services, name);
+      if (found === undefined) return undefined;
+      if (partition !== undefined && partition >= found.partitions) return "partition_not_found";
+      this.#topic = found;
+      this.#offsets = [];
+    }
+    const topic = this.#topic;
+    const refusal = topic.refusal ?? recordsGate(services, topic);
+    if (services.lifecycle.isStopping && refusal?.code !== "topic_not_found") return "stopping";
+    if (refusal !== undefined) return reasonOf(refusal);
+    // Partitions that are new to this stream, because the topic was created or extended, are read from their first record on.
+    for (const added of partitionsOf(topic, partition).slice(this.#offsets.length))
+      this.#offsets.push(topic.partition(added).startOffset);
+    return undefined;
+  }
+
+  end(reason: string): StreamEnd {
+    if (this.#request.form !== "events") return new StreamEnd(new Uint8Array(0));
+    // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
+    return endAt(reason, reason === TOPIC_DELETED ? FROM_FIRST : this.#position());
+  }
+
+  subscribe(wake: () => void): () => void {
+    const { broker } = this.#services;
+    const { name, partition } = this.#request;
+    const topic = this.#topic;
+    if (topic === undefined) return broker.onTopic(name, wake);
+    const offset = this.#offsets[0] ?? 0;
+    const cancels = [this.#cold.onLoaded(wake)];
+    if (partition === undefined) cancels.push(broker.onAnyRecord(topic.id, wake));
+    else if (!this.#cold.isWaiting(topic, partition, offset))
+      cancels.push(topic.onRecords(partition, offset, wake));
+    return () => {
+      for (const cancel of cancels) cancel();
+    };
+  }
+
+  /** Builds the next chunk of a record stream, starting with the partition at index `part`; undefined when there are no records. */
+  #piece(topic: HeldTopic, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+    const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
+    return this.#fill(topic, writer, part);
+  }
+
+  /** Fills a chunk of the stream with records, one partition after the other. */
+  #fill(
+    topic: HeldTopic,
+    writer: RecordWriter,
+    first: number,
+  ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+    for (let part = first; ; ) {
+      const partition = this.#partitionOf(part);
+      const before = this.#offsets[part] as number;
+      const batch = this.#cold.read(topic, {
+        partition,
+        offset: before,
+        maxRecords: limits.TAIL_RECORDS_MAX,
+        maxBytes: limits.TAIL_PIECE_BYTES,
+      });
+      if (batch === undefined) return this.#finish(writer);
+      writer.ofPartition(partition);
+      if (batch instanceof Promise) {
+        return batch.then(
+          (records) =>
+            this.#services.reading.count(() => {
+              const next = this.#append(topic, writer, records, part);
+              return next === undefined ? this.#finish(writer) : this.#fill(topic, writer, next);
+            }),
+          (error: unknown) => {
+            // Send the records before the damaged record first. The stream's next chunk starts at the damaged record.
+            if (error instanceof DamagedRecords && writer.length > 0) return this.#finish(writer);
+            throw error;
+          },
+        );
+      }
+      const next = this.#append(topic, writer, batch, part);
+      if (next === undefined) return this.#finish(writer);
+      part = next;
+    }
+  }
+
+  /** Writes a partition's records into the stream's chunk. Returns the partition to continue with; undefined when the chunk is complete. */
+  #append(
+    topic: HeldTopic,
+    writer: RecordWriter,
+    batch: RecordBatch,
+    part: number,
+  ): number | undefined {
+    const before = this.#offsets[part] as number;
+    // Partitions are read round robin: the next batch of records starts with the following partition.
+    this.#turn = (part + 1) % this.#offsets.length;
+    // Records were deleted before the client read them. Send nothing: the next call detects the gap and ends the stream instead of skipping them.
+    if (before < batch.startOffset) return undefined;
+    const { form } = this.#request;
+    const traffic = this.#services.traffic.of(topic.id);
+    for (const slice of batch.slices) {
+      cursor.open(slice).skipTo(this.#offsets[part] as number);
+      while (cursor.next()) {
+        if (writer.length >= limits.TAIL_PIECE_BYTES) return undefined;
+        const { offset, timestampMs } = cursor;
+        this.#offsets[part] = offset + 1;
+        if (form === "raw") writer.rawLine(cursor);
+        else if (form === "lines") writer.line(offset, timestampMs, cursor);
+        else writer.event(this.#idOf(offset), offset, timestampMs, cursor);
+        traffic.recordsOut += 1;
+        traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
+      }
+      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
+      this.#offsets[part] = Math.max(this.#offsets[part] as number, slice.baseOffset + slice.count);
+    }
+    const next = this.#offsets[part] as number;
+    if (writer.length >= limits.TAIL_PIECE_BYTES || next === before) return undefined;
+    if (next < batch.nextOffset) return part;
+    const following = this.#nextPart(topic);
+    return following === "removed" ? undefined : following;
+  }
+
+  /**
+   * The id of a server-sent event: its record's offset, or the next offsets of all partitions. With many partitions that
+   * id would be longer than most records, so it is sent only at the end of a chunk.
+   */
+  #idOf(offset: number): string | undefined {
+    if (this.#request.partition !== undefined) return `${offset}`;
+    const isShort = this.#offsets.length <= limits.TAIL_ID_PARTITIONS_MAX;
+    return isShort ? offsetsText(this.#offsets) : undefined;
+  }
+
+  #finish(writer: RecordWriter): Uint8Array | undefined {
+    // A server-sent event without data only sets the id with which a client reconnects.
+    if (this.#request.form === "events" && writer.length > 0 && this.#idOf(0) === undefined)
+      writer.text(`id: ${offsetsText(this.#offsets)}\n\n`);
+    const piece = writer.length === 0 ? undefined : writer.copy();
+    endWriter(writer);
+    return piece;
+  }
+}

@@ -1,0 +1,45 @@
+// Warnings in replies: what the node accepted although the client may have meant something else.
+
+import * as v from "valibot";
+import { type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { checkQuery } from "../schemas/check.ts";
+import { flag } from "../schemas/parameters.ts";
+import { isStreamed } from "./streamed-reply.ts";
+
+/** The URL parameter of routes that accept unknown members in their JSON body. */
+export const StrictQuery = v.object({
+  strict: flag("`1` refuses unknown members of the body, instead of naming them in `warnings`."),
+});
+
+/** The list that collects the warnings about a body's unknown members; undefined if the request wants them refused. */
+export function warningsFor({ url }: Request): Result<string[] | undefined, Refusal> {
+  if (!url.includes("strict=")) return succeed([]);
+  const query = checkQuery(StrictQuery, url);
+  return query.ok ? succeed(query.value.strict === true ? undefined : []) : query;
+}
+
+/** The member `warnings` as text that continues a JSON object; empty if there are none. */
+export const warningsMember = (warnings: readonly string[] = []): string =>
+  warnings.length === 0 ? "" : `,"warnings":${JSON.stringify(warnings)}`;
+
+/** Adds to the `warnings` of a JSON reply. Any other reply, and one that is sent in pieces, gets them as the header `Ayder-Warning`. */
+export async function withWarnings(
+  reply: Response,
+  warnings: readonly string[],
+): Promise<Response> {
+  const isJson = reply.headers.get("content-type")?.startsWith("application/json") === true;
+  if (!isJson || isStreamed(reply)) {
+    for (const warning of warnings)
+      reply.headers.append("ayder-warning", warning.replace(/[^ -~]/g, "?"));
+    return reply;
+  }
+  // Edit the text: numbers beyond 2^53 would not survive parsing.
+  const text = (await reply.text()).trimEnd();
+  const { warnings: own = [] } = JSON.parse(text) as { readonly warnings?: readonly string[] };
+  const member = warningsMember(own);
+  const at = member === "" ? text.length - 1 : text.lastIndexOf(member);
+  const all = warningsMember([...own, ...warnings]);
+  reply.headers.delete("content-length");
+  return new Response(`${text.slice(0, at)}${all}${text.slice(at + member.length)}\n`, reply);
+}

@@ -1,0 +1,187 @@
+// Reads records for a consumer group: one page of a partition or of a whole topic, immediately or after a long poll.
+
+import type { InferOutput } from "valibot";
+import { limits } from "../../../base/config/mod.ts";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import { unitWarnings } from "../../../base/lib/time-number.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import type { Share } from "../../../engine/broker/mod.ts";
+import type { Fetched, PagePart } from "../../serving/mod.ts";
+import { fetchRecords, groupRefusal, scopeOfGrant, sinceOf, waitMsOf } from "../../serving/mod.ts";
+import { checkWithGroup } from "../group-names.ts";
+import { replyWithPage } from "../reply/record-page.ts";
+import { textReply } from "../reply/replies.ts";
+import { warningsMember } from "../reply/warnings.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import { checkPath, checkQuery } from "../schemas/check.ts";
+import { ConsumeReply, ConsumeTopicReply } from "../schemas/replies.ts";
+import { ConsumePath, ConsumeQuery, ConsumeTopicQuery, GroupPath } from "../schemas/requests.ts";
+import type { HttpServices } from "../services.ts";
+
+const PARTITION: RouteDoc = {
+  method: "GET",
+  path: "/broker/consume/:topic/:group/:partition",
+  id: "consume",
+  summary: "Consume records of a partition",
+  description:
+    "Returns committed records from the node that receives the request, which need not be the leader. `next_offset` is the `offset` for the next request. A topic that does not exist yet is treated like an empty one. Only the leader has the records of a rocket topic: other nodes redirect to it.",
+  tag: "records",
+  access: "read",
+  params: ConsumePath,
+  query: ConsumeQuery,
+  reply: ConsumeReply,
+  mayRedirect: true,
+};
+
+const TOPIC: RouteDoc = {
+  method: "GET",
+  path: "/broker/consume/:topic/:group",
+  id: "consumeTopic",
+  summary: "Consume records of all partitions",
+  description:
+    "Returns records of all partitions of a topic, each from the position of the group. Every partition with records gets an equal share of the reply. To confirm the records, send `commit` as `offsets` of a commit. With `member`, several consumers share the partitions.",
+  tag: "records",
+  access: "read",
+  params: GroupPath,
+  query: ConsumeTopicQuery,
+  reply: ConsumeTopicReply,
+  mayRedirect: true,
+};
+
+/** Creates the HTTP routes with which consumers read pages of records. */
+export const consumeRoutes = (services: HttpServices): readonly Route[] => [
+  guarded(services, PARTITION, (call) => {
+    const path = checkWithGroup(services, call.params, (values) => checkPath(ConsumePath, values));
+    if (!path.ok) return path;
+    const query = checkQuery(ConsumeQuery, call.request.url);
+    return query.ok ? consume(services, call, path.value, query.value) : query;
+  }),
+  guarded(services, TOPIC, (call) => {
+    const path = checkWithGroup(services, call.params, (values) => checkPath(GroupPath, values));
+    if (!path.ok) return path;
+    const query = checkQuery(ConsumeTopicQuery, call.request.url);
+    if (!query.ok) return query;
+    return consume(services, call, { ...path.value, partition: undefined }, query.value);
+  }),
+];
+
+/** The path parameters of a consume request. @param partition Undefined: all partitions. */
+interface Path {
+  readonly topic: string;
+  readonly group: string;
+  readonly partition: number | undefined;
+}
+
+type Query = InferOutput<typeof ConsumeQuery> & Partial<InferOutput<typeof ConsumeTopicQuery>>;
+
+function consume(
+  services: HttpServices,
+  call: Call,
+  path: Path,
+  query: Query,
+): Outcome | Promise<Outcome> {
+  const since = sinceOf(services, query);
+  if (!since.ok) return since;
+  const { member, session_ms: sessionMs = limits.SESSION_MS_DEFAULT, held } = query;
+  const refusal = member === undefined ? undefined : memberRefusal(services, call, path, query);
+  if (refusal !== undefined) return fail(refusal);
+  // A leader that has been replaced must hand out no page.
+  const isLinearizable = query.consistency === "linearizable" || member !== undefined;
+  const request = {
+    grant: call.grant,
+    client: call.request,
+    topic: path.topic,
+    group: path.group,
+    partition: path.partition,
+    offset: query.offset,
+    offsets: query.offsets,
+    sinceMs: since.value,
+    isStrict: query.strict === true,
+    limit: query.limit ?? limits.CONSUME_RECORDS_DEFAULT,
+    minCount: query.min_count,
+    waitMs: waitMsOf(call.grant, query.wait_ms ?? 0),
+    lingerMs: query.linger_ms,
+    confirmMs: isLinearizable ? (query.timeout_ms ?? services.config.writeTimeoutMs) : undefined,
+    joining: member === undefined ? undefined : { member, sessionMs, held },
+    paused: query.paused,
+  };
+  return fetchRecords(services, request, (fetched) =>
+    fetched === undefined
+      ? noRecords(path, query)
+      : reply(services, scopeOfGrant(call.grant), path, query, fetched),
+  );
+}
+
+/** Returns why a consume cannot join its group here; undefined when it can. */
+function memberRefusal(
+  { broker }: HttpServices,
+  { grant }: Call,
+  path: Path,
+  query: Query,
+): Refusal | undefined {
+  if ((query.offset ?? query.offsets ?? query.since ?? query.since_ms) !== undefined)
+    return invalidParameter(
+      "member",
+      query.member,
+      "excludes offset, offsets and since: a member continues where its group is",
+    );
+  return groupRefusal(grant, path) ?? broker.leaderGate();
+}
+
+/** The last members of a consume reply: a member's share, and warnings. */
+function endOf(query: Query, { generation, partitions }: Share = NO_SHARE): string {
+  const share =
+    query.member === undefined ? "" : `,"generation":${generation},"partitions":[${partitions}]`;
+  return share + warningsMember(unitWarnings("since_ms", query.since_ms));
+}
+
+const NO_SHARE: Share = { generation: 0, partitions: [] };
+
+const noRecords = (path: Path, query: Query): Outcome =>
+  succeed(
+    textReply(
+      path.partition === undefined
+        ? `{"messages":[],"count":0,"next_offsets":{},"commit":{},"truncated":false${endOf(query)}}`
+        : `{"messages":[],"count":0,"next_offset":0,"committed_offset":null,"truncated":false${endOf(query)}}`,
+    ),
+  );
+
+/** Answers a consume request with the records that are available now. */
+function reply(
+  services: HttpServices,
+  scope: Scope,
+  path: Path,
+  query: Query,
+  fetched: Fetched,
+): Outcome | Promise<Outcome> {
+  const { topic, parts } = fetched;
+  const { broker } = services;
+  const [only] = parts;
+  const warned = endOf(query, fetched.share);
+  if (path.partition !== undefined && only !== undefined) {
+    const committed = broker.committedOffset(topic.id, only.partition, path.group) ?? null;
+    return replyWithPage(
+      services,
+      scope,
+      fetched,
+      query,
+      () => `,"next_offset":${only.nextOffset},"committed_offset":${committed}${warned}`,
+    );
+  }
+  const before = parts.map(({ nextOffset }) => nextOffset);
+  // The consume reply also lists the next offset of partitions whose start the request set: it cannot be derived from the
+  // group's committed offsets.
+  const isAsked = ({ partition }: PagePart): boolean =>
+    query.offsets?.has(partition) === true ||
+    (query.offset ?? query.since ?? query.since_ms) !== undefined;
+  return replyWithPage(services, scope, fetched, query, () => {
+    const moved = parts.filter((part, i) => part.nextOffset !== before[i] || isAsked(part));
+    const next = moved.map(({ partition, nextOffset }) => `"${partition}":${nextOffset}`);
+    const commit = moved
+      .filter(({ nextOffset }) => nextOffset > 0)
+      .map(({ partition, nextOffset }) => `"${partition}":${nextOffset - 1}`);
+    return `,"next_offsets":{${next}},"commit":{${commit}}${warned}`;
+  });
+}

@@ -1,0 +1,221 @@
+// Routes for the documentation: the OpenAPI document, Swagger UI with its files, and the documentation pages.
+
+import { resolve } from "node:path";
+import uiStyle from "swagger-ui-dist/swagger-ui.css" with { type: "file" };
+import uiScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" };
+import * as v from "valibot";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import { refuse } from "../../../base/model/errors.ts";
+import { CONSOLE } from "../../console/mod.ts";
+import { indexPage, MOVED, manualFile, page, searchPage } from "../../manual/mod.ts";
+import { jsonReply, textReply } from "../reply/replies.ts";
+import { guarded, type Handler, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import { checkPath, checkQuery } from "../schemas/check.ts";
+import { nameInPath, searchWords } from "../schemas/parameters.ts";
+import type { HttpServices } from "../services.ts";
+
+// Without `validatorUrl: null`, Swagger UI would send requests to another host.
+// `Ayder-Forward` makes a follower ask the leader itself: the page may not follow a redirect to another node.
+const SWAGGER_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ayder API</title>
+<meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="/console/icon.svg">
+<link rel="stylesheet" href="/swagger/swagger-ui.css"><div id="swagger-ui"></div>
+<script src="/swagger/swagger-ui-bundle.js"></script>
+<script>document.documentElement.classList.toggle("dark-mode", matchMedia("(prefers-color-scheme: dark)").matches);
+SwaggerUIBundle({ url: "/openapi.json", dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true,
+showMutatedRequest: false, requestInterceptor: (request) => { request.headers["Ayder-Forward"] = "1"; return request; } });</script></html>`;
+
+const INLINE = /<(script|style)>(.*?)<\/\1>/gs;
+
+/**
+ * The content security policy of an HTML page: it allows files from and requests to this node, and the page's inline
+ * scripts and styles by their hashes.
+ */
+function policyOf(text: string): string {
+  const hashes = { script: "", style: "" };
+  for (const [, tag, content = ""] of text.matchAll(INLINE)) {
+    const hash = new Bun.CryptoHasher("sha256").update(content).digest("base64");
+    hashes[tag as keyof typeof hashes] += ` 'sha256-${hash}'`;
+  }
+  return `default-src 'none'; script-src 'self'${hashes.script}; style-src 'self'${hashes.style}; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'`;
+}
+
+const html = (text: string, location?: string) =>
+  succeed(
+    new Response(text, {
+      status: location === undefined ? 200 : 301,
+      headers: {
+        ...(location !== undefined && { location }),
+        "content-type": "text/html; charset=utf-8",
+        "content-security-policy": policyOf(text),
+        "x-content-type-options": "nosniff",
+      },
+    }),
+  );
+
+/** The HTTP headers of the web console. Its content security policy allows files from and requests to this node only. */
+const CONSOLE_HEADERS = {
+  "content-security-policy":
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  "x-content-type-options": "nosniff",
+  // Browsers must not show a cached console of the old version after an upgrade.
+  "cache-control": "no-cache",
+};
+
+const consoleFile = (path: string): Outcome => {
+  const file = CONSOLE[path];
+  if (file === undefined) return fail(refuse("not_found", "The console has no such file"));
+  const headers = { ...CONSOLE_HEADERS, "content-type": file.type };
+  return succeed(new Response(file.text, { headers }));
+};
+
+const asset = (path: string, type: string) => () =>
+  succeed(
+    // In the npm package, the path is relative to the bundle.
+    new Response(Bun.file(resolve(import.meta.dir, path)), {
+      headers: { "content-type": type, "cache-control": "max-age=3600" },
+    }),
+  );
+
+/** Replies with a file of the documentation. The headers allow inline styles, which its drawings contain. */
+const docsFile = ({ type, text }: { readonly type: string; readonly text: string }) =>
+  succeed(
+    new Response(text, {
+      headers: {
+        "content-type": type,
+        "content-security-policy": "default-src 'none'; style-src 'unsafe-inline'",
+        "x-content-type-options": "nosniff",
+        "cache-control": "no-cache",
+      },
+    }),
+  );
+
+const DocsQuery = v.object({ q: searchWords("Show the sections that contain all these words.") });
+
+const PagePath = v.object({
+  section: nameInPath("Section of the docs.", "reference"),
+  page: nameInPath("Page of the section.", "errors"),
+});
+
+/** Answers with a page of the documentation, or with one of its files. */
+const docsPage: Handler = (call) => {
+  const path = checkPath(PagePath, call.params);
+  if (!path.ok) return fail(refuse("not_found", "No page of the docs has this path"));
+  const { section, page: name } = path.value;
+  const file = section === "files" ? manualFile(name) : undefined;
+  if (file !== undefined) return docsFile(file);
+  const wanted = `${section}/${name.replace(/\.md$/, "")}`;
+  const moved = MOVED.get(wanted);
+  // Browsers keep the anchor across a redirect. The page is the body, for clients that follow none.
+  if (moved !== undefined) return html(page(moved) ?? "", `/docs/${moved}`);
+  const text = page(wanted);
+  return text === undefined
+    ? fail(refuse("not_found", "No page of the docs has this path"))
+    : html(text);
+};
+
+const About = v.object({
+  name: v.literal("ayder"),
+  version: v.string(),
+  docs: v.string(),
+  openapi: v.string(),
+  console: v.string(),
+});
+
+const ConsolePath = v.object({ file: nameInPath("File of the console.", "page.css") });
+
+/** The documentation routes. @param api The other routes that the OpenAPI document describes. */
+export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): readonly Route[] {
+  const access = services.config.isDocsOpen ? "open" : "any";
+  const doc = (path: string, id: string, summary: string, reply: RouteDoc["reply"]): RouteDoc => ({
+    method: "GET",
+    path,
+    id,
+    summary,
+    tag: "docs",
+    access,
+    reply,
+  });
+  const about = {
+    name: "ayder",
+    version: services.version,
+    docs: "/docs",
+    openapi: "/openapi.json",
+    console: "/",
+  };
+  const docs: (readonly [RouteDoc, Handler])[] = [
+    [
+      {
+        ...doc("/", "about", "Open the console, or name this program and its documentation", About),
+        // The console's page is public: it contains no data of the node, and asks the user for a token.
+        access: "open",
+        description:
+          "A browser gets the console: a page that shows the cluster, topics, messages, groups and keys. Other clients get JSON.",
+        otherForms: ["text/html"],
+      },
+      ({ request }) => {
+        const isBrowser = request.headers.get("accept")?.includes("text/html") === true;
+        const outcome = isBrowser ? consoleFile("/") : succeed(jsonReply(about));
+        if (outcome.ok) outcome.value.headers.set("vary", "accept");
+        return outcome;
+      },
+    ],
+    [
+      {
+        ...doc("/console/:file", "consoleFile", "A file of the console", "text/plain"),
+        access: "open",
+        params: ConsolePath,
+      },
+      (call) => consoleFile(`/${call.params["file"]}`),
+    ],
+    [doc("/swagger", "swagger", "Browse the API", "text/html"), () => html(SWAGGER_PAGE)],
+    [
+      doc("/swagger/swagger-ui.css", "swaggerStyle", "The style of the API browser", "text/css"),
+      asset(uiStyle, "text/css"),
+    ],
+    [
+      doc(
+        "/swagger/swagger-ui-bundle.js",
+        "swaggerScript",
+        "The script of the API browser",
+        "text/javascript",
+      ),
+      asset(uiScript, "text/javascript"),
+    ],
+    [
+      {
+        ...doc("/docs", "docs", "List or search the pages of the docs", "text/html"),
+        query: DocsQuery,
+      },
+      ({ request }) => {
+        const query = checkQuery(DocsQuery, request.url);
+        if (!query.ok) return query;
+        return html(query.value.q === undefined ? indexPage() : searchPage(query.value.q));
+      },
+    ],
+    [
+      {
+        ...doc("/docs/:section/:page", "docsPage", "Show a page of the docs", "text/html"),
+        params: PagePath,
+      },
+      docsPage,
+    ],
+  ];
+  const openApi = doc(
+    "/openapi.json",
+    "openapi",
+    "The OpenAPI document of this node",
+    v.looseObject({}),
+  );
+  // The OpenAPI document. It is generated, and its generator imported, only at the first request, to keep the node's start fast.
+  let text: Promise<string> | undefined;
+  docs.push([
+    openApi,
+    async () => {
+      text ??= import("../openapi.ts").then(({ openApiText }) =>
+        openApiText(services.version, [...api, ...docs.map(([described]) => described)]),
+      );
+      return succeed(textReply(await text));
+    },
+  ]);
+  return docs.map(([described, handler]) => guarded(services, described, handler));
+}

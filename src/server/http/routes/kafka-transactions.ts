@@ -1,0 +1,95 @@
+// Routes with which an operator lists the open transactions of Kafka producers, and aborts one.
+
+import type { InferOutput } from "valibot";
+import { fail, succeed } from "../../../base/lib/result.ts";
+import { refuse } from "../../../base/model/errors.ts";
+import { partsOfName } from "../../../base/model/scopes.ts";
+import { nameRefusal, readGate, scopeOfGrant } from "../../serving/mod.ts";
+import { largeJsonReply } from "../reply/held-reply.ts";
+import { jsonReply } from "../reply/replies.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import {
+  AbortTransactionBody,
+  AbortTransactionReply,
+  OpenTransactionsReply,
+} from "../schemas/kafka-transactions.ts";
+import type { HttpServices } from "../services.ts";
+
+const LISTED_MAX = 1000;
+
+const LIST: RouteDoc = {
+  method: "GET",
+  path: "/admin/kafka/transactions",
+  id: "listKafkaTransactions",
+  summary: "List the open transactions of Kafka producers",
+  description: `Lists the oldest ${LISTED_MAX} first. Readers of a partition wait at the first offset of its oldest open transaction.`,
+  tag: "node",
+  access: "full",
+  isForWholeNode: true,
+  reply: OpenTransactionsReply,
+};
+
+const ABORT: RouteDoc = {
+  method: "POST",
+  path: "/admin/kafka/transactions/abort",
+  id: "abortKafkaTransaction",
+  summary: "Abort an open transaction of a Kafka producer",
+  description:
+    "No reader ever gets its records, and its producer is fenced. The records behind it become readable. Fails with `not_found` if the id has no open transaction.",
+  tag: "node",
+  access: "full",
+  isForWholeNode: true,
+  body: AbortTransactionBody,
+  reply: AbortTransactionReply,
+};
+
+/** Creates the routes for the transactions of Kafka producers. */
+export const kafkaTransactionRoutes = (services: HttpServices): readonly Route[] => [
+  guarded(services, LIST, (call) => list(services, call)),
+  guarded(services, ABORT, (call) =>
+    withJson(services, call, AbortTransactionBody, (body) => abort(services, call, body)),
+  ),
+];
+
+function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
+  const refusal = readGate(services);
+  if (refusal !== undefined) return fail(refusal);
+  const { broker } = services;
+  const open = broker.transactionViews.open().sort((one, other) => one.startMs - other.startMs);
+  const transactions = open.slice(0, LISTED_MAX).map(({ id, startMs, timeoutMs, partitions }) => ({
+    transactional_id: id,
+    started_ms: startMs,
+    age_ms: Math.max(0, broker.now() - startMs),
+    timeout_ms: timeoutMs,
+    partitions,
+  }));
+  return largeJsonReply(services, scopeOfGrant(call.grant), {
+    ok: true,
+    transactions,
+    truncated: open.length > LISTED_MAX,
+  });
+}
+
+async function abort(
+  services: HttpServices,
+  { grant }: Call,
+  { transactional_id: id, started_ms: startMs }: InferOutput<typeof AbortTransactionBody>,
+): Promise<Outcome> {
+  const { broker, deadlines } = services;
+  const refusal = nameRefusal(grant, partsOfName(id).name) ?? broker.writeGate();
+  if (refusal !== undefined) return fail(refusal);
+  const which = startMs === undefined ? "" : ` that began at ${startMs}`;
+  const missing = refuse("not_found", `Transactional id ${id} has no open transaction${which}`);
+  const view = broker.transactionViews.get(id);
+  if (startMs !== undefined && startMs !== view?.startMs) return fail(missing);
+  const aborting = broker.kafkaTransactions.abort(id, view);
+  const aborted = await deadlines.bound<Awaited<typeof aborting>>(aborting.then(succeed));
+  if (!aborted.ok) return aborted;
+  if (aborted.value.ok) return succeed(jsonReply({ ok: true, transactional_id: id }));
+  const { error } = aborted.value;
+  if (error === "notCoordinator" || error === "coordinatorLoading")
+    return fail(
+      broker.writeGate() ?? refuse("not_ready", "The node cannot abort transactions now"),
+    );
+  return fail(missing);
+}

@@ -1,0 +1,250 @@
+// Streams the changes to a key-value namespace as Server-Sent Events. The changes are read from the log by index, so a
+// client that reconnects misses none. The `id` of an event is the batch id (log index) of the last entry that was sent
+// completely.
+
+import { limits } from "../../../base/config/mod.ts";
+import { decodeText } from "../../../base/lib/bytes.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
+import {
+  type KeyChange,
+  type KeyChangesFound,
+  WAITING_BROKER,
+} from "../../../engine/broker/mod.ts";
+import { readGate, scopeOfGrant } from "../../serving/mod.ts";
+import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
+import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
+import {
+  type NextPiece,
+  openStream,
+  type StreamEnd,
+  type StreamSource,
+} from "../reply/live-stream.ts";
+import { streamedReply } from "../reply/streamed-reply.ts";
+import type { Call, Outcome } from "../route.ts";
+import type { HttpServices } from "../services.ts";
+
+/** The parameters of a watch, which streams the changes to a key-value namespace. */
+export interface WatchRequest {
+  readonly namespace: string;
+  readonly prefix: Uint8Array;
+  readonly encoding: KeyEncoding;
+  /** The batch id (log index) at which a key watch starts; `start`: send all existing keys first; undefined: only future changes. */
+  readonly from: number | "start" | undefined;
+}
+
+/** Replies with a stream of the changes to a namespace's keys. */
+export async function watchKeys(
+  services: HttpServices,
+  call: Call,
+  asked: WatchRequest,
+): Promise<Outcome> {
+  return retryLater(call.request, await open(services, call, asked));
+}
+
+function open(
+  services: HttpServices,
+  { request, grant }: Call,
+  asked: WatchRequest,
+): Outcome | Promise<Outcome> {
+  const refusal = readGate(services);
+  if (refusal !== undefined) return fail(refusal);
+  const { lastSyncedBatchId } = services.broker.status();
+  const isFromStart = asked.from === "start";
+  const first = isFromStart ? undefined : asked.from;
+  const from = firstBatch(request, first, lastSyncedBatchId + 1);
+  if (!from.ok) return from;
+  const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
+  const crowded = services.longPolls.refusalOf(scopeOfGrant(grant));
+  if (crowded !== undefined) return fail(crowded);
+  const begin = (found: KeyChangesFound): Outcome => {
+    const isGone = isMissing(found, from.value);
+    if (isGone && !isFromStart) return fail(removed(from.value, found.firstIndex));
+    if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));
+    // A client that watches from `start` gets all existing keys, unless it resumes at a position that the log still has.
+    const next = isFromStart && (isGone || !isResumed) ? undefined : from.value;
+    const stream = openStream(
+      services,
+      scopeOfGrant(grant),
+      new Watch(services, scopeOfGrant(grant), asked, next),
+      grant?.expiresMs,
+    );
+    return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
+  };
+  // Check first whether the log still has the requested changes, because an error status cannot be sent after the stream
+  // has started.
+  const found = services.reading.run(() => services.broker.keyChanges(asked.namespace, from.value));
+  return found instanceof Promise ? found.then(begin) : begin(found);
+}
+
+function firstBatch(
+  request: Request,
+  asked: number | undefined,
+  next: number,
+): Result<number, Refusal> {
+  const lastId = request.headers.get("last-event-id") ?? "";
+  if (lastId === "") return succeed(Math.max(1, asked ?? next));
+  if (/^\d{1,15}$/.test(lastId)) return succeed(Number(lastId) + 1);
+  return fail(invalidParameter("Last-Event-ID", lastId, "must be a batch_id"));
+}
+
+/** Whether the namespace may have changed in entries from `from` on that the log no longer has. */
+const isMissing = ({ firstIndex, nextIndex }: KeyChangesFound, from: number): boolean =>
+  from < firstIndex && nextIndex === from;
+
+const removed = (from: number, firstIndex: number): Refusal =>
+  refuse(
+    "offset_out_of_range",
+    `Changes of batch ${from} are no longer in the log: the first is ${firstIndex}`,
+    { first_batch_id: firstIndex },
+  );
+
+const encoder = new TextEncoder();
+
+/** Produces the server-sent events for one client that watches a key-value namespace. */
+class Watch implements StreamSource {
+  readonly keepAliveMs = limits.TAIL_KEEP_ALIVE_MS;
+  readonly #services: HttpServices;
+  readonly #scope: Scope;
+  readonly #asked: WatchRequest;
+  #nextIndex: number;
+  /** The last key sent to the watching client, while the initial listing of existing keys is in progress. */
+  #lastKey: Uint8Array | undefined;
+  /** Set after a watch's initial listing of keys: the index of the last log entry that was applied while the listing ran. */
+  #readyIndex: number | undefined;
+
+  /** @param nextIndex The log index at which the watch starts; undefined: send all existing keys first. */
+  constructor(
+    services: HttpServices,
+    scope: Scope,
+    asked: WatchRequest,
+    nextIndex: number | undefined,
+  ) {
+    this.#services = services;
+    this.#scope = scope;
+    this.#asked = asked;
+    this.#nextIndex = nextIndex ?? services.broker.appliedBatchId + 1;
+    if (nextIndex === undefined) this.#lastKey = new Uint8Array(0);
+  }
+
+  get hello(): Uint8Array {
+    return commentAt("open", this.#position());
+  }
+
+  get startsWithHello(): boolean {
+    return this.#asked.from === undefined;
+  }
+
+  keepAlive(): Uint8Array {
+    return commentAt("alive", this.#position());
+  }
+
+  end(reason: string): StreamEnd {
+    return endAt(reason, this.#position());
+  }
+
+  /** The event id that resumes the watch where it is now. There is none until the client has all existing keys and `ready`. */
+  #position(): string | undefined {
+    const isReady = this.#lastKey === undefined && this.#readyIndex === undefined;
+    return isReady ? `${this.#nextIndex - 1}` : undefined;
+  }
+
+  cutOff(): void {
+    this.#services.logger.info("watch_cut_off", { namespace: this.#asked.namespace });
+  }
+
+  subscribe(wake: () => void): () => void {
+    return this.#services.broker.onKeyChange(this.#asked.namespace, this.#nextIndex, wake);
+  }
+
+  async next(): Promise<NextPiece> {
+    const { broker, lifecycle, reading, replyMemory } = this.#services;
+    if (lifecycle.isStopping) return this.end("stopping");
+    // A re-sync may take long, and another node can go on at once.
+    if (broker === WAITING_BROKER) return this.end("not_ready");
+    await replyMemory.room(this.#scope);
+    if (this.#lastKey !== undefined) {
+      const keys = await this.#keysAfter(this.#lastKey);
+      if (keys === undefined) return this.end("not_ready");
+      return keys.length > 0 ? keys : "look again";
+    }
+    const found = await reading.run(() =>
+      broker.keyChanges(this.#asked.namespace, this.#nextIndex),
+    );
+    if (isMissing(found, this.#nextIndex)) return this.end("offset_out_of_range");
+    const hasMore = found.nextIndex > this.#nextIndex;
+    this.#nextIndex = found.nextIndex;
+    const piece = reading.count(() => this.#pieceOf(found.changes));
+    if (piece.length > 0) return piece;
+    return hasMore ? "look again" : undefined;
+  }
+
+  /** The next page of the watch's initial key listing, as events; undefined when the keys cannot be read. */
+  async #keysAfter(after: Uint8Array): Promise<Uint8Array | undefined> {
+    // During a re-sync the node seems to have no keys, which would complete the listing.
+    if (readGate(this.#services) !== undefined) return undefined;
+    const { namespace, prefix, encoding } = this.#asked;
+    const query = { prefix, limit: limits.KEY_LIST_MAX, values: true, encoding };
+    const found = await pageOfKeys(
+      this.#services,
+      namespace,
+      after.length === 0 ? query : { ...query, after },
+    );
+    if (!found.ok) return undefined;
+    const { keys, next_after: next } = found.value;
+    this.#lastKey = next === null ? undefined : encoder.encode(next);
+    // The initial key listing may or may not include changes made since the watch began, so all those changes are sent after it.
+    if (next === null) this.#readyIndex = this.#services.broker.appliedBatchId;
+    const batch = this.#nextIndex - 1;
+    const events = keys.map(
+      (key) => `event: put\ndata: ${JSON.stringify({ ...key, batch_id: batch })}\n\n`,
+    );
+    return encoder.encode(events.join(""));
+  }
+
+  /** The `ready` event, which follows the initial listing of keys and all changes that were made during the listing. */
+  #readyText(): string {
+    const index = this.#readyIndex;
+    if (index === undefined || this.#nextIndex <= index) return "";
+    this.#readyIndex = undefined;
+    const batch = this.#nextIndex - 1;
+    return `event: ready\nid: ${batch}\ndata: {"batch_id":${batch}}\n\n`;
+  }
+
+  /** Formats key changes as server-sent events, followed by `ready` if it is due. */
+  #pieceOf(changes: readonly KeyChange[]): Uint8Array {
+    // A client that resumed at an id from before `ready` would never get that event.
+    const hasIds = this.#readyIndex === undefined;
+    const { prefix } = this.#asked;
+    const shown = changes.filter(
+      ({ key }) => Buffer.compare(key.subarray(0, prefix.length), prefix) === 0,
+    );
+    const lines = shown.map((change, i) => {
+      // Only the last event of a log entry has an `id`: a client that is disconnected before that event gets all of the entry's changes again.
+      const isLast = shown[i + 1]?.index !== change.index;
+      return eventOf(this.#services, change, hasIds && isLast, this.#asked.encoding);
+    });
+    return encoder.encode(lines.join("") + this.#readyText());
+  }
+}
+
+function eventOf(
+  services: HttpServices,
+  change: KeyChange,
+  hasId: boolean,
+  encoding: KeyEncoding,
+): string {
+  const { kind, key, cas, value, index, deadlineMs } = change;
+  const data = {
+    key: decodeText(key),
+    cas,
+    ...(value !== undefined && {
+      ...shownValue(value, encoding),
+      ttl_ms: services.broker.timeLeft(deadlineMs),
+    }),
+    batch_id: index,
+  };
+  return `event: ${kind}\n${hasId ? `id: ${index}\n` : ""}data: ${JSON.stringify(data)}\n\n`;
+}

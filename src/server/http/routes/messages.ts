@@ -1,0 +1,338 @@
+// Routes that page and search the messages of a topic by time, and that show one message. They involve no consumer group.
+
+import type { InferOutput } from "valibot";
+import { limits } from "../../../base/config/mod.ts";
+import { decodeText, sameBytes } from "../../../base/lib/bytes.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { searchFor } from "../../../base/lib/text-search.ts";
+import { resolveTime } from "../../../base/lib/time-text.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import {
+  headerMembersOf,
+  headerReplyBytesOf,
+  someHeaderValue,
+} from "../../../base/model/header-list.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
+import {
+  type Browsed,
+  browse,
+  findReadable,
+  type HeldTopic,
+  noTopic,
+  type Position,
+  partitionsOf,
+  readGate,
+  scopeOfGrant,
+} from "../../serving/mod.ts";
+import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
+import { largeJsonReply } from "../reply/held-reply.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import { checkPath, checkQuery } from "../schemas/check.ts";
+import {
+  cursorText,
+  MessagePath,
+  MessageQuery,
+  MessageReply,
+  MessagesQuery,
+  MessagesReply,
+} from "../schemas/messages.ts";
+import { TopicPath } from "../schemas/requests.ts";
+import type { HttpServices } from "../services.ts";
+
+const LIST: RouteDoc = {
+  method: "GET",
+  path: "/broker/topics/:topic/messages",
+  id: "listMessages",
+  summary: "Page and search the messages of a topic",
+  description:
+    "Lists the messages of all partitions by the time of their append. Values and keys are cut after 1 KiB. A search reads a limited amount per request, so a page can be short or empty although more follows: continue until `older` or `newer` is 0.",
+  tag: "records",
+  access: "read",
+  params: TopicPath,
+  query: MessagesQuery,
+  reply: MessagesReply,
+  mayRedirect: true,
+};
+
+const GET: RouteDoc = {
+  method: "GET",
+  path: "/broker/topics/:topic/messages/:partition/:offset",
+  id: "getMessage",
+  summary: "Show one whole message",
+  tag: "records",
+  access: "read",
+  params: MessagePath,
+  query: MessageQuery,
+  reply: MessageReply,
+  mayRedirect: true,
+};
+
+type Query = InferOutput<typeof MessagesQuery>;
+
+/** Creates the routes that show messages. */
+export const messageRoutes = (services: HttpServices): readonly Route[] => [
+  guarded(services, LIST, (call) => list(services, call)),
+  guarded(services, GET, (call) => get(services, call)),
+];
+
+function topicOf(services: HttpServices, call: Call, partition = 0): Result<HeldTopic, Refusal> {
+  const refusal = readGate(services);
+  if (refusal !== undefined) return fail(refusal);
+  if (!services.replyMemory.hasRoom(scopeOfGrant(call.grant)))
+    return fail(services.replyMemory.overloaded(scopeOfGrant(call.grant)));
+  const { topic: name = "" } = call.params;
+  const topic = findReadable(services, call.grant, name, partition);
+  if (!topic.ok) return topic;
+  return topic.value === undefined ? fail(noTopic(name)) : succeed(topic.value);
+}
+
+async function list(services: HttpServices, call: Call): Promise<Outcome> {
+  const checked = checkQuery(MessagesQuery, call.request.url);
+  if (!checked.ok) return checked;
+  const query = checked.value;
+  const topic = topicOf(services, call, query.partition);
+  if (!topic.ok) return topic;
+  const from = await startOf(topic.value, query);
+  if (!from.ok) return from;
+  const isBackward = query.order !== "oldest";
+  const held = services.replyMemory.hold(scopeOfGrant(call.grant), 0, () => undefined);
+  const parts = new FramedParts(services, call, query.decode !== undefined);
+  const page = await pageOf(services, call, query, {
+    topic: topic.value,
+    from: from.value,
+    parts,
+    count: (bytes) => held.add(bytes),
+  }).finally(held.release);
+  if (!page.ok) return page;
+  const { items, to, reachedMs } = page.value;
+  const [older, newer] = isBackward ? [to, from.value] : [from.value, to];
+  return largeJsonReply(services, scopeOfGrant(call.grant), {
+    ok: true,
+    messages: items,
+    count: items.length,
+    ...boundsOf(topic.value, older, newer),
+    searched_to_ms: reachedMs ?? null,
+    ...parts.undecoded,
+  });
+}
+
+interface Reading {
+  readonly topic: HeldTopic;
+  readonly from: Position;
+  readonly parts: FramedParts;
+  /** Counts memory that the page takes. */
+  readonly count: (bytes: number) => void;
+}
+
+async function pageOf(
+  services: HttpServices,
+  call: Call,
+  query: Query,
+  { topic, from, parts, count }: Reading,
+): Promise<Result<Browsed<object>, Refusal>> {
+  const { key, text: search, limit = limits.CONSUME_RECORDS_DEFAULT } = query;
+  const isBackward = query.order !== "oldest";
+  const contains = filterOf(search);
+  const untilMs = performance.now() + limits.BROWSE_MS_MAX;
+  let framedChars = 0;
+  const page = await browse<Candidate>(
+    { topic, reading: services.reading },
+    {
+      from,
+      isBackward,
+      limit: parts.isDecoding && (search || key) && limit > 0 ? limits.BROWSE_DECODED_MAX : limit,
+      keep: (cursor, partition) => {
+        const hasKey = !key || sameBytes(cursor.bytes, cursor.keyStart, cursor.keyEnd, key);
+        const framed = parts.of(cursor);
+        if (!hasKey && framed?.key_b64 === undefined) return undefined;
+        const isFound = contains(cursor);
+        if (!isFound && framed === undefined) return undefined;
+        const chars = (framed?.key_b64?.length ?? 0) + (framed?.value_b64?.length ?? 0);
+        framedChars += chars;
+        count(shownBytesOf(cursor) + chars);
+        const message = messageOf(cursor, partition, query.encoding, limits.BROWSE_SHOWN_BYTES);
+        return { message, isFound, hasKey, framed };
+      },
+      isSpent: (records, bytes) =>
+        records >= limits.BROWSE_RECORDS_MAX ||
+        bytes >= limits.BROWSE_BYTES_MAX ||
+        framedChars >= limits.BROWSE_DECODED_BYTES ||
+        performance.now() > untilMs ||
+        !services.replyMemory.hasRoom(scopeOfGrant(call.grant)),
+    },
+  );
+  const wanted = {
+    topic: topic.name,
+    search,
+    key: key && decodeText(key),
+    charsMax: limits.BROWSE_SHOWN_BYTES,
+  };
+  return decodePage(services, call, page, { ...wanted, limit, isBackward });
+}
+
+/** The members of a reply that say where its page lies in the topic. */
+function boundsOf(topic: HeldTopic, older: Position, newer: Position) {
+  const counts = { older: 0, newer: 0, searched: 0 };
+  for (const [partition, low] of older) {
+    const high = newer.get(partition) ?? 0;
+    counts.older += topic.recordCount(partition, 0, low);
+    counts.searched += topic.recordCount(partition, low, high);
+    counts.newer += topic.recordCount(partition, high);
+  }
+  const length = Math.max(...older.keys()) + 1;
+  const textOf = (position: Position): string =>
+    cursorText({
+      topicId: topic.id,
+      offsets: Array.from({ length }, (_, at) => position.get(at) ?? 0),
+    });
+  return { older_cursor: textOf(older), newer_cursor: textOf(newer), ...counts };
+}
+
+/** Where a page begins. A message at the requested time or offset belongs to the page in both directions. */
+async function startOf(
+  topic: HeldTopic,
+  { order, cursor, time, offset, partition }: Query,
+): Promise<Result<Position, Refusal>> {
+  if ([cursor, time, offset].filter((given) => given !== undefined).length > 1)
+    return fail(
+      invalidParameter(
+        cursor ? "cursor" : "time",
+        "set",
+        "must be the only one of cursor, time and offset",
+      ),
+    );
+  if (cursor !== undefined && cursor.topicId !== topic.id)
+    return fail(
+      invalidParameter(
+        "cursor",
+        cursorText(cursor),
+        "belongs to another topic, or to a deleted one",
+      ),
+    );
+  const partitions = partitionsOf(topic, partition);
+  const past = order === "oldest" ? 0 : 1;
+  const timed =
+    time === undefined
+      ? undefined
+      : await topic.offsetsSince(partitions, resolveTime(time, topic.broker.now()) + past);
+  const offsetOf = (at: number, i: number): number => {
+    // A cursor may be ahead of a follower. It stays, or the next page would repeat messages.
+    if (cursor !== undefined) return cursor.offsets[at] ?? 0;
+    const { nextOffset } = topic.partition(at);
+    const found = timed?.[i] ?? (offset === undefined ? past * nextOffset : offset + past);
+    // A page backwards begins at the stable end at most, so the newer pages must begin there too.
+    return Math.min(found, past === 1 ? nextOffset : topic.writtenOffset(at));
+  };
+  return succeed(new Map(partitions.map((at, i) => [at, offsetOf(at, i)])));
+}
+
+async function get(services: HttpServices, call: Call): Promise<Outcome> {
+  const path = checkPath(MessagePath, call.params);
+  if (!path.ok) return path;
+  const query = checkQuery(MessageQuery, call.request.url);
+  if (!query.ok) return query;
+  const { partition, offset } = path.value;
+  const topic = topicOf(services, call, partition);
+  if (!topic.ok) return topic;
+  const source = { topic: topic.value, reading: services.reading };
+  const { encoding, decode } = query.value;
+  const parts = new FramedParts(services, call, decode !== undefined);
+  const found = await browse<Candidate>(source, {
+    from: new Map([[partition, offset]]),
+    isBackward: false,
+    limit: 1,
+    keep: (cursor) =>
+      cursor.offset === offset
+        ? {
+            message: messageOf(cursor, partition, encoding, Infinity),
+            isFound: true,
+            hasKey: true,
+            framed: parts.of(cursor),
+          }
+        : undefined,
+    isSpent: () => true,
+  });
+  const wanted = {
+    topic: topic.value.name,
+    limit: 1,
+    isBackward: false,
+    charsMax: limits.BROWSE_DECODED_CHARS_MAX,
+  };
+  const page = await decodePage(services, call, found, wanted);
+  if (!page.ok) return page;
+  const {
+    items: [message],
+  } = page.value;
+  return message === undefined
+    ? fail(
+        refuse(
+          "not_found",
+          `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
+        ),
+      )
+    : largeJsonReply(services, scopeOfGrant(call.grant), {
+        ok: true,
+        message,
+        ...parts.undecoded,
+      });
+}
+
+/** About the memory of a listed message besides its key, headers and value. */
+const MESSAGE_BYTES = 512;
+
+/** About the memory of the record at the cursor as a listed message. */
+function shownBytesOf(cursor: RecordCursor): number {
+  const bytesMax = limits.BROWSE_SHOWN_BYTES;
+  return (
+    MESSAGE_BYTES +
+    Math.min(cursor.valueEnd - cursor.valueStart, bytesMax) +
+    Math.min(cursor.keyEnd - cursor.keyStart, bytesMax) +
+    (cursor.headersEnd - cursor.headersStart > bytesMax ? 0 : headerReplyBytesOf(cursor))
+  );
+}
+
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+function filterOf(text = ""): (cursor: RecordCursor) => boolean {
+  const has = searchFor(text);
+  return (cursor) => {
+    const { bytes, keyStart, keyEnd, valueStart, valueEnd, headersStart } = cursor;
+    return (
+      text === "" ||
+      has(decoder.decode(bytes.subarray(valueStart, valueEnd))) ||
+      (keyStart >= 0 && has(decoder.decode(bytes.subarray(keyStart, keyEnd)))) ||
+      (headersStart >= 0 && someHeaderValue(cursor, has))
+    );
+  };
+}
+
+/** A record in the form of a consume reply, with at most `bytesMax` of its value, its key and its headers each. */
+function messageOf(
+  cursor: RecordCursor,
+  partition: number,
+  encoding: "b64" | undefined,
+  bytesMax: number,
+): Candidate["message"] {
+  const { bytes, keyStart, keyEnd, valueStart, valueEnd, headersStart, headersEnd } = cursor;
+  const shown = (start: number, end: number): string => {
+    let cut = Math.min(end, start + bytesMax);
+    if (encoding === "b64") return bytes.subarray(start, cut).toBase64();
+    // Do not cut inside a character, which has up to three continuation bytes.
+    for (let i = 0; i < 3 && cut < end && (bytes[cut] ?? 0) >> 6 === 2; i++) cut -= 1;
+    return decoder.decode(bytes.subarray(start, cut));
+  };
+  const suffix = encoding === "b64" ? "_b64" : "";
+  const [valueBytes, headersBytes] = [valueEnd - valueStart, headersEnd - headersStart];
+  return {
+    offset: cursor.offset,
+    partition,
+    timestamp_ms: cursor.timestampMs,
+    [`value${suffix}`]: cursor.isNull ? null : shown(valueStart, valueEnd),
+    value_bytes: valueBytes,
+    ...(cursor.eventTimeMs !== -1 && { event_time_ms: cursor.eventTimeMs }),
+    ...(keyStart >= 0 && { [`key${suffix}`]: shown(keyStart, keyEnd) }),
+    ...(headersStart >= 0 && headersBytes <= bytesMax && headerMembersOf(cursor)),
+    ...(Math.max(valueBytes, keyEnd - keyStart, headersBytes) > bytesMax && { truncated: true }),
+  };
+}

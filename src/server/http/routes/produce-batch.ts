@@ -1,0 +1,172 @@
+// The route that produces records with their own keys, headers and partitions, and answers with a result for each.
+
+import { type Result, succeed } from "../../../base/lib/result.ts";
+import type { BatchResult } from "../../../base/model/batch.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import { DUPLICATE, isRepeat } from "../../../base/model/produce.ts";
+import {
+  type TopicTraffic,
+  valueBytesMaxOf,
+  whyNotCreated,
+  writableTopic,
+} from "../../serving/mod.ts";
+import { type BatchRead, type BatchSteps, readBatch } from "../body/batch-reader.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
+import { delayWarning } from "../record-headers.ts";
+import { type ReplyMaker, resultsReply } from "../reply/replies.ts";
+import type { Route, RouteDoc } from "../route.ts";
+import { BatchBody, BatchQuery, BatchReply } from "../schemas/batch.ts";
+import { TopicPath } from "../schemas/requests.ts";
+import type { HttpServices } from "../services.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { createTopicFor } from "./produce.ts";
+import { ProduceQuery, readProduceQuery } from "./produce-query.ts";
+
+const DOC: RouteDoc = {
+  method: "POST",
+  path: "/broker/topics/:topic/produce-batch",
+  id: "produceBatch",
+  summary: "Produce records with their own keys and headers",
+  description:
+    "Returns one result for each record, in order. A refused record does not stop the others. Records keep their order within a partition. A topic that does not exist is created, unless `RF_AUTO_CREATE_TOPICS` is 0.",
+  tag: "records",
+  access: "produce",
+  params: TopicPath,
+  query: BatchQuery,
+  headers: [IDEMPOTENCY_HEADER],
+  body: BatchBody,
+  reply: BatchReply,
+};
+
+/** Matches the parameters of `produce` that a batch has per record, or not at all. Ignoring them would misplace records. */
+const PER_RECORD =
+  /[?&](partition|key|headers|delay_ms|not_before_ms|event_time_ms|tombstone|expected_offset)=([^&]+)/;
+
+/** The route to produce a batch of records. */
+export const batchRoutes = (services: HttpServices): readonly Route[] => [
+  writeRoute(services, DOC, new BatchHandler(services)),
+];
+
+/** Handles the body of a batch. */
+class BatchHandler implements WriteHandler {
+  readonly bodyBytesMax: number;
+  readonly bodyName = "Request body";
+  readonly #services: HttpServices;
+  readonly #query = new ProduceQuery();
+  /** Large bodies that are being read, or have been: `take` runs again after each pause, and after a missing topic. */
+  readonly #large = new WeakMap<Request, BatchSteps | Result<BatchRead, Refusal>>();
+
+  constructor(services: HttpServices) {
+    this.#services = services;
+    this.bodyBytesMax = services.config.bodyBytesMax;
+  }
+
+  take(slot: number, call: WriteCall): Refusal | "later" | undefined {
+    const { request, params, body, grant, again } = call;
+    const { admission, broker, config, traffic, waiters } = this.#services;
+    const { topic: name = "" } = params;
+    const query = this.#query;
+    const [, stray, strayValue] = PER_RECORD.exec(request.url) ?? [];
+    if (stray !== undefined)
+      return invalidParameter(stray, strayValue, "is not offered in the URL of a batch");
+    const invalid = readProduceQuery(request.url, query);
+    if (invalid !== undefined) return invalid;
+    const key = query.idempotencyKey
+      ? succeed(query.idempotencyKey)
+      : heededKeyOf(request.headers, config, broker.topic(name));
+    if (!key.ok) return key.error;
+    query.idempotencyKey = key.value;
+    const read = this.#read(request, body);
+    if (read === undefined) {
+      setImmediate(again);
+      return "later";
+    }
+    if (!read.ok) return read.error;
+    const timeoutMs = timeoutOf(query.timeoutMs, config);
+    const topic = writableTopic(broker, name);
+    if (topic === undefined) {
+      const refusal = whyNotCreated(
+        this.#services,
+        name,
+        query,
+        grant?.may("write", name) === true,
+      );
+      if (refusal !== undefined) return refusal;
+      createTopicFor(this.#services, slot, name, again, timeoutMs);
+      return "later";
+    }
+    this.#warnOfDelays(name, read.value);
+    if (query.warnings !== undefined) waiters.warn(slot, query.warnings);
+    // A batch alone must fit, even where the limit is the size of one body.
+    const held = Math.min(
+      resultsBytes(read.value),
+      Math.max(0, admission.bytesMax - 2 * body.length),
+    );
+    const account = waiters.accountOf(slot);
+    if (!account.reserve(held)) return account.overloaded();
+    waiters.hold(slot, held);
+    const { note, maker } = newReply(traffic.of(topic.id), body.length);
+    waiters.mark(slot, maker, query.hasTiming);
+    waiters.extend(slot, timeoutMs);
+    const batch = {
+      topicId: topic.id,
+      records: read.value.records,
+      source: body,
+      valueBytesMax: valueBytesMaxOf(config, topic),
+      idempotencyKey: key.value,
+      ack: ackOf(query.ack, query.timeoutMs),
+    };
+    return broker.produceBatch(waiters.taken(slot, undefined), batch, note);
+  }
+
+  /** Reads the next step of a request's body. Undefined: there is more to read. */
+  #read(request: Request, body: Uint8Array): Result<BatchRead, Refusal> | undefined {
+    const begun = this.#large.get(request);
+    if (begun !== undefined && "ok" in begun) return begun;
+    const steps = begun ?? readBatch(body);
+    const { value: read } = steps.next();
+    if (begun !== undefined || read === undefined) this.#large.set(request, read ?? steps);
+    return read;
+  }
+
+  #warnOfDelays(name: string, { longest }: BatchRead): void {
+    if (longest.delayMs < 0 && longest.notBeforeMs < 0) return;
+    const { broker } = this.#services;
+    const warning =
+      delayWarning(broker, name, -1, longest) ??
+      delayWarning(broker, name, -1, { ...longest, delayMs: -1 });
+    if (warning !== undefined) this.#query.warn([warning]);
+  }
+}
+
+/** Bytes of memory that a result takes while its batch waits; a refusal has a message. */
+const PLACE_BYTES = 64;
+const REFUSAL_BYTES = 320;
+
+const resultsBytes = ({ records }: BatchRead): number =>
+  records.reduce((sum, record) => sum + ("code" in record ? REFUSAL_BYTES : PLACE_BYTES), 0);
+
+/** Keeps the results of a batch until its reply is made. The closures hold neither the body nor the records. */
+function newReply(
+  traffic: TopicTraffic,
+  bodyBytes: number,
+): { note(results: readonly BatchResult[]): void; maker: ReplyMaker } {
+  let noted: readonly BatchResult[] = [];
+  return {
+    note: (results) => {
+      noted = results;
+    },
+    maker: (_first, count, _partition, _index, synced, duplicate, more) => {
+      if (!isRepeat(duplicate) && count > 0) {
+        traffic.recordsIn += count;
+        traffic.bytesIn += bodyBytes;
+      }
+      const reply = resultsReply(noted, synced, duplicate === DUPLICATE.yes, more);
+      // The slot keeps this function until its next request.
+      noted = [];
+      return reply;
+    },
+  };
+}

@@ -1,0 +1,379 @@
+// The HTTP routes of work queues: consumer groups that lease the messages of a topic to workers one by one.
+
+import { isUtf8 } from "node:buffer";
+import type { InferOutput } from "valibot";
+import { limits } from "../../../base/config/mod.ts";
+import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import type { QueueSettings, Settlement } from "../../../base/model/queue.ts";
+import type { QueueStatus } from "../../../engine/broker/mod.ts";
+import {
+  createOnDemand,
+  groupRefusal,
+  type LeaseRequest,
+  leaseMessages,
+  scopeOfGrant,
+  topicRefusal,
+  waitMsOf,
+} from "../../serving/mod.ts";
+import { type Answer, type Client, type Operation, operationRoute } from "../operation.ts";
+import { largeJsonReply } from "../reply/held-reply.ts";
+import { LeasedRecords } from "../reply/leased-records.ts";
+import type { Encoding } from "../reply/record-writer.ts";
+import { jsonReply } from "../reply/replies.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import { checkPath, checkQuery } from "../schemas/check.ts";
+import {
+  LeaseBody,
+  LeaseQuery,
+  LeaseReply,
+  LeasesQuery,
+  LeasesReply,
+  QueueBody,
+  RedriveBody,
+  RedriveReply,
+  SetQueueReply,
+  SettleBody,
+  SettleReply,
+} from "../schemas/queues.ts";
+import { GroupPath } from "../schemas/requests.ts";
+import type { HttpServices } from "../services.ts";
+
+const SET: RouteDoc = {
+  method: "PUT",
+  path: "/broker/groups/:topic/:group",
+  id: "setQueue",
+  summary: "Create a work queue",
+  description:
+    "Makes a group a work queue, or changes the settings of one. A work queue hands out the messages of a topic one by one, to any number of workers. The topic and its other groups do not change.",
+  tag: "queues",
+  access: "full",
+  params: GroupPath,
+  body: QueueBody,
+  reply: SetQueueReply,
+};
+
+const LIST: RouteDoc = {
+  method: "GET",
+  path: "/broker/groups/:topic/:group/leases",
+  id: "listLeases",
+  summary: "List unsettled messages",
+  description: "Lists messages that workers have, or that wait, in no particular order.",
+  tag: "queues",
+  access: "read",
+  params: GroupPath,
+  query: LeasesQuery,
+  reply: LeasesReply,
+  mayRedirect: true,
+};
+
+const LEASE: RouteDoc = {
+  method: "POST",
+  path: "/broker/lease",
+  id: "lease",
+  summary: "Get messages to work on",
+  description:
+    "Hands out messages of a work queue. Nobody else gets them until `leased_until_ms`. Settle each one before that time; otherwise the queue hands it out again.",
+  tag: "queues",
+  access: "consume",
+  query: LeaseQuery,
+  body: LeaseBody,
+  reply: LeaseReply,
+};
+
+const SETTLE: RouteDoc = {
+  method: "POST",
+  path: "/broker/settle",
+  id: "settle",
+  summary: "Settle messages",
+  description:
+    "Says what became of messages: `ack` when the work is done, `retry` when it failed, `release` to give a message back, `reject` when it can never be processed, and `extend` to get more time. Sending the same request again gives the same answer.",
+  tag: "queues",
+  access: "consume",
+  body: SettleBody,
+  reply: SettleReply,
+};
+
+const REDRIVE: RouteDoc = {
+  method: "POST",
+  path: "/broker/redrive",
+  id: "redrive",
+  summary: "Send dead letters back",
+  description:
+    "Gives the jobs of a dead-letter topic back to the queues in which they died, each once. Other readers of their topics do not get them again.",
+  tag: "queues",
+  access: "write",
+  body: RedriveBody,
+  hasUrlFields: true,
+  reply: RedriveReply,
+};
+
+/** Hands out messages of a work queue. */
+export const LEASE_OPERATION: Operation<InferOutput<typeof LeaseBody>, Lease> = {
+  doc: LEASE,
+  schema: LeaseBody,
+  check: checkLease,
+  run: lease,
+};
+
+/** Settles messages of a work queue. */
+export const SETTLE_OPERATION: Operation<InferOutput<typeof SettleBody>, Settle> = {
+  doc: SETTLE,
+  schema: SettleBody,
+  check: checkSettle,
+  run: settle,
+};
+
+/** Creates the HTTP routes of work queues. */
+export const queueRoutes = (services: HttpServices): readonly Route[] => [
+  guarded(services, SET, (call) =>
+    withJson(services, call, QueueBody, (body) => set(services, call, body)),
+  ),
+  guarded(services, LIST, (call) => list(services, call)),
+  operationRoute(services, LEASE_OPERATION),
+  operationRoute(services, SETTLE_OPERATION),
+  guarded(services, REDRIVE, (call) =>
+    withJson(services, call, RedriveBody, (body) => redrive(services, call, body)),
+  ),
+];
+
+/** The key of jobs that a body names, if any. */
+export function keyIn(body: {
+  readonly key?: string | undefined;
+  readonly key_b64?: string | undefined;
+}): Result<Uint8Array | undefined, Refusal> {
+  const { key: text, key_b64: base64 } = body;
+  if (base64 === undefined) return succeed(text === undefined ? undefined : encodeText(text));
+  return text === undefined
+    ? succeed(Uint8Array.fromBase64(base64))
+    : fail(invalidParameter("key_b64", base64, "excludes key"));
+}
+
+async function redrive(
+  services: HttpServices,
+  call: Call,
+  body: InferOutput<typeof RedriveBody>,
+): Promise<Outcome> {
+  const { from, limit = 1000, topic, group, partition, offset } = body;
+  const refusal = topicRefusal(call.grant, "write", from);
+  if (refusal !== undefined) return fail(refusal);
+  if (offset !== undefined && partition === undefined)
+    return fail(invalidParameter("offset", offset, "needs partition"));
+  const key = keyIn(body);
+  if (!key.ok) return key;
+  const mayWrite = (queue: QueueName): boolean =>
+    groupRefusal(call.grant, queue, "write") === undefined;
+  const only = { topic, group, key: key.value, partition, offset };
+  const sent = await services.deadlines.bound(
+    services.broker.queues.resend({ topic: from, max: limit, only, mayWrite }),
+  );
+  return sent.ok ? succeed(jsonReply({ ok: true, ...sent.value })) : sent;
+}
+
+async function set(
+  services: HttpServices,
+  call: Call,
+  body: InferOutput<typeof QueueBody>,
+): Promise<Outcome> {
+  const path = checkPath(GroupPath, call.params);
+  if (!path.ok) return path;
+  const { topic, group } = path.value;
+  const { dead_letter: deadLetter, order, rate, from = "earliest" } = body;
+  // The queue writes its dead letters with this right, whoever works on it.
+  const refusal = topicRefusal(call.grant, "write", deadLetter ?? topic);
+  if (refusal !== undefined) return fail(refusal);
+  const { broker, deadlines } = services;
+  if (typeof deadLetter === "string" && broker.topic(deadLetter) === undefined) {
+    const created = await createOnDemand(services, deadLetter, { mode: "sealed" });
+    if (!created.ok) return created;
+  }
+  const settings = {
+    ...(body.lease_ms !== undefined && { leaseMs: body.lease_ms }),
+    ...(body.max_attempts !== undefined && { attemptsMax: body.max_attempts }),
+    ...(body.backoff_ms !== undefined && { backoffMs: body.backoff_ms }),
+    ...(order !== undefined && { isOrderedByKey: order === "key" }),
+    ...(deadLetter !== undefined && { deadLetter: deadLetter ?? "" }),
+    ...(body.retain !== undefined && { isRetaining: body.retain || undefined }),
+    ...(body.timeout_ms !== undefined && { timeoutMs: body.timeout_ms ?? undefined }),
+    ...(rate !== undefined && { rate: rate ? { max: rate.max, perMs: rate.per_ms } : undefined }),
+  };
+  const done = await deadlines.bound(broker.queues.set({ topic, group, settings, from }));
+  if (!done.ok) return done;
+  const { isNew, settings: now } = done.value;
+  return succeed(jsonReply({ ok: true, created: isNew, ...shownSettings(now) }));
+}
+
+const shownSettings = (settings: QueueSettings) => ({
+  mode: "queue",
+  lease_ms: settings.leaseMs,
+  max_attempts: settings.attemptsMax,
+  backoff_ms: settings.backoffMs,
+  order: settings.isOrderedByKey ? "key" : "none",
+  dead_letter: settings.deadLetter === "" ? null : settings.deadLetter,
+  retain: settings.isRetaining === true,
+  timeout_ms: settings.timeoutMs ?? null,
+  rate: settings.rate ? { max: settings.rate.max, per_ms: settings.rate.perMs } : null,
+  ...shownPause(settings),
+});
+
+/** What of a queue is paused, as replies show it. */
+export const shownPause = ({ isPaused, pausedKeys = [] }: QueueSettings) => ({
+  paused: isPaused === true,
+  paused_keys: pausedKeys.map((base64) => {
+    const key = Uint8Array.fromBase64(base64);
+    return isUtf8(key) ? { key: decodeText(key) } : { key_b64: base64 };
+  }),
+});
+
+const shownStatus = (status: QueueStatus) => ({
+  ready: status.ready,
+  leased: status.leased,
+  delayed: status.delayed,
+  uncounted: status.uncounted,
+  dead: status.dead,
+  lost: status.lost,
+  waiting_workers: status.waitingWorkers,
+  done_ago_ms: status.doneAgoMs,
+  trouble: status.trouble ?? null,
+});
+
+type QueueName = InferOutput<typeof GroupPath>;
+type QueueView = { readonly settings: QueueSettings; readonly status: QueueStatus };
+
+/** A work queue, as replies show it. */
+export const shownQueue = ({ topic, group }: QueueName, { settings, status }: QueueView) => ({
+  topic,
+  group,
+  ...shownSettings(settings),
+  ...shownStatus(status),
+});
+
+/** Finds a work queue with its message counts, which only the leader knows. */
+export async function countedQueue(
+  services: HttpServices,
+  { topic, group }: QueueName,
+): Promise<Result<QueueView, Refusal>> {
+  // Records that were just written are counted first. A long backlog after a change of leader is left to the background.
+  const lateMs = performance.now() + limits.QUEUE_COUNT_MS_MAX;
+  const step = () => services.broker.queues.count(topic, group);
+  while ((await services.reading.run(step)) !== false && performance.now() < lateMs);
+  const gate = services.broker.leaderGate();
+  return gate === undefined ? services.broker.queues.show(topic, group) : fail(gate);
+}
+
+/** Describes a consumer group that is a work queue, as an HTTP reply. */
+export async function showQueue(services: HttpServices, name: QueueName): Promise<Outcome> {
+  const found = await countedQueue(services, name);
+  return found.ok ? succeed(jsonReply({ ok: true, ...shownQueue(name, found.value) })) : found;
+}
+
+function list(services: HttpServices, call: Call): Outcome {
+  const path = checkPath(GroupPath, call.params);
+  if (!path.ok) return path;
+  const query = checkQuery(LeasesQuery, call.request.url);
+  if (!query.ok) return query;
+  const gate = services.broker.leaderGate();
+  if (gate !== undefined) return fail(gate);
+  const { state = "leased", limit = 100 } = query.value;
+  const isLeased = state === "leased";
+  const found = services.broker.queues.unsettled({ ...path.value, isLeased, max: limit });
+  if (!found.ok) return found;
+  const messages = found.value.map(({ message, lease: name }) => ({
+    partition: message.partition,
+    offset: message.offset,
+    attempts: message.attempts,
+    lease: isLeased ? name : null,
+    leased_until_ms: isLeased ? message.leasedUntilMs : null,
+    ready_ms: message.readyMs,
+  }));
+  return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, messages });
+}
+
+/** A checked request for messages. */
+interface Lease extends Omit<LeaseRequest, "signal"> {
+  readonly encoding: Encoding | undefined;
+}
+
+function checkLease(call: Call, body: InferOutput<typeof LeaseBody>): Result<Lease, Refusal> {
+  const { topic, group, limit = 1, lease_ms: leaseMs } = body;
+  const refusal = groupRefusal(call.grant, body, "consume");
+  if (refusal !== undefined) return fail(refusal);
+  const query = checkQuery(LeaseQuery, call.request.url);
+  if (!query.ok) return query;
+  const { ack: acks = [], wait_ms: waitMs = 0, encoding = query.value.encoding } = body;
+  return succeed({
+    scope: scopeOfGrant(call.grant),
+    topic,
+    group,
+    limit,
+    leaseMs,
+    acks,
+    waitMs: waitMsOf(call.grant, waitMs),
+    encoding,
+  });
+}
+
+function lease(services: HttpServices, checked: Lease, { signal }: Client): Promise<Answer> {
+  const { scope, topic, group, limit, leaseMs, acks, waitMs, encoding } = checked;
+  const request = { scope, topic, group, limit, leaseMs, acks, waitMs, signal };
+  return leaseMessages(services, request, (outcomes) => {
+    const results = outcomes?.map((outcome, i) => ({ lease: acks[i], outcome }));
+    return new LeasedRecords(services, scope, results, encoding);
+  });
+}
+
+/** A checked request to settle messages. */
+interface Settle extends QueueName {
+  readonly settlements: readonly Settlement[];
+}
+
+function checkSettle(call: Call, body: InferOutput<typeof SettleBody>): Result<Settle, Refusal> {
+  const { topic, group } = body;
+  const refusal = groupRefusal(call.grant, body, "consume");
+  if (refusal !== undefined) return fail(refusal);
+  const settlements = settlementsOf(body);
+  if (settlements.length === 0)
+    return fail(
+      refuse(
+        "missing_fields",
+        "Name at least one message in ack, retry, release, reject or extend",
+      ),
+    );
+  if (settlements.length > limits.LEASED_MESSAGES_MAX) {
+    const max = limits.LEASED_MESSAGES_MAX;
+    const message = `Cannot settle ${settlements.length} messages at once: the limit is ${max}`;
+    return fail(refuse("payload_too_large", message, { max_parts: max }));
+  }
+  return succeed({ topic, group, settlements });
+}
+
+async function settle({ broker, deadlines }: HttpServices, request: Settle): Promise<Answer> {
+  const done = await deadlines.bound(broker.queues.settle(request));
+  if (!done.ok) return done;
+  const { settlements } = request;
+  const results = done.value.map((outcome, i) => ({ lease: settlements[i]?.lease, outcome }));
+  return succeed(`${JSON.stringify({ ok: true, results, synced: true })}\n`);
+}
+
+const settlementsOf = (body: InferOutput<typeof SettleBody>): readonly Settlement[] => [
+  ...(body.ack ?? []).map((name) => ({ kind: "ack" as const, lease: name })),
+  ...(body.retry ?? []).map(({ lease: name, delay_ms: delayMs, reason = "" }) => ({
+    kind: "retry" as const,
+    lease: name,
+    delayMs,
+    reason,
+  })),
+  ...(body.release ?? []).map((name) => ({ kind: "release" as const, lease: name })),
+  ...(body.reject ?? []).map(({ lease: name, reason = "" }) => ({
+    kind: "reject" as const,
+    lease: name,
+    reason,
+  })),
+  ...(body.extend ?? []).map(({ lease: name, lease_ms: leaseMs }) => ({
+    kind: "extend" as const,
+    lease: name,
+    leaseMs,
+  })),
+];

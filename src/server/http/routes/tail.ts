@@ -1,0 +1,265 @@
+// The HTTP routes for tails: streaming reads of one or all partitions of a topic.
+
+import type { InferOutput } from "valibot";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import {
+  findReadable,
+  type HeldTopic,
+  offsetRemoved,
+  outcomeOf,
+  partitionsOf,
+  readGate,
+  scopeOfGrant,
+  sinceOf,
+} from "../../serving/mod.ts";
+import { formOf } from "../query/process-reply.ts";
+import { EVENT_HEADERS, retryLater } from "../reply/event-stream.ts";
+import { openStream } from "../reply/live-stream.ts";
+import { streamedReply } from "../reply/streamed-reply.ts";
+import { type TailForm, TailSource, type TailStart } from "../reply/tail-stream.ts";
+import {
+  type Call,
+  guarded,
+  type HeaderDoc,
+  type Outcome,
+  type Route,
+  type RouteDoc,
+} from "../route.ts";
+import { checkPath, checkQuery } from "../schemas/check.ts";
+import { offsetsIn } from "../schemas/parameters.ts";
+import { PartitionPath, TailQuery, TailTopicQuery, TopicPath } from "../schemas/requests.ts";
+import type { HttpServices } from "../services.ts";
+
+const lastEventId = (description: string, schema: HeaderDoc["schema"]): HeaderDoc => ({
+  name: "Last-Event-ID",
+  description,
+  schema,
+});
+
+const PARTITION: RouteDoc = {
+  method: "GET",
+  path: "/broker/tail/:topic/:partition",
+  id: "tail",
+  summary: "Stream new records of a partition",
+  description:
+    "Streams records as Server-Sent Events. `id` is the offset, and a client that reconnects with `Last-Event-ID` continues after it. If the topic does not exist yet, the stream waits for it and starts at its first record. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",
+  tag: "records",
+  access: "read",
+  params: PartitionPath,
+  query: TailQuery,
+  headers: [
+    lastEventId("The last received offset. The stream continues after it.", {
+      type: "integer",
+      minimum: -1,
+    }),
+  ],
+  reply: "text/event-stream",
+  otherForms: ["application/x-ndjson", "application/octet-stream"],
+  isStream: true,
+  mayRedirect: true,
+};
+
+const TOPIC: RouteDoc = {
+  ...PARTITION,
+  path: "/broker/tail/:topic",
+  id: "tailTopic",
+  summary: "Stream new records of all partitions",
+  description:
+    "Streams the records of all partitions, like the tail of one partition. Records of one partition come in order. `id` has the next offset of every partition.",
+  params: TopicPath,
+  query: TailTopicQuery,
+  headers: [lastEventId("The last received id. The stream continues there.", { type: "string" })],
+};
+
+/** Creates the HTTP routes for tails, which stream the records of a topic as they arrive. */
+export const tailRoutes = (services: HttpServices): readonly Route[] => [
+  guarded(services, PARTITION, (call) => {
+    const path = checkPath(PartitionPath, call.params);
+    if (!path.ok) return path;
+    const query = checkQuery(TailQuery, call.request.url);
+    return query.ok ? tail(services, call, path.value, query.value) : query;
+  }),
+  guarded(services, TOPIC, (call) => {
+    const path = checkPath(TopicPath, call.params);
+    if (!path.ok) return path;
+    const query = checkQuery(TailTopicQuery, call.request.url);
+    if (!query.ok) return query;
+    return tail(services, call, { ...path.value, partition: undefined }, query.value);
+  }),
+];
+
+const TYPES: Readonly<Record<TailForm, string>> = {
+  events: "text/event-stream",
+  lines: "application/x-ndjson",
+  raw: "application/octet-stream",
+};
+
+/** The path parameters of a tail (streaming read). An undefined `partition` means all partitions. */
+interface Path {
+  readonly topic: string;
+  readonly partition: number | undefined;
+}
+
+type Query = InferOutput<typeof TailQuery> & {
+  readonly offsets?: ReadonlyMap<number, number> | undefined;
+};
+
+/** The offsets at which a client wants its tail (streaming read) to start. */
+interface Wanted {
+  readonly path: Path;
+  /** The offset at which a client wants to start in a partition; negative: the first readable record; undefined: only future records. */
+  readonly offsetOf: (partition: number) => number | undefined;
+  /** Whether the start offsets come from a reconnect, and so follow the last record that the client has received. */
+  readonly isResumed: boolean;
+}
+
+async function tail(
+  services: HttpServices,
+  call: Call,
+  path: Path,
+  query: Query,
+): Promise<Outcome> {
+  const wantsLines = formOf(call.request, ["lines"]) === "lines";
+  const { encoding } = query;
+  if (encoding === "raw" && !wantsLines)
+    return fail(invalidParameter("encoding", "raw", "needs Accept: application/x-ndjson"));
+  const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
+  const start = await startOf(services, call, path, query);
+  if (!start.ok) return retryLater(call.request, start);
+  const crowded = services.longPolls.refusalOf(scopeOfGrant(call.grant));
+  if (crowded !== undefined) return retryLater(call.request, fail(crowded));
+  const headers = {
+    ...EVENT_HEADERS,
+    "content-type": TYPES[form],
+    "ayder-log-id": services.broker.logId,
+  };
+  if (call.request.method === "HEAD") return succeed(new Response(null, { headers }));
+  const request = {
+    scope: scopeOfGrant(call.grant),
+    name: path.topic,
+    partition: path.partition,
+    form,
+    isBase64: encoding === "b64",
+    isRelative: query.offset === undefined && !call.request.headers.get("last-event-id"),
+  };
+  const source = new TailSource(services, request, start.value);
+  return succeed(
+    streamedReply(openStream(services, scopeOfGrant(call.grant), source, call.grant?.expiresMs), {
+      headers,
+    }),
+  );
+}
+
+/**
+ * Finds the offsets at which a tail (streaming read) starts. If a client resumes past the end, the topic may have been
+ * deleted and created again: then the client gets the new topic from its start. But this node may also lag, so it first
+ * confirms that it is up to date.
+ */
+async function startOf(
+  services: HttpServices,
+  call: Call,
+  path: Path,
+  query: Query,
+): Promise<Result<TailStart, Refusal>> {
+  const wanted = await wantedOf(services, call, path, query);
+  if (!wanted.ok) return wanted;
+  const start = findStart(services, call, wanted.value, false);
+  if (!start.ok || start.value !== "unsure") return start as Result<TailStart, Refusal>;
+  const confirmed = await services.broker.readBarrier(services.config.writeTimeoutMs);
+  if (!confirmed.ok) return confirmed;
+  return findStart(services, call, wanted.value, true) as Result<TailStart, Refusal>;
+}
+
+async function wantedOf(
+  services: HttpServices,
+  call: Call,
+  path: Path,
+  query: Query,
+): Promise<Result<Wanted, Refusal>> {
+  const last = lastOffsets(call.request, path);
+  if (!last.ok) return last;
+  if (last.value !== undefined) return succeed({ path, offsetOf: last.value, isResumed: true });
+  const since = sinceOf(services, query);
+  if (!since.ok) return since;
+  const { offset, offsets } = query;
+  const asked: Wanted = {
+    path,
+    // In a tail (streaming read) of a whole topic, offset 0 means the first readable record of each partition.
+    offsetOf: (at) =>
+      offsets?.get(at) ?? (path.partition === undefined && offset === 0 ? -1 : offset),
+    isResumed: false,
+  };
+  const found =
+    since.value === undefined || readGate(services) !== undefined
+      ? undefined
+      : findReadable(services, call.grant, path.topic, path.partition ?? 0);
+  const topic = found?.ok === true ? found.value : undefined;
+  if (since.value === undefined || topic === undefined) return succeed(asked);
+  const partitions = partitionsOf(topic, path.partition);
+  const first = await outcomeOf(topic.offsetsSince(partitions, since.value));
+  if (first.ok) return succeed({ ...asked, offsetOf: (at) => first.value[partitions.indexOf(at)] });
+  // The offsets mean nothing in a new topic of the same name, which is read from its first record.
+  return first.error.code === "topic_not_found" ? succeed({ ...asked, offsetOf: () => -1 }) : first;
+}
+
+/**
+ * The offsets at which a stream resumes after the event in `Last-Event-ID`. The id -1 means that the topic was deleted:
+ * the client reads the recreated topic from its start. An empty header counts as missing.
+ */
+function lastOffsets(
+  { headers }: Request,
+  { partition }: Path,
+): Result<Wanted["offsetOf"] | undefined, Refusal> {
+  const lastId = headers.get("last-event-id") ?? "";
+  if (lastId === "") return succeed(undefined);
+  if (lastId === "-1") return succeed(() => 0);
+  if (partition !== undefined)
+    return /^\d{1,15}$/.test(lastId)
+      ? succeed(() => Number(lastId) + 1)
+      : fail(invalidParameter("Last-Event-ID", lastId, "must be an offset"));
+  const offsets = offsetsIn(lastId);
+  // Partitions that were added after the client's last event are read from their first record on.
+  return offsets === undefined
+    ? fail(invalidParameter("Last-Event-ID", lastId, "must be the id of an event of this stream"))
+    : succeed((at) => offsets.get(at) ?? 0);
+}
+
+/** Checks the requested start offsets of a tail (streaming read) against the offset range of each partition. */
+function findStart(
+  services: HttpServices,
+  call: Call,
+  { path, offsetOf, isResumed }: Wanted,
+  isSure: boolean,
+): Result<TailStart | "unsure", Refusal> {
+  const gate = readGate(services);
+  if (gate !== undefined) return fail(gate);
+  const found = findReadable(services, call.grant, path.topic, path.partition ?? 0);
+  if (!found.ok) return found;
+  const topic = found.value;
+  if (topic === undefined)
+    return succeed(isResumed && !isSure ? "unsure" : { topic: undefined, offsets: [] });
+  const ranges = partitionsOf(topic, path.partition).map((partition) => {
+    const { startOffset, nextOffset } = topic.partition(partition);
+    return {
+      startOffset,
+      end: topic.writtenOffset(partition),
+      wanted: offsetOf(partition) ?? nextOffset,
+    };
+  });
+  if (isResumed && ranges.some(({ wanted, end }) => wanted > end))
+    return succeed(isSure ? fromStart(topic, ranges) : "unsure");
+  const removed = ranges.find(
+    ({ wanted, startOffset }) =>
+      wanted >= 0 && wanted < startOffset && !(isResumed && wanted === 0),
+  );
+  if (removed !== undefined) return fail(offsetRemoved(removed.wanted, removed.startOffset));
+  const offsets = ranges.map(({ wanted, startOffset }) => Math.max(wanted, startOffset));
+  return succeed({ topic, offsets });
+}
+
+const fromStart = (
+  topic: HeldTopic,
+  ranges: readonly { readonly startOffset: number }[],
+): TailStart => ({ topic, offsets: ranges.map(({ startOffset }) => startOffset) });

@@ -1,0 +1,337 @@
+// The HTTP route for transactions, which change records, keys and offsets atomically.
+
+import type * as v from "valibot";
+import { limits } from "../../../base/config/mod.ts";
+import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import { DUPLICATE } from "../../../base/model/produce.ts";
+import type {
+  Expectation,
+  Transaction,
+  TransactionKey,
+  TransactionOutcome,
+  TransactionRecord,
+} from "../../../base/model/transaction.ts";
+import { isLabel, isName, NAME_RULE } from "../../../engine/topics/mod.ts";
+import {
+  type Grant,
+  groupRefusal,
+  namespaceRefusal,
+  topicRefusal,
+  valueBytesMaxOf,
+} from "../../serving/mod.ts";
+import { BAD_VALUE, contentOf, delayOf, failedPart, recordOf } from "../body/record-parts.ts";
+import { clockWarnings, scheduleChangesOf, timerWarnings } from "../body/schedule-parts.ts";
+import { readTransaction, type TransactionRead } from "../body/transaction-reader.ts";
+import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
+import { isKey } from "../key-path.ts";
+import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
+import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
+import { warningsFor } from "../reply/warnings.ts";
+import type { Route, RouteDoc } from "../route.ts";
+import { checkQuery } from "../schemas/check.ts";
+import { TransactionBody, TransactionQuery } from "../schemas/keys.ts";
+import { decodePathText } from "../schemas/parameters.ts";
+import { TransactionReply } from "../schemas/replies.ts";
+import type { HttpServices } from "../services.ts";
+import { ackOf, timeoutOf } from "../waiters.ts";
+import { type WriteCall, type WriteHandler, writeRoute } from "../write-route.ts";
+import { missingOf } from "./members.ts";
+
+const DOC: RouteDoc = {
+  method: "POST",
+  path: "/broker/txn",
+  id: "transact",
+  summary: "Run a transaction",
+  description:
+    "Checks all conditions in `expect` first. Then it applies `produce`, `commit`, `kv`, `settle`, `schedule` and `unschedule` atomically, as one log entry. When the transaction is refused, `failed` names the part that caused it.",
+  tag: "records",
+  access: "transact",
+  query: TransactionQuery,
+  headers: [IDEMPOTENCY_HEADER],
+  body: TransactionBody,
+  isLenient: true,
+  reply: TransactionReply,
+};
+
+/** Creates the HTTP route for transactions. */
+export const transactionRoutes = (services: HttpServices): readonly Route[] => [
+  writeRoute(services, DOC, new Transactor(services)),
+];
+
+/** Handles a transaction request once its HTTP body has arrived. */
+class Transactor implements WriteHandler {
+  readonly bodyBytesMax: number;
+  readonly bodyName = "Request body";
+  readonly #services: HttpServices;
+  /** Large bodies that are being read, or have been: `take` runs again after each pause, and after a missing topic. */
+  readonly #large = new WeakMap<Request, Generator<undefined, TransactionRead> | TransactionRead>();
+
+  constructor(services: HttpServices) {
+    this.#services = services;
+    this.bodyBytesMax = services.config.bodyBytesMax;
+  }
+
+  take(slot: number, { request, body, grant, again }: WriteCall): Refusal | "later" | undefined {
+    const { broker, config, waiters } = this.#services;
+    const query = checkQuery(TransactionQuery, request.url);
+    if (!query.ok) return query.error;
+    const misspelt = urlWarnings(request.url, TransactionQuery, true);
+    if (!misspelt.ok) return misspelt.error;
+    const named = heededKeyOf(request.headers, config);
+    if (!named.ok) return named.error;
+    const read = this.#read(request, body);
+    if (read === undefined) {
+      setImmediate(again);
+      return "later";
+    }
+    if (!read.ok) return read.error;
+    const { ack, timing = false, timeout_ms: timeoutMs } = query.value;
+    const made = transactionOf(
+      { idempotency_key: named.value && decodeText(named.value), ...read.value },
+      ackOf(ack, timeoutMs),
+      grant,
+      query.value.wide_headers === true ? config.messageBytesMax : 0,
+    );
+    if (!made.ok) return made.error;
+    const transaction = made.value;
+    const refusal =
+      refusalOf(grant, transaction) ??
+      this.#tooLarge(transaction) ??
+      (query.value.wide_headers === true ? undefined : wideHeaders(read.value));
+    if (refusal !== undefined) return refusal;
+    const warnings = [
+      ...misspelt.value,
+      ...(read.value.warnings ?? []),
+      ...warningsOf(broker, read.value.produce ?? []),
+    ];
+    let outcome: TransactionOutcome = { raftIndex: 0, produced: [], cas: [] };
+    const maker: ReplyMaker = (_first, _count, _partition, _index, synced, duplicate, timed) => {
+      if (duplicate !== DUPLICATE.yes) {
+        for (const { topic, value } of transaction.produce) {
+          const traffic = this.#services.traffic.of(broker.topic(topic)?.id ?? 0);
+          traffic.recordsIn += 1;
+          traffic.bytesIn += value.length;
+        }
+      }
+      return transactionReply(transaction, outcome, synced, duplicate === DUPLICATE.yes, timed);
+    };
+    waiters.mark(slot, maker, timing);
+    waiters.extend(slot, timeoutOf(timeoutMs, config));
+    return broker.transact(waiters.taken(slot, undefined), transaction, (came) => {
+      outcome = came;
+      waiters.warn(slot, [
+        ...warnings,
+        ...timerWarnings(transaction.schedules ?? [], came.scheduled),
+        ...clockWarnings(transaction.schedules ?? [], broker.clockAheadMs()),
+      ]);
+    });
+  }
+
+  /** Reads the next step of a request's body. Undefined: there is more to read. */
+  #read(request: Request, body: Uint8Array): TransactionRead | undefined {
+    const begun = this.#large.get(request);
+    if (begun !== undefined && "ok" in begun) return begun;
+    const warnings = warningsFor(request);
+    if (!warnings.ok) return warnings;
+    const { recordBytesMax, messageBytesMax } = this.#services.config;
+    const reader = begun ?? readTransaction(body, recordBytesMax, warnings.value, messageBytesMax);
+    const { value: read } = reader.next();
+    if (begun !== undefined || read === undefined) this.#large.set(request, read ?? reader);
+    return read;
+  }
+
+  #tooLarge({ produce, kv, schedules = [] }: Transaction): Refusal | undefined {
+    const { broker, config } = this.#services;
+    const maxOf = ({ topic }: { readonly topic: string }): number =>
+      valueBytesMaxOf(config, broker.topic(topic));
+    const set = schedules.flatMap((one) => (one.op === "set" ? one : []));
+    for (const [part, values, maxima] of [
+      ["produce", produce, produce.map(maxOf)],
+      ["kv", kv, kv.map(() => config.recordBytesMax)],
+      ["schedule", set.flatMap(({ schedule }) => schedule.record ?? []), set.map(maxOf)],
+    ] as const) {
+      const at = values.findIndex(({ value }, i) => (value?.length ?? 0) > (maxima[i] ?? 0));
+      const bytesMax = maxima[at];
+      if (bytesMax === undefined) continue;
+      const gotBytes = values[at]?.value?.length ?? 0;
+      return refuse("payload_too_large", `Value has ${gotBytes} bytes: the limit is ${bytesMax}`, {
+        failed: { [part]: at },
+        max_bytes: bytesMax,
+        got_bytes: gotBytes,
+      });
+    }
+    return undefined;
+  }
+}
+
+type ProducePart = NonNullable<v.InferOutput<typeof TransactionBody>["produce"]>[number];
+
+/** The warnings about records that retention may delete before they are due, each once. */
+function warningsOf(broker: HttpServices["broker"], parts: readonly ProducePart[]): string[] {
+  const warnings = parts.flatMap((part) => {
+    const delay = delayOf(part);
+    return (delay && delayWarning(broker, part.topic, part.partition ?? -1, delay)) ?? [];
+  });
+  return [...new Set(warnings)];
+}
+
+/** Refuses headers that keep their limit in characters, but not in bytes. */
+function wideHeaders({ produce = [] }: v.InferOutput<typeof TransactionBody>): Refusal | undefined {
+  const at = produce.findIndex(
+    ({ headers }) =>
+      headers && Buffer.byteLength(JSON.stringify(headers)) > limits.RECORD_HEADERS_BYTES_MAX,
+  );
+  if (at < 0) return undefined;
+  return invalidParameter(`produce.${at}.headers`, produce[at]?.headers, HEADERS_RULE);
+}
+
+/** Builds the broker's `Transaction` from a validated request body. */
+function transactionOf(
+  body: v.InferOutput<typeof TransactionBody>,
+  ack: Transaction["ack"],
+  grant: Grant | undefined,
+  wideBytesMax: number,
+): Result<Transaction, Refusal> {
+  const { expect = [], produce = [], kv = [], idempotency_key: name } = body;
+  const commit = (body.commit ?? []).flatMap((one, part) => {
+    const { member = body.member, generation = body.generation } = one;
+    if (!("offsets" in one)) return { ...one, member, generation, part };
+    const { topic, group, offsets } = one;
+    return Object.entries(offsets).map(([at, offset]) => ({
+      topic,
+      group,
+      partition: Number(at),
+      offset,
+      member,
+      generation,
+      part,
+    }));
+  });
+  for (const one of commit) {
+    const missing = missingOf(one);
+    if (missing !== undefined) return failedPart(missing, "commit", one.part);
+  }
+  const settle = (body.settle ?? []).flatMap(({ topic, group, ack }) =>
+    ack.map((lease) => ({ topic, group, lease })),
+  );
+  const schedules = scheduleChangesOf(body, grant);
+  if (!schedules.ok) return schedules;
+  if ([produce, commit, kv, settle, schedules.value].every(({ length }) => length === 0)) {
+    return fail(
+      refuse(
+        "missing_fields",
+        "A transaction must have at least one of produce, commit, kv, settle, schedule and unschedule",
+      ),
+    );
+  }
+  const expectations: Expectation[] = [];
+  for (const [at, one] of expect.entries()) {
+    if ("kv" in one) {
+      const place = splitKey(one.kv);
+      if (place === undefined) return failedPart(badKey(one.kv), "expect", at);
+      expectations.push({ kind: "key", ...place, cas: one.cas });
+    } else {
+      const { topic, group, partition, committed_offset: committed } = one;
+      const committedOffset = committed ?? -1;
+      expectations.push({ kind: "group", topic, group, partition, committedOffset });
+    }
+  }
+  const records: TransactionRecord[] = [];
+  for (const [at, part] of produce.entries()) {
+    const record = recordOf(part, wideBytesMax);
+    if (!record.ok) return failedPart(record.error, "produce", at);
+    records.push({ topic: part.topic, partition: part.partition ?? -1, ...record.value });
+  }
+  const keys: TransactionKey[] = [];
+  /** The last operation on each key, however its namespace is percent-encoded. */
+  const seen = new Map<string, KeyPart>();
+  for (const [at, one] of kv.entries()) {
+    const place = splitKey(one.key);
+    if (place === undefined) return failedPart(badKey(one.key), "kv", at);
+    const id = JSON.stringify([place.namespace, decodeText(place.key)]);
+    if (isRepeat(one, seen.get(id)))
+      return failedPart(invalidParameter("key", one.key, "must not be repeated"), "kv", at);
+    seen.set(id, one);
+    if (one.op === "add") {
+      keys.push({ ...place, value: new Uint8Array(0), ttlMs: one.ttl_ms ?? 0, by: one.by });
+      continue;
+    }
+    const value = one.op === "put" ? contentOf(one.value, one.value_b64) : undefined;
+    if (one.op === "put" && value === undefined) return failedPart(BAD_VALUE, "kv", at);
+    keys.push({ ...place, value, ttlMs: one.op === "put" ? (one.ttl_ms ?? 0) : 0 });
+  }
+  // Different clients may choose the same idempotency key without knowing of each other, so the key includes the scope of
+  // the token.
+  const idempotencyKey = name === undefined ? undefined : encodeText(grant?.ownKey(name) ?? name);
+  return succeed({
+    idempotencyKey,
+    expect: expectations,
+    produce: records,
+    commit,
+    kv: keys,
+    settle,
+    schedules: schedules.value,
+    ack,
+  });
+}
+
+const KEY_RULE = "must be namespace/key, with % and / in the namespace percent-encoded";
+
+const badKey = (text: string): Refusal => invalidParameter("key", text, KEY_RULE);
+
+/** Splits `namespace/key`; undefined when the text does not have this form. */
+function splitKey(
+  text: string,
+): { readonly namespace: string; readonly key: Uint8Array } | undefined {
+  const slash = text.indexOf("/");
+  const namespace = decodePathText(text.slice(0, Math.max(slash, 0)));
+  const key = encodeText(text.slice(slash + 1));
+  return isLabel(namespace) && isKey(key) ? { namespace, key } : undefined;
+}
+
+/** An operation on a key, as the request spells it. */
+interface KeyPart {
+  readonly op: string;
+  readonly key: string;
+}
+
+/** Only additions may share a key. For compatibility, so may puts and deletions that spell its namespace differently. */
+function isRepeat(one: KeyPart, earlier: KeyPart | undefined): boolean {
+  if (earlier === undefined) return false;
+  return one.op === "add" || earlier.op === "add" ? one.op !== earlier.op : one.key === earlier.key;
+}
+
+/** Returns why a client may not run some part of a transaction; undefined when it may run all. */
+function refusalOf(grant: Grant | undefined, transaction: Transaction): Refusal | undefined {
+  const { expect, produce, commit, kv, settle, schedules = [] } = transaction;
+  const groups = expect.filter((one) => one.kind !== "key");
+  const keys = expect.filter((one) => one.kind === "key");
+  const inTopics = <Part extends { readonly topic: string }>(
+    parts: readonly Part[],
+    check: (part: Part) => Refusal | undefined,
+  ): Refusal | undefined =>
+    firstOf(parts, (part) =>
+      isName(part.topic) ? check(part) : invalidParameter("topic", part.topic, NAME_RULE),
+    );
+  return (
+    inTopics(produce, ({ topic }) => topicRefusal(grant, "produce", topic)) ??
+    inTopics(commit, (part) => groupRefusal(grant, part)) ??
+    inTopics(settle, (part) => groupRefusal(grant, part, "consume")) ??
+    inTopics(schedules, ({ topic }) => topicRefusal(grant, "write", topic)) ??
+    inTopics(groups, ({ topic }) => topicRefusal(grant, "read", topic)) ??
+    firstOf(kv, ({ namespace }) => namespaceRefusal(grant, "write", namespace)) ??
+    firstOf(keys, ({ namespace }) => namespaceRefusal(grant, "read", namespace))
+  );
+}
+
+const firstOf = <Part>(
+  parts: readonly Part[],
+  check: (part: Part) => Refusal | undefined,
+): Refusal | undefined =>
+  parts
+    .values()
+    .map(check)
+    .find((refusal) => refusal !== undefined);

@@ -1,0 +1,70 @@
+// Turns the bytes of a JSON body into a value, and says why when that fails.
+
+import { type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { asUtf8 } from "../../../base/lib/user-text.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+
+/** How much of a body, a name or a parser's message a reply shows. */
+const CHARS_MAX = 64;
+const REPEATED_MAX = 20;
+
+/** The text of a body in UTF-8, without a byte order mark. */
+export function bodyAsUtf8(saved: Uint8Array): Result<Uint8Array, Refusal> {
+  const utf8 = asUtf8(saved);
+  return utf8.ok ? utf8 : fail(refuse("invalid_json", `Request body ${utf8.error}`));
+}
+
+const decoder = new TextDecoder();
+
+/** Parses JSON from a request body in UTF-8. The caller has checked its limits. */
+export function parseBody(
+  bytes: Uint8Array,
+  parse: (text: string) => unknown,
+): Result<unknown, Refusal> {
+  const text = decoder.decode(bytes);
+  try {
+    return succeed(parse(text));
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    const hint = HINTS.find(([start]) => start.test(text.slice(0, CHARS_MAX)))?.[1] ?? "";
+    return fail(
+      refuse(
+        "invalid_json",
+        `Request body is not valid JSON: ${reason.slice(0, CHARS_MAX)}${hint}`,
+      ),
+    );
+  }
+}
+
+/** Causes that the start of an invalid body reveals. */
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [
+    /^\s*(?:'\{|\{\s*[\w\\'])/,
+    ". Names need double quotes, which a shell may have changed: put the JSON in a file, and send it with curl --data-binary @FILE",
+  ],
+  [/^\s*\{\s*[“„”‘]/, ". It has typographic quotes: use straight ones"],
+  [/^\w+=|^--/, ". It is a form: send a JSON object, with curl -d"],
+];
+
+/** Warns about the members that a valid body has twice at its top: JSON keeps only the last. */
+export function repeatedMembers(bytes: Uint8Array): string[] {
+  const seen = new Set<string>();
+  const repeated = new Set<string>();
+  const utf8 = asUtf8(bytes);
+  const body = utf8.ok ? utf8.value : bytes;
+  measureJson(body, 0, ANY_SHAPE, (depth, start, end, after) => {
+    if (depth !== 1 || repeated.size === REPEATED_MAX) return after;
+    const name = decoder.decode(body.subarray(start + 1, Math.min(end - 1, start + CHARS_MAX)));
+    (seen.has(name) ? repeated : seen).add(name);
+    return after;
+  });
+  return Array.from(repeated, (name) => `Parameter ${name} is repeated: only the last one counts`);
+}
+
+const ANY_SHAPE: JsonShape = {
+  depth: Infinity,
+  items: Infinity,
+  containers: Infinity,
+  exponents: Infinity,
+};

@@ -1,0 +1,65 @@
+// The dependencies of all HTTP routes, passed once at start.
+
+import type { Logger } from "../../base/lib/logger.ts";
+import type { Result } from "../../base/lib/result.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { Monitor } from "../monitor/mod.ts";
+import type { ServingParts } from "../serving/mod.ts";
+import type { BodyServices } from "./body/read-body.ts";
+import type { ErrorReplies } from "./errors.ts";
+import type { Forwarder } from "./forward/forwarder.ts";
+import type { HttpStats } from "./stats.ts";
+import type { Waiters } from "./waiters.ts";
+
+/** The broker methods for writes of records and keys. An HTTP thread forwards these writes to the main thread. */
+export type WriteBroker = Pick<
+  BrokerApi,
+  "topic" | "produce" | "writeKey" | "writeGate" | "readBarrier" | "createTopic" | "jobsKeptMs"
+>;
+
+/** The dependencies of the routes that write records and keys. */
+export type WriteServices = Pick<
+  HttpServices,
+  | "config"
+  | "logger"
+  | "alarms"
+  | "admission"
+  | "authority"
+  | "audit"
+  | "errors"
+  | "forwarder"
+  | "sendContinue"
+  | "stats"
+  | "traffic"
+  | "waiters"
+  | "deadlines"
+> & { readonly broker: WriteBroker };
+
+/** The dependencies of the checks that all routes share, and of reading a JSON body. */
+export interface RouteServices
+  extends BodyServices,
+    Pick<HttpServices, "config" | "logger" | "authority" | "audit" | "errors" | "stats"> {
+  readonly broker: Pick<BrokerApi, "writeGate"> & {
+    readBarrier(timeoutMs: number): Promise<Result<unknown, Refusal>>;
+  };
+  readonly forwarder: Pick<Forwarder, "takes" | "keep" | "send"> | undefined;
+}
+
+/** The objects that all HTTP routes share. */
+export interface HttpServices extends ServingParts, BodyServices {
+  readonly logger: Logger;
+  readonly version: string;
+  /** Renders the Prometheus text of `/metrics`. */
+  readonly metricsText: () => Promise<string>;
+  /** Renders the Prometheus text of `/metrics_ha`, the cluster's metrics. */
+  readonly haMetricsText: () => Promise<string>;
+  readonly monitor: Monitor;
+  readonly errors: ErrorReplies;
+  /** Forwards writes to the leader. Undefined on a single node and on an HTTP thread. */
+  readonly forwarder: Forwarder | undefined;
+  readonly stats: HttpStats;
+  readonly waiters: Waiters;
+  /** Disables the idle timeout for the connection of a request. */
+  readonly keepOpen: (request: Request) => void;
+}

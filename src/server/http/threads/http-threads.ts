@@ -1,0 +1,119 @@
+// Manages the HTTP threads from the main thread: starts and stops them, and tells them what they must know of the node.
+
+import type { Config, Holder, Hook } from "../../../base/config/mod.ts";
+import type { Authority } from "../../serving/mod.ts";
+import type { Place, ServedTls } from "../listen.ts";
+import type { HttpServices } from "../services.ts";
+import type { RouteCounts } from "../stats.ts";
+import { SharedNumbers } from "./frames.ts";
+import type { ThreadBackend } from "./incoming-requests.ts";
+import { ThreadLink } from "./thread-link.ts";
+
+/** All HTTP threads of a node. */
+export class HttpThreads {
+  readonly #config: Config;
+  readonly #shared = new SharedNumbers();
+  #threads: readonly ThreadLink[] = [];
+  #topics = { broker: {} as unknown, changed: 0 };
+  #services: HttpServices | undefined;
+  #port = 0;
+  /** The tokens that the threads accept. */
+  #tokens: readonly Holder[] | undefined;
+  #keys: ReadonlySet<string> | undefined;
+  #hooks: readonly Hook[] | undefined;
+
+  constructor(config: Config) {
+    this.#config = config;
+  }
+
+  /** Number of running HTTP threads. */
+  get size(): number {
+    return this.#threads.length;
+  }
+
+  /**
+   * Starts the HTTP threads. Resolves when all of them listen.
+   * @param place The port to listen on, which other sockets must be able to share.
+   * @param died Called when a thread has ended unexpectedly.
+   */
+  async start(backend: ThreadBackend, place: Place, died: (error: Error) => void): Promise<void> {
+    this.#services = backend.services;
+    this.#port = place.port;
+    this.showState();
+    const parts = { ...backend, config: this.#config, shared: this.#shared };
+    this.#threads = Array.from(
+      { length: this.#config.httpThreads },
+      (_, i) => new ThreadLink(i + 1, parts, died, () => this.showState()),
+    );
+    this.#showTokens(backend.services.authority);
+    this.#showHooks(backend.services.hooks.all);
+    await Promise.all(this.#threads.map((thread) => thread.listen(place)));
+  }
+
+  /** Tells the HTTP threads which tokens and hooks are valid, whether this node accepts writes, and whether their cached topic ids are still valid. */
+  showState(): void {
+    const services = this.#services;
+    if (services === undefined) return;
+    const { broker, authority } = services;
+    this.#showTokens(authority);
+    this.#showHooks(services.hooks.all);
+    this.#shared.isWritable = broker.writeGate() === undefined;
+    const { topicsChanged } = broker;
+    if (this.#topics.broker === broker && this.#topics.changed === topicsChanged) return;
+    this.#topics = { broker, changed: topicsChanged };
+    this.#shared.topicsState += 1;
+  }
+
+  /** Adds the HTTP threads' counters of a route to those of the main thread. */
+  countsOf(own: RouteCounts): RouteCounts {
+    const others = this.#threads.flatMap(
+      ({ number }) => this.#shared.countsOf(number, own.method, own.route) ?? [],
+    );
+    return others.length === 0 ? own : own.plus(others);
+  }
+
+  /** Disables the idle timeout of the connection of a request. Returns false when no HTTP thread has received the request. */
+  keepOpen(request: Request): boolean {
+    return this.#threads.some(({ requests }) => requests.keepOpen(request));
+  }
+
+  #showTokens({ holders: tokens, limiterStates: limiters, oidc }: Authority): void {
+    if (this.#threads.length === 0) return;
+    if (oidc !== undefined && oidc.keys !== this.#keys) {
+      this.#keys = oidc.keys;
+      for (const thread of this.#threads) thread.post({ kind: "keys", keys: oidc.keys });
+    }
+    if (tokens === this.#tokens) return;
+    this.#tokens = tokens;
+    for (const thread of this.#threads) thread.post({ kind: "tokens", tokens, limiters });
+  }
+
+  #showHooks(hooks: readonly Hook[]): void {
+    if (hooks === this.#hooks || this.#threads.length === 0) return;
+    this.#hooks = hooks;
+    for (const thread of this.#threads) thread.post({ kind: "hooks", hooks });
+  }
+
+  /** Starts a second server with the new certificate on every HTTP thread. Resolves when all of them listen. */
+  async renewTls(tls: ServedTls): Promise<void> {
+    const place = { port: this.#port, isShared: true, tls };
+    await Promise.all(this.#threads.map((thread) => thread.listen(place)));
+  }
+
+  /** Rolls back a certificate renewal on all HTTP threads. */
+  keepFormer(): void {
+    for (const thread of this.#threads) thread.post({ kind: "keepFormer" });
+  }
+
+  endWrites(): void {
+    for (const thread of this.#threads) thread.post({ kind: "endWrites" });
+  }
+
+  /**
+   * Makes the HTTP threads stop accepting connections. Resolves when all requests in flight are answered. If `isForced`,
+   * terminates the threads without waiting for the requests.
+   */
+  async stop(isForced: boolean): Promise<void> {
+    await Promise.all(this.#threads.map((thread) => thread.stop(isForced)));
+  }
+}

@@ -1,0 +1,238 @@
+// The common part of write routes with a request body: checks the token, reserves memory for the body, and allocates a
+// slot in the table of waiting writes. Each route's handler then processes the body.
+// This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of the reply.
+
+import { limits } from "../../base/config/mod.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { type Grant, scopeOfGrant, tooLarge } from "../serving/mod.ts";
+import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
+import {
+  askForBody,
+  bodyCutOff,
+  declaredLength,
+  readPieces,
+  unpackBody,
+} from "./body/read-body.ts";
+import { afterBody } from "./body/read-on.ts";
+import {
+  accessRefusal,
+  failed,
+  type Params,
+  type Route,
+  type RouteDoc,
+  revealsState,
+  verifying,
+} from "./route.ts";
+import type { WriteServices } from "./services.ts";
+import type { RouteStats } from "./stats.ts";
+
+/** An HTTP write request with its complete body. */
+export interface WriteCall {
+  readonly request: Request;
+  readonly params: Params;
+  readonly body: Uint8Array;
+  /** The permissions of the request's token; undefined only before the request is admitted. */
+  readonly grant: Grant | undefined;
+  /** Runs the route's handler on this request again, after the handler had to wait for another operation. */
+  readonly again: () => void;
+}
+
+/** The route-specific part of handling a write request. */
+export interface WriteHandler {
+  readonly bodyBytesMax: number;
+  /** The limit in its place, if that depends on the path. */
+  bodyBytesMaxOf?(params: Params): number;
+  /** The name for the request body in the error message that says that the body is too large. */
+  readonly bodyName: string;
+  /** Set if the body is a text file, which is decompressed also without `Content-Encoding`. */
+  readonly isForFiles?: boolean;
+  /**
+   * Submits a write request to the broker. Returns undefined if the broker accepted the write and will report its outcome.
+   * Returns `later` if the handler will itself answer the request, or retry it by calling `again`.
+   */
+  take(slot: number, call: WriteCall): Refusal | "later" | undefined;
+}
+
+/** Creates a write route from its OpenAPI description and its handler. */
+export function writeRoute(services: WriteServices, doc: RouteDoc, handler: WriteHandler): Route {
+  const writes = new Writes(services, doc, handler);
+  return { ...doc, serve: (request, params) => writes.serve(request, params) };
+}
+
+/** Handles the requests of one write route. */
+class Writes {
+  readonly #services: WriteServices;
+  readonly #doc: RouteDoc;
+  readonly #stats: RouteStats;
+  readonly #handler: WriteHandler;
+
+  constructor(services: WriteServices, doc: RouteDoc, handler: WriteHandler) {
+    this.#services = services;
+    this.#doc = doc;
+    this.#stats = services.stats.route(doc.method, doc.path);
+    this.#handler = handler;
+  }
+
+  serve(request: Request, params: Params): Response | Promise<Response> {
+    const { admission, authority, broker, waiters } = this.#services;
+    const { bodyName } = this.#handler;
+    const bodyBytesMax = this.#bodyBytesMax(params);
+    const startedNs = this.#stats.begin();
+    const headers = request.headers;
+    const grant = authority.grant(headers.get("authorization"));
+    if (grant === undefined) return this.#logIn(request, params, startedNs);
+    const refusal = accessRefusal(this.#doc, grant, params) ?? broker.writeGate();
+    if (refusal !== undefined) return this.#refuse(refusal, request, startedNs);
+
+    const length = declaredLength(headers.get("content-length"));
+    if (length > bodyBytesMax)
+      return this.#refuse(tooLarge(bodyName, length, bodyBytesMax), request, startedNs);
+    const encoding = headers.get("content-encoding");
+    const packing = encoding === null ? undefined : packingOf(encoding);
+    if (packing?.ok === false) return this.#refuse(packing.error, request, startedNs);
+    // The size of a compressed request body is known only after decompression.
+    const declared = packing?.value === undefined ? length : -1;
+    const account = admission.of(scopeOfGrant(grant));
+    const crowded = waiters.refusalOf(account.scope);
+    if (crowded !== undefined) return this.#refuse(crowded, request, startedNs);
+    const reserved = Math.max(declared, 0);
+    if (!account.reserve(reserved)) return this.#refuse(account.overloaded(), request, startedNs);
+    askForBody(this.#services, request);
+    const slot = waiters.open(
+      request,
+      this.#stats,
+      startedNs,
+      account,
+      reserved,
+      limits.BODY_DEADLINE_MS,
+    );
+    const reply = waiters.reply(slot);
+    const gone = (error: unknown): void => this.#gone(slot, error);
+    if (declared < 0) this.#readUndeclared(slot, request, params, grant, packing?.value);
+    else request.bytes().then((body) => this.#arrived(slot, request, params, grant, body), gone);
+    return reply;
+  }
+
+  /** Refuses a request whose token is not known, unless it turns out to be a valid one of OpenID Connect. */
+  #logIn(request: Request, params: Params, startedNs: number): Response | Promise<Response> {
+    const login = verifying(this.#services, request);
+    if (login === undefined) return this.#refuse(refuse("unauthorized"), request, startedNs);
+    return login.then((verified) =>
+      verified.ok ? this.serve(request, params) : this.#refuse(verified.error, request, startedNs),
+    );
+  }
+
+  #refuse(refusal: Refusal, request: Request, startedNs: number): Response | Promise<Response> {
+    const forwarded = this.#services.forwarder?.send(refusal, request, true);
+    if (forwarded !== undefined) {
+      return forwarded.then((answer) => {
+        this.#stats.count(answer.status, startedNs);
+        return answer;
+      });
+    }
+    const reply = this.#services.errors.reply(refusal, request);
+    this.#stats.count(reply.status, startedNs);
+    // An overloaded node refuses the request without reading the rest of its body.
+    return refusal.code === "overloaded" ? reply : afterBody(this.#services.alarms, request, reply);
+  }
+
+  #bodyBytesMax(params: Params): number {
+    return this.#handler.bodyBytesMaxOf?.(params) ?? this.#handler.bodyBytesMax;
+  }
+
+  #readUndeclared(
+    slot: number,
+    request: Request,
+    params: Params,
+    grant: Grant | undefined,
+    packing: Packing | undefined,
+  ): void {
+    const { waiters } = this.#services;
+    readPieces(request, waiters.accountOf(slot), this.#bodyBytesMax(params), packing).then(
+      (held) => {
+        if (!held.ok) {
+          waiters.refuse(slot, held.error);
+          return;
+        }
+        waiters.hold(slot, held.value.reserved);
+        this.#arrived(slot, request, params, grant, held.value.bytes);
+      },
+      (error: unknown) => this.#gone(slot, error),
+    );
+  }
+
+  #arrived(
+    slot: number,
+    request: Request,
+    params: Params,
+    grant: Grant | undefined,
+    body: Uint8Array,
+  ): void {
+    const { waiters } = this.#services;
+    const packing = this.#handler.isForFiles === true ? packingIn(body) : undefined;
+    if (packing === undefined) {
+      this.#take(slot, request, params, grant, body);
+      return;
+    }
+    unpackBody(body, waiters.accountOf(slot), this.#handler.bodyBytesMax, packing).then(
+      (held) => {
+        if (held.ok) waiters.hold(slot, held.value.reserved);
+        if (held.ok) this.#take(slot, request, params, grant, held.value.bytes);
+        else waiters.refuse(slot, held.error);
+      },
+      (error: unknown) => waiters.refuse(slot, failed(this.#services, this.#stats.route, error)),
+    );
+  }
+
+  /** Handles a client that disconnected before it had sent the whole request body. No reply is possible. */
+  #gone(slot: number, error: unknown): void {
+    this.#services.logger.debug("body_not_received", { error: String(error) });
+    this.#services.waiters.refuse(slot, bodyCutOff());
+  }
+
+  /**
+   * Handles a write request whose body has arrived, without yielding to the event loop.
+   * @param isSettled This node is known to have applied everything that was committed when the request arrived.
+   */
+  #take(
+    slot: number,
+    request: Request,
+    params: Params,
+    grant: Grant | undefined,
+    body: Uint8Array,
+    isSettled = false,
+  ): void {
+    const { broker, waiters } = this.#services;
+    try {
+      // If reading the body took too long, the client has already been answered, and nothing may be stored.
+      // Check again whether this node accepts writes: the leader may have changed, and a node that lags does not know all
+      // topics.
+      const gate = waiters.isWaiting(slot) ? broker.writeGate() : refuse("timeout");
+      const again = (): void => this.#take(slot, request, params, grant, body);
+      const refusal = gate ?? this.#handler.take(slot, { request, params, body, grant, again });
+      if (refusal === "later") return;
+      if (refusal === undefined) waiters.copied(slot);
+      else if (revealsState(refusal) && !isSettled)
+        this.#settle(slot, () => this.#take(slot, request, params, grant, body, true));
+      else waiters.refuse(slot, refusal);
+    } catch (error) {
+      waiters.refuse(slot, failed(this.#services, this.#stats.route, error));
+    }
+  }
+
+  /**
+   * Handles a write whose topic or partition seems to be missing. A node that lags or is no longer the leader must not
+   * report that, so it confirms its leadership and looks again.
+   */
+  #settle(slot: number, again: () => void): void {
+    const { broker, config, waiters } = this.#services;
+    waiters.suspend(slot);
+    broker.readBarrier(config.writeTimeoutMs).then(
+      (settled) => {
+        if (settled.ok) again();
+        else waiters.refuse(slot, settled.error);
+      },
+      (error: unknown) => waiters.refuse(slot, failed(this.#services, this.#stats.route, error)),
+    );
+  }
+}

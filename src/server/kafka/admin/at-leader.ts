@@ -1,0 +1,173 @@
+// Makes a request that only the leader can carry out work at every node. A follower passes it on with the rights of its client.
+// While no node leads, or the leader changes, the request is repeated until its time is over, as Kafka's brokers do.
+
+import { FEATURE } from "../../../base/model/features.ts";
+import type { RelayedRequest } from "../../../base/model/relayed.ts";
+import { NO_TOPICS } from "../../../base/model/scopes.ts";
+import { Grant, type ServingParts, tokenRights } from "../../serving/mod.ts";
+import type { Api, Call, ConnectionCall } from "../api.ts";
+import { CODE } from "../codes.ts";
+import { Pace } from "../steps.ts";
+import type { Field, Form, Given } from "../wire/fields.ts";
+import { ITEMS_MAX, WireReader } from "../wire/reader.ts";
+import { WireWriter } from "../wire/writer.ts";
+
+/** Milliseconds between two attempts. */
+const AGAIN_MS = 50;
+/** Longest search for a leader, whatever the request's timeout: a node that was removed never finds one. */
+const SEARCH_MS_MAX = 60_000;
+/** Most characters of base64 in a request and in a reply. They must fit into one message between nodes. */
+const REQUEST_LENGTH_MAX = 4_194_304;
+const REPLY_LENGTH_MAX = 50_331_648;
+
+/** A request that only the leader can carry out. Elsewhere, its handler changes nothing and refuses. */
+interface LeaderApi<Request, Reply> extends Api<Request, Reply> {
+  /** Whether it refuses with the errors of a coordinator, instead of `notController`. */
+  readonly isCoordinated?: boolean;
+  handle(request: Request, call: Call): NoInfer<Promise<Given<Reply>>>;
+  /** The parts of a reply that have an error. They must be the reply's own objects. */
+  verdictsOf(reply: NoInfer<Given<Reply>>): readonly { error?: number | undefined }[] | undefined;
+}
+
+type Role = { readonly level: number; readonly refusals: readonly number[] };
+const CONTROLLER: Role = { level: FEATURE.kafkaRelay, refusals: [CODE.notController] };
+const COORDINATOR: Role = {
+  level: FEATURE.coordinatorRelay,
+  refusals: [CODE.notCoordinator, CODE.coordinatorLoading],
+};
+
+const BY_KEY = new Map<number, LeaderApi<unknown, unknown>>();
+
+/** Declares a request that works at every node, although only the leader can carry it out. */
+export function atLeader<Request, Reply>(
+  declared: LeaderApi<Request, Reply>,
+): Omit<Api<Request, Reply>, "handle"> & {
+  handle(request: Request, call: ConnectionCall): Promise<Given<Reply>>;
+} {
+  BY_KEY.set(declared.key, declared as LeaderApi<unknown, unknown>);
+  return { ...declared, handle: (request, call) => carryOut(declared, request, call) };
+}
+
+/** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request. */
+export async function serveRelayed(
+  serving: ServingParts,
+  { key, version, body, rights, access, topics }: RelayedRequest,
+): Promise<string | undefined> {
+  const declared = BY_KEY.get(key);
+  if (declared === undefined || version > declared.versions[1]) return undefined;
+  const call: Call = {
+    version,
+    serving,
+    get broker() {
+      return serving.broker;
+    },
+    grant: new Grant(rights ?? tokenRights(access, topics)),
+    clientId: "",
+    clientHost: "",
+    connectedMs: performance.now(),
+    signal: new AbortController().signal,
+  };
+  const form = formOf(declared, version);
+  const reply = await declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
+  const encoded = encode(declared.reply, form, reply);
+  return encoded.length <= REPLY_LENGTH_MAX ? encoded : undefined;
+}
+
+async function carryOut<Request, Reply>(
+  declared: LeaderApi<Request, Reply>,
+  given: Request,
+  call: ConnectionCall,
+): Promise<Given<Reply>> {
+  const { config, lifecycle, longPolls } = call.serving;
+  const form = formOf(declared, call.version);
+  // Ids are views of the connection's input, so each attempt takes them from a copy.
+  const pace = new Pace();
+  const body = encode(declared.request, form, given as Given<Request>);
+  if (pace.isOver(Infinity)) await pace.rest();
+  const here = (): Promise<Given<Reply>> =>
+    declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
+  const { level, refusals } = declared.isCoordinated ? COORDINATOR : CONTROLLER;
+  if (call.broker.featureLevel < level || body.length > REQUEST_LENGTH_MAX) return here();
+  const { timeoutMs = 0 } = given as { readonly timeoutMs?: number };
+  const waitMs = timeoutMs > 0 ? Math.min(timeoutMs, SEARCH_MS_MAX) : config.writeTimeoutMs;
+  const untilMs = performance.now() + waitMs;
+  const leftMs = (): number => untilMs - performance.now();
+  const there = async (): Promise<Given<Reply> | undefined> => {
+    const reply = await askLeader(call, declared.key, body, leftMs());
+    return reply === undefined ? reply : (decode(declared.reply, form, reply) as Given<Reply>);
+  };
+  let reply: Given<Reply> | undefined;
+  do {
+    reply = await (call.broker.leaderGate() === undefined ? here() : there());
+    const errors = (reply && declared.verdictsOf(reply))?.map(({ error }) => error ?? CODE.none);
+    // A request that is done in part is not repeated: that would report the done part as an error.
+    const isRefused =
+      errors?.some((error) => refusals.includes(error)) && !errors.includes(CODE.none);
+    if (reply !== undefined && !isRefused) return reply;
+    // A re-sync has begun. The client finds the coordinator sooner by itself.
+    if (declared.isCoordinated && call.broker.featureLevel < level) break;
+    if (!(await longPolls.wait(call.grant.scope, call.signal, AGAIN_MS, () => () => undefined)).ok)
+      break;
+  } while (leftMs() > 0 && !call.signal.aborted && !lifecycle.isStopping);
+  reply ??= await here();
+  if (leftMs() > 0) return reply;
+  for (const verdict of declared.verdictsOf(reply) ?? [])
+    if (verdict.error === CODE.notController)
+      Object.assign(verdict, { error: CODE.requestTimedOut, message: NO_ANSWER });
+  return reply;
+}
+
+const NO_ANSWER = "No leader has answered in time: a change may still be stored later";
+
+/** A leader of version 0.4.0 knows one access per request. It gets only requests that need `admin`, or no right on a topic. */
+function asOneAccess(grant: Grant): Pick<RelayedRequest, "access" | "topics"> {
+  if (!grant.allows("full")) return { access: "read", topics: [NO_TOPICS] };
+  return { access: "full", topics: grant.mayAll("full") ? undefined : grant.patternsOf("full") };
+}
+
+/** Resolves to the leader's reply; undefined if none has come. */
+async function askLeader(
+  call: ConnectionCall,
+  key: number,
+  body: string,
+  waitMs: number,
+): Promise<string | undefined> {
+  const { broker, grant, version } = call;
+  let isOver = false;
+  let reply: string | undefined;
+  let isSent = false;
+  await call.serving.longPolls.wait(call.grant.scope, call.signal, Math.max(1, waitMs), (wake) => {
+    const request = { key, version, body, rights: grant.rights, ...asOneAccess(grant) };
+    const cancel = broker.relay.ask(request, (answer) => {
+      reply = answer;
+      wake();
+    });
+    isSent = cancel !== undefined;
+    if (!isSent) queueMicrotask(wake);
+    // A re-sync replaces the broker, whose successor knows nothing of the request.
+    call.serving.alarms.everyTick(() => {
+      if (!isOver && call.broker !== broker) wake();
+      return !isOver;
+    });
+    return () => cancel?.();
+  });
+  isOver = true;
+  if (isSent) call.stats.countRelayed(reply !== undefined);
+  return reply;
+}
+
+const formOf = ({ flexibleFrom }: Pick<Api, "flexibleFrom">, version: number): Form => ({
+  version,
+  isFlexible: version >= (flexibleFrom ?? Infinity),
+});
+
+function encode<T>(field: Field<T>, form: Form, value: Given<T>): string {
+  const writer = new WireWriter();
+  field.encoder(form)(writer, value);
+  return writer.written().toString("base64");
+}
+
+function decode<T>(field: Field<T>, form: Form, text: string, itemsMax = Infinity): T {
+  const bytes = Buffer.from(text, "base64");
+  return field.decoder(form)(new WireReader().reset(bytes, 0, bytes.length, itemsMax));
+}

@@ -1,0 +1,264 @@
+// Metadata and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
+
+import type { Need } from "../../base/model/rights.ts";
+import type { KafkaBrokers, TopicView } from "../../engine/broker/mod.ts";
+import { isKafkasOwn, isName } from "../../engine/topics/mod.ts";
+import { api, type ConnectionCall, mayUse } from "./api.ts";
+import { CODE, codeOf } from "./codes.ts";
+import { leaderEpochOf } from "./epochs.ts";
+import { catchUp } from "./locate.ts";
+import { Pace } from "./steps.ts";
+import { isListed, listedTopic, topicFinder, topicIdOf } from "./topics.ts";
+import {
+  bool,
+  type Given,
+  int8,
+  int16,
+  int32,
+  list,
+  listOf,
+  nullable,
+  since,
+  string,
+  struct,
+  until,
+  uuid,
+  type ValueOf,
+  withDefault,
+} from "./wire/fields.ts";
+
+/** The permitted operations, for a client that has not asked for them. */
+const operations = withDefault(-(2 ** 31), int32);
+/** Kafka's numbers of operations. A reply has a bit for each that is permitted. */
+const OPERATION = {
+  read: 3,
+  write: 4,
+  create: 5,
+  delete: 6,
+  alter: 7,
+  describe: 8,
+  clusterAction: 9,
+  describeConfigs: 10,
+  alterConfigs: 11,
+  idempotentWrite: 12,
+} as const;
+type Operations = readonly (readonly [Need, readonly (keyof typeof OPERATION)[]])[];
+const ON_TOPICS: Operations = [
+  ["any", ["describe"]],
+  ["read", ["read", "describeConfigs"]],
+  ["produce", ["write"]],
+  ["write", ["create"]],
+  ["full", ["delete", "alter", "alterConfigs"]],
+];
+const ON_CLUSTER: Operations = [
+  ["any", ["describe", "describeConfigs"]],
+  ["produce", ["idempotentWrite"]],
+  ["full", ["create", "alter", "clusterAction", "alterConfigs"]],
+];
+
+const bitsOf = (operations: Operations, has: (need: Need) => boolean): number =>
+  operations
+    .flatMap(([need, names]) => (has(need) ? names : []))
+    .reduce((bits, name) => bits | (1 << OPERATION[name]), 0);
+
+const onCluster = ({ grant }: ConnectionCall): number =>
+  bitsOf(ON_CLUSTER, (need) => grant.allows(need));
+
+const REQUEST = struct({
+  topics: nullable(listOf({ id: since(10, uuid), name: nullable(string) })),
+  mayCreate: since(4, withDefault(true, bool)),
+  wantsClusterOperations: since(8, until(10, bool)),
+  wantsTopicOperations: since(8, bool),
+});
+
+const TOPIC = struct({
+  error: int16,
+  name: nullable(string),
+  id: since(10, uuid),
+  isInternal: since(1, bool),
+  partitions: listOf({
+    error: int16,
+    index: int32,
+    leaderId: int32,
+    leaderEpoch: since(7, withDefault(-1, int32)),
+    replicas: list(int32),
+    inSync: list(int32),
+    offline: since(5, list(int32)),
+  }),
+  operations: since(8, operations),
+});
+
+type Request = ValueOf<typeof REQUEST>;
+type TopicReply = Given<ValueOf<typeof TOPIC>>;
+
+/** Most topics that one request creates. A client asks again for the others. */
+const CREATED_MAX = 1000;
+/** Longest wait in milliseconds of a follower for the topics that it has asked the leader to create. */
+const LEADER_CREATES_MS = 500;
+
+/** Creates the missing topics of a request, if it may. Returns the errors of those that it has tried. */
+async function createMissing(
+  call: ConnectionCall,
+  { topics, mayCreate }: Request,
+): Promise<ReadonlyMap<string, number>> {
+  const { config, deadlines, longPolls } = call.serving;
+  if (!mayCreate || !config.createsTopics) return new Map();
+  const errors = new Map<string, number>();
+  await new Pace().map(topics ?? [], ({ name }) => {
+    const isWanted =
+      name !== null && isName(name) && !isKafkasOwn(name) && call.grant.may("write", name);
+    if (isWanted && call.broker.topic(name) === undefined)
+      errors.set(name, CODE.leaderNotAvailable);
+  });
+  if (errors.size === 0) return errors;
+  const wanted = [...errors.keys().take(CREATED_MAX)];
+  const creating = call.broker.wantedTopics.create(wanted, config.kafka?.partitions ?? 1);
+  if (creating === undefined) {
+    const last = wanted.at(-1) ?? "";
+    await longPolls.wait(call.grant.scope, call.signal, LEADER_CREATES_MS, (wake) =>
+      call.broker.onTopic(last, wake),
+    );
+    return errors;
+  }
+  const made = await deadlines.bound(creating);
+  for (const [i, outcome] of made.ok ? made.value.entries() : [])
+    if (!outcome.ok) errors.set(wanted[i] ?? "", codeOf(outcome.error));
+  return errors;
+}
+
+/** Clients ask every listed broker for its groups, and wait for one that is down. */
+function liveBrokers({ broker, listener }: ConnectionCall): KafkaBrokers {
+  const { brokers, leaderId } = broker.kafkaBrokers(listener);
+  return { brokers: brokers.filter(({ state }) => state !== "down"), leaderId };
+}
+
+async function topicsOf(
+  call: ConnectionCall,
+  request: Request,
+  notCreated: ReadonlyMap<string, number>,
+): Promise<TopicReply[]> {
+  const { broker, grant, version } = call;
+  const { brokers, leaderId } = broker.kafkaBrokers(call.listener);
+  const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
+  const leaderEpoch = leaderEpochOf(broker);
+  // Tools take the first replica for the preferred leader.
+  const ranked = brokers.toSorted((a, b) => Number(b.id === leaderId) - Number(a.id === leaderId));
+  const placesOf = (count: number) => {
+    const own = ranked.slice(0, count);
+    return {
+      replicas: own.map(({ id }) => id),
+      inSync: own.flatMap(({ id, state }) => (state === "inSync" ? id : [])),
+      offline: own.flatMap(({ id, state }) => (state === "down" ? id : [])),
+    };
+  };
+  // All topics with the same number of replicas share these, so that a reply with many partitions takes no objects of its own.
+  const shared: NonNullable<TopicReply["partitions"]>[number][][] = [];
+  const shown = (topic: TopicView): TopicReply => {
+    const count = Math.min(brokers.length, broker.topicSettings(topic.id).replicas);
+    const partitions = shared[count] ?? [];
+    shared[count] = partitions;
+    for (let index = partitions.length; index < topic.partitions; index++)
+      partitions.push({ error, index, leaderId, leaderEpoch, ...placesOf(count) });
+    const id = version >= 10 ? topicIdOf(broker, topic.id) : undefined;
+    return {
+      name: topic.name,
+      id,
+      partitions: partitions.slice(0, topic.partitions),
+      operations: request.wantsTopicOperations
+        ? bitsOf(ON_TOPICS, (need) => grant.may(need, topic.name))
+        : undefined,
+    };
+  };
+  const asked = request.topics;
+  if (asked === null || (version === 0 && asked.length === 0))
+    return [...broker.topics()]
+      .filter((one) => isListed(one) && grant.may("any", one.name))
+      .map(shown);
+
+  const withId = topicFinder(broker);
+  const seen = new Set<string>();
+  const replies = await new Pace().map(asked, ({ id, name: given }): TopicReply[] => {
+    const isById = given === null || (given === "" && id.some((byte) => byte !== 0));
+    const found = isById ? withId(id) : listedTopic(broker, given);
+    const name = isById ? found?.name : given;
+    if (name === undefined || (isById && !grant.may("any", name)))
+      return [{ error: CODE.unknownTopicId, id, name: version >= 12 ? null : "" }];
+    // A topic is described once, or a short request could ask for a huge reply.
+    if (seen.has(name)) return [];
+    seen.add(name);
+    if (!isName(name)) return [{ name, error: CODE.invalidTopic }];
+    if (!mayUse(call, "any", name)) return [{ name, error: CODE.topicAuthorizationFailed }];
+    if (found !== undefined) return [shown(found)];
+    return [{ name, error: notCreated.get(name) ?? CODE.unknownTopicOrPartition }];
+  });
+  return replies.flat();
+}
+
+/** Describes nodes and topics. Any node answers, with what was committed before the request if it can learn that. */
+export const METADATA = api({
+  name: "Metadata",
+  key: 3,
+  versions: [0, 12],
+  flexibleFrom: 9,
+  request: REQUEST,
+  reply: struct({
+    throttleMs: since(3, int32),
+    brokers: listOf({ id: int32, host: string, port: int32, rack: since(1, nullable(string)) }),
+    clusterId: since(2, nullable(string)),
+    controllerId: since(1, int32),
+    topics: list(TOPIC),
+    operations: since(8, until(10, operations)),
+  }),
+  handle: async (request, call: ConnectionCall) => {
+    const isCurrent = await catchUp(call);
+    // A node that may be behind must not say that a topic is gone.
+    const notCreated = isCurrent
+      ? await createMissing(call, request)
+      : new Map(request.topics?.map(({ name }) => [name ?? "", CODE.leaderNotAvailable]));
+    const { brokers, leaderId } = liveBrokers(call);
+    return {
+      brokers,
+      clusterId: call.broker.logId,
+      controllerId: leaderId,
+      topics: await topicsOf(call, request, notCreated),
+      operations: request.wantsClusterOperations ? onCluster(call) : undefined,
+    };
+  },
+});
+
+/** Describes the nodes. One that is down counts as fenced. */
+export const DESCRIBE_CLUSTER = api({
+  name: "DescribeCluster",
+  key: 60,
+  versions: [0, 2],
+  flexibleFrom: 0,
+  request: struct({
+    wantsOperations: bool,
+    endpointType: since(1, int8),
+    wantsFenced: since(2, bool),
+  }),
+  reply: struct({
+    throttleMs: int32,
+    error: int16,
+    message: nullable(string),
+    endpointType: since(1, withDefault(1, int8)),
+    clusterId: string,
+    controllerId: int32,
+    brokers: listOf({
+      id: int32,
+      host: string,
+      port: int32,
+      rack: nullable(string),
+      isFenced: since(2, bool),
+    }),
+    operations,
+  }),
+  handle: ({ wantsOperations, wantsFenced }, call: ConnectionCall) => {
+    const { brokers: all, leaderId } = wantsFenced
+      ? call.broker.kafkaBrokers(call.listener)
+      : liveBrokers(call);
+    const brokers = all.map((one) => ({ ...one, isFenced: one.state === "down" }));
+    const bits = wantsOperations ? onCluster(call) : undefined;
+    return { clusterId: call.broker.logId, controllerId: leaderId, brokers, operations: bits };
+  },
+});

@@ -1,0 +1,283 @@
+// Joins this node's figures with the reports of the other nodes. What concerns the whole cluster comes from the leader; each node
+// works it out too, so that it is ready to lead and has something to show without a leader.
+
+import type {
+  ClusterView,
+  MemberView,
+  Problem,
+  Resources,
+  Vitals,
+} from "../../base/model/vitals.ts";
+import { type Broker, Survey } from "../../engine/broker/mod.ts";
+import type { Hooks, Traffic } from "../serving/mod.ts";
+import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
+import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
+import { problemsOfHooks } from "./hook-problems.ts";
+import { problemsOfListeners } from "./listener-problems.ts";
+import {
+  problem,
+  problemsOfClock,
+  problemsOfDuplicates,
+  problemsOfIssuer,
+  problemsOfMembers,
+  problemsOfNode,
+  problemsOfShares,
+  worstFirst,
+} from "./problems.ts";
+import { Rounds } from "./rounds.ts";
+
+/** Milliseconds between two reports: after each round, but at least this often. */
+const REPORT_MS_MAX = 1500;
+/** A report counts for this long. A node that is silent for longer is down. */
+const SILENT_MS_MAX = 5000;
+/** A member is behind if it lacks entries that were committed so many reports ago. */
+const BEHIND_REPORTS = 5;
+/** The percentiles of latency cover the time of so many reports: one step of the history. */
+const LATENCY_REPORTS = 5;
+/** The most topics whose rates a report has. */
+const RATES_MAX = 500;
+
+/** What the monitor reads. */
+interface MonitorSources {
+  /** Undefined while the node has no log. */
+  readonly broker: () => Broker | undefined;
+  readonly traffic: Traffic;
+  readonly hooks?: Hooks;
+  readonly issuer?: { readonly trouble: string | undefined } | undefined;
+  readonly bucket?: BucketFacts | undefined;
+  readonly resources: () => Omit<Resources, "diskFreeBytes">;
+}
+
+/** Records per second in the whole cluster. */
+interface Rates {
+  readonly writes: number;
+  readonly reads: number;
+}
+
+/** The monitor of one node. */
+export class Monitor {
+  readonly history = new History();
+  readonly #sources: MonitorSources;
+  #survey: Survey | undefined;
+  /** Undefined while the node is not ready: a replay of the log would look like a flood of writes. */
+  #rounds: Rounds | undefined;
+  /** The latest report of each member, this node included. */
+  readonly #reports = new Map<string, { readonly vitals: Vitals; readonly atMs: number }>();
+  #peerRates = new Map<number, Rates>();
+  #ownView: ClusterView | undefined;
+  /** The counts of the latency histogram at the last reports, oldest first. */
+  #latencyCounts: readonly Float64Array[] = [];
+  #commitIndexes: readonly number[] = [];
+  #nowMs = 0;
+  #reportedMs = -Infinity;
+  #step = 0;
+
+  constructor(sources: MonitorSources) {
+    this.#sources = sources;
+  }
+
+  /** Does a bounded step of work. Call it many times a second. */
+  tick(nowMs: number, wallMs: number): void {
+    this.#nowMs = nowMs;
+    const broker = this.#sources.broker();
+    if (broker !== this.#survey?.broker) {
+      this.#survey = broker && new Survey(broker);
+      this.#rounds = undefined;
+      this.#latencyCounts = [];
+    }
+    const survey = this.#survey;
+    survey?.hear((vitals, nodeId) => this.#reports.set(nodeId, { vitals, atMs: nowMs }));
+    const { ready = false, hasLeader = false } = broker?.status() ?? {};
+    if (survey !== undefined && ready) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
+    else this.#rounds = undefined;
+    const isNew = this.#rounds?.tick(nowMs, hasLeader) === true;
+    if (survey !== undefined && (isNew || nowMs - this.#reportedMs >= REPORT_MS_MAX))
+      this.#report(survey, wallMs);
+    broker?.noteMembers(this.#view?.members ?? []);
+    const step = Math.floor(wallMs / HISTORY_STEP_MS);
+    if (step !== this.#step) this.#addPoint(step * HISTORY_STEP_MS);
+    this.#step = step;
+  }
+
+  /** The figures of the cluster; undefined while the node has no log. */
+  get cluster(): (ClusterView & { readonly readsPerSecond: number }) | undefined {
+    const view = this.#view;
+    const reads = this.#allFresh().reduce((sum, { readsPerSecond }) => sum + readsPerSecond, 0);
+    return view && { ...view, readsPerSecond: rounded(reads) };
+  }
+
+  get #view(): ClusterView | undefined {
+    const survey = this.#survey;
+    return survey && (this.#fresh(survey.leaderId ?? "")?.cluster ?? this.#ownView);
+  }
+
+  /** All problems, critical ones first. */
+  problems(): readonly Problem[] {
+    const {
+      hasLeader = false,
+      ready = false,
+      reason = "waiting_for_peers",
+    } = this.#survey?.broker.status() ?? {};
+    const why = reason.replaceAll("_", " ");
+    return worstFirst([
+      ...(hasLeader
+        ? []
+        : [problem("no_leader", {}, "This node knows no leader, so writes fail.")]),
+      ...(ready ? [] : [problem("node_not_ready", {}, `This node is not ready: ${why}.`)]),
+      ...problemsOfMembers(this.cluster?.members ?? []),
+      ...this.#allFresh().flatMap(({ problems }) => problems),
+      ...(this.cluster?.problems ?? []),
+    ]);
+  }
+
+  /** The disk, the memory and the certificates of a member; undefined if it has not reported lately. */
+  resourcesOf(nodeId: string): Resources | undefined {
+    return this.#fresh(nodeId)?.resources;
+  }
+
+  /** A topic's records per second in the whole cluster. */
+  ratesOf(topicId: number): Rates {
+    const [own, others] = [this.#rounds?.topics.get(topicId), this.#peerRates.get(topicId)];
+    return {
+      writes: rounded((own?.writes ?? 0) + (others?.writes ?? 0)),
+      reads: rounded((own?.reads ?? 0) + (others?.reads ?? 0)),
+    };
+  }
+
+  /** Yields all topics with their rates, and the bytes of their records in the log. */
+  *topics(): Iterable<Rates & { readonly topic: string; readonly bytes: number }> {
+    for (const [id, { topic, bytes }] of this.#rounds?.topics ?? []) {
+      const { writes, reads } = this.ratesOf(id);
+      yield { topic, bytes, writes, reads };
+    }
+  }
+
+  #fresh(nodeId: string): Vitals | undefined {
+    const report = this.#reports.get(nodeId);
+    return report && this.#nowMs - report.atMs < SILENT_MS_MAX ? report.vitals : undefined;
+  }
+
+  #allFresh(): readonly Vitals[] {
+    return [...this.#reports.keys()].sort().flatMap((nodeId) => this.#fresh(nodeId) ?? []);
+  }
+
+  #report(survey: Survey, wallMs: number): void {
+    const atMs = this.#nowMs;
+    this.#reportedMs = atMs;
+    const {
+      nodeId: node,
+      isLeading,
+      freeBytes,
+      reserveBytes,
+      reclaimableBytes,
+      lackingBytes,
+      damagedFiles,
+      hasTooManyKeys,
+    } = survey.own;
+    const {
+      writes = 0,
+      reads = 0,
+      lag = 0,
+      readyJobs = 0,
+      problems = [],
+    } = this.#rounds?.totals ?? {};
+    const members = this.#membersOf(survey);
+    const { latencyMs } = survey.own;
+    const latency = latencySince(latencyMs, this.#latencyCounts[0]);
+    this.#latencyCounts = [...this.#latencyCounts, latencyMs.counts.slice()].slice(
+      -LATENCY_REPORTS,
+    );
+    this.#ownView = {
+      writesPerSecond: rounded(writes),
+      latency,
+      lag,
+      readyJobs,
+      members,
+      problems,
+    };
+    const resources = { ...this.#sources.resources(), diskFreeBytes: freeBytes };
+    const { bucket } = this.#sources;
+    const vitals: Vitals = {
+      resources,
+      readsPerSecond: reads,
+      rates: this.#ownRates(),
+      problems: [
+        ...problemsOfNode({
+          ...resources,
+          node,
+          wallMs,
+          reserveBytes,
+          reclaimableBytes,
+          lackingBytes,
+          damagedFiles,
+          hasTooManyKeys,
+        }),
+        ...problemsOfShares(node, survey.broker.shares),
+        ...problemsOfDuplicates(node, survey.broker),
+        ...problemsOfClock(node, survey.broker),
+        ...problemsOfListeners(node, survey.broker),
+        ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
+        ...problemsOfIssuer(node, this.#sources.issuer?.trouble),
+        ...(bucket ? problemsOfBucket(node, bucket) : []),
+      ],
+      cluster: isLeading ? this.#ownView : undefined,
+    };
+    this.#reports.set(node, { vitals, atMs });
+    survey.tell(vitals);
+    this.#peerRates = new Map();
+    for (const from of this.#reports.keys()) {
+      if (from === node) continue;
+      if (!members.some(({ nodeId }) => nodeId === from)) this.#reports.delete(from);
+      for (const [id, written, read] of this.#fresh(from)?.rates ?? []) {
+        const sum = this.#peerRates.get(id) ?? { writes: 0, reads: 0 };
+        this.#peerRates.set(id, { writes: sum.writes + written, reads: sum.reads + read });
+      }
+    }
+  }
+
+  #ownRates(): Vitals["rates"] {
+    const rates: [number, number, number][] = [];
+    for (const [id, { isRocket, writes, reads }] of this.#rounds?.topics ?? [])
+      if (reads > 0 || (isRocket && writes > 0))
+        rates.push([id, isRocket ? rounded(writes) : 0, rounded(reads)]);
+    if (rates.length <= RATES_MAX) return rates;
+    const loads = Float64Array.from(rates, ([, writes, reads]) => writes + reads).sort();
+    const least = loads.at(-RATES_MAX) ?? 0;
+    const above = rates.filter(([, writes, reads]) => writes + reads > least);
+    const equal = rates.filter(([, writes, reads]) => writes + reads === least);
+    return [...above, ...equal].slice(0, RATES_MAX);
+  }
+
+  #membersOf(survey: Survey): readonly MemberView[] {
+    const { nodeId: ownId, isLeading, lastIndex, commitIndex } = survey.own;
+    this.#commitIndexes = isLeading
+      ? [...this.#commitIndexes.slice(-BEHIND_REPORTS), commitIndex]
+      : [];
+    // A new leader has not heard from all members yet.
+    const isSettled = this.#commitIndexes.length > BEHIND_REPORTS;
+    const dueIndex = isSettled ? (this.#commitIndexes[0] ?? 0) : 0;
+    return survey.broker.membership().nodes.map(({ nodeId, health }): MemberView => {
+      const { isConnected, isReady, lagEntries: unsynced, lastContactMs } = health;
+      // Entries that are not committed yet are on their way to every member, and are no lag.
+      const lagEntries = unsynced && Math.max(0, commitIndex - (lastIndex - unsynced));
+      if (nodeId === ownId) return { nodeId, state: isReady ? "ready" : "connected", lagEntries };
+      const hasFallenSilent = this.#reports.has(nodeId) && this.#fresh(nodeId) === undefined;
+      const isSilent = lastContactMs >= SILENT_MS_MAX && (isSettled || hasFallenSilent);
+      if (!isConnected || isSilent) return { nodeId, state: "down", lagEntries };
+      if (lagEntries === undefined) return { nodeId, state: "connected" };
+      return {
+        nodeId,
+        state: commitIndex - lagEntries < dueIndex ? "behind" : "ready",
+        lagEntries,
+      };
+    });
+  }
+
+  #addPoint(timeMs: number): void {
+    const view = this.#rounds && this.cluster;
+    const { writesPerSecond: writes, readsPerSecond: reads, latency, lag, readyJobs } = view ?? {};
+    this.history.add({ timeMs, writes, reads, ...latency, lag, readyJobs });
+  }
+}
+
+const rounded = (rate: number): number => Math.round(10 * rate) / 10;

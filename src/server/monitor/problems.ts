@@ -1,0 +1,187 @@
+// The kinds of problems, and those that a node finds in itself and in the members of its cluster.
+
+import { shownScope } from "../../base/model/scopes.ts";
+import { isFull, usesOf } from "../../base/model/share-usage.ts";
+import type { Shares } from "../../base/model/shares.ts";
+import type { MemberView, Problem, Resources } from "../../base/model/vitals.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
+
+/** The most problems of topics that the monitor keeps, and the most that a reply lists. */
+export const PROBLEMS_MAX = 200;
+
+/** The severity of each kind of problem, and its place in the documentation. */
+export const KINDS = {
+  no_leader: ["critical", "operating/cluster#failures-and-their-symptoms"],
+  node_down: ["critical", "operating/cluster#restart-a-failed-node"],
+  node_behind: ["warning", "operating/cluster#failures-and-their-symptoms"],
+  node_not_ready: ["critical", "operating/recovery#the-node-runs-and-is-not-ready"],
+  disk_full: ["critical", "operating/space#a-full-disk"],
+  disk_too_small: ["critical", "operating/recovery#a-node-has-no-room-to-catch-up"],
+  disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
+  memory_short: ["warning", "operating/deploy#memory"],
+  keys_over_budget: ["warning", "concepts/keys#limits"],
+  table_full: ["warning", "operating/monitoring#shared-limits"],
+  listener_missing: ["warning", "concepts/kafka#several-listeners"],
+  listener_pending: ["warning", "concepts/kafka#several-listeners"],
+  records_damaged: ["critical", "operating/recovery#the-log-is-damaged"],
+  certificate_expired: ["critical", "operating/tls#renew-expired-certificates"],
+  certificate_expiring: ["warning", "operating/tls#renew-certificates"],
+  oidc_keys_failing: ["warning", "operating/logins#keys"],
+  consumer_stopped: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
+  lag_growing: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
+  queue_stuck: ["warning", "operating/monitoring#stuck-jobs"],
+  transaction_open: ["warning", "operating/monitoring#open-transactions"],
+  duplicates_differ: ["warning", "operating/monitoring#problems"],
+  dead_letters: ["warning", "concepts/queues#redrive"],
+  queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],
+  jobs_dropped: ["warning", "concepts/queues#what-happens-when-something-fails"],
+  jobs_lost: ["critical", "concepts/queues#retention"],
+  log_clock_ahead: ["warning", "operating/cluster#clocks"],
+  schedule_refused: ["critical", "concepts/webhooks#missed-and-refused-firings"],
+  hook_refusing: ["warning", "concepts/webhooks#when-a-hook-refuses"],
+  hook_memory_short: ["warning", "concepts/webhooks#repeats"],
+  bucket_unreachable: ["critical", "operating/bucket#when-the-bucket-fails"],
+  bucket_owner_unclear: ["warning", "operating/bucket#two-clusters-one-bucket"],
+  bucket_fenced: ["critical", "operating/bucket#two-clusters-one-bucket"],
+  backup_late: ["warning", "operating/bucket#when-the-bucket-fails"],
+  backup_broken: ["critical", "operating/bucket#when-the-bucket-fails"],
+  checkpoint_late: ["warning", "operating/bucket#when-the-bucket-fails"],
+  bucket_upload_failing: ["critical", "operating/bucket#when-the-bucket-fails"],
+  bucket_upkeep_failing: ["warning", "operating/bucket#when-the-bucket-fails"],
+  bucket_credentials_failing: ["warning", "operating/bucket#when-the-bucket-fails"],
+  packs_archived: ["critical", "operating/bucket#when-the-bucket-fails"],
+  bucket_backlog: ["warning", "operating/bucket#when-the-bucket-fails"],
+  packs_missing: ["critical", "operating/bucket#what-cannot-be-undone"],
+} as const;
+
+/** What a problem is about. */
+export type Subject = Pick<Problem, "node" | "topic" | "group" | "queue" | "scope">;
+
+/** Makes a problem of a kind. */
+export function problem(code: keyof typeof KINDS, subject: Subject, message: string): Problem {
+  const [severity, docs] = KINDS[code];
+  return { code, severity, message, docs, ...subject };
+}
+
+/** Sorts critical problems first, and keeps the order otherwise. */
+export const worstFirst = (problems: readonly Problem[]): Problem[] =>
+  problems.toSorted(
+    (a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"),
+  );
+
+/** A number with its noun: 1 job, 1,200 jobs. `Intl` would load its tables into the node for this. */
+export const counted = (count: number, one: string, many = `${one}s`): string =>
+  `${String(count).replace(/\B(?=(\d{3})+$)/g, ",")} ${count === 1 ? one : many}`;
+
+/** A size in MiB or GiB. */
+export const size = (bytes: number): string =>
+  bytes < 2 ** 30 ? `${Math.round(bytes / 2 ** 20)} MiB` : `${(bytes / 2 ** 30).toFixed(1)} GiB`;
+
+/** What a node knows of itself. */
+export interface NodeFacts extends Resources {
+  readonly node: string;
+  readonly wallMs: number;
+  readonly reserveBytes: number;
+  /** The disk space that reclaiming is about to free. */
+  readonly reclaimableBytes?: number;
+  /** The disk space for which a re-sync or a repair waits. */
+  readonly lackingBytes?: number;
+  readonly damagedFiles: number;
+  /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
+  readonly hasTooManyKeys?: boolean;
+}
+
+const DAY_MS = 86_400_000;
+const CERTIFICATE_DAYS_MIN = 14;
+const MEMORY_SHARE_MAX = 0.85;
+const FREE_SHARE_MIN = 0.05;
+
+/** The problems that a node has by itself. Its report takes them to the other nodes. */
+export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
+  const { node, diskFreeBytes = Infinity, reserveBytes, memoryBytes, memoryBytesMax } = facts;
+  const { reclaimableBytes = 0 } = facts;
+  const coming = reclaimableBytes < 2 ** 20 ? "" : `, and ${size(reclaimableBytes)} to reclaim`;
+  const free = `${size(diskFreeBytes)} free${coming}`;
+  if ((facts.lackingBytes ?? 0) > 0) {
+    const lacking = size(Math.ceil((facts.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
+    const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}.`;
+    yield problem("disk_too_small", { node }, message);
+  }
+  if (diskFreeBytes < reserveBytes)
+    yield problem(
+      "disk_full",
+      { node },
+      `The disk of ${node} is full (${free}), so it takes no records.`,
+    );
+  else if (diskFreeBytes < Math.max(2 * reserveBytes, FREE_SHARE_MIN * facts.diskBytes))
+    yield problem("disk_short", { node }, `The disk of ${node} has only ${free}.`);
+  if (memoryBytes > MEMORY_SHARE_MAX * memoryBytesMax) {
+    const used = `${size(memoryBytes)} of its ${size(memoryBytesMax)}`;
+    yield problem("memory_short", { node }, `Node ${node} uses ${used} of memory.`);
+  }
+  if (facts.hasTooManyKeys === true)
+    yield problem(
+      "keys_over_budget",
+      { node },
+      `Node ${node} holds more keys than its RF_KV_BYTES or RF_SHARED_ENTRIES allows.`,
+    );
+  if (facts.damagedFiles > 0) {
+    const files = counted(facts.damagedFiles, "file");
+    yield problem("records_damaged", { node }, `Node ${node} has damaged records in ${files}.`);
+  }
+  const days = ((facts.certificateEndsMs ?? Infinity) - facts.wallMs) / DAY_MS;
+  if (days <= 0)
+    yield problem("certificate_expired", { node }, `A certificate of ${node} has expired.`);
+  else if (days < CERTIFICATE_DAYS_MIN) {
+    const left = counted(Math.ceil(days), "day");
+    yield problem(
+      "certificate_expiring",
+      { node },
+      `A certificate of ${node} expires within ${left}.`,
+    );
+  }
+}
+
+/** The shared tables that are full on a node. */
+export function* problemsOfShares(node: string, shares: Shares): Iterable<Problem> {
+  for (const limit of shares.limits()) {
+    const most = isFull(limit) ? usesOf(limit)[0] : undefined;
+    if (most === undefined) continue;
+    const { name, max, setting } = limit.table;
+    const scope = shownScope(most.scope);
+    const part = `${Math.round((100 * most.used) / max)}% of its limit${setting ? ` (${setting})` : ""}`;
+    const message = `The shared table ${name} is full on ${node}. The scope ${scope} has most: ${part}.`;
+    yield problem("table_full", { node, scope }, message);
+  }
+}
+
+/** The problem of a node that has dropped a record with a known idempotency key and other content in the last hour. */
+export function* problemsOfDuplicates(node: string, broker: Broker): Iterable<Problem> {
+  const { topic, atMs } = broker.differingDuplicates;
+  if (broker.now() - atMs > DAY_MS / 24) return;
+  const message = `A record for ${topic} was not stored: a record with other content had the same idempotency key.`;
+  yield problem("duplicates_differ", { node, topic }, message);
+}
+
+/** The problem of a leader whose clock is far behind the log's. */
+export function* problemsOfClock(node: string, broker: Broker): Iterable<Problem> {
+  const seconds = Math.round(broker.clockAheadMs() / 1000);
+  const message = `The log's clock is ${seconds} s ahead of that of ${node}. Check its time: timers may fire early, and schedules run at half speed.`;
+  if (seconds > 0) yield problem("log_clock_ahead", { node }, message);
+}
+
+/** The problem of a node that cannot load the keys of OpenID Connect. */
+export function* problemsOfIssuer(node: string, trouble: string | undefined): Iterable<Problem> {
+  const message = `Node ${node} cannot load the keys of RF_OIDC_JWKS: ${trouble}`;
+  if (trouble !== undefined) yield problem("oidc_keys_failing", { node }, message);
+}
+
+/** The problems of members that are down or behind. */
+export function* problemsOfMembers(members: readonly MemberView[]): Iterable<Problem> {
+  for (const { nodeId: node, state, lagEntries = 0 } of members) {
+    if (state === "down") yield problem("node_down", { node }, `Node ${node} is down or cut off.`);
+    if (state !== "behind") continue;
+    const entries = counted(lagEntries, "log entry", "log entries");
+    yield problem("node_behind", { node }, `Node ${node} is ${entries} behind the leader.`);
+  }
+}

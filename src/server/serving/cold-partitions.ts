@@ -1,0 +1,100 @@
+// Lets a reader of several partitions go on with the others while some wait for the bucket.
+
+import { limits } from "../../base/config/mod.ts";
+import { isColdWait } from "../../base/model/cold-reads.ts";
+import type { RecordBatch } from "../../engine/broker/mod.ts";
+import type { HeldRead, HeldTopic } from "./held-topic.ts";
+
+/** The last read of a cold partition. `loaded`: its block has reached the cache. */
+type Progress = "read" | "waiting" | "loaded" | { readonly error: unknown };
+
+/** The end of a partition, as a reader has seen it. */
+type End = Pick<HeldRead, "partition" | "offset"> & { readonly topic: HeldTopic };
+
+const nameOf = (topicId: number, partition: number): string => `${topicId} ${partition}`;
+
+/** The partitions that one page or stream reads from the bucket. It holds no records: the cache does. */
+export class ColdPartitions {
+  readonly #partitions = new Map<string, Progress>();
+  #wake: (() => void) | undefined;
+
+  get isEmpty(): boolean {
+    return this.#partitions.size === 0;
+  }
+
+  /** Whether a wait for the bucket is running, or has ended and its partition was not read since. */
+  get isExpecting(): boolean {
+    return this.#partitions.values().some((progress) => progress !== "read");
+  }
+
+  /** Whether a partition must wait: for the bucket, or because so many others are cold that their blocks would displace each other. */
+  isWaiting(topic: HeldTopic, partition: number, offset: number): boolean {
+    if (this.isEmpty) return false;
+    const name = nameOf(topic.id, partition);
+    if (!topic.isCold(partition, offset)) {
+      this.#partitions.delete(name);
+      return false;
+    }
+    const progress = this.#partitions.get(name);
+    return progress === undefined
+      ? this.#partitions.size >= limits.COLD_PARTITIONS_MAX
+      : progress === "waiting";
+  }
+
+  /** Like `HeldTopic.read`, but returns undefined instead of waiting for the bucket. The next read gives the records or the error. */
+  read(topic: HeldTopic, request: HeldRead): RecordBatch | Promise<RecordBatch> | undefined {
+    const { partition, offset } = request;
+    if (this.isWaiting(topic, partition, offset)) return undefined;
+    if (!topic.isCold(partition, offset)) return topic.read(request);
+    const name = nameOf(topic.id, partition);
+    const progress = this.#partitions.get(name);
+    if (typeof progress === "object") {
+      this.#partitions.delete(name);
+      return Promise.reject(progress.error);
+    }
+    this.#partitions.set(name, "read");
+    const batch = topic.read(request);
+    // If the cache has dropped the block again, the reader waits for it, so that it gets on however small the cache is.
+    if (progress === "loaded" || !isColdWait(batch)) return batch;
+    this.#partitions.set(name, "waiting");
+    const end = (outcome: Progress): void => {
+      if (this.#partitions.has(name)) this.#partitions.set(name, outcome);
+      this.#wake?.();
+    };
+    Promise.resolve(batch).then(
+      () => end("loaded"),
+      (error: unknown) => end({ error }),
+    );
+    return undefined;
+  }
+
+  /** Calls `wake` once, asynchronously, when a wait for the bucket has ended. Returns a function that cancels the call. */
+  onLoaded(wake: () => void): () => void {
+    const once = (): void => {
+      if (this.#wake !== once) return;
+      this.#wake = undefined;
+      wake();
+    };
+    this.#wake = once;
+    if (this.#partitions.values().some((one) => one !== "read" && one !== "waiting"))
+      queueMicrotask(once);
+    return () => {
+      if (this.#wake === once) this.#wake = undefined;
+    };
+  }
+
+  /**
+   * Resolves when a wait for the bucket has ended, or one of the partitions that are read to their end gets a record.
+   * @param subscribe Asks something else to end the wait, and returns a function that cancels that.
+   */
+  async next(ends: readonly End[], subscribe?: (wake: () => void) => () => void): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const cancels = ends.map(({ topic, partition, offset }) =>
+      topic.onRecords(partition, offset, resolve),
+    );
+    cancels.push(this.onLoaded(resolve));
+    if (subscribe !== undefined) cancels.push(subscribe(resolve));
+    await promise;
+    for (const cancel of cancels) cancel();
+  }
+}

@@ -1,0 +1,295 @@
+// Decides where a read of a topic starts and when it is answered: immediately, or after a long poll.
+
+import { limits } from "../../base/config/mod.ts";
+import type { Result } from "../../base/lib/result.ts";
+import { fail } from "../../base/lib/result.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import { refuse } from "../../base/model/errors.ts";
+import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
+import { scopeOfGrant } from "./budget.ts";
+import type { PagePart } from "./fair-page.ts";
+import type { Grant } from "./grant.ts";
+import { type HeldTopic, outcomeOf } from "./held-topic.ts";
+import type { ServingParts } from "./parts.ts";
+import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
+
+/** A request for the records of one partition or of all. */
+export interface FetchRequest {
+  readonly grant: Grant | undefined;
+  /** Its signal tells when the client has disconnected. It is asked for only when the request waits. */
+  readonly client: { readonly signal: AbortSignal };
+  readonly topic: string;
+  readonly group: string;
+  /** Undefined: all partitions. */
+  readonly partition: number | undefined;
+  /** Where to start. Without any of the three: after the group's committed offsets. */
+  readonly offset: number | undefined;
+  readonly offsets: ReadonlyMap<number, number> | undefined;
+  readonly sinceMs: number | undefined;
+  /** Whether an offset that retention has removed is refused. */
+  readonly isStrict: boolean;
+  readonly limit: number;
+  readonly minCount: number | undefined;
+  readonly waitMs: number;
+  readonly lingerMs: number | undefined;
+  /** How long a linearizable read may wait for the leader's confirmation; undefined: the read is local. */
+  readonly confirmMs: number | undefined;
+  /** Set if the reader is a member of the group: it reads only its share of the partitions, from the leader. */
+  readonly joining?: Omit<Joining, "topicId" | "group"> | undefined;
+  /** Partitions that a member keeps, but does not read. */
+  readonly paused?: readonly number[] | undefined;
+}
+
+/** The topic of a read, and where its page starts in each partition. */
+export interface Fetched {
+  readonly topic: HeldTopic;
+  readonly parts: readonly PagePart[];
+  /** What a member holds. */
+  readonly share?: Share | undefined;
+}
+
+type Answer<T> = Result<T, Refusal> | Promise<Result<T, Refusal>>;
+
+/** A consume request, which may wait for records as a long poll. */
+interface Poll<T> {
+  readonly request: FetchRequest;
+  readonly answer: (fetched: Fetched | undefined) => Answer<T>;
+  /** The deadline of the long poll, as `performance.now()`. */
+  readonly endMs: number;
+  /** Number of available records at which the long poll returns. */
+  readonly wantedRecords: number;
+  /** When the long poll ends even with too few records (`linger_ms`). Set when the first record is available. */
+  lingerEndMs: number | undefined;
+  /** Set once a member has joined. */
+  joined?: { readonly joining: Joining; readonly seat: Seat };
+}
+
+/** The topic and offsets that were already resolved for a consume request, for example before a long poll. */
+interface Known {
+  /** Id of the topic when the consume request last looked it up; 0 if the topic did not exist. */
+  readonly topicId: number;
+  /** The next offset of each partition that the consume request reads; negative: the partition's first readable offset. */
+  readonly offsets: readonly number[];
+}
+
+/** The refusal of an offset whose record was deleted by retention. */
+export const offsetRemoved = (offset: number, firstOffset: number): Refusal =>
+  refuse(
+    "offset_out_of_range",
+    `Offset ${offset} was removed by retention: the first is ${firstOffset}`,
+    {
+      first_offset: firstOffset,
+    },
+  );
+
+/**
+ * Waits for the records that a request wants. Returns no promise when it need not wait.
+ * @param answer Called in the turn in which the offsets were found, or for a member once they are confirmed; with
+ *   undefined when the topic does not exist.
+ */
+export function fetchRecords<T>(
+  services: ServingParts,
+  request: FetchRequest,
+  answer: Poll<T>["answer"],
+): Answer<T> {
+  const { waitMs, lingerMs, limit, confirmMs } = request;
+  const endMs = waitMs === 0 ? 0 : performance.now() + Math.min(waitMs, limits.LONG_POLL_MS_MAX);
+  const wantedRecords = Math.min(request.minCount ?? (lingerMs === undefined ? 1 : limit), limit);
+  const poll: Poll<T> = { request, answer, endMs, wantedRecords, lingerEndMs: undefined };
+  if (confirmMs === undefined) return begin(services, poll);
+  // Confirm that this node is up to date before looking up the topic: another node may already have a topic that is missing
+  // here.
+  return services.broker
+    .readBarrier(confirmMs)
+    .then((confirmed) => (confirmed.ok ? begin(services, poll) : confirmed));
+}
+
+/** Starts a consume request. If it has `since`, first converts that time to offsets. */
+function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
+  const { grant, topic: name, partition, sinceMs } = poll.request;
+  if (sinceMs === undefined || readGate(services) !== undefined)
+    return look(services, poll, undefined);
+  const found = findReadable(services, grant, name, partition ?? 0);
+  const topic = found.ok ? found.value : undefined;
+  if (topic === undefined) return look(services, poll, undefined);
+  return outcomeOf(topic.offsetsSince(partitionsOf(topic, partition), sinceMs)).then((first) =>
+    first.ok
+      ? look(services, poll, { topicId: topic.id, offsets: first.value })
+      : begin(services, poll),
+  );
+}
+
+/** Answers a consume request with the available records, or waits and checks again. A missing topic is treated as empty. */
+function look<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined): Answer<T> {
+  const { broker, lifecycle } = services;
+  const { request } = poll;
+  // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
+  const gate = known !== undefined && lifecycle.isStopping ? undefined : readGate(services);
+  if (gate !== undefined) return fail(gate);
+  const highest = Math.max(request.partition ?? 0, ...(request.offsets?.keys() ?? []));
+  const found = findReadable(services, request.grant, request.topic, highest);
+  if (!found.ok) return found;
+  const topic = found.value;
+  if (topic === undefined) {
+    const nothing = { topicId: 0, offsets: [] };
+    const wake = (onTopic: () => void) => broker.onTopic(request.topic, onTopic);
+    return wait(services, poll, nothing, poll.endMs, wake) ?? poll.answer(undefined);
+  }
+  if ((known ?? request.offset ?? request.offsets) === undefined)
+    broker.newReaders.note(topic.id, request.group);
+  if (request.joining !== undefined) return lookAsMember(services, poll, topic, request.joining);
+  const offsets = offsetsOf(services, poll, topic, known);
+  return lookAt(services, poll, topic, partitionsOf(topic, request.partition), offsets);
+}
+
+/** Like `look`, for the partitions that a member holds now. */
+function lookAsMember<T>(
+  services: ServingParts,
+  poll: Poll<T>,
+  topic: HeldTopic,
+  member: NonNullable<FetchRequest["joining"]>,
+): Answer<T> {
+  const { broker } = services;
+  const gate = broker.leaderGate();
+  if (gate !== undefined) return fail(gate);
+  if (poll.joined === undefined) {
+    const joining = { ...member, topicId: topic.id, group: poll.request.group };
+    const seat = broker.groupMembers.join(joining);
+    if (!seat.ok) return seat;
+    poll.joined = { joining, seat: seat.value };
+  }
+  const { joining, seat } = poll.joined;
+  const waitMs = Math.max(0, poll.endMs - performance.now());
+  const share = broker.groupMembers.share(seat, joining, waitMs);
+  if (share === undefined) return poll.answer(undefined);
+  const paused = new Set(poll.request.paused);
+  const partitions = share.partitions.filter((partition) => !paused.has(partition));
+  const offsets = share.committed
+    .filter((_, i) => !paused.has(share.partitions[i] ?? -1))
+    .map((offset) => (offset < 0 ? -1 : offset + 1));
+  return lookAt(services, poll, topic, partitions, offsets, share);
+}
+
+function lookAt<T>(
+  services: ServingParts,
+  poll: Poll<T>,
+  topic: HeldTopic,
+  partitions: readonly number[],
+  offsets: readonly number[],
+  share?: Share,
+): Answer<T> {
+  const { request } = poll;
+  const parts: PagePart[] = [];
+  let available = 0;
+  for (const [i, partition] of partitions.entries()) {
+    const { startOffset, nextOffset } = topic.partition(partition);
+    const offset = offsets[i] ?? -1;
+    if (request.isStrict && offset >= 0 && offset < startOffset)
+      return fail(offsetRemoved(offset, startOffset));
+    // Do not count deleted records, below the partition's start offset, as available. This also holds with the `strict` parameter.
+    const from = Math.max(offset, startOffset);
+    available += topic.recordCount(partition, from);
+    parts.push({ partition, nextOffset: from, endOffset: nextOffset });
+  }
+  const wanted = { topicId: topic.id, offsets };
+  const waiting = waitForMore(services, poll, topic, wanted, parts, available);
+  if (waiting !== undefined) return waiting;
+  const answer = answerOf(services, poll, { topic, parts, share });
+  if (!(answer instanceof Promise)) return answer;
+  // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
+  return outcomeOf(answer).then((page) => (page.ok ? page.value : look(services, poll, wanted)));
+}
+
+/** Builds the page. That of a member first waits for the leader's confirmation, because a later leader accepts its commit. */
+function answerOf<T>(
+  { broker, deadlines }: ServingParts,
+  poll: Poll<T>,
+  fetched: Fetched,
+): Answer<T> {
+  const { joined } = poll;
+  if (joined === undefined) return poll.answer(fetched);
+  const answer = (): Answer<T> => {
+    broker.groupMembers.answered(joined.seat);
+    return poll.answer(fetched);
+  };
+  const confirmed = broker.groupMembers.confirm(joined.joining);
+  if (confirmed === undefined) return answer();
+  return deadlines.bound(confirmed).then((outcome) => (outcome.ok ? answer() : outcome));
+}
+
+/** The offset at which a consume request starts in each partition; negative: the partition's first readable offset. */
+function offsetsOf<T>(
+  { broker }: ServingParts,
+  { request }: Poll<T>,
+  topic: HeldTopic,
+  known: Known | undefined,
+): readonly number[] {
+  // If the topic was created or recreated during the long poll, start at its first record: earlier offsets do not apply to it.
+  if (known !== undefined) return known.topicId === topic.id ? known.offsets : [];
+  return partitionsOf(topic, request.partition).map((partition) => {
+    const asked = request.offsets?.get(partition) ?? request.offset;
+    // A requested offset of 0 means the first readable offset, unless the `strict` parameter asks for exactly offset 0.
+    if (asked !== undefined) return asked === 0 && !request.isStrict ? -1 : asked;
+    const committed = broker.committedOffset(topic.id, partition, request.group);
+    return committed === undefined ? -1 : committed + 1;
+  });
+}
+
+/** Long-polls while there are fewer records than the consume request wants; undefined when the wait is over. */
+function waitForMore<T>(
+  services: ServingParts,
+  poll: Poll<T>,
+  topic: HeldTopic,
+  wanted: Known,
+  parts: readonly PagePart[],
+  available: number,
+): Promise<Result<T, Refusal>> | undefined {
+  const { broker } = services;
+  const { request, endMs, wantedRecords } = poll;
+  if (available >= wantedRecords || endMs === 0) return undefined;
+  const { lingerMs } = request;
+  if (available > 0 && lingerMs !== undefined) poll.lingerEndMs ??= performance.now() + lingerMs;
+  const untilMs = Math.min(endMs, poll.lingerEndMs ?? endMs);
+  const { topicId } = wanted;
+  const [only] = parts;
+  return wait(services, poll, wanted, untilMs, (wake) => {
+    if (poll.joined !== undefined) {
+      const ends = [
+        broker.onAnyRecord(topicId, wake),
+        broker.groupMembers.onChange(poll.joined.seat, wake),
+      ];
+      return () => {
+        for (const end of ends) end();
+      };
+    }
+    if (request.partition === undefined || only === undefined)
+      return broker.onAnyRecord(topicId, wake);
+    // With `linger_ms`, wake at the first record, because its arrival starts the linger timeout.
+    const more = available === 0 && lingerMs !== undefined ? 1 : wantedRecords;
+    const end = Math.max(only.nextOffset, only.endOffset);
+    return topic.onRecords(only.partition, end + more - available - 1, wake);
+  });
+}
+
+/** Waits for new records, then retries the consume request; undefined when the long poll is over. */
+function wait<T>(
+  services: ServingParts,
+  poll: Poll<T>,
+  known: Known,
+  untilMs: number,
+  subscribe: (wake: () => void) => () => void,
+): Promise<Result<T, Refusal>> | undefined {
+  if (poll.endMs === 0 || services.lifecycle.isStopping) return undefined;
+  const { signal } = poll.request.client;
+  const leftMs = untilMs - performance.now();
+  if (leftMs <= 0 || signal.aborted) return undefined;
+  return services.longPolls
+    .wait(scopeOfGrant(poll.request.grant), signal, leftMs, subscribe)
+    .then(async (over) => {
+      if (!over.ok) return over;
+      // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read
+      // scheduler. The outcome is wrapped in an object so that the scheduler does not await it.
+      const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
+      return seen.outcome;
+    });
+}

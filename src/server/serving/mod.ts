@@ -1,0 +1,59 @@
+// What every listener of a node needs, whatever its protocol: access, budgets of memory and time, the completion of writes, and
+// the rules of fetching, leasing and creating topics. It calls the broker, and knows no protocol. `wiring` creates it.
+
+export {
+  type Account,
+  Admission,
+  type SizedTopic,
+  tooLarge,
+  valueBytesMaxOf,
+} from "./admission.ts";
+export { Alarms } from "./alarms.ts";
+export { Audit } from "./audit.ts";
+export { Authority, type LimiterStates } from "./auth.ts";
+export { type Browsed, browse, endOf, isAtStart, type Position } from "./browse.ts";
+export { Budget, overloaded, scopeOfGrant } from "./budget.ts";
+export { ColdPartitions } from "./cold-partitions.ts";
+export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
+export { newestDeadJobs } from "./dead-jobs.ts";
+export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";
+export { type Fetched, fetchRecords, offsetRemoved } from "./fetch.ts";
+export {
+  Grant,
+  groupRefusal,
+  nameRefusal,
+  namespaceRefusal,
+  nodeRefusal,
+  refusalOf,
+  rightRefusal,
+  topicRefusal,
+  waitMsOf,
+} from "./grant.ts";
+export { HeldTopic, Overtaken, outcomeOf } from "./held-topic.ts";
+export { tokenRights } from "./holders.ts";
+export { type HookFault, Hooks } from "./hooks.ts";
+export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
+export type { ClientSignal } from "./long-polls.ts";
+export { OidcTokens, type Verified } from "./oidc-tokens.ts";
+export type { ServingParts } from "./parts.ts";
+export { readChunk } from "./query-records.ts";
+export { type Counted, limitRanges } from "./range-limits.ts";
+export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
+export type { Held } from "./reply-memory.ts";
+export { type NodeListener, Serving } from "./serving.ts";
+export { looksExpired } from "./signed-tokens.ts";
+export {
+  createOnDemand,
+  findReadable,
+  findTopic,
+  holdTopic,
+  newTopicDefaults,
+  noTopic,
+  partitionsOf,
+  readGate,
+  recordsGate,
+  whyNotCreated,
+  writableTopic,
+} from "./topic-access.ts";
+export { TopicTraffic, Traffic } from "./traffic.ts";
+export { notConfirmed, WriteDeadlines } from "./write-deadlines.ts";

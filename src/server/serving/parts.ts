@@ -1,0 +1,43 @@
+// The shared parts of a node, as the rules of this module and the listeners see them.
+
+import type { Config } from "../../base/config/mod.ts";
+import type { Shares } from "../../base/model/shares.ts";
+import type { BrokerApi } from "../../engine/broker/mod.ts";
+import type { QueryProcesses } from "../../query/runner/mod.ts";
+import type { Admission } from "./admission.ts";
+import type { Alarms } from "./alarms.ts";
+import type { Audit } from "./audit.ts";
+import type { Authority } from "./auth.ts";
+import type { Budget } from "./budget.ts";
+import type { Completions } from "./completions.ts";
+import type { Hooks } from "./hooks.ts";
+import type { Lifecycle } from "./lifecycle.ts";
+import type { LongPolls } from "./long-polls.ts";
+import type { ReadTurns } from "./read-turns.ts";
+import type { ReplyMemory } from "./reply-memory.ts";
+import type { Traffic } from "./traffic.ts";
+import type { WriteDeadlines } from "./write-deadlines.ts";
+
+/** What the rules of this module need of a node. */
+export interface ServingParts {
+  readonly config: Config;
+  readonly broker: BrokerApi;
+  readonly authority: Authority;
+  readonly audit: Audit;
+  readonly hooks: Hooks;
+  /** The scopes of the tokens, with their shares of the node's tables and budgets. */
+  readonly shares: Shares;
+  readonly alarms: Alarms;
+  readonly admission: Admission;
+  readonly replyMemory: ReplyMemory;
+  readonly completions: Completions;
+  readonly deadlines: WriteDeadlines;
+  readonly lifecycle: Lifecycle;
+  readonly longPolls: LongPolls;
+  readonly reading: ReadTurns;
+  readonly traffic: Traffic;
+  /** The processes that run queries, joins and SQL statements. */
+  readonly queries: QueryProcesses;
+  /** Counts those that run, or wait for a process. */
+  readonly runningQueries: Budget;
+}

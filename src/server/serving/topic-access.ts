@@ -1,0 +1,131 @@
+// Looks up the topic that a request names, creates it on demand, or returns the reason why it cannot be used.
+
+import { limits } from "../../base/config/mod.ts";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { invalidParameter } from "../../base/model/invalid-parameter.ts";
+import type { ProduceRequest } from "../../base/model/produce.ts";
+import type { TopicView } from "../../engine/broker/mod.ts";
+import {
+  isName,
+  NAME_RULE,
+  NO_ROCKET_KEY,
+  noSuchPartition,
+  noSuchTopic,
+  type TopicDefaults,
+} from "../../engine/topics/mod.ts";
+import { type Grant, topicRefusal } from "./grant.ts";
+import { HeldTopic, type Holder } from "./held-topic.ts";
+import type { ServingParts } from "./parts.ts";
+
+/** The refusal for a missing topic: the name is missing, is invalid, or belongs to no topic. */
+export function noTopic(name: string): Refusal {
+  if (name === "") return refuse("missing_topic");
+  return isName(name) ? noSuchTopic(name) : invalidParameter("topic", name, NAME_RULE);
+}
+
+/** The topic with this name, unless it is being deleted and takes no more records. */
+export function writableTopic(
+  broker: Pick<ServingParts["broker"], "topic">,
+  name: string,
+): TopicView | undefined {
+  const topic = broker.topic(name);
+  return topic?.isBeingDeleted === true ? undefined : topic;
+}
+
+/** The default partition count and mode of a topic that is created without these settings. */
+export const newTopicDefaults = ({ config }: Pick<ServingParts, "config">): TopicDefaults => ({
+  partitions: limits.TOPIC_PARTITIONS_DEFAULT,
+  mode: config.rocket.defaultMode,
+});
+
+/** Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too. */
+export function readGate(services: ServingParts): Refusal | undefined {
+  const { ready, reason } = services.broker.status();
+  return ready ? undefined : refuse("not_ready", `Node is not ready: ${reason}`);
+}
+
+/** Returns a refusal if this node cannot read a topic's records: only the leader has the records of a rocket (in-memory) topic. */
+export const recordsGate = (services: ServingParts, topic: TopicView): Refusal | undefined =>
+  topic.mode === "rocket" ? services.broker.leaderGate() : undefined;
+
+/** A handle of the topic with this name; undefined if there is none. */
+export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
+  const topic = node.broker.topic(name);
+  return topic && new HeldTopic(node, topic);
+}
+
+/** Finds a topic by name, if the client may read it. */
+export function findTopic(
+  services: ServingParts,
+  grant: Grant | undefined,
+  name: string,
+): Result<HeldTopic, Refusal> {
+  const refusal = topicRefusal(grant, "read", name);
+  if (refusal !== undefined) return fail(refusal);
+  const topic = holdTopic(services, name);
+  return topic === undefined ? fail(noTopic(name)) : succeed(topic);
+}
+
+/** The partitions that a request reads: the partition that it names, or else all partitions of the topic. */
+export const partitionsOf = (
+  { partitions }: Pick<TopicView, "partitions">,
+  partition: number | undefined,
+): readonly number[] =>
+  partition === undefined ? Array.from({ length: partitions }, (_, i) => i) : [partition];
+
+/**
+ * Finds a topic by name, if the token permits access, the partition exists and this node has the records. Undefined when the
+ * topic does not exist: consumers treat it like an empty topic.
+ */
+export function findReadable(
+  services: ServingParts,
+  grant: Grant | undefined,
+  name: string,
+  partition: number,
+): Result<HeldTopic | undefined, Refusal> {
+  const topic = findTopic(services, grant, name);
+  if (!topic.ok) return topic.error.code === "topic_not_found" ? succeed(undefined) : topic;
+  const elsewhere = recordsGate(services, topic.value);
+  if (elsewhere !== undefined) return fail(elsewhere);
+  return partition < topic.value.partitions ? topic : fail(noSuchPartition(topic.value, partition));
+}
+
+/** What of a produce request decides whether a new topic would take it. */
+type FirstWrite = Pick<ProduceRequest, "partition" | "expectedOffset" | "idempotencyKey">;
+
+/** Returns why a missing topic is not created for a produce request; undefined when it is. A topic that would refuse the request is not. */
+export function whyNotCreated(
+  { config }: Pick<ServingParts, "config">,
+  name: string,
+  { partition, expectedOffset, idempotencyKey }: FirstWrite,
+  mayCreate: boolean,
+): Refusal | undefined {
+  const missing = noTopic(name);
+  if (!config.createsTopics || missing.code !== "topic_not_found") return missing;
+  if (!mayCreate)
+    return {
+      ...missing,
+      message: `Topic ${name} does not exist, and creating it needs the right write`,
+    };
+  const { partitions, mode } = newTopicDefaults({ config });
+  if (partition >= partitions) return noSuchPartition({ name, partitions }, partition);
+  if (expectedOffset > 0) return missing;
+  return mode === "rocket" && idempotencyKey !== undefined ? NO_ROCKET_KEY : undefined;
+}
+
+/** Creates a topic with the default settings, unless it exists. Resolves to whether this call created it. */
+export async function createOnDemand(
+  serving: Pick<ServingParts, "config" | "deadlines"> & {
+    readonly broker: Pick<ServingParts["broker"], "createTopic">;
+  },
+  name: string,
+  { timeoutMs, mode }: { readonly timeoutMs?: number; readonly mode?: "sealed" } = {},
+): Promise<Result<boolean, Refusal>> {
+  const defaults = { ...newTopicDefaults(serving), ...(mode && { mode }) };
+  const made = await serving.deadlines.bound(
+    serving.broker.createTopic({ name, defaults }),
+    timeoutMs,
+  );
+  return made.ok ? succeed(made.value.created) : made;
+}

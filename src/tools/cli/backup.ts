@@ -1,0 +1,278 @@
+// `ayder backup <from> <file>` takes a backup of a node or of a data directory. It writes to a temporary file, which is
+// renamed to `<file>` only once the backup is complete and verified. `ayder verify <file>` checks an existing backup.
+
+import { closeSync, existsSync, ftruncateSync, openSync, renameSync, rmSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import { attempt, lockDirectory, platform, writeFully } from "../../adapters/io/mod.ts";
+import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import {
+  type BackupHead,
+  type BackupOptions,
+  BackupParser,
+  backupOf,
+  bytesOf,
+  FileError,
+  type FindBackup,
+  type LeftOut,
+  ownParts,
+  partsOf,
+  type StoredBackup,
+  type VerifiedBackup,
+  verifyBackup,
+} from "../../engine/log/mod.ts";
+import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
+import { dataDirectory } from "./data-directory.ts";
+import { heldIn, wireOf } from "./held-files.ts";
+import { usageOf } from "./help.ts";
+import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
+import {
+  NodeUnavailable,
+  openDownload,
+  readAuthorities,
+  routeUrl,
+  unavailable,
+} from "./node-client.ts";
+import { addressOf, type Given } from "./parse.ts";
+import type { Voice } from "./terminal.ts";
+
+/** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
+const FILE_MODE = 0o600;
+const ACT = "take a backup";
+/** Milliseconds between two progress updates on a terminal. */
+const PROGRESS_MS = 200;
+/** Number of downloads from a cluster member, which repairs the damage that each of them meets. */
+const TRIES_MAX = 3;
+
+/** Runs `ayder backup`. Returns the exit status; throws when no usable backup was written. */
+export async function backup(given: Given<"backup">, voice: Voice): Promise<number> {
+  const [from = "", file = ""] = given.words;
+  const source = sourceOf(from);
+  const { token, since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
+  if (skipsDamage && since !== undefined)
+    throw new FatalError(
+      "invalid_arguments",
+      `--skip-damaged --since: a backup that skips damaged records cannot be incremental\n${usageOf("backup")}`,
+    );
+  if (index !== undefined && typeof source !== "string")
+    throw new FatalError(
+      "invalid_arguments",
+      `--index: needs the data directory of a stopped node\n${usageOf("backup")}`,
+    );
+  let leftOut: LeftOut | undefined;
+  const until =
+    index === undefined
+      ? undefined
+      : {
+          index,
+          report: (found: LeftOut): void => {
+            leftOut = found;
+          },
+        };
+  const ca = readAuthorities(given.values.ca);
+  const held = since === undefined ? undefined : heldIn(since, file);
+  const partial = `${file}.partial`;
+  // Open the backup file before sending the request, so that the node does no work for a backup that cannot be written.
+  const descriptor = attempt(`write ${partial}`, () => {
+    // An existing temporary backup file may be a link to another user's file, or may be readable by others: delete the
+    // file instead of writing to it.
+    rmSync(partial, { force: true });
+    return openSync(partial, "wx+", FILE_MODE);
+  });
+  let position = 0;
+  const write = (bytes: Uint8Array): void => {
+    attempt(`write ${partial}`, () => writeFully(descriptor, bytes, 0, bytes.length, position));
+    position += bytes.length;
+  };
+  // A complete download may still contain data that was damaged on the node's disk.
+  const verifyWritten = (): VerifiedBackup =>
+    verified(storedIn(partial, descriptor), undefined, voice);
+  const fromNode = async (node: URL): Promise<VerifiedBackup> => {
+    const question = { act: ACT, token, ca, ...(held !== undefined && { body: wireOf(held) }) };
+    const url = routeUrl(new URL(node), `/admin/backup?consistency=${consistency}`);
+    if (skipsDamage) url.searchParams.set("skip_damaged", "1");
+    for (let tries = 1; ; tries++) {
+      const reply = await openDownload(url, question);
+      try {
+        await download(reply, url, voice, write);
+        return verifyWritten();
+      } catch (error) {
+        const isRepaired = reply.headers.get("ayder-repairs-damage") === "true";
+        if (!isRepaired || !mayBeDamage(error) || tries === TRIES_MAX) throw error;
+      }
+      attempt(`write ${partial}`, () => ftruncateSync(descriptor));
+      position = 0;
+    }
+  };
+  try {
+    if (typeof source === "string")
+      for (const piece of readStopped(source, { held, skipsDamage, until })) write(piece);
+    const found = typeof source === "string" ? verifyWritten() : await fromNode(source);
+    const isReplaced = existsSync(file);
+    attempt(`write ${file}`, () => {
+      platform.sync(descriptor);
+      renameSync(partial, file);
+    });
+    if (isReplaced && !json && voice.isTerminal) voice.print(`Replaced the earlier file ${file}`);
+    return report(found, json, voice, leftOut);
+  } catch (error) {
+    rmSync(partial, { force: true });
+    throw asBackupFailure(error);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/**
+ * Verifies one backup, together with the earlier backups on which it is based. Returns the exit status; throws when the
+ * backup is damaged.
+ */
+export async function verify(
+  given: Given<"verify">,
+  env: Readonly<Record<string, string | undefined>>,
+  voice: Voice,
+): Promise<number> {
+  const [file = ""] = given.words;
+  const { earlier, cluster, json } = given.values;
+  if (isBucket(file)) return (await bucketAt(file, env, voice)).verify(cluster, json);
+  using shelf = new BackupShelf(earlier ?? dirname(file));
+  try {
+    return report(verified(shelf.open(file), shelf.find, voice), json, voice);
+  } catch (error) {
+    throw asBackupFailure(error);
+  }
+}
+
+/** Whether damage on the node can have caused the failure of a download. An unreadable sector breaks the stream off. */
+const mayBeDamage = (error: unknown): boolean =>
+  error instanceof NodeUnavailable || (error instanceof FileError && error.kind === "damaged");
+
+/** Parses the source of a backup into the URL of a node or the path of a data directory. Throws when the argument is neither. */
+function sourceOf(from: string): URL | string {
+  const url = URL.parse(addressOf(from));
+  if (/^https?:$/.test(url?.protocol ?? "")) return url as URL;
+  if (existsSync(from)) return resolve(from);
+  throw new FatalError(
+    "invalid_arguments",
+    `<from> ${from}: must be an http or https address, or a data directory\n${usageOf("backup")}`,
+  );
+}
+
+/** Yields the bytes of a backup of a stopped node's data directory. Holds the directory's lock meanwhile, so that no node can start on it. */
+function* readStopped(directory: string, options: BackupOptions): Generator<Uint8Array> {
+  const files = dataDirectory(directory, "back up");
+  const lock = lockDirectory(directory);
+  try {
+    yield* backupOf(files, options);
+  } finally {
+    lock.release();
+  }
+}
+
+function verified(
+  backup: StoredBackup,
+  find: FindBackup | undefined,
+  voice: Voice,
+): VerifiedBackup {
+  let shownMs = 0;
+  const found = verifyBackup(backup, find, (bytes) => {
+    const now = performance.now();
+    if (now - shownMs < PROGRESS_MS) return;
+    shownMs = now;
+    voice.progress(`${megabytes(bytes)} verified`);
+  });
+  voice.progress("");
+  return found;
+}
+
+async function download(
+  reply: Response,
+  url: URL,
+  voice: Voice,
+  write: (bytes: Uint8Array) => void,
+): Promise<void> {
+  let head: BackupHead | undefined;
+  const parser = new BackupParser({
+    head: (read) => {
+      head = read;
+    },
+    piece: () => undefined,
+  });
+  let shownMs = 0;
+  for await (const bytes of piecesOf(reply, url)) {
+    parser.feed(bytes);
+    write(bytes);
+    const now = performance.now();
+    if (head === undefined || now - shownMs < PROGRESS_MS) continue;
+    shownMs = now;
+    voice.progress(`${megabytes(parser.position)} of ${megabytes(bytesOf(ownParts(head)))}`);
+  }
+  voice.progress("");
+  parser.end();
+}
+
+/** Yields the body of an HTTP reply in chunks. A broken connection is reported as an unavailable node. */
+async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> {
+  try {
+    yield* reply.body ?? [];
+  } catch (error) {
+    throw unavailable(url, ACT, error);
+  }
+}
+
+const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
+
+/** Prints a summary of a backup and its missing records. Returns the exit status. */
+function report(found: VerifiedBackup, asJson: boolean, voice: Voice, leftOut?: LeftOut): number {
+  const { missing, packed } = found;
+  voice.print(summaryOf(found, asJson, leftOut));
+  if (leftOut !== undefined && !asJson) voice.print(leftOutLine(leftOut));
+  if (leftOut?.mayHaveRemoved === true)
+    voice.complain(
+      "An older version wrote this directory. If it applied the entries that are left out, the backup may lack records that they deleted or replaced",
+    );
+  if (!asJson)
+    for (const line of [...missingLines(missing), ...packedLines(packed)]) voice.complain(line);
+  return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
+}
+
+const leftOutFacts = (leftOut: LeftOut) => ({
+  first_index: leftOut.firstIndex,
+  last_index: leftOut.lastIndex,
+  first_at: new Date(leftOut.firstMs).toISOString(),
+  last_at: new Date(leftOut.lastMs).toISOString(),
+  records: leftOut.records,
+  key_changes: leftOut.keyChanges,
+  other_commands: leftOut.otherCommands,
+});
+
+function leftOutLine(leftOut: LeftOut): string {
+  const facts = leftOutFacts(leftOut);
+  return `Left out: entries ${facts.first_index} to ${facts.last_index}, written from ${facts.first_at} to ${facts.last_at}. Records: ${facts.records}, changes of keys: ${facts.key_changes}, other commands: ${facts.other_commands}`;
+}
+
+/** The summary of a backup in one line. */
+function summaryOf(
+  { head, missing, packed }: VerifiedBackup,
+  asJson: boolean,
+  leftOut: LeftOut | undefined,
+): string {
+  const { applied, createdMs, nodeId, stateHash } = head;
+  const takenAt = new Date(createdMs).toISOString();
+  const bytes = bytesOf(ownParts(head));
+  const earlierBytes = bytesOf(partsOf(head)) - bytes;
+  if (asJson)
+    return JSON.stringify({
+      ok: true,
+      taken_at: takenAt,
+      applied_index: applied.index,
+      backup_bytes: bytes,
+      earlier_bytes: earlierBytes,
+      node_id: nodeId,
+      state_hash: stateHash,
+      missing: missingFacts(missing),
+      ...packedFacts(packed),
+      ...(leftOut !== undefined && { left_out: leftOutFacts(leftOut) }),
+    });
+  const rest = earlierBytes === 0 ? "" : ` and ${earlierBytes} in earlier backups`;
+  return `Backup of ${nodeId} at ${takenAt}, index ${applied.index}: ${bytes} bytes${rest}, state hash ${stateHash ?? "not taken"}`;
+}

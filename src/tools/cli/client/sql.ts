@@ -1,0 +1,85 @@
+// `ayder sql`: runs an SQL statement over topics.
+
+import { parseJson } from "../../../base/lib/json.ts";
+import { skippedNotes, type TableSkips } from "../../../base/lib/skipped-notes.ts";
+import { NodeUnavailable } from "../node-client.ts";
+import type { Given } from "../parse.ts";
+import { tableOf } from "../terminal.ts";
+import { callOf, checkSince, type NodeRequest, type Plan, type Session } from "./plan.ts";
+
+type Value = string | number | bigint | null;
+
+/** The fields that follow the rows in the reply to an SQL statement. */
+interface Ending {
+  readonly ok: boolean;
+  readonly message?: string;
+  readonly stats: {
+    readonly covers: "all" | "page";
+    readonly records: number;
+    readonly warnings?: readonly string[];
+    readonly tables: Readonly<Record<string, TableSkips>>;
+  };
+}
+
+const ROW_START = '{"row":';
+
+/** Builds the request of `ayder sql`, and the function that runs the command. */
+export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
+  const { since } = values;
+  const decode = values.decode ? { type: "registry" } : undefined;
+  checkSince(since);
+  const request = {
+    act: "run the statement",
+    method: "POST",
+    path: "/broker/sql",
+    body:
+      (since ?? decode) === undefined ? Buffer.from(statement) : { sql: statement, since, decode },
+  } as const;
+  return {
+    request,
+    run: async (session) => {
+      const print = session.isJson ? printLines : printTable;
+      const { stats } = await session.connection.during(request.act, print(session, request));
+      if (stats.covers === "page")
+        session.voice.complain(`Only the newest ${stats.records} records were read`);
+      for (const warning of [...(stats.warnings ?? []), ...skippedNotes(stats.tables)])
+        session.voice.complain(warning);
+    },
+  };
+}
+
+async function printTable(session: Session, request: NodeRequest): Promise<Ending> {
+  const text = await session.connection.ayder.cluster.text(callOf(session, request));
+  // Unlike `JSON.parse`, `parseJson` keeps all digits of integers beyond 2^53.
+  const reply = parseJson(text) as unknown as Ending & {
+    readonly columns: readonly string[];
+    readonly rows: readonly (readonly Value[])[];
+  };
+  const rows = reply.rows.map((row) =>
+    row.map((value) => (typeof value === "number" ? value : String(value ?? ""))),
+  );
+  for (const line of tableOf(reply.columns, rows, session.voice.style)) session.voice.print(line);
+  return reply;
+}
+
+/** Prints each row of an SQL result as soon as it arrives. */
+async function printLines(session: Session, request: NodeRequest): Promise<Ending> {
+  const call = callOf(session, { ...request, accept: "application/x-ndjson" });
+  const { pieces } = await session.connection.ayder.cluster.open(call);
+  const decoder = new TextDecoder();
+  let text = "";
+  for await (const piece of pieces) {
+    const lines = (text + decoder.decode(piece, { stream: true })).split("\n");
+    text = lines.pop() ?? "";
+    for (const line of lines) {
+      if (line.startsWith(ROW_START)) {
+        session.voice.print(line.slice(ROW_START.length, -1));
+        continue;
+      }
+      const ending = JSON.parse(line) as Ending;
+      if (ending.ok) return ending;
+      throw new NodeUnavailable(`Cannot ${request.act}: ${ending.message}`, false);
+    }
+  }
+  throw new NodeUnavailable(`Cannot ${request.act}: the reply is incomplete`, true);
+}

@@ -1,0 +1,119 @@
+// `ayder export --data <dir>`: prints the records of a data directory as JSON lines, even if no node can start on it.
+
+import { isUtf8 } from "node:buffer";
+import { resolve } from "node:path";
+import { decodeText } from "../../base/lib/bytes.ts";
+import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { headerMembersOf } from "../../base/model/header-list.ts";
+import { RecordCursor } from "../../base/model/record.ts";
+import { Salvage, type SalvagedRecords } from "../../engine/log/mod.ts";
+import { needed } from "./client/plan.ts";
+import { dataDirectory } from "./data-directory.ts";
+import { usageOf } from "./help.ts";
+import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
+import type { Given } from "./parse.ts";
+import type { Voice } from "./terminal.ts";
+
+/** Output lines are buffered up to this many characters, because printing each line separately is slow. */
+const PRINT_CHARS = 1 << 16;
+
+/** Exports from a node or from a data directory. Returns the exit status. */
+export async function exportRecords(
+  given: Given<"export">,
+  env: Readonly<Record<string, string | undefined>>,
+  voice: Voice,
+): Promise<number> {
+  const { data, to } = given.values;
+  if (given.words.length > 0 && data === undefined)
+    return (await import("./parquet/command.ts")).exportParquet(given, env, voice);
+  if (given.words.length > 0 || to !== undefined)
+    throw new FatalError(
+      "invalid_arguments",
+      `Give either the address of a node and --to, or --data\n${usageOf("export")}`,
+    );
+  if (given.values.decode)
+    throw new FatalError(
+      "invalid_arguments",
+      "--decode needs the address of a node, which does the decoding. It cannot be used with --data",
+    );
+  return printDirectory(resolve(needed("export", "--data DIR", data)), given, voice);
+}
+
+/** Prints every undamaged record of a data directory. Returns the exit status: 3 when something that it has read is damaged. */
+function printDirectory(directory: string, { values }: Given<"export">, voice: Voice): number {
+  const files = dataDirectory(directory, "export");
+  const salvage = new Salvage(files, { topic: values.topic || undefined });
+  const isWanted = ({ topic, topicId }: Pick<SalvagedRecords, "topic" | "topicId">): boolean =>
+    values.topic === "" || values.topic === (topic ?? String(topicId));
+  let lines: string[] = [];
+  let chars = 0;
+  let count = 0;
+  const flush = (): void => {
+    if (lines.length > 0) voice.print(lines.join("\n"));
+    lines = [];
+    chars = 0;
+  };
+  for (const records of salvage.records()) {
+    if (!isWanted(records)) continue;
+    for (const line of linesOf(records)) {
+      lines.push(line);
+      chars += line.length;
+      count += 1;
+      if (chars >= PRINT_CHARS) flush();
+    }
+  }
+  flush();
+  const { damagedPlaces } = salvage;
+  const missing = salvage.missing.filter(isWanted);
+  const packed = salvage.packed.filter(isWanted);
+  // Standard output contains only records, so missing records are reported on standard error.
+  if (damagedPlaces > 0)
+    voice.complain(
+      values.json
+        ? JSON.stringify({
+            ok: false,
+            records: count,
+            damaged_places: damagedPlaces,
+            missing: missingFacts(missing),
+            ...packedFacts(packed),
+          })
+        : [
+            `Exported ${count} records, skipped ${damagedPlaces} damaged parts`,
+            ...missingLines(missing),
+          ].join("\n"),
+    );
+  else if (values.json && packed.length > 0)
+    voice.complain(JSON.stringify({ ok: true, records: count, ...packedFacts(packed) }));
+  else if (count === 0 && packed.length === 0 && values.topic !== "")
+    voice.complain(
+      values.json
+        ? JSON.stringify({ ok: true, records: 0, topic: values.topic })
+        : `The directory has no records of the topic ${values.topic}`,
+    );
+  if (!values.json) for (const line of packedLines(packed)) voice.complain(line);
+  return damagedPlaces === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
+}
+
+function* linesOf(records: SalvagedRecords): Generator<string> {
+  const { topic, topicId, partition, bytes } = records;
+  const cursor = new RecordCursor().open(records).skipTo(records.firstOffset);
+  while (cursor.next()) {
+    const { keyStart, keyEnd, valueStart, valueEnd, headersStart, eventTimeMs } = cursor;
+    yield JSON.stringify({
+      ...(topic === undefined ? { topic_id: topicId } : { topic }),
+      partition,
+      offset: cursor.offset,
+      timestamp_ms: cursor.timestampMs,
+      ...(eventTimeMs !== -1 && { event_time_ms: eventTimeMs }),
+      ...(keyStart >= 0 && textOrBase64("key", bytes.subarray(keyStart, keyEnd))),
+      ...(headersStart >= 0 && headerMembersOf(cursor)),
+      ...(cursor.isNull
+        ? { value: null }
+        : textOrBase64("value", bytes.subarray(valueStart, valueEnd))),
+    });
+  }
+}
+
+/** Exports bytes as a JSON field: text as it is, and other bytes as base64 in a field with the suffix `_b64`. */
+const textOrBase64 = (name: string, bytes: Uint8Array): Record<string, string> =>
+  isUtf8(bytes) ? { [name]: decodeText(bytes) } : { [`${name}_b64`]: bytes.toBase64() };

@@ -1,0 +1,67 @@
+// `ayder healthcheck`: checks whether the node that the settings describe is ready. Exit status 0: it is ready.
+
+import { basename } from "node:path";
+import { type Config, type ConfigInput, loadConfig } from "../../base/config/mod.ts";
+import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { problemLines } from "./failure.ts";
+import { readAuthorities, unavailable } from "./node-client.ts";
+import type { Given } from "./parse.ts";
+import type { Voice } from "./terminal.ts";
+
+const ACT = "find a node that is ready";
+/** Timeout of the request to `/ready`: shorter than the few seconds that container runtimes give a health check. */
+const TIMEOUT_MS = 3000;
+
+/** Requests `/ready`. Returns the exit status; throws when the node is not ready or not reachable. */
+export async function healthcheck(
+  { values }: Given<"healthcheck">,
+  input: ConfigInput,
+  { print }: Voice,
+): Promise<number> {
+  const ca = readAuthorities(values.ca);
+  const loaded = loadConfig({ ...input, argv: settingsOf(input) });
+  if (!loaded.ok)
+    throw new FatalError("invalid_configuration", problemLines(loaded.error.problems));
+  const url = readyUrl(loaded.value.config);
+  const reply = await fetch(url, {
+    // Container runtimes pass on the proxy settings of their host.
+    proxy: false,
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+    // Skip the host name check: the certificate names the public host, not loopback. This is safe because the request has no secret.
+    tls: ca === undefined ? { rejectUnauthorized: false } : { ca, checkServerIdentity: anyHost },
+  }).catch((error: unknown) => {
+    throw unavailable(url, ACT, error);
+  });
+  const text = await reply.text();
+  if (!reply.ok) throw unavailable(url, ACT, text);
+  print(text.trimEnd());
+  return EXIT_CODES.ok;
+}
+
+/**
+ * The flags that describe the node. A container's health check is not given the flags of `docker run`, so without flags of
+ * its own it takes those of the container's first process, if that is a node.
+ */
+export function settingsOf(input: ConfigInput): readonly string[] {
+  if (input.argv.length > 0) return input.argv;
+  const words = (input.readFile("/proc/1/cmdline") ?? "").split("\0").slice(0, -1);
+  // `docker run --init` starts the program as `docker-init -- ayder`.
+  const [program = "", ...rest] = words[1] === "--" ? words.slice(2) : words;
+  const argv = rest[0] === "serve" ? rest.slice(1) : rest;
+  return basename(program) === "ayder" && loadConfig({ ...input, argv }).ok ? argv : [];
+}
+
+const anyHost = (): undefined => undefined;
+
+function readyUrl({ httpHost, httpPort, tls }: Config): URL {
+  // A node that listens on all addresses can be reached on loopback, too.
+  const host =
+    httpHost === "0.0.0.0"
+      ? "127.0.0.1"
+      : httpHost === "::"
+        ? "[::1]"
+        : httpHost.includes(":")
+          ? `[${httpHost}]`
+          : httpHost;
+  return new URL(`${tls === undefined ? "http" : "https"}://${host}:${httpPort}/ready`);
+}

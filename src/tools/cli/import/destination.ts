@@ -1,0 +1,166 @@
+// Stores rows in a topic exactly once. Each transaction has the next rows and the progress of their file, in keys that it
+// changes by compare-and-set. The keys are in the namespace of the topic's name, which every token for the topic covers.
+
+import { FatalError } from "../../../base/lib/fatal.ts";
+import type { Ask } from "../connection.ts";
+import { NodeUnavailable } from "../node-client.ts";
+import { BadInput } from "./bad-input.ts";
+import type { Row, Rows } from "./rows.ts";
+import type { Source } from "./source.ts";
+
+/** How far a file has been imported. It is stored as JSON, so the fields keep their names. */
+export interface Progress {
+  /** A topic that is deleted and created again has another id, and none of the rows. */
+  readonly topic_id: number;
+  readonly stored: number;
+  readonly rows: number;
+  /** SHA-256 of the stored records. */
+  readonly digest: string;
+  /** Whether `--again` has started this import. */
+  readonly again: boolean;
+}
+
+/** A key with the progress of a file. */
+export interface Mark {
+  readonly name: string;
+  cas: number;
+  readonly progress: Progress | undefined;
+}
+
+/** What an import needs to know of its topic. */
+export interface Topic {
+  readonly topic_id: number;
+  readonly partitions: number;
+  readonly mode: string;
+}
+
+const PREFIX = "ayder-import";
+
+const codeOf = (error: unknown): unknown =>
+  error instanceof NodeUnavailable ? error.refusal["error"] : undefined;
+
+/** The topic of an import. */
+export class Destination {
+  readonly #ask: Ask;
+  readonly #name: string;
+
+  constructor(ask: Ask, name: string) {
+    this.#ask = ask;
+    this.#name = name;
+  }
+
+  /** Looks the topic up; undefined when it does not exist. */
+  async find(): Promise<Topic | undefined> {
+    // Reading a key is linearizable, so afterwards a follower knows the current topics too.
+    await this.#mark(PREFIX);
+    const found = await this.#read(`/broker/topics/${encodeURIComponent(this.#name)}`);
+    return found as Topic | undefined;
+  }
+
+  /** Looks the topic up, and creates it if necessary. */
+  async open(onCreated: () => void): Promise<Topic> {
+    let topic = await this.find();
+    if (topic === undefined) {
+      await this.#ask("/broker/topics", { name: this.#name }).catch((error: unknown) => {
+        if (codeOf(error) !== "forbidden") throw error;
+      });
+      topic = await this.find();
+      if (topic !== undefined) onCreated();
+    }
+    return this.usable(topic);
+  }
+
+  /** Returns the topic. Throws `FatalError` if it takes no import. */
+  usable(topic: Topic | undefined): Topic {
+    if (topic?.mode === "sealed") return topic;
+    throw new FatalError(
+      "invalid_arguments",
+      topic === undefined
+        ? `The topic ${this.#name} does not exist, and this token cannot create it: run ayder topics create with full access`
+        : `The topic ${this.#name} is a rocket topic, which has no transactions: use ayder produce`,
+    );
+  }
+
+  /** The keys of a file: the first finds its content under any name, the second finds its path after a change. Each list of a file has its own. */
+  marksOf({ hash, path }: Source, items: string | undefined): Promise<Mark[]> {
+    const list = items === undefined ? "" : `/${Bun.SHA256.hash(items, "hex")}`;
+    const names = [`${PREFIX}/content/${hash}`];
+    if (path !== undefined) names.push(`${PREFIX}/path/${Bun.SHA256.hash(path, "hex")}`);
+    return Promise.all(names.map((name) => this.#mark(name + list)));
+  }
+
+  /**
+   * Throws `BadInput` if the node finds a row too large. Stores nothing: the node checks sizes before conditions.
+   * @param hasTopic Without the topic, which a record would create, the row is tried as a key's value. That has the limit of a new topic.
+   */
+  async checkSize({ longest, advice }: Rows, hasTopic = true): Promise<void> {
+    if (longest === undefined) return;
+    const { key, value } = longest;
+    const expect = [{ kv: `${this.#name}/${PREFIX}`, cas: Number.MAX_SAFE_INTEGER }];
+    try {
+      await this.#ask("/broker/txn", {
+        expect,
+        ...(hasTopic
+          ? { produce: [{ topic: this.#name, key, value }] }
+          : { kv: [{ op: "put", key: `${this.#name}/${PREFIX}`, value }] }),
+      });
+    } catch (error) {
+      if (codeOf(error) === "cas_mismatch") return;
+      throw explained(error, [longest], advice);
+    }
+  }
+
+  /** Stores rows together with the progress after them, unless someone else has changed the marks. */
+  async store(
+    rows: readonly Row[],
+    partitionOf: (row: Row) => number | undefined,
+    marks: readonly Mark[],
+    progress: Progress,
+  ): Promise<void> {
+    const topic = this.#name;
+    const body = {
+      // Only for a retry within this run, whose first attempt may have been stored.
+      idempotency_key: crypto.randomUUID(),
+      expect: marks.map(({ name, cas }) => ({ kv: `${topic}/${name}`, cas })),
+      produce: rows.map((row) => ({
+        topic,
+        partition: partitionOf(row),
+        key: row.key,
+        value: row.value,
+      })),
+      kv: marks.map(({ name }) => ({ op: "put", key: `${topic}/${name}`, value: progress })),
+    };
+    // The progress must survive the leader, whatever the node's default is.
+    const reply = await this.#ask("/broker/txn?ack=majority", body).catch((error: unknown) => {
+      throw explained(error, rows);
+    });
+    const written = reply["kv"] as readonly { readonly cas: number }[];
+    for (const [at, mark] of marks.entries()) mark.cas = written[at]?.cas ?? 0;
+  }
+
+  async #mark(name: string): Promise<Mark> {
+    const found = await this.#read(`/kv/${encodeURIComponent(this.#name)}/${name}`);
+    if (found === undefined) return { name, cas: 0, progress: undefined };
+    const progress = JSON.parse(Buffer.from(String(found["value"]), "base64").toString());
+    return { name, cas: Number(found["cas"]), progress };
+  }
+
+  #read(path: string): Promise<Record<string, unknown> | undefined> {
+    return this.#ask(path).catch((error: unknown) => {
+      if (codeOf(error) === "not_found" || codeOf(error) === "topic_not_found") return undefined;
+      throw error;
+    });
+  }
+}
+
+/** Says what the refusal of a transaction means for the import. */
+function explained(error: unknown, rows: readonly Row[], advice = ""): unknown {
+  if (codeOf(error) === "cas_mismatch")
+    return new FatalError("check_failed", "Another ayder import is storing the same file");
+  if (!(error instanceof NodeUnavailable) || codeOf(error) !== "payload_too_large") return error;
+  const { failed, message } = error.refusal as { failed?: { produce?: number }; message: string };
+  const row = rows[failed?.produce ?? (rows.length === 1 ? 0 : -1)];
+  return row === undefined
+    ? error
+    : new BadInput(`is too long for the node: ${message}${advice}`, row.line);
+}

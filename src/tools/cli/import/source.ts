@@ -1,0 +1,116 @@
+// Opens a file or standard input so that it can be read several times, and finds its encoding.
+
+import {
+  closeSync,
+  createReadStream,
+  fstatSync,
+  openSync,
+  readSync,
+  statSync,
+  unlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { attempt } from "../../../adapters/io/mod.ts";
+import { BadInput } from "./bad-input.ts";
+import { checkUtf8, decoded, openText, type Pieces, withPlainEnds } from "./text-stream.ts";
+
+const PIECE_BYTES = 65_536;
+
+/** The text of one input. */
+export interface Source extends Disposable {
+  /** The absolute path; undefined for a pipe. */
+  readonly path: string | undefined;
+  /** SHA-256 of the unpacked bytes. */
+  readonly hash: string;
+  readonly encoding: string;
+  /** Reads the text from its start, with line feeds as line ends. */
+  readonly read: () => AsyncIterable<string>;
+}
+
+/** What the readers of a file report while they work. */
+export interface Listener {
+  /** Something that was detected or left out, and that the user should know. */
+  readonly note: (sentence: string) => void;
+  /** How much of the file the current pass has read, from 0 to 1. */
+  readonly advance: (share: number) => void;
+}
+
+/** Opens a file, or standard input for `-`. Bytes that are appended later are not read. Throws `BadInput` or `FileError`. */
+export async function openSource(
+  name: string,
+  givenEncoding: string | undefined,
+  { note, advance }: Listener,
+): Promise<Source> {
+  using opened = new DisposableStack();
+  const isFile = name !== "-" && attempt(`read ${name}`, () => isRegular(name));
+  const fd = isFile
+    ? attempt(`read ${name}`, () => openSync(name, "r"))
+    : await copyOf(name === "-" ? process.stdin : createReadStream(name));
+  opened.defer(() => closeSync(fd));
+  const { size } = fstatSync(fd);
+  async function* pieces(): Pieces {
+    for (let at = 0; at < size; ) {
+      const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, size - at));
+      const length = attempt(`read ${name}`, () => readSync(fd, piece, 0, piece.length, at));
+      if (length === 0) throw new BadInput("The file has become shorter while it was read");
+      at += length;
+      advance(at / size);
+      yield piece.subarray(0, length);
+    }
+  }
+  const start = await openText(pieces());
+  const hasher = new Bun.CryptoHasher("sha256");
+  async function* hashed(): Pieces {
+    for await (const piece of start.bytes) {
+      if (start.encoding === "utf-8" && !givenEncoding?.startsWith("utf-16") && piece.includes(0))
+        throw new BadInput(
+          "The file has NUL bytes, so it is not text: save a spreadsheet as CSV, unpack an archive, or remove them with tr -d",
+        );
+      hasher.update(piece);
+      yield piece;
+    }
+  }
+  const { badLine, hasUtf8 } = await checkUtf8(hashed());
+  let encoding: string = start.markBytes > 0 ? start.encoding : (givenEncoding ?? start.encoding);
+  if (givenEncoding !== undefined && givenEncoding !== encoding)
+    note(`--encoding is ignored: the file begins with the byte order mark of ${encoding}`);
+  if (encoding === "utf-8" && badLine !== undefined) {
+    if (hasUtf8 || start.markBytes > 0 || givenEncoding !== undefined)
+      throw new BadInput(
+        "is not UTF-8: mend it, or name the file's encoding with --encoding",
+        badLine,
+      );
+    encoding = "windows-1252";
+    note(
+      `Line ${badLine} is not UTF-8, so the file is read as Windows-1252; --encoding names another`,
+    );
+  }
+  const kept = opened.move();
+  return {
+    path: isFile && !/^\/(dev|proc)\//.test(name) ? resolve(name) : undefined,
+    encoding,
+    hash: hasher.digest("hex"),
+    async *read() {
+      yield* withPlainEnds(decoded((await openText(pieces())).bytes, encoding));
+    },
+    [Symbol.dispose]: () => kept.dispose(),
+  };
+}
+
+function isRegular(name: string): boolean {
+  const facts = statSync(name);
+  if (facts.isDirectory()) throw new Error("It is a directory: name its files");
+  return facts.isFile();
+}
+
+/** Copies a pipe to a temporary file without a name, which even a killed process does not leave behind. */
+async function copyOf(pipe: Pieces): Promise<number> {
+  const path = join(tmpdir(), `ayder-import-${crypto.randomUUID()}`);
+  const act = `copy the input to ${tmpdir()}`;
+  const fd = attempt(act, () => openSync(path, "wx+", 0o600));
+  unlinkSync(path);
+  for await (const piece of pipe) attempt(act, () => writeFileSync(fd, piece));
+  return fd;
+}

@@ -1,0 +1,129 @@
+// Turns a stream of bytes into text, piece by piece: unpacks gzip and zstd, and decodes the encoding.
+
+import { isAscii, isUtf8 } from "node:buffer";
+import { Readable } from "node:stream";
+import { startOf, type TextStart } from "../../../base/lib/user-text.ts";
+import { BadInput } from "./bad-input.ts";
+
+/** A stream of bytes. */
+export type Pieces = AsyncIterable<Buffer>;
+
+/** Enough bytes to recognise a compression or an encoding. */
+const START_BYTES = 8;
+const PACKINGS = [
+  { name: "gzip", magic: "1f8b08" },
+  { name: "zstd", magic: "28b52ffd" },
+] as const;
+
+/** Returns the first bytes of a stream, and the whole stream. A first line that is typed is not held back. */
+async function peek(input: Pieces): Promise<readonly [Buffer, Pieces]> {
+  const rest = input[Symbol.asyncIterator]();
+  let head = Buffer.alloc(0);
+  while (head.length < START_BYTES && (!head.includes("\n") || head.includes(0))) {
+    const next = await rest.next();
+    if (next.done) break;
+    head = Buffer.concat([head, next.value]);
+  }
+  async function* whole(): Pieces {
+    yield head;
+    yield* { [Symbol.asyncIterator]: () => rest };
+  }
+  return [head, whole()];
+}
+
+async function* unpacked(input: Pieces): Pieces {
+  const [head, whole] = await peek(input);
+  const packing = PACKINGS.find(({ magic }) => head.subarray(0, 4).toHex().startsWith(magic));
+  if (packing === undefined) return yield* whole;
+  try {
+    // Unlike the zstd stream of node:zlib, this one fails for data that is cut off.
+    const unpacker = new DecompressionStream(packing.name);
+    const packed = Readable.toWeb(
+      Readable.from(whole, { objectMode: false }),
+    ) as unknown as ReadableStream;
+    for await (const piece of packed.pipeThrough<Uint8Array>(unpacker))
+      yield Buffer.from(piece.buffer, piece.byteOffset, piece.length);
+  } catch (error) {
+    throw new BadInput(
+      `The ${packing.name} data is damaged or cut off: ${(error as Error).message}`,
+    );
+  }
+}
+
+/** Unpacks a stream if it is compressed, and takes off its byte order mark. Throws `BadInput` for UTF-32. */
+export async function openText(input: Pieces): Promise<TextStart & { readonly bytes: Pieces }> {
+  const [head, whole] = await peek(unpacked(input));
+  const start = startOf(head);
+  if (start.encoding === "utf-32") throw new BadInput("The text is in UTF-32: save it as UTF-8");
+  async function* bytes(): Pieces {
+    for await (const piece of whole) yield piece === head ? head.subarray(start.markBytes) : piece;
+  }
+  return { ...start, bytes: bytes() };
+}
+
+/** Decodes a stream. Throws `BadInput` for bytes that the encoding does not have. */
+export async function* decoded(bytes: Pieces, encoding: string): AsyncGenerator<string> {
+  const decoder = new TextDecoder(encoding as "utf-8", { fatal: true });
+  const decode = (piece?: Buffer): string => {
+    try {
+      return decoder.decode(piece, { stream: piece !== undefined });
+    } catch {
+      throw new BadInput(`The text is not valid ${encoding.toUpperCase()}: save it as UTF-8`);
+    }
+  };
+  for await (const piece of bytes) yield decode(piece);
+  yield decode();
+}
+
+/** Turns CRLF and CR into line feeds, and drops the Ctrl-Z with which DOS programs end a file. */
+export async function* withPlainEnds(texts: AsyncIterable<string>): AsyncGenerator<string> {
+  let held = "";
+  for await (const piece of texts) {
+    const text = held + piece;
+    held = text.endsWith("\r") || text.endsWith("\x1a") ? text.slice(-1) : "";
+    yield text.slice(0, text.length - held.length).replaceAll(/\r\n?/g, "\n");
+  }
+  if (held === "\r") yield "\n";
+}
+
+/** The number of line feeds in a text. */
+export function lineFeedsIn(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1)) count += 1;
+  return count;
+}
+
+/** How far a stream is UTF-8. */
+export interface Utf8Check {
+  /** The first line with bytes that are not UTF-8; undefined when there is none. */
+  readonly badLine: number | undefined;
+  /** Whether the stream has a valid character outside ASCII. */
+  readonly hasUtf8: boolean;
+}
+
+/** Reads a whole stream, and tells how far it is UTF-8. */
+export async function checkUtf8(bytes: Pieces): Promise<Utf8Check> {
+  let [line, hasUtf8] = [1, false];
+  let badLine: number | undefined;
+  const check = (piece: Buffer): void => {
+    if (isUtf8(piece)) {
+      hasUtf8 ||= !isAscii(piece);
+      line += lineFeedsIn(piece.toString("latin1"));
+      return;
+    }
+    const text = piece.toString();
+    badLine ??= line + lineFeedsIn(text.slice(0, text.indexOf("\ufffd")));
+    hasUtf8 ||= /[\u0080-\ufffc]/.test(text);
+  };
+  let rest: Buffer = Buffer.alloc(0);
+  for await (const piece of bytes) {
+    const all = Buffer.concat([rest, piece]);
+    // The last character may continue in the next piece.
+    const tail = all.subarray(-3);
+    const lead = tail.findLastIndex((byte) => byte >= 0xc0);
+    rest = tail.subarray(lead < 0 ? tail.length : lead);
+    check(all.subarray(0, all.length - rest.length));
+  }
+  check(rest);
+  return { badLine, hasUtf8 };
+}

@@ -1,0 +1,267 @@
+// `ayder export <url>`: a consumer that writes a topic as Parquet files. A file is named after the group's position at which it
+// begins, and the group is committed after it, so a run after a crash replaces the file instead of repeating its records.
+
+import { DURATION_RULE, durationMs } from "../../../base/lib/duration.ts";
+import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
+import type { WireMessage } from "../../../client/client/mod.ts";
+import { needed } from "../client/plan.ts";
+import { Connection } from "../connection.ts";
+import { Decoding } from "../decoding.ts";
+import { readAuthorities } from "../node-client.ts";
+import type { Given } from "../parse.ts";
+import type { Voice } from "../terminal.ts";
+import { type Destination, destinationOf } from "./destination.ts";
+import { ParquetFile } from "./file.ts";
+
+interface Page {
+  readonly messages: readonly WireMessage[];
+  readonly next_offset: number;
+  readonly committed_offset: number | null;
+  readonly truncated: boolean;
+}
+
+interface Partition {
+  readonly start_offset: number;
+  readonly next_offset: number;
+}
+
+const NAME = /^\d{16}\.parquet$/;
+const nameOf = (position: number): string => `${String(position).padStart(16, "0")}.parquet`;
+/** A file with this name and the id of a topic says whose records a folder has. */
+const OWNER = ".topic-";
+/** The end of the owner's name in a decoded export. Versions that cannot decode take it for another topic, and so refuse the folder. */
+const DECODED = ".decoded";
+/** A folder with an owner and without this file has the column types of version 0.3.0. */
+const VERSION_2 = ".columns-2";
+/** The content of these marks. Most query engines pass over a name with a leading dot, but polars only over an empty file. */
+const MARK = new Uint8Array(0);
+
+const folderOf = (partition: number): string => `partition=${partition}`;
+
+/** What one pass over the partitions has done. */
+interface Progress {
+  records: number;
+  files: number;
+  /** Offsets that the topic had deleted before the export read them. */
+  passedOver: number;
+}
+
+/** Exports a topic, once or until the process is stopped. Returns the exit status. */
+export async function exportParquet(
+  { values, words: [url = ""] }: Given<"export">,
+  env: Readonly<Record<string, string | undefined>>,
+  voice: Voice,
+): Promise<number> {
+  const everyMs = durationMs(values.every);
+  if (everyMs === undefined)
+    throw new FatalError("invalid_arguments", `--every ${values.every}: ${DURATION_RULE}`);
+  const topic = needed("export", "--topic TOPIC", values.topic);
+  const to = needed("export", "--to PLACE", values.to);
+  const access = { token: values.token, ca: readAuthorities(values.ca) };
+  const connection = new Connection({ urls: [new URL(url)], ...access });
+  const decoding = values.decode ? new Decoding(connection, topic, { wantsJson: true }) : undefined;
+  const job = new Export(connection, destinationOf(to, env), topic, values.group, decoding);
+  for (;;) {
+    const startMs = performance.now();
+    let undecoded: number | undefined;
+    const { records, files, passedOver } = await job.catchUp(voice).finally(() => {
+      undecoded = decoding?.report(voice);
+    });
+    if (files > 0 || passedOver > 0 || !values.follow)
+      voice.print(
+        values.json
+          ? JSON.stringify({ ok: true, records, files, passed_over: passedOver, undecoded })
+          : `Exported ${records} new records of ${topic} in ${files} files to ${to}`,
+      );
+    if (!values.follow) return EXIT_CODES.ok;
+    await Bun.sleep(Math.max(0, startMs + everyMs - performance.now()));
+  }
+}
+
+class Export {
+  readonly #connection: Connection;
+  readonly #destination: Destination;
+  readonly #topic: string;
+  readonly #group: string;
+  readonly #decoding: Decoding | undefined;
+  /** The number of folders that this run has marked as decoded. */
+  #marked = 0;
+  /** By partition: the position after the last file of this run. */
+  readonly #positions = new Map<number, number>();
+  /** The id of the topic at the start of this run. A topic that is deleted and created again has another. */
+  #topicId: number | undefined;
+  /** The version of the column types. A destination keeps one, because readers refuse a mixture. */
+  #version: 1 | 2 | undefined;
+  /** By partition: the offset up to which this run has reported deleted records. */
+  readonly #reported = new Map<number, number>();
+
+  constructor(
+    connection: Connection,
+    destination: Destination,
+    topic: string,
+    group: string,
+    decoding: Decoding | undefined,
+  ) {
+    this.#connection = connection;
+    this.#destination = destination;
+    this.#topic = topic;
+    this.#group = group;
+    this.#decoding = decoding;
+  }
+
+  /** Exports at least the records that the topic has now, a partition at a time. */
+  async catchUp(voice: Voice): Promise<Progress> {
+    const partitions = await this.#lookUp();
+    if (this.#decoding === undefined) this.#version ??= await this.#adopt(partitions.length);
+    else {
+      // Without a readable registry, the destination stays as it is.
+      await this.#decoding.decode([]);
+      await this.#markDecoded(partitions.length);
+    }
+    const done = { records: 0, files: 0, passedOver: 0 };
+    for (const [partition, known] of partitions.entries()) {
+      do {
+        const { records, passedOver } = await this.#writeFile(partition, known);
+        if (passedOver > 0)
+          voice.complain(
+            `Passed over ${passedOver} offsets of partition ${partition}: the topic deleted them before the export read them`,
+          );
+        done.passedOver += passedOver;
+        if (records === 0) break;
+        done.records += records;
+        done.files += 1;
+      } while ((this.#positions.get(partition) ?? 0) < known.next_offset);
+    }
+    return done;
+  }
+
+  /** The name of the mark that ties a folder to this topic and to this kind of export. */
+  get #owner(): string {
+    return `${OWNER}${this.#topicId}${this.#decoding === undefined ? "" : DECODED}`;
+  }
+
+  /** Marks the folders of empty partitions too, so that no export without decoding begins there. */
+  async #markDecoded(partitions: number): Promise<void> {
+    const unmarked: string[] = [];
+    for (let partition = this.#marked; partition < partitions; partition++) {
+      const folder = folderOf(partition);
+      const names = await this.#destination.namesAfter(folder, OWNER);
+      if (!this.#isOwned(folder, names)) unmarked.push(folder);
+    }
+    for (const folder of unmarked) await this.#destination.write(folder, this.#owner, MARK);
+    this.#marked = partitions;
+  }
+
+  /** Whether a folder with these files has this export's mark. Throws if it belongs to another export. */
+  #isOwned(folder: string, names: readonly string[]): boolean {
+    this.#checkKind(folder, names);
+    const owner = names.find((name) => name.startsWith(OWNER));
+    if (owner === undefined || owner === this.#owner) return owner !== undefined;
+    throw new FatalError(
+      "invalid_arguments",
+      `${folder} has the files of another topic, or of a deleted one with this name. Use an empty destination`,
+    );
+  }
+
+  /** Refuses a folder that was begun the other way, because readers refuse a mixture of columns. */
+  #checkKind(folder: string, names: readonly string[]): void {
+    const owners = names.filter((name) => name.startsWith(OWNER));
+    if (owners.length === 0 && !names.some((name) => NAME.test(name))) return;
+    const isDecoded = owners.some((name) => name.endsWith(DECODED));
+    if (isDecoded !== (this.#decoding !== undefined))
+      throw new FatalError(
+        "invalid_arguments",
+        `${folder} was begun ${isDecoded ? "with" : "without"} --decode. Continue it that way, or use an empty destination and another --group`,
+      );
+  }
+
+  /** Returns the version of the destination, and empties the marks that version 0.3.0 wrote for this topic. */
+  async #adopt(partitions: number): Promise<1 | 2> {
+    const own = this.#owner;
+    let version: 1 | 2 = 2;
+    for (let partition = 0; partition < partitions; partition++) {
+      const names = await this.#destination.namesAfter(folderOf(partition), VERSION_2.slice(0, -1));
+      this.#checkKind(folderOf(partition), names);
+      if (names.includes(VERSION_2)) break;
+      if (!names.includes(own)) continue;
+      version = 1;
+      await this.#destination.write(folderOf(partition), own, MARK);
+    }
+    return version;
+  }
+
+  /** Returns the partitions of the topic. Throws if its name now belongs to another topic. */
+  async #lookUp(): Promise<readonly Partition[]> {
+    const ask = this.#connection.asking(`export ${this.#topic}`);
+    const shown = await ask(`/broker/topics/${encodeURIComponent(this.#topic)}`);
+    this.#topicId ??= Number(shown["topic_id"]);
+    if (shown["topic_id"] !== this.#topicId)
+      throw new FatalError(
+        "check_failed",
+        `The topic ${this.#topic} was deleted during the export`,
+      );
+    return shown["partition_details"] as readonly Partition[];
+  }
+
+  /** Writes and commits the next file of a partition. */
+  async #writeFile(partition: number, known: Partition): Promise<Omit<Progress, "files">> {
+    const file = new ParquetFile(this.#decoding !== undefined);
+    let page = await this.#read(partition, "consistency=linearizable");
+    const position = (page.committed_offset ?? -1) + 1;
+    for (;;) {
+      const decoded = await this.#decoding?.decode(page.messages);
+      for (const one of decoded ?? page.messages.map((message) => ({ message }))) file.add(one);
+      if (!page.truncated || file.isFull) break;
+      page = await this.#read(partition, `offset=${page.next_offset}`);
+    }
+    const { records } = file;
+    const { start_offset: startOffset } =
+      (records > 0 && (await this.#lookUp())[partition]) || known;
+    // Gaps at or after the start offset are those of compaction and transactions.
+    const from = Math.max(position, this.#reported.get(partition) ?? 0);
+    const end = Math.max(from, records > 0 ? Math.min(startOffset, page.next_offset) : startOffset);
+    const passedOver = end - from - (file.recordsBelow(end) - file.recordsBelow(from));
+    this.#reported.set(partition, end);
+    if (records === 0) return { records, passedOver };
+    const folder = folderOf(partition);
+    if (this.#positions.get(partition) !== position)
+      await this.#check(folder, position, startOffset);
+    await this.#destination.write(folder, nameOf(position), file.encode(this.#version ?? 2));
+    // A commit names the topic, and would make the group skip the records of a new one.
+    await this.#lookUp();
+    await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {
+      topic: this.#topic,
+      group: this.#group,
+      offsets: { [partition]: page.next_offset - 1 },
+    });
+    this.#positions.set(partition, page.next_offset);
+    return { records, passedOver };
+  }
+
+  async #read(partition: number, query: string): Promise<Page> {
+    const names = `${encodeURIComponent(this.#topic)}/${encodeURIComponent(this.#group)}`;
+    const path = `/broker/consume/${names}/${partition}?encoding=b64&limit=1000&${query}`;
+    return (await this.#connection.asking(`export ${this.#topic}`)(path)) as unknown as Page;
+  }
+
+  /** Refuses to write among files that are ahead of the group, or of another topic: their records would be there twice, or be replaced. */
+  async #check(folder: string, position: number, startOffset: number): Promise<void> {
+    const next = nameOf(position);
+    const names = await this.#destination.namesAfter(folder, next.slice(0, -1));
+    const ahead = names.find((name) => NAME.test(name) && name !== next);
+    if (ahead !== undefined)
+      throw new FatalError(
+        "invalid_arguments",
+        `${folder}/${ahead} is ahead of the group ${this.#group}, so another group or topic has written it. Use an empty destination`,
+      );
+    if (!this.#isOwned(folder, await this.#destination.namesAfter(folder, OWNER))) {
+      if (this.#version === 2) await this.#destination.write(folder, VERSION_2, MARK);
+      await this.#destination.write(folder, this.#owner, MARK);
+    }
+    if (names.includes(next) && startOffset > position)
+      throw new FatalError(
+        "invalid_arguments",
+        `${folder}/${next} may have records that the topic has deleted, so it is not replaced. Move it away, or reset the group ${this.#group} to the offset after its last record`,
+      );
+  }
+}

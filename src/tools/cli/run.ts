@@ -1,0 +1,237 @@
+// Runs any CLI command other than the server.
+
+import { type ConfigInput, describeConfig, describeSettings } from "../../base/config/mod.ts";
+import { assert, assertNever } from "../../base/lib/assert.ts";
+import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { PAGES_BY_NAME } from "../../server/manual/mod.ts";
+import { backup, verify } from "./backup.ts";
+import { bench } from "./bench.ts";
+import { certs } from "./certs.ts";
+import { checkConfig } from "./check-config.ts";
+import { claim } from "./client/claim.ts";
+import { groups } from "./client/groups.ts";
+import { keys } from "./client/keys.ts";
+import { type Plan, runPlan } from "./client/plan.ts";
+import { produce } from "./client/produce.ts";
+import { queue } from "./client/queue.ts";
+import { consume, tail } from "./client/records.ts";
+import { schedules } from "./client/schedules.ts";
+import { sql } from "./client/sql.ts";
+import { status } from "./client/status.ts";
+import { topics } from "./client/topics.ts";
+import { transactions } from "./client/transactions.ts";
+import { completionOf, isShell } from "./completion.ts";
+import { exportRecords } from "./export.ts";
+import { reportFailure } from "./failure.ts";
+import { healthcheck } from "./healthcheck.ts";
+import { helpOf, overview } from "./help.ts";
+import { importFiles } from "./import/command.ts";
+import { inspect } from "./inspect.ts";
+import { isCommand, unknownCommand } from "./lookup.ts";
+import {
+  type Command,
+  type Given,
+  hasSwitch,
+  parseArguments,
+  parseCommand,
+  partArguments,
+} from "./parse.ts";
+import { proveCommand } from "./prove.ts";
+import { describeCommands } from "./reference.ts";
+import { repair } from "./repair.ts";
+import { restore, type StateOf } from "./restore.ts";
+import { sandbox } from "./sandbox.ts";
+import { COMMANDS, type CommandName } from "./table.ts";
+import { openVoice, type Voice } from "./terminal.ts";
+import { type Build, buildLines, describeBuild } from "./version.ts";
+import { inSnakeCase } from "./wire.ts";
+
+/** What `main.ts` passes to the CLI commands: the build's identity, and a function that opens a data directory. */
+interface Services {
+  readonly build: Build;
+  readonly stateOf: StateOf;
+}
+
+/** Runs the command in `argv` and returns its exit status. Every error is reported in the same form. */
+export async function runCommand(
+  argv: readonly string[],
+  input: Omit<ConfigInput, "argv">,
+  services: Services,
+): Promise<number> {
+  const voice = openVoice(input.env);
+  try {
+    const command = parseCommand(argv);
+    if (!command.ok) throw new FatalError("invalid_arguments", command.error);
+    return await run(command.value, input, services, voice);
+  } catch (error) {
+    return reportFailure(error, hasSwitch(argv, "--json"), voice);
+  }
+}
+
+async function run(
+  { name, argv, isHelp }: Command,
+  input: Omit<ConfigInput, "argv">,
+  services: Services,
+  voice: Voice,
+): Promise<number> {
+  const { version } = services.build;
+  if (isHelp) {
+    voice.print(name === "help" ? overview(voice.style) : helpOf(name, voice.style));
+    return EXIT_CODES.ok;
+  }
+  const surroundings = { env: input.env, version };
+  const given = <Name extends CommandName>(of: Name, words: readonly string[]): Given<Name> =>
+    noted(givenTo(of, words, input.env), voice);
+  const client = <Read extends Parameters<typeof runPlan>[1] & Noted>(
+    read: Read,
+    planOf: (read: Read) => Plan,
+  ): Promise<number> => runPlan(planOf(read), noted(read, voice), voice);
+  switch (name) {
+    case "serve":
+      // Not reached: `main.ts` handles the `serve` command itself.
+      return EXIT_CODES.unexpected;
+    case "version":
+      return versionCommand(given(name, argv), services, input, voice);
+    case "help":
+      return help(given(name, argv), voice);
+    case "docs":
+      return docs(given(name, argv), voice);
+    case "completion":
+      return completion(given(name, argv), voice);
+    case "check-config":
+    case "healthcheck": {
+      const { own, settings } = partArguments(name, argv);
+      const node = { ...input, argv: settings };
+      return name === "check-config"
+        ? checkConfig(given(name, own), node, voice)
+        : healthcheck(given(name, own), node, voice);
+    }
+    case "inspect":
+      return inspect(given(name, argv), voice);
+    case "repair":
+      return repair(given(name, argv), voice);
+    case "export":
+      return exportRecords(given(name, argv), input.env, voice);
+    case "prove":
+      return proveCommand(given(name, argv), surroundings, voice);
+    case "sandbox":
+      return sandbox(given(name, argv), surroundings, voice);
+    case "bench":
+      return bench(given(name, argv), voice);
+    case "backup":
+      return backup(given(name, argv), voice);
+    case "verify":
+      return verify(given(name, argv), input.env, voice);
+    case "restore":
+      return restore(given(name, argv), { stateOf: services.stateOf, env: input.env, voice });
+    case "certs":
+      return certs(given(name, argv), voice);
+    case "topics":
+      return client(givenTo(name, argv, input.env), topics);
+    case "produce":
+      return client(givenTo(name, argv, input.env), produce);
+    case "import":
+      return client(givenTo(name, argv, input.env), importFiles);
+    case "consume":
+      return client(givenTo(name, argv, input.env), consume);
+    case "tail":
+      return client(givenTo(name, argv, input.env), tail);
+    case "transactions":
+      return client(givenTo(name, argv, input.env), transactions);
+    case "claim":
+      return client(givenTo(name, argv, input.env), claim);
+    case "groups":
+      return client(givenTo(name, argv, input.env), groups);
+    case "kv":
+      return client(givenTo(name, argv, input.env), keys);
+    case "schedules":
+      return client(givenTo(name, argv, input.env), schedules);
+    case "queue":
+      return client(givenTo(name, argv, input.env), queue);
+    case "sql":
+      return client(givenTo(name, argv, input.env), sql);
+    case "status":
+      return client(givenTo(name, argv, input.env), status);
+    default:
+      return assertNever(name);
+  }
+}
+
+type Noted = Pick<Given<CommandName>, "notes">;
+
+/** Prints the notes about a command line, and returns it. */
+function noted<Read extends Noted>(read: Read, voice: Voice): Read {
+  for (const note of read.notes) voice.complain(note);
+  return read;
+}
+
+/** Parses the arguments of a CLI command. Throws an error that lists all their problems. */
+function givenTo<Name extends CommandName>(
+  name: Name,
+  argv: readonly string[],
+  env: ConfigInput["env"],
+): Given<Name> {
+  const read = parseArguments(name, argv, env);
+  if (!read.ok) throw new FatalError("invalid_arguments", read.error);
+  return read.value;
+}
+
+async function versionCommand(
+  { values }: Given<"version">,
+  { build }: { readonly build: Build },
+  input: Omit<ConfigInput, "argv">,
+  { print }: Voice,
+): Promise<number> {
+  const { version } = build;
+  if (!values.verbose) {
+    print(values.json ? JSON.stringify({ version }) : version);
+    return EXIT_CODES.ok;
+  }
+  const facts = await describeBuild(build, input);
+  if (values.json) print(JSON.stringify(facts));
+  else for (const line of buildLines(facts)) print(line);
+  return EXIT_CODES.ok;
+}
+
+function help({ values, words: [about] }: Given<"help">, voice: Voice): number {
+  if (about !== undefined && !isCommand(about))
+    throw new FatalError("invalid_arguments", unknownCommand(about));
+  const { style } = voice;
+  if (values.json)
+    voice.print(JSON.stringify(inSnakeCase(about === undefined ? COMMANDS : COMMANDS[about])));
+  else voice.print(about === undefined ? overview(style) : helpOf(about, style));
+  return EXIT_CODES.ok;
+}
+
+/** The documentation pages that are generated from code, each as text and as data for `--json`. */
+const GENERATED: Readonly<
+  Record<string, { readonly text: () => string; readonly facts: () => object }>
+> = {
+  configuration: { text: describeConfig, facts: describeSettings },
+  "command-line": { text: describeCommands, facts: () => COMMANDS },
+};
+
+function docs(
+  { values, words: [name = "configuration"] }: Given<"docs">,
+  { print, isTerminal }: Voice,
+): number {
+  const markdown = PAGES_BY_NAME.get(name)?.markdown ?? "";
+  const { text, facts } = GENERATED[name] ?? {
+    text: () => markdown,
+    facts: () => ({ text: markdown }),
+  };
+  if (values.json) print(JSON.stringify(inSnakeCase(facts())));
+  else print(isTerminal ? Bun.markdown.ansi(text()).trimEnd() : text().trimEnd());
+  return EXIT_CODES.ok;
+}
+
+function completion(
+  { values, words: [shell = ""] }: Given<"completion">,
+  { print }: Voice,
+): number {
+  // The argument parser has already rejected unknown shells.
+  assert(isShell(shell), `${shell} must be a shell with a completion script`);
+  const script = completionOf(shell);
+  print(values.json ? JSON.stringify({ shell, script }) : script);
+  return EXIT_CODES.ok;
+}

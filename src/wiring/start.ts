@@ -1,0 +1,264 @@
+// Starts a node: creates its parts and its listeners, and connects them.
+
+import { existsSync } from "node:fs";
+import {
+  Listener,
+  loadCrc32c,
+  reportStarted,
+  systemClock,
+  volumeBytes,
+} from "../adapters/io/mod.ts";
+import { ClusterTransport } from "../adapters/peers/mod.ts";
+import type { Config, ConfigNotice } from "../base/config/mod.ts";
+import { advertisedUrl, insecureReason, Renewal } from "../base/config/mod.ts";
+import { assert } from "../base/lib/assert.ts";
+import { FatalError } from "../base/lib/fatal.ts";
+import type { Logger } from "../base/lib/logger.ts";
+import { LoopTrace } from "../base/lib/loop-trace.ts";
+import { type Every, sharedTimer } from "../base/lib/periodic.ts";
+import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
+import type { Node } from "../engine/lifecycle/mod.ts";
+import type { Transport } from "../engine/replica/mod.ts";
+import { QueryProcesses } from "../query/runner/mod.ts";
+import { checkAddress, HttpServer } from "../server/http/mod.ts";
+import type { KafkaListener } from "../server/kafka/mod.ts";
+import { Monitor } from "../server/monitor/mod.ts";
+import type { NodeListener } from "../server/serving/mod.ts";
+import { Serving } from "../server/serving/mod.ts";
+import { greetingOf } from "../tools/cli/mod.ts";
+import { BUILD } from "./build.ts";
+import { lazyMetrics } from "./lazy-metrics.ts";
+import { die, say } from "./logging.ts";
+import { createNode, openTransport, tickMsOf } from "./node-options.ts";
+import { type OpenBucket, openBucket } from "./open-bucket.ts";
+import { openData, openNode, readyOrLate } from "./open-node.ts";
+import { handleSignals } from "./signals.ts";
+import { stopNode } from "./stop.ts";
+import { hasInspector, input, runningProgram } from "./surroundings.ts";
+
+/** Milliseconds between two warnings about expiring certificates, and between two checks for renewed ones. */
+const CERTIFICATE_WARNING_MS = 24 * 3600 * 1000;
+const RENEWAL_LOOK_MS = 1000;
+
+/** The listeners of a node. The first is HTTP, whose address is the node's. */
+type Listeners = readonly [HttpServer] | readonly [HttpServer, NodeListener];
+
+/** Starts a node and its listeners. Resolves when they serve. */
+export async function startNode(
+  config: Config,
+  logger: Logger,
+  notices: readonly ConfigNotice[],
+  argv: readonly string[],
+): Promise<void> {
+  const startedMs = performance.now();
+  const { version, commit } = BUILD;
+  // Install signal handlers first: the kernel ignores signals without a handler for the first process of a container.
+  const signals = handleSignals(config, logger);
+  logger.info("starting", { version, commit, data: config.dataDir, pid: process.pid });
+  if (process.platform === "darwin") logger.warn("development_build");
+  for (const { level, event, fields } of notices) logger[level](event, fields);
+
+  const insecure = config.cluster && insecureReason(config.cluster);
+  if (insecure !== undefined) throw new FatalError("insecure_cluster", insecure);
+  // Check the port first, so that a first start which cannot listen leaves no data directory behind.
+  if (!existsSync(config.dataDir)) checkAddress(config);
+  const { lock, disk } = await openData(config, logger);
+  const trace = new LoopTrace();
+  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
+  const bucket = await openBucket(config, logger);
+  const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
+  const every = sharedTimer(tickMsOf(config));
+  const http: HttpServer = createHttp(serving, { logger, trace, monitor, every }, () => metrics());
+  const kafka = await kafkaOf(serving, http, logger);
+  const listeners: Listeners = kafka === undefined ? [http] : [http, kafka];
+  const clock = systemClock();
+  // A cluster member listens at once, and answers that it is not ready while it waits for its peers. A single node waits for no
+  // peer.
+  const waiting = config.cluster && (await listen(listeners, logger));
+  const httpUrl =
+    config.cluster === undefined || waiting === undefined
+      ? ""
+      : advertisedUrl(config.cluster, config.tls !== undefined, waiting.port);
+  const transport = openTransport(config, logger);
+  const renewal = createRenewal(serving, argv, listeners, transport, logger);
+  signals.renew = () => renewal.look(true);
+  // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
+  setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
+  const parts = { logger, trace, disk, clock, transport, httpUrl, shares: serving.shares };
+  let isServing = false;
+  let isStopping = false;
+  const node = createNode(config, parts, {
+    sink: serving.completions,
+    bucket: bucket?.start,
+    onReplaced: () => {
+      serving.broker = WAITING_BROKER;
+      trace.pause(true);
+    },
+    onLive: () => {
+      if (!isServing) return;
+      trace.pause(false);
+      serving.broker = node.live?.broker ?? WAITING_BROKER;
+    },
+  });
+  const first = await openNode(node, logger, startedMs);
+  const sources = { http, kafka, bucket, every };
+  const metrics = lazyMetrics(serving, probeOf(node, disk), sources, () => renewal.certificates);
+  let isMeasured = false;
+  const endTicks = every(tickMsOf(config), () => {
+    trace.beat();
+    node.tick();
+    for (const listener of listeners) listener.tick();
+    monitor.tick(performance.now(), Date.now());
+    const { live } = node;
+    // The metrics library is loaded once the node is ready, so that it does not delay startup.
+    if (!isMeasured && live?.replica.isReady === true) {
+      isMeasured = true;
+      metrics().catch((error: unknown) => die(logger, error));
+    }
+    if (!isStopping) live?.broker.retentionPass.tick(performance.now());
+  });
+  node.tick();
+  isServing = true;
+  if (waiting === undefined) await readyOrLate(first);
+  serving.broker = node.live?.broker ?? WAITING_BROKER;
+  const { url, kafka: kafkaUrl } = waiting ?? (await listen(listeners, logger));
+  const elapsedMs = Math.round(performance.now() - startedMs);
+  logger.info("started", { url, elapsed_ms: elapsedMs });
+  if (config.logFormat === "text")
+    say(greetingOf({ version, url, kafka: kafkaUrl, elapsedMs, config }));
+  renewal.warn();
+  setInterval(() => renewal.warn(), CERTIFICATE_WARNING_MS).unref();
+  // The watchdog for a stalled event loop starts only now: start-up blocks the loop while it reads the log.
+  if (config.stallMsMax > 0 && !hasInspector())
+    disk.watchLoop({ memory: trace.memory, stillMsMax: config.stallMsMax });
+
+  signals.leave = (signal) => {
+    if (isStopping) return;
+    isStopping = true;
+    stopNode({ ...parts, node, serving, listeners, endTicks, lock }, signal).catch(
+      (error: unknown) => die(logger, error),
+    );
+  };
+}
+
+/** Reads the statistics of the node's current replica. */
+const probeOf =
+  (node: Node, disk: Awaited<ReturnType<typeof openData>>["disk"]) => (): NodeProbe => {
+    assert(node.live !== undefined, "Metrics need an open log");
+    return new NodeProbe(node.live.broker, disk.kind, disk.syncLatencyUs);
+  };
+
+/** Starts the listeners, and tells the service manager (systemd) that the node has started. */
+async function listen(
+  [http, kafka]: Listeners,
+  logger: Logger,
+): Promise<{ readonly port: number; readonly url: string; readonly kafka?: string | undefined }> {
+  const address = { ...(await http.start()), kafka: (await kafka?.start())?.url };
+  const { NOTIFY_SOCKET: socket } = input.env;
+  if (socket !== undefined && !reportStarted(socket)) logger.warn("not_notified", { socket });
+  return address;
+}
+
+/** Creates the HTTP server. It has no metrics while the node has no log. */
+function createHttp(
+  serving: Serving,
+  parts: {
+    readonly logger: Logger;
+    readonly trace: LoopTrace;
+    readonly monitor: Monitor;
+    readonly every: Every;
+  },
+  metrics: ReturnType<typeof lazyMetrics>,
+): HttpServer {
+  const textOf = (kind: "node" | "cluster") => async (): Promise<string> =>
+    serving.broker === WAITING_BROKER ? "" : (await metrics())[kind].text();
+  return new HttpServer(serving, {
+    ...parts,
+    version: BUILD.version,
+    metricsText: textOf("node"),
+    haMetricsText: textOf("cluster"),
+    findListener: (port) => Listener.find(port),
+  });
+}
+
+/** Creates the monitor, which `startNode` ticks. */
+function createMonitor(
+  { config, hooks, issuer, queries, traffic }: Serving,
+  bucket: OpenBucket | undefined,
+  later: () => readonly [Broker | undefined, Renewal],
+): Monitor {
+  const broker = (): Broker | undefined => later()[0];
+  const resources = () => {
+    const { nodeBytes, bytes } = queries.counts.memory();
+    const ends = later()[1].certificates.map(({ endsMs }) => endsMs);
+    return {
+      diskBytes,
+      memoryBytes: nodeBytes + bytes,
+      memoryBytesMax: config.memoryBytes,
+      certificateEndsMs: ends.length === 0 ? undefined : Math.min(...ends),
+    };
+  };
+  // Asked once: a disk that hangs must not hold up the main thread.
+  const diskBytes = volumeBytes(config.dataDir);
+  return new Monitor({
+    broker,
+    hooks,
+    issuer,
+    traffic,
+    resources,
+    bucket: bucket && config.bucket && { status: bucket.status, settings: config.bucket },
+  });
+}
+
+/** Creates the Kafka listener, if it is on. Its code is loaded only then. */
+async function kafkaOf(
+  serving: Serving,
+  http: HttpServer,
+  logger: Logger,
+): Promise<KafkaListener | undefined> {
+  const { kafka } = serving.config;
+  if (kafka === undefined) return undefined;
+  const { KafkaListener: Kafka, useNativeCrc32c } = await import("../server/kafka/mod.ts");
+  const crc32c = loadCrc32c(serving.config.dataDir);
+  useNativeCrc32c(crc32c.library);
+  if (crc32c.library === undefined) logger.info("checksum_in_software", { reason: crc32c.reason });
+  return new Kafka(serving, kafka, {
+    logger: logger.component("kafka"),
+    connectionsMax: () => http.connectionsMax,
+    die: (error) => die(logger, error),
+  });
+}
+
+/** Creates the periodic check that reloads certificate and token files when they have changed. */
+const createRenewal = (
+  serving: Serving,
+  argv: readonly string[],
+  listeners: Listeners,
+  transport: Transport,
+  logger: Logger,
+): Renewal =>
+  new Renewal({
+    config: serving.config,
+    input: { ...input, argv },
+    users: {
+      clientTls: async ({ cert, key }) =>
+        (await Promise.all(listeners.map((one) => one.renewTls({ cert, key })))).every(Boolean),
+      peerTls: (tls) => {
+        if (transport instanceof ClusterTransport) transport.renewTls(tls);
+        return true;
+      },
+      tokens: (tokens) => serving.useTokens(tokens),
+      hooks: (hooks) => serving.hooks.use(hooks),
+    },
+    logger,
+    now: Date.now,
+  });
+
+const queriesOf = (config: Config, logger: Logger): QueryProcesses =>
+  new QueryProcesses({
+    program: runningProgram(),
+    logger: logger.component("http"),
+    processesMax: config.queryProcessesMax,
+    memoryBytesMax: config.queryBytesMax,
+    limitBytes: config.memoryBytes,
+  });

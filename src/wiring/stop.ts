@@ -1,0 +1,57 @@
+// Stops a node: runs the steps of its start in reverse order.
+
+import type { lockDirectory } from "../adapters/io/mod.ts";
+import { EXIT_CODES } from "../base/lib/fatal.ts";
+import type { LoopTrace } from "../base/lib/loop-trace.ts";
+import type { Node } from "../engine/lifecycle/mod.ts";
+import type { NodeListener, Serving } from "../server/serving/mod.ts";
+import type { NodeParts } from "./node-options.ts";
+
+/** On shutdown, the maximum milliseconds to wait for accepted writes to reach the disk, and the polling interval of that wait. */
+const STOP_DRAIN_MS = 5000;
+const STOP_POLL_MS = 5;
+/** The maximum milliseconds to wait for each of the two last uploads to the bucket. */
+const STOP_UPLOAD_MS = 4000;
+
+async function waitFor(isDone: () => boolean, waitMsMax: number): Promise<void> {
+  const untilMs = performance.now() + waitMsMax;
+  while (!isDone() && performance.now() < untilMs) await Bun.sleep(STOP_POLL_MS);
+}
+
+/** The components of a running node, which shutdown must close. */
+interface RunningParts extends NodeParts {
+  readonly trace: LoopTrace;
+  readonly node: Node;
+  readonly serving: Serving;
+  readonly listeners: readonly NodeListener[];
+  readonly endTicks: () => void;
+  readonly lock: ReturnType<typeof lockDirectory>;
+}
+
+/** Shuts down the node's components in the reverse order of their start, and exits. */
+export async function stopNode(
+  { logger, trace, disk, transport, node, serving, listeners, endTicks, lock }: RunningParts,
+  signal: string,
+): Promise<void> {
+  logger.info("stopping", { signal });
+  // The next leader may be stopped too, or lack the bucket. Writes go on meanwhile.
+  await waitFor(node.flushBucket(), STOP_UPLOAD_MS);
+  // Leadership is handed over early: readers may take seconds to finish, and the cluster must accept writes meanwhile.
+  await node.live?.replica.transfers.handOverNow();
+  await serving.stop(listeners);
+  // A node that still leads has nobody to leave its last writes to.
+  await waitFor(node.flushBucket(), STOP_UPLOAD_MS);
+  node.stop();
+  // Wait for pending writes only up to a deadline: writes stuck on a full disk were never acknowledged, and must not block shutdown.
+  await waitFor(() => node.isIdle, STOP_DRAIN_MS);
+  trace.pause(true);
+  endTicks();
+  const replica = node.live?.replica;
+  replica?.detach();
+  await transport.close();
+  await disk.close();
+  replica?.log.close();
+  lock.release();
+  logger.info("stopped", { index: replica?.appliedIndex });
+  process.exit(EXIT_CODES.ok);
+}

@@ -1,5 +1,5 @@
 // Defines how values compare, for filters, joins, groups and aggregates. docs/concepts/queries.md has a table of
-// the cases, and test/unit/streams/compare.test.ts checks them.
+// the cases, and test/quick/unit/streams/compare.test.ts checks them.
 
 import { Decimal, exactNumber, NUMBER_CHARS_MAX, type Numeric } from "../../base/lib/decimal.ts";
 import { type Json, writeJson } from "../../base/lib/json.ts";

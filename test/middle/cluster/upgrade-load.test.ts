@@ -1,0 +1,224 @@
+// Three nodes roll from a release while programs use both protocols: a Kafka group with transactions and a work queue, and a
+// schedule and a hook if the release has them.
+
+import { expect, test } from "bun:test";
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { PRODUCE } from "../../../src/server/kafka/produce.ts";
+import { deliver, HOOKS } from "../../support/hooks.ts";
+import { KafkaClient, only } from "../../support/kafka.ts";
+import { encodeBatch } from "../../support/kafka-batch.ts";
+import { type Cluster, makeCluster } from "../../support/process/cluster.ts";
+import { fill, makeTopic, valuesOf } from "../../support/process/cluster-client.ts";
+import { freePorts } from "../../support/process/network.ts";
+import { SMALL_SEGMENTS } from "../../support/process/node.ts";
+import { committedOffset, metrics } from "../../support/process/node-client.ts";
+import { RELEASES, type Release } from "../../support/process/releases.ts";
+
+const SETTINGS = { RF_HOOKS: JSON.stringify(HOOKS), RF_COMPRESS_AFTER_MS: "0" };
+const TICK_MS = 100;
+const QUEUE = { topic: "jobs", group: "workers" };
+
+interface Answer {
+  readonly ok?: boolean;
+  readonly error?: string;
+  readonly messages?: readonly { readonly lease: string; readonly value: string }[];
+}
+
+/** Sends one request to the leader. The answer is empty if the node stops meanwhile. */
+async function ask(
+  cluster: Cluster,
+  path: string,
+  body: unknown,
+  method = "POST",
+): Promise<Answer> {
+  const text = typeof body === "string" ? body : JSON.stringify(body);
+  const leader = await cluster.leader();
+  return leader
+    .ask(path, { method, body: text })
+    .then((reply) => reply.json() as Promise<Answer>)
+    .catch(() => ({}));
+}
+
+/** Leases some jobs, and stores each result in one transaction with its acknowledgement. */
+async function work(cluster: Cluster): Promise<void> {
+  const { messages = [] } = await ask(cluster, "/broker/lease", { ...QUEUE, limit: 5 });
+  if (messages.length === 0) return;
+  await ask(cluster, "/broker/txn", {
+    settle: [{ ...QUEUE, ack: messages.map(({ lease }) => lease) }],
+    produce: messages.map(({ value }) => ({ topic: "done", value })),
+  });
+}
+
+/** The errors of requests for the features of level 4. */
+const newFeatures = async (cluster: Cluster) => [
+  (await ask(cluster, "/broker/topics/timed/schedules/s", { at_ms: 1, value: "fired" }, "PUT"))
+    .error,
+  (await deliver((await cluster.leader()).url, "standard", "{}")).error,
+  (await ask(cluster, "/broker/groups/timed/idle/pause", {})).error,
+];
+
+/** Posts the event of a sender that repeats it until it is taken. */
+const sendEvent = (cluster: Cluster, id: string) =>
+  cluster.until("the hook takes the event", async () => {
+    const { url } = await cluster.leader();
+    const reply = await deliver(url, "github", `{"n":${id}}`, { id }).catch(() => undefined);
+    return reply?.status === 200 ? reply : undefined;
+  });
+
+async function dueTimes(cluster: Cluster): Promise<number[]> {
+  const reply = await (await cluster.leader()).ask(
+    "/broker/consume/ticks/reader/0?offset=0&limit=10000",
+  );
+  return (await reply.json()).messages.map(({ event_time_ms }) => event_time_ms);
+}
+
+for (const release of RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.kafka))
+  test.if(release.isBuilt)(
+    `a rolling upgrade from ${release.version} loses and doubles nothing, and new features wait for the last node`,
+    () => roll(release),
+    300_000,
+  );
+
+async function roll(release: Release): Promise<void> {
+  const hasHooks = release.featureLevel > FEATURE.kafka;
+  const ports = freePorts("127.0.0.1", 3);
+  const addresses = ports.map((port) => `127.0.0.1:${port}`);
+  await using cluster = await makeCluster({
+    env: SMALL_SEGMENTS,
+    envOf: (node) => ({ RF_KAFKA_ADDR: addresses[node] ?? "" }),
+  });
+  for (const node of cluster.nodes) {
+    node.program = release.program;
+    node.start(hasHooks ? SETTINGS : {});
+  }
+  await cluster.ready();
+  for (const topic of ["input", "output", "jobs", "done", "timed", "events", "ticks", "bulk"])
+    await makeTopic(cluster, topic);
+  for (const queue of ["jobs/workers", "timed/idle"]) {
+    const settings = { mode: "queue", lease_ms: 1000, max_attempts: 100, backoff_ms: [0] };
+    expect(await ask(cluster, `/broker/groups/${queue}`, settings, "PUT")).toMatchObject({
+      ok: true,
+    });
+  }
+  await fill(cluster, "bulk", 3 << 20);
+  const ticks = "/broker/topics/ticks/schedules/tick";
+  if (hasHooks)
+    expect(await ask(cluster, ticks, { every_ms: TICK_MS, missed: "all" }, "PUT")).toMatchObject({
+      ok: true,
+    });
+  const loop = join(import.meta.dir, "../../kafka/transform-loop.ts");
+  const child = Bun.spawn([process.execPath, loop, addresses.join()], { stderr: "ignore" });
+  let isFeeding = true;
+  using _ = {
+    [Symbol.dispose]: () => {
+      isFeeding = false;
+      child.kill("SIGKILL");
+    },
+  };
+
+  const sent: string[] = [];
+  const transformed = async (): Promise<number> =>
+    1 + (await committedOffset((await cluster.leader()).url, "input", "loop", 0).catch(() => -1));
+  const feeding = (async () => {
+    while (isFeeding) {
+      const [value, sequence] = [`${sent.length}`, sent.length];
+      await cluster.until("Kafka stores the record", async () => {
+        const port = ports[(await cluster.leader()).number] ?? 0;
+        const write = async (): Promise<boolean> => {
+          using client = await KafkaClient.connect(port);
+          const records = encodeBatch([{ value }], { producerId: 1e9, epoch: 0, sequence });
+          const topics = [{ name: "input", partitions: [{ index: 0, records }] }];
+          const reply = await client.ask(PRODUCE, { acks: -1, timeoutMs: 5000, topics }, 9);
+          return only(only(reply.topics).partitions).error === 0;
+        };
+        return write().catch(() => false);
+      });
+      const path = `/broker/topics/jobs/produce?idempotency_key=${value}`;
+      await cluster.until("HTTP stores the job", async () => (await ask(cluster, path, value)).ok);
+      if (hasHooks) await sendEvent(cluster, value);
+      sent.push(value);
+      await work(cluster);
+    }
+  })();
+  /** Waits until the group has committed more, and has another transaction open. */
+  const progress = async (): Promise<void> => {
+    const before = await transformed();
+    await cluster.until("the group commits", async () => (await transformed()) > before);
+    await cluster.until("a transaction is open", async () => {
+      const { url } = await cluster.leader();
+      return (await metrics(url, ["ayder_kafka_open_transactions"]))[0] === 1;
+    });
+  };
+  const compressing = () =>
+    cluster.nodes.filter(({ dataDir }) =>
+      readdirSync(dataDir).some((name) => name.endsWith(".zst")),
+    );
+
+  const [first, [second, last]] = [await cluster.leader(), await cluster.followers()];
+  if (second === undefined || last === undefined) throw new Error("The cluster has two followers");
+  for (const node of [first, second, last]) {
+    await progress();
+    if (node === last) {
+      if ((await cluster.leader()) === last) await cluster.transfer(first);
+      await cluster.leader([first, second]);
+      if (hasHooks)
+        expect((await ask(cluster, `${ticks}/pause`, {})).error).toBe("upgrade_pending");
+      else {
+        expect(await newFeatures(cluster)).toEqual(Array(3).fill("upgrade_pending"));
+        expect(compressing()).toHaveLength(0);
+      }
+    }
+    // A worker that never answers leaves its jobs leased across the restart.
+    await ask(cluster, "/broker/lease", { ...QUEUE, limit: 1, wait_ms: 1000 });
+    expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+    node.program = undefined;
+    node.start(SETTINGS);
+    await cluster.ready();
+  }
+  await cluster.until(
+    "the level rises",
+    async () => (await (await cluster.leader()).featureLevel()) === FEATURE_LEVEL,
+  );
+  await progress();
+  isFeeding = false;
+  await feeding;
+
+  if (hasHooks) {
+    expect((await sendEvent(cluster, "0")).duplicate).toBe(true);
+    const pausedMs = Date.now();
+    await cluster.until(
+      "the schedule is up to date",
+      async () => (await dueTimes(cluster)).at(-1) > pausedMs,
+    );
+    expect(await ask(cluster, `${ticks}/pause`, {})).toMatchObject({ ok: true });
+    const times = await dueTimes(cluster);
+    expect(times).toEqual(times.map((_, i) => times[0] + i * TICK_MS));
+  }
+  expect(await newFeatures(cluster)).toEqual([undefined, undefined, undefined]);
+  await cluster.until(
+    "the schedule fires",
+    async () => (await valuesOf(first, "timed")).length > 0,
+  );
+  expect(await ask(cluster, "/broker/lease", { topic: "timed", group: "idle" })).toMatchObject({
+    messages: [],
+  });
+  await cluster.until("all nodes compress", () => compressing().length === 3);
+  await cluster.until("all work is done", async () => {
+    await work(cluster);
+    const done = await valuesOf(await cluster.leader(), "done");
+    return new Set(done).size === sent.length && (await transformed()) === sent.length;
+  });
+  child.kill("SIGKILL");
+  await cluster.same();
+  for (const node of cluster.nodes) {
+    for (const topic of ["input", "jobs"]) expect(await valuesOf(node, topic)).toEqual(sent);
+    expect(await valuesOf(node, "output")).toEqual(sent.map((value) => `result of ${value}`));
+    expect((await valuesOf(node, "done")).toSorted()).toEqual(sent.toSorted());
+    expect([await valuesOf(node, "timed"), await valuesOf(node, "events")]).toEqual([
+      ["fired"],
+      [...(hasHooks ? sent.map((id) => `{"n":${id}}`) : []), "{}"],
+    ]);
+  }
+}

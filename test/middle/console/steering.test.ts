@@ -1,0 +1,159 @@
+// The console steers a queue, asks before it deletes, and copes with large values, odd names and older browsers.
+
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import type { Browser, Page } from "playwright-core";
+import type { Ayder } from "../../../src/client/client/mod.ts";
+import { hasTools } from "../../support/available.ts";
+import { patientClient } from "../../support/console-data.ts";
+import { launchBrowser, visit } from "../../support/process/browser.ts";
+import { type Cluster, startCluster } from "../../support/process/cluster.ts";
+
+setDefaultTimeout(300_000);
+
+type Place = Pick<Page, "getByRole">;
+const button = (place: Place, name: string) => place.getByRole("button", { name, exact: true });
+
+/** Presses a button, and answers its question once that has these words. */
+async function answer(page: Page, label: string, words: string, reply = label): Promise<void> {
+  await button(page, label).click();
+  const dialog = page.getByRole("dialog", { name: `${label}?` });
+  await dialog.getByText(words).waitFor();
+  await button(dialog, reply).click();
+}
+
+describe.if(hasTools("chromium"))("steering and questions in the console", () => {
+  let cluster: Cluster;
+  let browser: Browser;
+  let ayder: Ayder;
+  let url: string;
+
+  beforeAll(async () => {
+    [cluster, browser] = await Promise.all([startCluster(), launchBrowser()]);
+    ({ url } = await cluster.leader());
+    ayder = patientClient([url]);
+  });
+
+  afterAll(async () => {
+    await browser?.close();
+    await cluster?.[Symbol.asyncDispose]();
+  });
+
+  const api = (path: string, body?: object, method = body ? "POST" : "GET") =>
+    ayder.cluster.json<ReturnType<typeof JSON.parse>>({
+      method,
+      path: `/broker/${path}`,
+      ...(body && { body: JSON.stringify(body) }),
+    });
+  const open = (address: string, look: (page: Page) => Promise<void>) =>
+    visit(
+      browser,
+      `${url}/#/${address}`,
+      { viewport: { width: 390, height: 800 }, allowsFailedRequests: true },
+      look,
+    );
+
+  test("a queue gets a time limit and a rate, is paused, and its jobs are retried and discarded by key", async () => {
+    const queue = { topic: "hooks", group: "send" };
+    const status = () => api("groups/hooks/send");
+    await ayder.topics.create("hooks", { partitions: 1 });
+    await api("groups/hooks/send", { mode: "queue", order: "key", dead_letter: "dead" }, "PUT");
+    for (const key of ["ada", "bob", "eve"]) await ayder.produce("hooks", "old", { key });
+    const { messages } = await api("lease", { ...queue, limit: 3 });
+    await api("settle", {
+      ...queue,
+      reject: messages.map(({ lease }: { lease: string }) => ({ lease })),
+    });
+    for (const key of ["spam", "spam", "kim"]) await ayder.produce("hooks", "new", { key });
+    await open("queues/hooks/send?tab=settings", async (page) => {
+      await page.getByLabel("Time limit").fill("120");
+      await page.getByLabel("Rate in jobs").fill("20");
+      await button(page, "Save settings").click();
+      await page.getByText("2 minutes for an attempt").waitFor();
+      await page.getByText("20 jobs in 1 second").waitFor();
+      await button(page, "Pause queue").click();
+      await page.getByRole("heading", { name: "Steering paused" }).waitFor();
+      await button(page, "Pause a key").click();
+      await page.getByLabel("Key", { exact: true }).fill("kim");
+      await button(page, "Pause key").click();
+      await button(page, "Resume key").waitFor();
+      expect(await status()).toMatchObject({
+        timeout_ms: 120_000,
+        rate: { max: 20, per_ms: 1000 },
+        paused: true,
+        paused_keys: [{ key: "kim" }],
+      });
+      await button(page, "Resume key").click();
+      await button(page, "Resume key").waitFor({ state: "detached" });
+      await button(page, "Resume queue").click();
+      await button(page, "Pause queue").waitFor();
+
+      await page.goto(`${url}/#/queues/hooks/send?state=ready&key=spam`);
+      await answer(page, "Discard key", "All waiting jobs with the key spam");
+      await page.getByText("2 jobs are discarded").waitFor();
+      await page.goto(`${url}/#/queues/hooks/send?state=dead`);
+      await page.getByRole("cell", { name: "eve" }).waitFor();
+      await page.getByRole("link", { name: "0:2" }).click();
+      await answer(page, "Discard job", "The dead job 0:2");
+      await page.getByText("1 job is discarded").waitFor();
+      await page.getByLabel("Jobs with the key").fill("bob");
+      await page.keyboard.press("Enter");
+      await page.getByText("1 job with this key").waitFor();
+      await answer(page, "Retry key", "the key bob");
+      await page.getByText("No dead jobs with the key bob").waitFor();
+    });
+    expect(await status()).toMatchObject({ ready: 2, paused: false, paused_keys: [] });
+    expect((await api("groups/hooks/send/jobs?state=dead")).jobs).toMatchObject([{ key: "ada" }]);
+  });
+
+  test("compaction, a short retention and a tombstone are asked about in words", async () => {
+    await ayder.topics.create("audit", { partitions: 1 });
+    await open("topics/audit?tab=settings", async (page) => {
+      await page.getByLabel("Keep records for").fill("6M");
+      await answer(page, "Save retention", "older than 6 minutes", "Cancel");
+      await page.getByLabel("cleanup.policy").selectOption("compact");
+      await answer(page, "Save settings", "keeps only the last record of each key", "Cancel");
+      expect(JSON.stringify(await api("topics/audit"))).not.toMatch(/compact|360000/);
+      await answer(page, "Save settings", "never have a queue");
+      await page.getByText("The settings are saved").waitFor();
+      await page.reload();
+      await button(page, "Write message").click();
+      await page.getByLabel("Key", { exact: true }).fill("ada");
+      await page.getByLabel("Written as").selectOption("null");
+      await answer(page, "Write", "deletes all records of audit with the key ada", "Cancel");
+    });
+  });
+
+  test("an older browser lists the beginnings of values, and edits a whole one", async () => {
+    const value = `${"v".repeat(50_000)} end`;
+    await ayder.keys.put("cache/page", value);
+    await open("keys", async (page) => {
+      await page.addInitScript(
+        "delete Uint8Array.fromBase64; delete Uint8Array.prototype.toBase64; delete Uint8Array.prototype.toHex",
+      );
+      await page.reload();
+      const listing = page.waitForResponse(/\/kv\/cache\?/);
+      await page.getByRole("link", { name: "cache" }).click();
+      const { keys } = await (await listing).json();
+      expect(keys).toMatchObject([{ value: btoa("v".repeat(300)), size: value.length }]);
+      await button(page, "Edit").click();
+      expect(await page.getByLabel("Value", { exact: true }).inputValue()).toBe(value);
+    });
+  });
+
+  test("a group that has only read has a page, a name of dots is explained, and a wrong token is not kept", async () => {
+    await ayder.topics.create("orders", { partitions: 1 });
+    await ayder.produce("orders", "one");
+    await api("consume/orders/bill");
+    await open("groups/orders/..", async (page) => {
+      await page.getByText("A browser cannot send the name ..").waitFor();
+      await page.goto(`${url}/#/groups/orders/bill`);
+      await page.getByText("1records not committed").waitFor();
+      await button(page, "Change token").click();
+      await page.getByLabel("Token").fill("mistyped");
+      await button(page, "Open").click();
+      await page.getByRole("alert").waitFor();
+      await page.reload();
+      await page.getByText("Lag by partition").waitFor();
+    });
+  });
+});

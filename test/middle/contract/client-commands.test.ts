@@ -1,0 +1,270 @@
+// The CLI commands that talk to a running node: their machine-readable and human-readable output, and their HTTP requests.
+
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { hasTools } from "../../support/available.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { freePorts } from "../../support/process/network.ts";
+import { program, startNode } from "../../support/process/node.ts";
+import { call } from "../../support/process/node-client.ts";
+
+const words = program.map((word) => `'${word}'`).join(" ");
+
+/** Runs a shell script in which `ayder` is the program under test. */
+async function shell(url: string, script: string, env: Record<string, string> = {}) {
+  const { PATH = "" } = process.env;
+  const child = Bun.spawn(["bash", "-c", `ayder() { ${words} "$@"; }\n${script}`], {
+    env: { PATH, AYDER_URL: url, ...env },
+    stdin: "ignore",
+    stdout: "pipe",
+    stderr: "pipe",
+  });
+  const [out, complaints] = await Promise.all([child.stdout.text(), child.stderr.text()]);
+  return { code: await child.exited, out, complaints };
+}
+
+const linesOf = (text: string) =>
+  text
+    .trim()
+    .split("\n")
+    .filter(Boolean)
+    .map((line) => JSON.parse(line));
+
+test("produce reads lines, consume prints lines, and a group gets each record once", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const run = async (script: string) => {
+    const { code, out, complaints } = await shell(node.url, script);
+    expect({ code, complaints }).toEqual({ code: 0, complaints: "" });
+    return out;
+  };
+
+  await run("ayder topics create t --partitions 3 --ttl 7d");
+  const written = linesOf(await run("seq 1 30000 | ayder produce t --partition 2"));
+  expect(written.reduce((sum, { count }) => sum + count, 0)).toBe(30_000);
+  await run(`printf 'a\\n\\nb' | ayder produce t --key k --partition 0`);
+
+  const records = linesOf(await run("ayder consume t"));
+  expect(records).toHaveLength(30_002);
+  expect(records.filter(({ key }) => key === "k").map(({ value }) => value)).toEqual(["a", "b"]);
+  expect(await run("ayder consume t --partition 2 --raw | md5sum")).toBe(
+    await run("seq 1 30000 | md5sum"),
+  );
+  const first = linesOf(await run("ayder consume t g --limit 2500"));
+  const rest = linesOf(await run("ayder consume t g"));
+  const places = [...first, ...rest].map(({ partition, offset }) => `${partition}:${offset}`);
+  expect([first.length, new Set(places).size, places.length]).toEqual([2500, 30_002, 30_002]);
+  expect(linesOf(await run("ayder groups"))).toMatchObject([{ topic: "t", group: "g", lag: 0 }]);
+  await run("ayder groups reset t g --to 15m");
+  const [shown] = linesOf(await run("ayder groups show t g --json"));
+  expect(shown).toMatchObject({ partition: 0, lag: 2 });
+  await run("ayder queue create t jobs");
+  expect(linesOf(await run("ayder groups show t jobs"))).toMatchObject([
+    { mode: "queue", dead: 0 },
+  ]);
+  await run("ayder groups delete t jobs");
+  await run("ayder groups delete t g");
+  expect(linesOf(await run("ayder groups"))).toEqual([]);
+  expect(linesOf(await run("ayder topics"))).toMatchObject([
+    { topic: "t", retention: { ttl_ms: 604_800_000 } },
+  ]);
+  expect(linesOf(await run("ayder topics delete t"))).toEqual([
+    { ok: true, deleted: true, deleted_count: 30_002 },
+  ]);
+}, 300_000);
+
+test("keys are written, read, listed, watched and deleted", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const run = async (script: string) => (await shell(node.url, script)).out;
+
+  expect(linesOf(await run("ayder kv put jobs a/1 waiting --cas 0"))).toMatchObject([{ cas: 1 }]);
+  await run("printf 'x\\ny' | ayder kv put jobs b");
+  expect(await run("ayder kv get jobs b --raw")).toBe("x\ny");
+  expect(linesOf(await run("ayder kv get jobs a/1"))).toEqual([{ value: "waiting", cas: 1 }]);
+  expect(linesOf(await run("ayder kv list jobs a"))).toEqual([
+    { key: "a/1", cas: 1, ttl_ms: 0, value: "waiting" },
+  ]);
+  const watch = run("ayder kv watch jobs | head -1");
+  const writing = setInterval(() => run("ayder kv put jobs c now"), 300);
+  expect(linesOf(await watch)).toMatchObject([{ event: "put", key: "c", value: "now" }]);
+  clearInterval(writing);
+  expect(linesOf(await run("ayder kv delete jobs b"))).toMatchObject([{ deleted: true }]);
+  const missing = await shell(node.url, "ayder kv get jobs b");
+  expect(missing).toMatchObject({ code: 1, out: "" });
+  expect(missing.complaints).toContain("404 not_found");
+}, 300_000);
+
+test("a tail continues through a kill of the node", async () => {
+  const dataDir = join(testDirectory(), "data");
+  // The kernel may give a port that it has chosen to another process as soon as the node is gone.
+  const [port = 0] = freePorts("127.0.0.1", 1);
+  const first = await startNode({ dataDir, port });
+  await shell(first.url, "echo before | ayder produce t");
+  const tail = Bun.spawn([...program, "tail", "t", "--since", "1h", "--url", first.url], {
+    stdout: "pipe",
+    stderr: "pipe",
+  });
+  const reader = tail.stdout.getReader();
+  let text = "";
+  const until = async (wanted: string): Promise<void> => {
+    while (!text.includes(wanted)) text += new TextDecoder().decode((await reader.read()).value);
+  };
+  await until("before");
+  await first.kill("SIGKILL");
+  await using second = await startNode({ dataDir, port });
+  await shell(second.url, "echo after | ayder produce t");
+  await until("after");
+  tail.kill();
+  expect(linesOf(text).map(({ value }) => value)).toEqual(["before", "after"]);
+}, 300_000);
+
+test.if(hasTools("curl"))(
+  "--curl prints a command with the same effect, and no secret",
+  async () => {
+    const env = { RF_BEARER_TOKENS: "a-long-secret-of-mine" };
+    await using node = await startNode({ dataDir: join(testDirectory(), "data"), env });
+    const token = { AYDER_TOKEN: env.RF_BEARER_TOKENS };
+    for (const command of [
+      "topics create t --partitions 2",
+      "topics show t",
+      "kv put jobs it\\'s waiting",
+      "kv get jobs it\\'s",
+      "groups reset t g --to latest",
+      "groups",
+      "consume t",
+      "status",
+    ]) {
+      const shown = await shell(node.url, `ayder ${command} --curl`, token);
+      expect(shown.out).toStartWith("curl ");
+      expect(shown.out).not.toContain(env.RF_BEARER_TOKENS);
+      const { out } = await shell(node.url, shown.out.replace("curl ", "curl -sS "), token);
+      expect([command, out]).toEqual([command, expect.not.stringContaining('"error"')]);
+      expect(out).toStartWith("{");
+    }
+  },
+  300_000,
+);
+
+test.if(hasTools("script"))(
+  "commands print tables on a terminal, and JSON lines otherwise",
+  async () => {
+    await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+    const onTerminal = (command: string) =>
+      shell(node.url, `script -qec ${JSON.stringify(`${words} ${command}`)} /dev/null`, {
+        NO_COLOR: "1",
+        TERM: "xterm",
+      });
+
+    expect((await onTerminal("topics create t")).out).toContain("The topic t has 8 partitions");
+    expect((await onTerminal("topics")).out).toMatch(/TOPIC +PARTITIONS +RECORDS.*\r?\nt +8 +0 /);
+    expect((await onTerminal("status")).out).toMatch(/node1 +leader +yes/);
+    expect((await onTerminal("topics --json")).out).toStartWith('{"topic":"t"');
+  },
+);
+
+test.each([
+  ["topics show", "<topic> is missing"],
+  ["groups reset t g", "--to WHERE is missing"],
+  ["groups reset t g --to soon", "--to soon: must be earliest"],
+  ["consume t --since 5", "--since 5: must be a number with a unit"],
+  ["kv get jobs", "<key> is missing"],
+  ["status --url ftp://x", "--url ftp://x: must be an address"],
+])("ayder %s is refused before anything is sent", async (command, message) => {
+  const { code, complaints } = await shell("http://127.0.0.1:1", `ayder ${command}`);
+  expect(code).toBe(64);
+  expect(complaints).toContain(message);
+});
+
+test("a queue runs a command for each message, and repeats those that fail", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const run = async (script: string) => (await shell(node.url, script)).out;
+  await run(
+    "ayder topics create jobs --partitions 2; ayder queue create jobs g --attempts 2 --dead-letter dead",
+  );
+  // With the default of a second, a slow worker would also make the second attempt.
+  const body = JSON.stringify({ mode: "queue", backoff_ms: [3_600_000] });
+  expect((await call(node.url, "/broker/groups/jobs/g", { method: "PUT", body })).status).toBe(200);
+  await run("printf 'good\\nbad\\nfine\\n' | ayder produce jobs --partition 0");
+  const script =
+    "read line; [ $line != bad ] || { echo broken >&2; exit 3; }; echo $AYDER_ATTEMPT $line >&2";
+  const outcomes = linesOf(
+    await run(`ayder queue work jobs g --until-empty --jobs 2 -- bash -c '${script}'`),
+  );
+  expect(outcomes.filter(({ outcome }) => outcome === "done")).toHaveLength(2);
+  expect(outcomes.find(({ outcome }) => outcome === "failed")).toMatchObject({
+    offset: 1,
+    attempt: 1,
+    reason: "exit status 3: broken",
+  });
+  const [{ ready, delayed, dead }] = linesOf(await run("ayder queue show jobs g"));
+  expect([ready, delayed, dead]).toEqual([0, 1, 0]);
+  const { code, complaints } = await shell(node.url, "ayder queue work jobs g --until-empty");
+  expect([code, complaints]).toEqual([64, expect.stringContaining("<command> is missing")]);
+}, 300_000);
+
+test("statements print their rows as lines", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const run = (script: string) => shell(node.url, script);
+  await run("seq 1 3 | ayder produce t --key k --partition 0");
+
+  const { out, complaints } = await run(`ayder sql 'select "offset", value * 1 as n from t'`);
+  expect({ rows: linesOf(out), complaints }).toEqual({
+    rows: [
+      { offset: 0, n: 1 },
+      { offset: 1, n: 2 },
+      { offset: 2, n: 3 },
+    ],
+    complaints: "",
+  });
+  const large = await run("ayder sql 'select 9007199254740993 as n'");
+  expect(large.out).toBe('{"n":9007199254740993}\n');
+  const wrong = await run("ayder sql 'select 1 from nowhere'");
+  expect(wrong.code).not.toBe(0);
+  expect(wrong.complaints).toContain("topic_not_found");
+}, 300_000);
+
+test("a command says what it has not done, and a dry run changes nothing", async () => {
+  const dir = testDirectory();
+  const env = { RF_RECORD_BYTES_MAX: "2MiB" };
+  await using node = await startNode({ dataDir: join(dir, "data"), env });
+  const run = (script: string) => shell(node.url, `cd '${dir}'\n${script}`);
+  const said = (part: string, code = 0) => ({ code, complaints: expect.stringContaining(part) });
+  const quiet = { code: 0, complaints: "" };
+  const features = (count: number) =>
+    JSON.stringify({ features: Array.from({ length: count }, () => ({ a: "x".repeat(6e5) })) });
+  await Bun.write(join(dir, "two.json"), features(2));
+  await Bun.write(join(dir, "four.json"), features(4));
+  await Bun.write(join(dir, "a.csv"), "k,v\na,NA\nb,1\n");
+
+  expect(
+    await run("ayder topics create t && ayder queue create t q && ayder consume t"),
+  ).toMatchObject(quiet);
+  expect(await run("ayder topics create t --ttl 1d")).toMatchObject(said("--ttl is not applied"));
+  expect(await run("ayder consume typo")).toMatchObject(said("The topic typo does not exist"));
+  expect(await run("ayder queue redrive t --origin typo")).toMatchObject(said("typo does not"));
+  expect(await run("ayder export --data data --topic typo")).toMatchObject(said("topic typo"));
+  const tail = Bun.spawn([...program, "tail", "typo", "--url", node.url], { stderr: "pipe" });
+  const { value: note } = await tail.stderr.getReader().read();
+  tail.kill();
+  expect(new TextDecoder().decode(note)).toContain("typo does not exist yet");
+
+  expect(await run("ayder import new two.json --dry-run")).toMatchObject({ code: 0 });
+  expect(await run("ayder import new four.json --dry-run")).toMatchObject(
+    said("limit is 2097152; --items features", 64),
+  );
+  expect(await run("ayder import t a.csv --dry-run --partition 99")).toMatchObject(
+    said("has 8 partitions", 1),
+  );
+  expect(await run("ayder import t a.csv --dry-run --token wrong")).toMatchObject({ code: 1 });
+  expect(await run("ayder import 'a b' a.csv --dry-run")).toMatchObject(said("name of a topic", 1));
+  expect(await run("ayder groups delete t q --dry-run")).toMatchObject(quiet);
+  expect(linesOf((await run("ayder topics; ayder queue list")).out)).toMatchObject([
+    { topic: "t" },
+    { topic: "t", group: "q", ready: 0 },
+  ]);
+
+  const { out } = await run("ayder import t two.json; ayder import t two.json --items features");
+  expect(linesOf(out)).toMatchObject([{ stored: 1 }, { stored: 2 }]);
+  expect(await run("ayder import t a.csv; ayder import t a.csv --null v=NA")).toMatchObject(
+    said("imported with other options"),
+  );
+}, 300_000);

@@ -1,0 +1,88 @@
+// Tokens of OpenID Connect as bearer tokens of the binary: with and without HTTP threads, at followers, and while the issuer is down.
+
+import { expect, test } from "bun:test";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { MockIssuer, makeKey, tokenOf } from "../../support/issuer.ts";
+import { startCluster } from "../../support/process/cluster.ts";
+import { startNode, waitUntil } from "../../support/process/node.ts";
+import { call, createTopic, readAll } from "../../support/process/node-client.ts";
+
+const ask = (url: string, token: string, body?: string, headers = {}) =>
+  fetch(url, {
+    headers: { authorization: `Bearer ${token}`, ...headers },
+    ...(body !== undefined && { method: "POST", body }),
+  });
+
+test.each(["0", "1"])(
+  "with %s HTTP threads, each kind of route takes a token that it has not seen",
+  async (RF_HTTP_THREADS) => {
+    using issuer = new MockIssuer();
+    await using node = await startNode({
+      dataDir: testDirectory(),
+      env: { ...issuer.env, RF_HTTP_THREADS },
+    });
+    await createTopic(node.url, "t", 1);
+    const commit = '{"topic":"t","group":"g","partition":0,"offset":0}';
+    const routes = [
+      ["/broker/topics/t/produce", 200, "one"],
+      ["/broker/topics/t/produce", 200, "two"],
+      ["/broker/topics/t/produce", 200, "three"],
+      ["/kv/n/key", 200, "value"],
+      ["/broker/commit", 200, commit],
+      ["/broker/consume/t/g/0", 200],
+      ["/auth/token", 403, "{}"],
+      ["/nowhere", 404],
+    ] as const;
+    for (const [path, status, body] of routes) {
+      const reply = await ask(node.url + path, issuer.token({ jti: Math.random() }), body);
+      expect(reply.status, `${path}: ${await reply.text()}`).toBe(status);
+      for (const [token, cause] of issuer.badTokens()) {
+        const refusal = await ask(node.url + path, token, body);
+        expect([refusal.status, await refusal.text()]).toEqual([
+          401,
+          expect.stringContaining(cause),
+        ]);
+      }
+    }
+    const values = (await readAll(node.url, "t", 0)).map(({ value }) => value);
+    expect(values).toEqual(["one", "two", "three"]);
+    expect(await node.line("login_failed")).toMatchObject({
+      why: expect.stringContaining("expired"),
+    });
+    const write = (token: string) => ask(`${node.url}/broker/topics/t/produce`, token, "more");
+    expect((await write(issuer.token({ sub: "audit-app" }))).status).toBe(403);
+
+    const [old, short] = [issuer.token(), issuer.shortToken()];
+    expect([(await write(old)).status, (await write(short)).status]).toEqual([200, 200]);
+    for (const stream of await Promise.all(
+      ["/broker/tail/t/0", "/kv/n?watch=1"].map((path) => ask(node.url + path, short)),
+    ))
+      expect(await stream.text()).toContain("token_expired");
+    expect((await write(short)).status).toBe(401);
+
+    issuer.keys = [makeKey("next")];
+    expect((await write(issuer.token())).status).toBe(200);
+    expect((await write(old)).status).toBe(401);
+  },
+);
+
+test("followers take a token, and while the issuer is down its keys go on and a problem shows", async () => {
+  using issuer = new MockIssuer();
+  await using cluster = await startCluster({ env: issuer.env });
+  const urls = cluster.nodes.map(({ url }) => url);
+  for (const url of urls) {
+    const headers = { "ayder-forward": "1" };
+    const reply = await ask(`${url}/kv/n/key`, issuer.token({ jti: url }), "value", headers);
+    expect(reply.status, await reply.text()).toBe(200);
+  }
+  issuer.answer = () => new Response(null, { status: 500 });
+  expect((await ask(`${urls[0]}/auth/token`, tokenOf(makeKey("unknown")))).status).toBe(503);
+  const shown = await ask(`${urls[0]}/auth/token`, issuer.token({ jti: "new" }));
+  expect(await shown.json()).toMatchObject({ user: "billing", expires_ms: expect.any(Number) });
+  await waitUntil("another node shows the problem", async () =>
+    (await (await call(urls[1]!, "/admin/problems")).text()).includes("oidc_keys_failing"),
+  );
+  expect(await (await call(urls[0]!, "/metrics")).text()).toContain(
+    'ayder_oidc_verified_total{outcome="postponed"} 1',
+  );
+});

@@ -1,0 +1,260 @@
+// The Helm chart: what it renders, what it refuses, and real nodes with its settings and files.
+
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { YAML } from "bun";
+import { Kafka, logLevel, Partitioners } from "kafkajs";
+import type { StatefulSet } from "kubernetes-types/apps/v1";
+import type { ConfigMap, Service } from "kubernetes-types/core/v1";
+import packageFile from "../../../package.json" with { type: "json" };
+import { packChart } from "../../../packaging/chart.ts";
+import { hasTools } from "../../support/available.ts";
+import { CHART, find, helm, type Part, render } from "../../support/containers/helm.ts";
+import { type Pod, preparePods, secretIn } from "../../support/containers/pod-processes.ts";
+import { typeErrorsOf } from "../../support/containers/resource-types.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { loopbackNetwork } from "../../support/process/network.ts";
+import { runCommand, waitUntil } from "../../support/process/node.ts";
+
+setDefaultTimeout(300_000);
+const { version } = packageFile;
+const USERS = { billing: { write: ["orders"] } };
+const FULL = {
+  existingSecret: "own",
+  users: { ...USERS, audit: { read: ["*"], existingSecret: "audit" } },
+  tls: { existingSecret: "certificate" },
+  outside: { service: "NodePort", advertise: "kafka.example:3009{i}" },
+  monitoring: { podMonitor: true, alerts: true, dashboard: true },
+  env: { RF_SEGMENT_BYTES: 16_777_216, RF_DOCS_URL: "/manual", RF_COMPRESS_FILES: false },
+};
+
+const namesOf = (parts: readonly Part[]): string =>
+  parts
+    .map(({ kind, metadata }) => `${kind}/${metadata?.name}`)
+    .sort()
+    .join(" ");
+const setOf = (parts: readonly Part[]) => find<StatefulSet>(parts, "StatefulSet");
+const containerOf = (parts: readonly Part[]) => setOf(parts).spec?.template.spec?.containers[0];
+const documentOf = (name: string): string =>
+  readFileSync(join(CHART, "../../docs/operating", name), "utf8");
+
+/** What Kubernetes holds after it has installed `parts`. */
+function installed(parts: readonly Part[], readyReplicas: number): Part[] {
+  const set = { ...setOf(parts), status: { readyReplicas } };
+  const metadata = { ...set.spec?.volumeClaimTemplates?.[0]?.metadata, name: "data-log-0" };
+  return [set, { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata }, ...parts];
+}
+
+/** Requests a path of a pod with the admin token. Undefined if the pod does not answer. */
+function ask(parts: readonly Part[], pod: Pod, path: string, init: BunFetchRequestInit = {}) {
+  const scheme = containerOf(parts)?.readinessProbe?.httpGet?.scheme;
+  return fetch(`${scheme?.toLowerCase()}://${pod.host}:${pod.port("http")}${path}`, {
+    headers: { authorization: `Bearer ${secretIn(parts, "log", "tokens")}` },
+    redirect: "manual",
+    ...init,
+  }).catch(() => undefined);
+}
+
+const passes = (parts: readonly Part[], pod: Pod, probe: "liveness" | "readiness", init = {}) =>
+  waitUntil(`the ${probe} probe passes`, async () => {
+    const path = containerOf(parts)?.[`${probe}Probe`]?.httpGet?.path ?? "";
+    return (await ask(parts, pod, path, { ...init, headers: {} }))?.ok;
+  });
+
+test("the chart has the version of the program", () => {
+  const chart = YAML.parse(readFileSync(join(CHART, "Chart.yaml"), "utf8"));
+  expect(chart).toMatchObject({ version, appVersion: version });
+});
+
+describe.if(hasTools("helm"))("the chart", () => {
+  test("renders valid resources for one node and three, with and without its options", async () => {
+    const [three, one, full] = await Promise.all([render({}), render({ nodes: 1 }), render(FULL)]);
+
+    expect(namesOf(one)).toBe("Secret/log Service/log Service/log-nodes StatefulSet/log");
+    expect(namesOf(three)).toBe(`PodDisruptionBudget/log ${namesOf(one)}`);
+    expect(namesOf(full)).toBe(
+      "ConfigMap/log-dashboard PodDisruptionBudget/log PodMonitor/log PrometheusRule/log Secret/log-user-billing " +
+        "Service/log Service/log-0-outside Service/log-1-outside Service/log-2-outside Service/log-nodes StatefulSet/log",
+    );
+    const builtIn = [...three, ...one, ...full].filter((it) => !it.apiVersion?.includes("coreos"));
+    expect(await typeErrorsOf(builtIn)).toBe("");
+    expect(containerOf(full)?.env).toEqual(
+      expect.arrayContaining([
+        { name: "RF_BEARER_TOKENS", valueFrom: { secretKeyRef: { name: "own", key: "tokens" } } },
+        { name: "RF_SEGMENT_BYTES", value: "16777216" },
+        { name: "RF_DOCS_URL", value: "/manual" },
+        { name: "RF_COMPRESS_FILES", value: "false" },
+      ]),
+    );
+    expect(find(full, "PrometheusRule")).toHaveProperty(
+      "spec",
+      YAML.parse(documentOf("alerts.yml")),
+    );
+    expect(find<ConfigMap>(full, "ConfigMap", "log-dashboard").data).toEqual({
+      "ayder.json": documentOf("dashboard.json"),
+    });
+    expect(find<Service>(full, "Service", "log-2-outside").spec).toMatchObject({
+      selector: { "statefulset.kubernetes.io/pod-name": "log-2" },
+      ports: [{ port: 9094, nodePort: 30_092 }],
+    });
+
+    // Pods that are not ready must start together and find each other.
+    const { spec } = setOf(three);
+    const names = find<Service>(three, "Service", spec?.serviceName).spec;
+    expect(spec?.podManagementPolicy).toBe("Parallel");
+    expect(names).toMatchObject({ clusterIP: "None", publishNotReadyAddresses: true });
+    for (const { selector } of [names ?? {}, find<Service>(three, "Service").spec ?? {}])
+      expect(selector).toEqual(spec?.template.metadata?.labels);
+  });
+
+  test("passes lint as a release packs it, and then names the release's image", async () => {
+    const addresses = { repository: "https://a.example/b/c", registry: "r.example:5000/b" };
+    const packed = await packChart(testDirectory(), version, addresses);
+
+    const [lint, text] = await Promise.all([
+      helm(["lint", "--strict", packed], FULL),
+      helm(["template", "log", packed], FULL),
+    ]);
+
+    expect(lint).toContain("0 chart(s) failed");
+    expect(text).toContain(`image: "r.example:5000/b/ayder:${version}"`);
+    expect(text).toContain("AyderNodeDown");
+  });
+
+  test("an upgrade keeps the secrets and the pods, and is refused if it would stop the cluster", async () => {
+    const first = await render({ users: USERS }, []);
+    const [running, degraded] = [installed(first, 3), installed(first, 2)];
+    const only = (...kinds: string[]) => running.filter(({ kind = "" }) => kinds.includes(kind));
+
+    expect(await render({ users: USERS }, running)).toEqual(first);
+    expect(await render({ users: USERS, allowDegradedUpgrade: true }, degraded)).toEqual(first);
+    await expect(render({}, degraded)).rejects.toThrow("One node is not ready");
+    await expect(render({ tls: FULL.tls }, running)).rejects.toThrow("with and without TLS");
+    await expect(render({}, only("StatefulSet"))).rejects.toThrow("The Secret log is missing");
+    await expect(render({ nodes: 1 }, only("PersistentVolumeClaim"))).rejects.toThrow("nodes=3");
+  });
+
+  test.each([
+    ["image.repository", { image: {} }],
+    ["nodes", { nodes: 2 }],
+    ["replicas", { replicas: 3 }],
+    ["{i}", { outside: { advertise: "kafka.example:9094" } }],
+    ["plain text", { outside: FULL.outside }],
+    ["users.a.existingSecret", { users: { a: { secret: "visible" } } }],
+  ])("refuses values with a message that has %s", async (words, values) => {
+    await expect(render(values)).rejects.toThrow(words);
+  });
+
+  test.each([1, 3])(
+    "with nodes=%d and no TLS, takes writes and links to its manual",
+    async (nodes) => {
+      const parts = await render({ nodes, env: { RF_HA_ELECTION_TIMEOUT_MS: 2000 } });
+      const pods = preparePods(parts, loopbackNetwork(nodes).hosts);
+      await using stack = new AsyncDisposableStack();
+      for (const pod of pods) stack.use(pod.start());
+
+      for (const pod of pods) {
+        await passes(parts, pod, "readiness");
+        const reply = await ask(parts, pod, "/broker/topics/t/produce", {
+          method: "POST",
+          body: "x",
+        });
+        expect(await reply?.json()).toMatchObject({ ok: true });
+        const refusal = await ask(parts, pod, "/broker/topics", { headers: {} });
+        const { docs } = ((await refusal?.json()) ?? {}) as { docs: string };
+        expect(docs).toStartWith("/docs/");
+        expect((await ask(parts, pod, docs, { redirect: "follow" }))?.status).toBe(200);
+      }
+    },
+  );
+
+  test("three nodes with TLS and a user keep all writes when the leader dies and loses its volume", async () => {
+    const { hosts } = loopbackNetwork(3);
+    const out = testDirectory();
+    const names = ["log-1", "log-2", ...hosts].join();
+    await runCommand(["certs", "--out", out, "--nodes", "log-0", "--hosts", names]);
+    const read = (name: string): string => readFileSync(join(out, name), "utf8");
+    const tls = { ca: read("ca.pem") };
+    const certificate = {
+      kind: "Secret",
+      metadata: { name: "certificate" },
+      data: {
+        "ca.crt": btoa(tls.ca),
+        "tls.crt": btoa(read("log-0.pem")),
+        "tls.key": btoa(read("log-0.key")),
+      },
+    };
+    const values = {
+      users: USERS,
+      tls: FULL.tls,
+      outside: { advertise: "log-{i}.log-nodes.shop.svc:9094" },
+      env: { RF_HA_ELECTION_TIMEOUT_MS: 1000 },
+    };
+    const parts = [...(await render(values)), certificate];
+    const pods = preparePods(parts, hosts) as [Pod, Pod, Pod];
+    await using stack = new AsyncDisposableStack();
+
+    const nodes = [stack.use(pods[0].start())];
+    await passes(parts, pods[0], "liveness", { tls });
+    expect((await ask(parts, pods[0], "/ready", { tls }))?.status).toBe(503);
+    nodes.push(stack.use(pods[1].start()), stack.use(pods[2].start()));
+    for (const pod of pods) await passes(parts, pod, "readiness", { tls });
+
+    const sent: string[] = [];
+    const password = secretIn(parts, "log-user-billing", "secret");
+    const write = async (round: string, running: readonly Pod[]): Promise<void> => {
+      for (const pod of running) {
+        const body = `${round} ${pod.host}`;
+        const path = `/broker/topics/orders/produce?partition=0&idempotency_key=k${sent.length}`;
+        const post = () => ask(parts, pod, path, { method: "POST", body, tls });
+        await waitUntil("a write succeeds", async () => (await post())?.ok);
+        sent.push(body);
+      }
+      for (const listener of ["kafka", "kafka-outside"]) {
+        const brokers = running.map((pod) => `${pod.host}:${pod.port(listener)}`);
+        const kafka = new Kafka({
+          brokers,
+          ssl: tls,
+          sasl: { mechanism: "plain", username: "billing", password },
+          logLevel: logLevel.NOTHING,
+          retry: { retries: 100, initialRetryTime: 50, maxRetryTime: 250 },
+        });
+        const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+        const admin = kafka.admin();
+        stack.defer(() => producer.disconnect());
+        stack.defer(() => admin.disconnect());
+        await Promise.all([producer.connect(), admin.connect()]);
+        const value = `${round} ${listener}`;
+        await producer.send({ topic: "orders", messages: [{ value, partition: 0 }] });
+        sent.push(value);
+        const told = (await admin.describeCluster()).brokers;
+        expect(new Set(told.map(({ port }) => port))).toEqual(new Set([pods[0].port(listener)]));
+      }
+    };
+    await write("before", pods);
+
+    const leader = await waitUntil("a node leads", async () => {
+      for (const pod of pods) {
+        const metrics = await (await ask(parts, pod, "/metrics_all", { tls, headers: {} }))?.text();
+        if (/^ramforge_ha_role\S* 0$/m.test(metrics ?? "")) return pod;
+      }
+      return undefined;
+    });
+    await nodes[pods.indexOf(leader)]?.kill("SIGKILL");
+    await write(
+      "after",
+      pods.filter((pod) => pod !== leader),
+    );
+
+    rmSync(join(leader.volume, "log"), { recursive: true });
+    stack.use(leader.start());
+    await passes(parts, leader, "readiness", { tls });
+    const path = "/broker/consume/orders/g/0?consistency=linearizable";
+    const { messages } = await waitUntil("the node answers reads", async () => {
+      const reply = await ask(parts, leader, path, { tls });
+      return reply?.ok ? ((await reply.json()) as { messages: { value: string }[] }) : undefined;
+    });
+    expect([...new Set(messages.map(({ value }) => value))]).toEqual(sent);
+  });
+});

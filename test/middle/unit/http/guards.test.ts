@@ -1,0 +1,139 @@
+// What guards a request is never ignored, and a request that is typed wrongly gets a message that names the cause.
+
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { ContractClient } from "../../../suites/http/client.ts";
+import { startHttpNode } from "../../../support/sim/http-node.ts";
+
+let server: Awaited<ReturnType<typeof startHttpNode>>;
+let client: ContractClient;
+beforeAll(async () => {
+  server = await startHttpNode();
+  client = await ContractClient.connect(server.url);
+  await client.post("/broker/topics", { name: "t", partitions: 1 });
+  await client.post("/broker/topics/t/produce", "first");
+});
+afterAll(() => server[Symbol.asyncDispose]());
+
+const nearest = (name: string, near: string) => [
+  `Parameter ${name} was ignored: it is not known; the nearest is ${near}`,
+];
+
+test.each([
+  ["/broker/topics/t/produce", "a", "?idempotency_key=one"],
+  ["/broker/topics/t/produce-ndjson", "a\nb", "?idempotency_key=two"],
+  ["/kv/n/k", "a", "?idempotency_key=three"],
+])("Idempotency-Key is the idempotency key of %s", async (path, body, query) => {
+  const headers = { "idempotency-key": `"${query.split("=")[1]}"` };
+
+  const first = await client.post(path, body, { headers });
+
+  expect(first.json.duplicate).not.toBeTrue();
+  expect((await client.post(path, body, { headers })).json.duplicate).toBeTrue();
+  expect((await client.post(path + query, body)).json.duplicate).toBeTrue();
+  const long = { "idempotency-key": "k".repeat(257) };
+  await client.refused(client.post(path, body, { headers: long }), "invalid_parameter");
+});
+
+test("Idempotency-Key is the idempotency key of a transaction", async () => {
+  const body = { produce: [{ topic: "t", value: "x" }] };
+
+  await client.post("/broker/txn", body, { headers: { "idempotency-key": "four" } });
+  const again = await client.post("/broker/txn", { ...body, idempotency_key: "four" });
+
+  expect(again.json.duplicate).toBeTrue();
+});
+
+test("a transaction warns of an idempotency key in its URL", async () => {
+  const body = { produce: [{ topic: "t", value: "x" }] };
+
+  const { json } = await client.post("/broker/txn?idempotency_key=five", body);
+
+  expect(json.warnings).toEqual([
+    "Parameter idempotency_key was ignored: this route takes none in its URL",
+  ]);
+});
+
+test.each(["dry_run=1", "dry_run", "dryRun=true", "x=1&DRY-RUN=yes"])(
+  "a reset with %s changes nothing",
+  async (query) => {
+    const { json } = await client.post(`/broker/groups/t/g/reset?${query}`, { to: "latest" });
+
+    expect(json.dry_run).toBeTrue();
+    expect(json.warnings).toBeUndefined();
+    expect((await client.get("/broker/groups/t")).json.groups).toEqual([]);
+  },
+);
+
+test.each([
+  ["DELETE", "/broker/topics/t?dry_run=1", undefined],
+  ["DELETE", "/kv/n/k?dry_run=1", undefined],
+  ["POST", "/broker/topics/t/produce?dry_run=1", "x"],
+  ["POST", "/broker/txn?dry_run=1", '{"produce":[{"topic":"t","value":"x"}]}'],
+  ["POST", "/broker/delete-before", '{"topic":"t","partition":0,"before_offset":1,"dry_run":true}'],
+])("%s %s has no dry run, and does nothing", async (method, path, body) => {
+  const refused = await client.refused(
+    client.call(method, path, body ? { body } : {}),
+    "invalid_parameter",
+  );
+
+  expect(refused.parameter).toBe("dry_run");
+  expect((await client.get("/broker/consume/t/r/0")).json.messages[0].value).toBe("first");
+});
+
+test("a near miss in the URL is named, and any other unknown parameter is not", async () => {
+  const posted = async (path: string, body: string | object) =>
+    (await client.post(path, body)).json.warnings;
+
+  expect(await posted("/kv/n/a?ttl=60", "x")).toEqual(nearest("ttl", "ttl_ms"));
+  expect(await posted("/kv/n/a?CAS=0", "x")).toEqual(nearest("CAS", "cas"));
+  expect(await posted("/kv/n/a?_=17&dry_run=0", "x")).toBeUndefined();
+  expect(await posted("/broker/topics/t/produce?idempotencyKey=a", "x")).toEqual(
+    nearest("idempotencyKey", "idempotency_key"),
+  );
+  expect((await client.get("/broker/consume/t/r/0?limt=1")).json.warnings).toEqual(
+    nearest("limt", "limit"),
+  );
+  expect(await posted("/broker/topics?stric=1", { name: "t", replicas: 1 })).toEqual([
+    "Parameter replicas was ignored: it is not known",
+    ...nearest("stric", "strict"),
+  ]);
+  const tail = await fetch(`${server.url}/broker/tail/t?ofset=1`, {
+    headers: { authorization: "Bearer dev" },
+  });
+  expect([tail.headers.get("ayder-warning")]).toEqual(nearest("ofset", "offset"));
+  await tail.body?.cancel();
+});
+
+test("a member that a body has twice is named", async () => {
+  const { json } = await client.post("/broker/topics", '{"name":"a","name":"b"}');
+
+  expect(json).toMatchObject({
+    topic: "b",
+    warnings: [expect.stringContaining("name is repeated")],
+  });
+});
+
+test.each([
+  ["/broker/topics", '{"name":"wide"}'],
+  ["/broker/txn", '{"produce":[{"topic":"t","value":{"name":"Zoë"}}]}'],
+])("%s reads UTF-16", async (path, body) => {
+  expect((await client.post(path, Buffer.from(`\ufeff${body}\r\n`, "utf16le"))).json.ok).toBeTrue();
+});
+
+test.each<[string, string | Uint8Array, string]>([
+  ["/broker/topics", '{"name":"q","partitions":"4"}', 'partitions is the text "4"'],
+  ["/broker/topics", "{name:orders}", "a shell may have changed"],
+  ["/broker/topics", "'{name:orders}'", "a shell may have changed"],
+  ["/broker/topics", "{“name”:“orders”}", "typographic quotes"],
+  ["/broker/topics", "name=orders", "It is a form"],
+  ["/broker/sql", Buffer.from("select\n'Zoë'", "latin1"), "Request body is not UTF-8 in line 2"],
+])("%s names what is wrong with %s", async (path, body, cause) => {
+  expect((await client.post(path, body)).json.message).toContain(cause);
+});
+
+test("the headers of a transaction's record are limited in bytes, unless it copies what 0.2.0 stored", async () => {
+  const body = { produce: [{ topic: "t", value: "x", headers: { a: "康".repeat(5500) } }] };
+
+  await client.refused(client.post("/broker/txn", body), "invalid_parameter");
+  expect((await client.post("/broker/txn?wide_headers=1", body)).json.ok).toBeTrue();
+});

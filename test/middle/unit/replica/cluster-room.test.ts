@@ -1,0 +1,214 @@
+// Re-syncs and repairs on a disk that has room for the compressed log once, or not even that.
+
+import { expect, test } from "bun:test";
+import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
+import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
+import type { SimMember } from "../../../support/sim/member.ts";
+
+const KIB = 1 << 10;
+const LIMITS = {
+  tailBytes: 32 * KIB,
+  slabBytes: 32 * KIB,
+  reserveBytes: 128 * KIB,
+  segmentsKept: 0,
+  mergeBytesMin: 1,
+  scrubPassMs: 1e12,
+  compresses: true,
+  compressAgeMs: 0,
+};
+
+const compressedOf = ({ disk }: SimMember): string[] =>
+  disk.files.list().filter((name) => name.endsWith(".zst"));
+const lackingOf = (node: SimMember): number =>
+  node.hasReplica ? node.replica.healing.shortage.lacking.count : 0;
+
+/** A log of about 1,600 KiB that shrinks to a fifth. */
+function filled(options: SimClusterOptions = {}) {
+  const cluster = SimCluster.ready({ limits: LIMITS, ...options });
+  const topic = cluster.topic("kept");
+  for (let i = 0; i < 80; i += 1) cluster.produce(topic, `${i}`.padEnd(20_000, "x"));
+  cluster.pass(2000);
+  const [late, other] = cluster.followers();
+  const expectWhole = (): void => {
+    cluster.settle();
+    expect(late.texts(topic)).toHaveLength(80);
+    expect(late.broker.stateHash()).toEqual(cluster.leader().broker.stateHash());
+    expect(late.replica.membership.voters).toContain(late.id);
+    expect(lackingOf(late)).toBe(0);
+  };
+  /** Stops the late node, and has the others reclaim entries that it lacks. */
+  const leaveBehind = (): void => {
+    const { lastIndex } = late.replica.raft;
+    late.kill();
+    const dead = cluster.topic("dead");
+    for (let i = 0; i < 12; i += 1) cluster.produce(dead, "d".repeat(20_000));
+    cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
+    for (const node of cluster.live())
+      Object.assign(node.replica.consensus.tuning, { absenceMsMax: 0 });
+    cluster.pass(2000);
+    for (const node of cluster.live()) node.broker.compact();
+    cluster.until(() =>
+      cluster.live().every(({ replica }) => replica.log.firstIndex > lastIndex + 2),
+    );
+  };
+  return { cluster, late, other, leaveBehind, expectWhole };
+}
+
+/** Counts the pieces of files that a running node receives. */
+function countPieces(node: SimMember): { count: number } {
+  const pieces = { count: 0 };
+  node.transport.tap = (delivery) => {
+    if (delivery.kind === "message" && decodePeer(delivery.bytes)?.kind === "piece")
+      pieces.count += 1;
+    return delivery;
+  };
+  return pieces;
+}
+
+test.each([5, 4])(
+  "a node that cannot fit fetches nothing twice, and goes on with the room that it names (leader at level %d)",
+  (level) => {
+    const featureLevels = { n1: level, n2: level, n3: level };
+    const { cluster, late, leaveBehind, expectWhole } = filled({ featureLevels });
+    leaveBehind();
+    late.wipe();
+    Object.assign(featureLevels, { [late.id]: 5 });
+    late.disk.files.freeBytesLimit = 300 * KIB;
+    late.start();
+    const pieces = countPieces(late);
+    cluster.pass(10_000);
+    const { count } = pieces;
+    expect(count > 0).toBe(level === 4);
+    cluster.pass(20_000);
+    expect(pieces.count).toBe(count);
+    expect(lackingOf(late)).toBeWithin(128 * KIB, 500 * KIB);
+    expect(late.said.filter(({ event }) => event === "disk_too_small")).toHaveLength(1);
+    late.disk.files.freeBytesLimit += lackingOf(late);
+    expectWhole();
+    expect(late.hasSaid("log_dropped")).toBe(false);
+  },
+);
+
+test("a member drops its outdated log for a copy, but only beside a majority that has the data", () => {
+  const { cluster, late, other, leaveBehind, expectWhole } = filled();
+  const { incarnation } = late.replica.self;
+  leaveBehind();
+  late.disk.files.freeBytesLimit = 200 * KIB;
+  const own = compressedOf(late);
+  other.kill();
+  late.start();
+  cluster.pass(15_000);
+  expect(lackingOf(late)).toBeGreaterThan(0);
+  expect(compressedOf(late)).toEqual(own);
+
+  other.start();
+  expectWhole();
+  expect(late.hasSaid("log_dropped")).toBe(true);
+  expect(late.replica.self.incarnation).not.toBe(incarnation);
+});
+
+test("the files of a former leader make way for those of the next", () => {
+  const { cluster, late, other, leaveBehind, expectWhole } = filled();
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 520 * KIB;
+  cluster.network.throttle(late.id, 60_000);
+  late.start();
+  const isHalfDone = (): boolean => compressedOf(late).length >= 15;
+  cluster.until(isHalfDone);
+  cluster.good(cluster.leader().broker.transferLeadership(other.id));
+  expectWhole();
+  const sources = late.said.filter(({ event }) => event === "received_files");
+  expect(sources).toMatchObject([{ fields: { node: other.id } }]);
+  expect(late.hasSaid("disk_too_small")).toBe(false);
+});
+
+test.each([5, 4])(
+  "a follower compresses entries from before level 4 while it catches up (leader at level %d)",
+  (level) => {
+    const featureLevels = { n1: 3, n2: 3, n3: 3 };
+    const { cluster, late, expectWhole } = filled({ featureLevels, catchUpBytes: 1 << 30 });
+    expect(compressedOf(late)).toEqual([]);
+    Object.assign(featureLevels, { n1: level, n2: level, n3: level, [late.id]: 5 });
+    for (const node of cluster.nodes) node.restart();
+    cluster.settle();
+    late.wipe();
+    cluster.leader();
+    late.disk.files.freeBytesLimit = 700 * KIB;
+    late.start();
+    expectWhole();
+    expect(late.hasSaid("files_installed")).toBe(false);
+  },
+);
+
+test("a repair waits for its room, and names it", () => {
+  const { cluster, late, expectWhole } = filled();
+  const name = compressedOf(late)[3] ?? "";
+  late.disk.files.freeBytesLimit = 20 * KIB;
+  cluster.pass(2000);
+  late.disk.corruptSyncedSector(name, 4200);
+  late.replica.log.scrubFiles([name.replace(".zst", "")]);
+  cluster.pass(5000);
+  expect(late.hasSaid("repair_failed")).toBe(false);
+  expect(lackingOf(late)).toBeGreaterThan(0);
+  late.disk.files.freeBytesLimit += lackingOf(late);
+  cluster.until(() => late.hasSaid("segment_repaired"));
+  expectWhole();
+});
+
+test("a follower that is stuck in entries returns once the leader has deleted enough", () => {
+  const { cluster, late } = filled({ catchUpBytes: 1 << 30 });
+  late.wipe();
+  late.disk.files.freeBytesLimit = 330 * KIB;
+  late.start();
+  cluster.pass(15_000);
+  expect(lackingOf(late)).toBeGreaterThan(0);
+  const { broker } = cluster.leader();
+  cluster.good(broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 76 }));
+  broker.compact();
+  cluster.pass(60_000);
+  cluster.settle();
+  expect(late.broker.stateHash()).toEqual(broker.stateHash());
+});
+
+test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a log", (count) => {
+  const { cluster, late, leaveBehind, expectWhole } = filled();
+  leaveBehind();
+  late.disk.files.freeBytesLimit = 200 * KIB;
+  late.start();
+  const { shortage } = late.replica.healing;
+  cluster.until(() => shortage.dropsLog);
+  late.disk.crashAfterPrimitives(count);
+  cluster.until(() => cluster.crashed.includes(late));
+  late.start();
+  expectWhole();
+  expect(late.hasSaid("data_quarantined")).toBe(false);
+});
+
+test.each([4, 5])("a member that is held at level 4 compresses files from level %d", (level) => {
+  const featureLevels = { n1: 4, n2: 4, n3: 4 };
+  const { cluster, late, leaveBehind, expectWhole } = filled({ featureLevels });
+  Object.assign(featureLevels, { n1: level, n2: level, n3: level, [late.id]: 4 });
+  for (const node of cluster.nodes) node.restart();
+  cluster.settle();
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 800 * KIB;
+  late.start();
+  expectWhole();
+});
+
+test("a member that meets its leader before the others raises no alarm about a copy that fits", () => {
+  const featureLevels = { n1: 4, n2: 4, n3: 4 };
+  const { cluster, late, other, leaveBehind, expectWhole } = filled({ featureLevels });
+  leaveBehind();
+  late.wipe();
+  late.disk.files.freeBytesLimit = 800 * KIB;
+  cluster.network.block(other.id, late.id);
+  late.start();
+  cluster.until(() => late.hasSaid("receiving_files"));
+  cluster.pass(300);
+  cluster.network.unblock(other.id, late.id);
+  expectWhole();
+  expect(late.hasSaid("disk_too_small")).toBe(false);
+});

@@ -1,0 +1,327 @@
+// A re-sync with files ends on its bad days too: a damaged file at the leader, a broken transfer, a very long list of files.
+
+import { expect, test } from "bun:test";
+import { fileName } from "../../../../src/engine/log/format/files.ts";
+import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
+import { filesOf } from "../../../../src/engine/log/mod.ts";
+import {
+  type ControlMessage,
+  decodePeer,
+  encodeControl,
+} from "../../../../src/engine/replica/peer-codec.ts";
+import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
+import type { SimMember } from "../../../support/sim/member.ts";
+
+const LIMITS = {
+  tailBytes: 1 << 15,
+  slabBytes: 1 << 15,
+  segmentsKept: 0,
+  mergeBytesMin: 1,
+  scrubPassMs: 1e12,
+};
+
+/** A cluster whose log has an archive, a base and about 20 segments, and a stopped follower with an empty disk. */
+function withWiped(options: SimClusterOptions = {}) {
+  const cluster = SimCluster.ready({ limits: LIMITS, latencyMsMax: 5, ...options });
+  const kept = cluster.topic("kept");
+  const dead = cluster.topic("dead");
+  for (let i = 0; i < 20; i += 1) {
+    cluster.produce(dead, "d".repeat(8000));
+    cluster.produce(kept, `small ${i}`);
+  }
+  cluster.good(cluster.leader().broker.deleteTopic(cluster.leader().broker.topic("dead")!));
+  const fill = (count: number): void => {
+    for (let i = 0; i < count; i += 1) cluster.produce(kept, `${i} ${"x".repeat(8000)}`);
+  };
+  fill(140);
+  for (const node of cluster.nodes) node.broker.compact();
+  cluster.pass(2000);
+  const leader = cluster.leader();
+  const [wiped] = cluster.followers();
+  wiped.wipe();
+  const expectWhole = (): void => {
+    cluster.settle();
+    expect(wiped.texts(kept)).toEqual(cluster.leader().texts(kept));
+    expect(wiped.broker.stateHash()).toEqual(cluster.leader().broker.stateHash());
+    expect(wiped.replica.membership.voters).toContain(wiped.id);
+  };
+  return { cluster, leader, wiped, fill, expectWhole };
+}
+
+const said = (node: SimMember, event: string) =>
+  node.said.filter((line) => line.event === event).map(({ fields }) => fields);
+
+function offeredBy(node: SimMember) {
+  const offer = node.replica.log.offer();
+  if (offer === undefined) throw new Error("The node has files to offer");
+  return filesOf(offer);
+}
+
+/** Counts the pieces of files, and notes the kinds of control messages, that a running node receives. */
+function watch(node: SimMember) {
+  const seen = { pieces: 0, kinds: [] as string[] };
+  node.transport.tap = (delivery) => {
+    const peer = delivery.kind === "message" ? decodePeer(delivery.bytes) : undefined;
+    if (peer?.kind === "piece") seen.pieces += 1;
+    if (peer?.kind === "control") seen.kinds.push(peer.control.kind);
+    return delivery;
+  };
+  return seen;
+}
+
+/** Changes the control messages that a running node receives. */
+function rewrite(node: SimMember, change: (message: ControlMessage) => ControlMessage): void {
+  node.transport.tap = (delivery) => {
+    const peer = delivery.kind === "message" ? decodePeer(delivery.bytes) : undefined;
+    if (delivery.kind !== "message" || peer?.kind !== "control") return delivery;
+    return { ...delivery, bytes: encodeControl(change(peer.control), peer.wallMs) };
+  };
+}
+
+test.each(["archive", "log"] as const)(
+  "the leader repairs a file that the follower rejects, and the follower keeps the others (%s)",
+  (kind) => {
+    const { cluster, leader, wiped, expectWhole } = withWiped();
+    const files = offeredBy(leader);
+    const name = files.findLast((file) => file.kind === kind)?.name ?? "";
+    leader.disk.corruptSyncedSector(name, 4300);
+    wiped.start();
+    const seen = watch(wiped);
+    cluster.until(() => wiped.hasSaid("files_installed"));
+
+    expect(said(wiped, "files_failed")[0]).toMatchObject({ rejected: name });
+    expect(said(leader, "segment_damaged")).toHaveLength(1);
+    expect(said(leader, "segment_repaired")).toHaveLength(1);
+    // Each file is one piece.
+    expect(files.length).toBeGreaterThan(20);
+    expect(seen.pieces).toBeLessThan(files.length + 10);
+    expectWhole();
+  },
+);
+
+test("the leader finds the damaged file if the follower does not name it, like version 0.3.0", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const name = offeredBy(leader).findLast(({ kind }) => kind === "archive")?.name ?? "";
+  leader.disk.corruptSyncedSector(name, 4300);
+  rewrite(leader, (message) => {
+    if (message.kind === "wantPiece") return { ...message, list: undefined };
+    return message.kind === "filesEnded" ? { ...message, rejected: undefined } : message;
+  });
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("files_installed"));
+
+  expect(said(leader, "segment_repaired")).toHaveLength(1);
+  expectWhole();
+});
+
+test("verified files outlast a long loss of the connection, and an offer with more files", () => {
+  const { cluster, leader, wiped, fill, expectWhole } = withWiped();
+  wiped.start();
+  const seen = watch(wiped);
+  cluster.until(() => seen.pieces >= 16);
+  cluster.isolate(wiped);
+  fill(20);
+  cluster.pass(40_000);
+  expect(wiped.hasSaid("files_failed")).toBe(true);
+  const arrived = seen.pieces;
+  cluster.heal();
+  cluster.until(() => wiped.hasSaid("files_installed"));
+
+  expect(said(wiped, "receiving_files")[1]).toMatchObject({ kept: arrived });
+  expect(seen.pieces).toBe(offeredBy(leader).length);
+  expectWhole();
+  wiped.restart();
+  expectWhole();
+});
+
+test("an archive of another leader is fetched again", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const { send } = leader.transport;
+  const baseFile = offeredBy(leader).length - 1;
+  leader.transport.send = (to, priority, parts) => {
+    const peer = decodePeer(new Uint8Array(Buffer.concat(parts)));
+    const isBase = peer?.kind === "piece" && peer.file === baseFile;
+    return isBase || send.call(leader.transport, to, priority, parts);
+  };
+  wiped.start();
+  const archives = () => wiped.disk.files.list().filter((name) => name.endsWith(".archive"));
+  cluster.until(() => archives().length > 0);
+  cluster.pass(500);
+  const first = archives();
+  const [other] = cluster.followers().filter((node) => node !== wiped);
+  cluster.good(leader.broker.transferLeadership(other?.id ?? ""));
+  cluster.until(() => wiped.hasSaid("files_installed"));
+
+  expect(archives().filter((name) => first.includes(name))).toEqual([]);
+  expectWhole();
+});
+
+test("kept files are removed when the follower gets entries in their place", () => {
+  const cluster = SimCluster.ready({ catchUpBytes: 1 << 16, limits: { scrubPassMs: 1e12 } });
+  const topic = cluster.topic("t");
+  cluster.settle();
+  const [late] = cluster.followers();
+  late.kill();
+  for (let i = 0; i < 80; i += 1) cluster.produce(topic, "x".repeat(8000));
+  cluster.settle();
+  const leader = cluster.leader();
+  const name = offeredBy(leader).findLast(({ kind }) => kind === "log")?.name ?? "";
+  leader.disk.corruptSyncedSector(name, 4300);
+  late.start();
+  cluster.until(() => late.hasSaid("files_failed"));
+  cluster.pass(10_000);
+
+  expect(late.hasSaid("files_installed")).toBe(false);
+  expect(late.texts(topic)).toHaveLength(80);
+  const own = late.replica.log.segments.all().map(({ sequence }) => fileName(sequence, "log"));
+  const others = late.disk.files.list().filter((one) => one.endsWith(".log") && !own.includes(one));
+  // The spare segment.
+  expect(others).toHaveLength(1);
+});
+
+test.each([
+  [4, "listPiece", "files"],
+  [3, "files", "listPiece"],
+])("a list of files of more than 1 MiB arrives (follower at level %d)", (level, used, unused) => {
+  const featureLevels: Record<string, number> = { n1: 3, n2: 3, n3: 3 };
+  const { cluster, leader, wiped, expectWhole } = withWiped(level === 3 ? { featureLevels } : {});
+  const { log } = leader.replica;
+  const offer = log.offer.bind(log);
+  // The clean offsets of many partitions make a list as long as many segments do.
+  const clean = Object.fromEntries(Array.from({ length: 150_000 }, (_, i) => [1e7 + i, 1]));
+  log.offer = () => {
+    const files = offer();
+    return files && { ...files, clean };
+  };
+  wiped.start();
+  const seen = watch(wiped);
+  cluster.until(() => wiped.hasSaid("files_installed"));
+
+  expect(seen.kinds).toContain(used);
+  expect(seen.kinds).not.toContain(unused);
+  expect(readManifest(wiped.disk.files).clean).toEqual(clean);
+  expectWhole();
+});
+
+test("a follower whose list is outdated gets the new one instead of a piece of another file", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  let isOutdated = true;
+  rewrite(leader, (message) =>
+    message.kind === "wantPiece" && isOutdated ? { ...message, list: 1 } : message,
+  );
+  wiped.start();
+  const seen = watch(wiped);
+  cluster.until(() => seen.kinds.filter((kind) => kind === "listPiece").length > 8);
+  expect(seen.pieces).toBe(0);
+  isOutdated = false;
+  cluster.until(() => wiped.hasSaid("files_installed"));
+  expectWhole();
+});
+
+test.each([
+  [false, 1],
+  [true, 2],
+])("files are reclaimed during a transfer (short disk: %p, %d offers)", (isShort, offers) => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const name = offeredBy(leader)[5]?.name ?? "";
+  let isPaused = true;
+  rewrite(leader, (message) =>
+    message.kind === "wantPiece" && isPaused ? { ...message, index: 0 } : message,
+  );
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("receiving_files"));
+  cluster.good(leader.broker.deleteBefore({ topic: "kept", partition: 0, beforeOffset: 90 }));
+  leader.broker.compact();
+  cluster.until(() => offeredBy(leader).every((file) => file.name !== name));
+  Object.defineProperty(leader.replica.log.space, "isShort", { value: isShort });
+  cluster.pass(1000);
+  expect(leader.disk.files.size(name) === undefined).toBe(isShort);
+  isPaused = false;
+  cluster.until(() => wiped.hasSaid("files_installed"), 20_000);
+
+  expect(said(leader, "offering_files")).toHaveLength(offers);
+  expectWhole();
+  expect(leader.disk.files.size(name)).toBeUndefined();
+});
+
+test("a message that the queue of a connected peer refuses is reported, once in a while", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const { send } = leader.transport;
+  let refused = 0;
+  leader.transport.send = (to, priority, parts) => {
+    const peer = decodePeer(new Uint8Array(Buffer.concat(parts)));
+    const isList = peer?.kind === "control" && peer.control.kind === "listPiece";
+    if (!isList || refused === 3) return send.call(leader.transport, to, priority, parts);
+    refused += 1;
+    return false;
+  };
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("files_installed"));
+
+  expect(said(leader, "peer_send_refused")).toMatchObject([{ node: wiped.id, kind: "listPiece" }]);
+  expectWhole();
+});
+
+test("a follower on a slow link does not ask again for pieces that are on their way", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const files = offeredBy(leader);
+  // The pieces that are requested together take several times `pieceAgainMs`.
+  cluster.network.throttle(wiped.id, 60_000);
+  wiped.start();
+  const seen = watch(wiped);
+  cluster.until(() => wiped.hasSaid("files_installed"), 300_000);
+
+  expect(seen.pieces).toBe(files.length);
+  expectWhole();
+});
+
+test("the leader does not offer a rejected file again before it has repaired it", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped();
+  const name = offeredBy(leader).find(({ kind }) => kind === "archive")?.name ?? "";
+  leader.disk.corruptSyncedSector(name, 4300);
+  const other = cluster.nodes.find((node) => node !== leader && node !== wiped) as SimMember;
+  // The only node with a good copy does not hear the requests for it.
+  rewrite(other, (message) =>
+    message.kind === "wantRecords" ? { kind: "lacksEntries", index: 0 } : message,
+  );
+  wiped.start();
+  cluster.pass(20_000);
+  expect(said(wiped, "files_failed")).toHaveLength(1);
+
+  rewrite(other, (message) => message);
+  cluster.until(() => wiped.hasSaid("files_installed"));
+  expectWhole();
+});
+
+test("a follower on a slow link is not sent the same entries at every heartbeat", () => {
+  const cluster = SimCluster.ready({ latencyMsMax: 5 });
+  const topic = cluster.topic("t");
+  const [slow] = cluster.followers();
+  slow.kill();
+  for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+  cluster.network.throttle(slow.id, 60_000);
+  slow.start();
+  let bytes = 0;
+  slow.transport.tap = (delivery) => {
+    if (delivery.kind === "message") bytes += delivery.bytes.length;
+    return delivery;
+  };
+  cluster.until(() => slow.texts(topic).length === 30, 300_000);
+  cluster.pass(60_000);
+
+  expect(bytes).toBeLessThan(2.5 * 30 * 8000);
+});
+
+test("a follower gets as entries what was written during its copy, however much that is", () => {
+  const { cluster, leader, wiped, fill, expectWhole } = withWiped({ catchUpBytes: 1 << 16 });
+  cluster.network.throttle(wiped.id, 200_000);
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("receiving_files"));
+  fill(200);
+  expect(wiped.hasSaid("files_installed")).toBe(false);
+  const { appliedIndex } = leader.replica;
+  cluster.until(() => wiped.hasReplica && wiped.replica.appliedIndex >= appliedIndex, 300_000);
+
+  expect(said(wiped, "files_installed")).toHaveLength(1);
+  expectWhole();
+});

@@ -1,0 +1,171 @@
+// OpenID Connect without a node: its settings, the rules for tokens, and the issuer's keys.
+
+import { expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { holdersOf, loadConfig } from "../../../../src/base/config/mod.ts";
+import { createLogger } from "../../../../src/base/lib/logger.ts";
+import { Authority } from "../../../../src/server/serving/auth.ts";
+import { OidcIssuer } from "../../../../src/server/serving/oidc-issuer.ts";
+import { testDirectory } from "../../../support/disk/test-directory.ts";
+import { MockIssuer, makeKey, tokenOf, USERS } from "../../../support/issuer.ts";
+import { waitUntil } from "../../../support/process/node.ts";
+
+const load = (env: Record<string, string>, text?: string) =>
+  loadConfig({ env, argv: [], readFile: () => text });
+
+function trusting(env: Record<string, string>) {
+  const loaded = load(env, '{"keys":[]}');
+  if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
+  const { config } = loaded.value;
+  const logger = createLogger({ level: "error", component: "test", write: () => 0, now: Date.now });
+  const issuer = new OidcIssuer(config.oidc!, logger);
+  const authority = new Authority(holdersOf(config), undefined, [], issuer.tokens);
+  /** The user's name, or the refusal. */
+  const outcome = async (token: string) => {
+    const verified = await authority.verify(`Bearer ${token}`)!;
+    const user = authority.grant(`Bearer ${token}`)?.rights.user;
+    return verified.ok || user ? user : `${verified.error.code}: ${verified.error.message}`;
+  };
+  return { issuer, authority, outcome, [Symbol.dispose]: () => issuer.stop() };
+}
+
+test("the settings must be complete, and the keys must come by a safe way", () => {
+  const wrong = (env: Record<string, string>, text?: string) => {
+    const loaded = load(env, text);
+    return loaded.ok ? [] : loaded.error.problems.map(({ variable }) => variable.slice(8));
+  };
+  expect(wrong({ RF_USERS: JSON.stringify(USERS) })).toEqual(["ISSUER", "AUDIENCE", "JWKS"]);
+  const some = { RF_OIDC_ISSUER: "i", RF_OIDC_AUDIENCE: "a" };
+  expect(wrong(some)).toEqual(["JWKS"]);
+  for (const RF_OIDC_JWKS of ["http://issuer.test/", "https://a:b@issuer.test/", "ftp://x"])
+    expect(wrong({ ...some, RF_OIDC_JWKS })).toEqual(["JWKS"]);
+  for (const RF_OIDC_JWKS of ["https://issuer.test/", "http://localhost:1/", "/keys.json"])
+    expect(wrong({ ...some, RF_OIDC_JWKS }, '{"keys":[]}')).toEqual([]);
+});
+
+test("a broken file of keys is a warning, so that it blocks neither a start nor a reload", () => {
+  const env = { RF_OIDC_ISSUER: "i", RF_OIDC_AUDIENCE: "a", RF_OIDC_JWKS: "/keys.json" };
+  for (const text of ["", undefined])
+    expect(load(env, text).value.notices).toContainEqual(
+      expect.objectContaining({ event: "oidc_keys_failed" }),
+    );
+});
+
+test("a new key under an old id works, and so does a key with members that do not matter", async () => {
+  using mock = new MockIssuer();
+  using node = trusting(mock.env);
+  expect(await node.outcome(mock.token())).toBe("billing");
+  const next = makeKey(mock.keys[0]!.jwk.kid);
+  mock.keys = [next];
+  const odd = { ...next.jwk, key_ops: [], alg: null, d: "AAAA" };
+  mock.answer = () =>
+    Response.json({
+      keys: [
+        { kty: "RSA", kid: "broken", x5c: ["AA"] },
+        { ...makeKey("a").jwk, key_ops: ["encrypt"] },
+        { ...makeKey("b", "RS256").jwk, alg: "RSA-OAEP" },
+        { ...makeKey("c", "EdDSA").jwk, crv: "X25519" },
+        odd,
+      ],
+    });
+
+  await waitUntil(
+    "the key works",
+    async () => (await node.outcome(mock.token())) === "billing",
+    9000,
+  );
+
+  expect([mock.paths.length, node.issuer.tokens.keys.size]).toEqual([2, 1]);
+}, 30_000);
+
+test("the manual's example is a valid configuration", async () => {
+  const page = await Bun.file("docs/operating/logins.md").text();
+  const readFile = () => /```toml\n(.*?)```/s.exec(page)?.[1];
+  expect(loadConfig({ env: {}, argv: ["--config", "a.toml"], readFile })).toMatchObject({
+    value: { config: { oidc: { claim: "azp", isUrl: true }, users: [{ name: "billing" }] } },
+  });
+});
+
+test("so is its example of a user", async () => {
+  const page = await Bun.file("docs/operating/security.md").text();
+  const file = /```toml\n(.*?)```/s.exec(page)?.[1];
+  const readFile = (path) => (path.endsWith(".toml") ? file : "a-secret-of-this-test");
+  expect(loadConfig({ env: {}, argv: ["--config", "a.toml"], readFile })).toMatchObject({
+    value: { config: { users: [{ name: "billing" }] } },
+  });
+});
+
+test("a token needs a signature of the issuer and the right claims, and a refusal names the cause", async () => {
+  using mock = new MockIssuer();
+  mock.keys.push(makeKey("rsa", "RS256"), makeKey("edwards", "EdDSA"), makeKey("second"));
+  using node = trusting(mock.env);
+  for (const key of mock.keys)
+    for (const header of [{}, { kid: undefined }])
+      expect(await node.outcome(tokenOf(key, { aud: ["x", "ayder"] }, header))).toBe("billing");
+  for (const [token, cause] of mock.badTokens())
+    expect(await node.outcome(token)).toMatch(new RegExp(`^unauthorized: .*${cause}`));
+  expect(mock.paths).toEqual(["/keys"]);
+});
+
+test("a token is verified once, follows a reload of the users, and makes no other tokens", async () => {
+  using mock = new MockIssuer();
+  using node = trusting({ ...mock.env, RF_OIDC_CLAIM: "azp" });
+  const token = mock.token({ azp: "audit-app", exp: 4e9 });
+  await Promise.all([node.outcome(token), node.outcome(token)]);
+  expect([await node.outcome(token), node.issuer.counts.valid]).toEqual(["audit", 1]);
+  const grant = node.authority.grant(`Bearer ${token}`)!;
+  expect(grant.expiresMs).toBe(4e12);
+  expect(node.authority.sign(grant, { access: "read", topics: "*", expiresMs: 1 }).ok).toBe(false);
+  expect(node.authority.ofSecret(token)).toBeUndefined();
+  const { holders } = node.authority;
+  expect(new Authority(holders, node.authority).grant(`Bearer ${token}`)).toBeDefined();
+  expect(new Authority([], node.authority).grant(`Bearer ${token}`)).toBeUndefined();
+});
+
+test("unknown keys cause one fetch for all, which brings new keys and ends withdrawn ones", async () => {
+  using mock = new MockIssuer();
+  using node = trusting(mock.env);
+  const old = mock.token();
+  expect(await node.outcome(old)).toBe("billing");
+  mock.keys = [makeKey("next")];
+  const fresh = node.outcome(mock.token());
+  const [, payload, signature] = old.split(".");
+  const forged = Array.from({ length: 1100 }, (_, i) => {
+    const header = Buffer.from(`{"alg":"ES256","kid":"${i}"}`).toString("base64url");
+    return node.outcome(`${header}.${payload}.${signature}`);
+  });
+  expect(await fresh).toBe("billing");
+  const codes = Object.groupBy(await Promise.all(forged), (text) => `${text?.split(":")[0]}`);
+  expect([codes["unauthorized"]?.length, codes["overloaded"]?.length]).toEqual([999, 101]);
+  expect(node.authority.grant(`Bearer ${old}`)).toBeUndefined();
+  expect(mock.paths).toHaveLength(2);
+}, 30_000);
+
+test.each([
+  ["status 302", () => new Response(null, { status: 302, headers: { location: "/lure" } })],
+  ["more than 1048576 bytes", () => new Response(" ".repeat(2 << 20))],
+  ["no JSON Web Key Set", () => new Response("<html>")],
+  ["no public key", () => Response.json({ keys: [{ kty: "oct", k: "AAAA" }] })],
+])("a load fails with %s, and tokens are postponed", async (trouble, answer) => {
+  using mock = new MockIssuer();
+  mock.answer = answer;
+  using node = trusting(mock.env);
+  expect(await node.outcome(mock.token())).toStartWith("not_ready");
+  expect(node.issuer.trouble).toContain(trouble);
+  expect(mock.paths).toEqual(["/keys"]);
+});
+
+test("a file is watched, and its last keys outlast a broken one", async () => {
+  using mock = new MockIssuer();
+  const file = join(testDirectory(), "keys.json");
+  writeFileSync(file, JSON.stringify({ keys: [mock.keys[0]!.jwk] }));
+  using node = trusting({ ...mock.env, RF_OIDC_JWKS: file });
+  expect(await node.outcome(mock.token())).toBe("billing");
+  writeFileSync(file, "{");
+  await waitUntil("the load fails", () => node.issuer.trouble);
+  expect(await node.outcome(mock.token({ jti: "new" }))).toBe("billing");
+  const next = makeKey("next");
+  writeFileSync(file, JSON.stringify({ keys: [next.jwk] }));
+  expect([await node.outcome(tokenOf(next)), node.issuer.trouble]).toEqual(["billing", undefined]);
+}, 30_000);

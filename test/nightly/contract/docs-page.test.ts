@@ -1,0 +1,107 @@
+// Tests the documentation that a node serves, in a browser: every page fits into wide and narrow windows, code can be copied, and a search leads
+// to the section. The tests save screenshots in `test/artefacts`.
+
+import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import type { Browser, Page } from "playwright-core";
+import { pagePaths } from "../../../src/server/manual/mod.ts";
+import { hasTools } from "../../support/available.ts";
+import { temporaryDirectory } from "../../support/disk/real-disk.ts";
+import {
+  artefact,
+  launchBrowser,
+  type VisitOptions,
+  visit,
+} from "../../support/process/browser.ts";
+import { type RunningNode, startNode } from "../../support/process/node.ts";
+import { call } from "../../support/process/node-client.ts";
+
+setDefaultTimeout(300_000);
+
+describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
+  let node: RunningNode;
+  let browser: Browser;
+  const { path, clean } = temporaryDirectory();
+
+  beforeAll(async () => {
+    node = await startNode({ dataDir: join(path, "data") });
+    browser = await launchBrowser();
+  });
+
+  afterAll(async () => {
+    await browser?.close();
+    await node?.[Symbol.asyncDispose]();
+    clean();
+  });
+
+  const open = (path: string, options: VisitOptions, look: (page: Page) => Promise<void>) =>
+    visit(browser, node.url + path, options, look);
+
+  test.each([
+    [1280, "light"],
+    [390, "dark"],
+  ] as const)("no page is wider than a window of %p px", async (width, colorScheme) => {
+    await open("/docs", { viewport: { width, height: 900 }, colorScheme }, async (page) => {
+      const wide: string[] = [];
+      for (const name of pagePaths) {
+        await page.goto(`${node.url}/docs/${name}`);
+        // In the documentation, tables may scroll horizontally, but code must not be cut off.
+        const overflow = await page.evaluate(
+          "[document.documentElement, ...document.querySelectorAll('pre')].some((part) => part.scrollWidth > part.clientWidth + 1)",
+        );
+        if (overflow === true) wide.push(name);
+      }
+      expect(wide).toEqual([]);
+      for (const name of ["topics", "durability"]) {
+        await page.goto(`${node.url}/docs/concepts/${name}`);
+        expect(await page.evaluate("document.querySelector('main img').naturalWidth")).toBe(720);
+        await page.screenshot({ path: artefact(`docs-${name}-${width}.png`) });
+      }
+    });
+  });
+
+  test("a search leads to a section, whose code is copied with a button", async () => {
+    const permissions = ["clipboard-read"];
+    await open("/docs", { viewport: { width: 1280, height: 900 }, permissions }, async (page) => {
+      await page.getByRole("searchbox").fill("delete before");
+      await page.keyboard.press("Enter");
+      await page.getByRole("link", { name: "HTTP: Delete before" }).click();
+      expect(page.url()).toEndWith("/docs/reference/http#delete-before");
+
+      const code = page.locator("pre", { hasText: "delete-before" }).first();
+      // The button says "Copied" only for a moment.
+      await page.clock.pauseAt(Date.now() + 3_600_000);
+      await code.hover();
+      await code.getByRole("button", { name: "Copy" }).click();
+      await code.getByRole("button", { name: "Copied" }).waitFor();
+      const copied = String(await page.evaluate("navigator.clipboard.readText()"));
+      expect(copied).toContain("curl -X POST localhost:1109/broker/delete-before");
+      expect(copied).not.toContain("Copy");
+    });
+  });
+
+  test("Swagger UI is dark in dark mode, keeps the token, and its examples create a topic and a record", async () => {
+    await open("/swagger", { colorScheme: "dark" }, async (page) => {
+      await page.getByRole("button", { name: "Authorize", exact: true }).click();
+      await page.locator(".auth-container input").first().fill("dev");
+      await page.keyboard.press("Enter");
+      await page.getByText("Authorized", { exact: true }).waitFor();
+      await page.reload();
+      for (const id of ["createTopic", "produce"]) {
+        const operation = page.locator(`.opblock[id$="-${id}"]`);
+        await operation.locator(".opblock-summary-control").click();
+        await operation.getByRole("button", { name: "Try it out" }).click();
+        await operation.getByRole("button", { name: "Execute" }).click();
+        expect(await operation.locator(".live-responses-table").innerText()).toContain(
+          '"ok": true',
+        );
+      }
+      await page.screenshot({ path: artefact("swagger-dark.png") });
+      const background = "getComputedStyle(document.documentElement).backgroundColor";
+      expect(await page.evaluate<string>(background)).toMatch(/^rgb\(\d\d?, \d\d?, \d\d?\)$/);
+    });
+    const stored = await (await call(node.url, "/broker/consume/orders/reader")).json();
+    const [{ value }] = (stored as { messages: [{ value: string }] }).messages;
+    expect(JSON.parse(value)).toEqual({ item: "widget" });
+  });
+});

@@ -1,0 +1,125 @@
+// Debezium copies the changes of a PostgreSQL table to three nodes, with the settings and the query of `docs/concepts/engines.md`.
+
+import { describe, expect, setDefaultTimeout, test } from "bun:test";
+import { join } from "node:path";
+import { blockOf, propertiesOf } from "../../../kafka/java/engines-page.ts";
+import { isLongRun } from "../../../support/available.ts";
+import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
+import { hasJava, jarsOf, startJava } from "../../../support/java.ts";
+import { hasPostgres, startPostgres } from "../../../support/postgres.ts";
+import { kafkaCluster } from "../../../support/process/kafka-cluster.ts";
+import { freePorts } from "../../../support/process/network.ts";
+import { waitUntil } from "../../../support/process/node.ts";
+
+setDefaultTimeout(900_000);
+const WAIT_MS = 300_000;
+const TOPIC = '"shop.public.items"';
+const insert = (from: number, to: number) =>
+  `insert into items select id, 'item', id * 0.37 - 20 from generate_series(${from}, ${to}) id`;
+
+/** Starts a cluster, a table of 200 rows, and a worker whose connector has `settings`. Resolves when those rows are copied. */
+async function startScene(settings: Record<string, string>) {
+  await using stack = new AsyncDisposableStack();
+  const { path, clean } = temporaryDirectory();
+  stack.defer(clean);
+  const [cluster, addresses] = await kafkaCluster(false);
+  stack.use(cluster);
+  for (const node of cluster.nodes) node.start();
+  await cluster.ready();
+  const { port, sql } = stack.use(await startPostgres());
+  await sql`create table items (id int primary key, name text, price numeric(10, 2))`;
+  await sql.unsafe(insert(1, 200));
+
+  const url = `http://127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`;
+  const own = [
+    `bootstrap.servers=${addresses}`,
+    `listeners=${url}`,
+    "plugin.discovery=service_load",
+  ];
+  await Bun.write(join(path, "worker.properties"), blockOf("properties connect") + own.join("\n"));
+  const main = "org.apache.kafka.connect.cli.ConnectDistributed";
+  const worker = stack.use(startJava(await jarsOf("debezium"), path, main, "worker.properties"));
+  const until = (what: string, isDone: () => Promise<boolean>) =>
+    waitUntil(
+      what,
+      async () => {
+        if (!worker.isAlive()) throw new Error("The worker has ended");
+        await Bun.sleep(500);
+        return isDone().catch(() => false);
+      },
+      WAIT_MS,
+    ).catch((cause: unknown) => Promise.reject(new Error(worker.output().slice(-4000), { cause })));
+  const body = JSON.stringify({
+    ...settings,
+    "database.hostname": "127.0.0.1",
+    "database.port": port,
+  });
+  const request = { method: "PUT", body, headers: { "content-type": "application/json" } };
+  await until(
+    "the connector exists",
+    async () => (await fetch(`${url}/connectors/shop/config`, request)).ok,
+  );
+
+  const query = async (text: string): Promise<unknown[][]> => {
+    const reply = await (await cluster.leader()).ask("/broker/sql", { method: "POST", body: text });
+    if (!reply.ok) throw new Error(await reply.text());
+    return ((await reply.json()) as { rows: unknown[][] }).rows;
+  };
+  const untilCopied = (id: number) =>
+    until(
+      `row ${id} is copied`,
+      async () =>
+        (await query(`select 1 from ${TOPIC} where value->>'$.after.id' = ${id}`)).length > 0,
+    );
+  /** The table's number of rows and sum of prices, as PostgreSQL computes them. */
+  const totals = async (): Promise<number[]> =>
+    (await sql`select count(*), sum(price) from items`.values())[0].map(Number);
+  await untilCopied(200);
+  return Object.assign(stack.move(), { cluster, sql, query, untilCopied, totals });
+}
+
+describe.if(hasJava() && hasPostgres() && isLongRun)("Debezium", () => {
+  test("each change is there once across a kill of the leader, and the query agrees with PostgreSQL", async () => {
+    await using scene = await startScene({
+      ...propertiesOf("debezium"),
+      ...propertiesOf("large-rows"),
+    });
+    const { cluster, sql, query } = scene;
+    await sql`update items set price = price + 0.01 where id <= 50`;
+    await sql`delete from items where id between 41 and 70`;
+    await sql`insert into items values (201, repeat('x', 3000000), 99999.99)`;
+    await scene.untilCopied(201);
+    await sql.unsafe(insert(202, 3000));
+    await (await cluster.leader()).kill();
+    await sql.unsafe(insert(3001, 4000));
+    await scene.untilCopied(4000);
+
+    expect(
+      await query(
+        `select value->>'op', count(*), count(distinct key) from ${TOPIC} group by 1 order by 1`,
+      ),
+    ).toEqual([
+      [null, 30, 30],
+      ["c", 3800, 3800],
+      ["d", 30, 30],
+      ["r", 200, 200],
+      ["u", 50, 50],
+    ]);
+    expect(await query(blockOf("sql debezium"))).toEqual([await scene.totals()]);
+    expect(await query(`select max(length(value->>'$.after.name')) from ${TOPIC}`)).toEqual([
+      [3_000_000],
+    ]);
+  });
+
+  test("without decimal.handling.mode, prices are base64 and their sum is wrong", async () => {
+    const { "decimal.handling.mode": _, ...settings } = propertiesOf("debezium");
+    await using scene = await startScene(settings);
+    const [count, sum] = await scene.totals();
+
+    // Row 100 costs 17.00, and 1700 is 0x06a4.
+    const price = `select value->>'$.after.price' from ${TOPIC} where value->>'$.after.id' = 100`;
+    expect(await scene.query(price)).toEqual([[Buffer.from([0x06, 0xa4]).toString("base64")]]);
+    const [found] = await scene.query(blockOf("sql debezium"));
+    expect(found).toEqual([count, expect.not.closeTo(sum ?? 0)]);
+  });
+});

@@ -1,0 +1,30 @@
+// Runs everyday load on one simulated node with small thresholds: a few seeds, and seeds with a planted bug, which must be
+// found.
+
+import { describe, expect, test } from "bun:test";
+import { COMPRESSION } from "../../sim/compression.ts";
+import { passQuickSeeds } from "../../sim/quick-seeds.ts";
+import { findBug } from "../../sim/search.ts";
+import { runUsageSeed, USAGE_BUGS, USAGE_PLANTED } from "../../sim/usage.ts";
+
+const QUICK_SEEDS = 20;
+
+describe("everyday load", () => {
+  test("keeps totals and turns within bounds", () => {
+    expect(passQuickSeeds(QUICK_SEEDS, COMPRESSION, runUsageSeed)).toBeGreaterThan(
+      100 * QUICK_SEEDS,
+    );
+  }, 300_000);
+
+  test("is the same when a seed runs twice", () => {
+    for (const seed of [1, 2, 3]) expect(runUsageSeed(seed).hash).toBe(runUsageSeed(seed).hash);
+  });
+});
+
+test.each(USAGE_BUGS)(
+  "the planted bug %s is found by its violation",
+  (bug) => {
+    expect(findBug(bug, USAGE_PLANTED[bug], runUsageSeed).failure).toBeDefined();
+  },
+  300_000,
+);

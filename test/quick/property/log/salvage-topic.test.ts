@@ -1,0 +1,99 @@
+// The salvage of one topic through the indexes returns what a scan of the whole log returns, and reads far less.
+
+import { expect, spyOn, test } from "bun:test";
+import fc from "fast-check";
+import { Salvage } from "../../../../src/engine/log/mod.ts";
+import { ByteFiles } from "../../../support/log/byte-files.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+
+/** A quiet topic of three partitions between the records of a busy one. An earlier topic had the same name. */
+function written(
+  rounds: number,
+  busyBytes: number,
+  segmentBytes: number,
+  mergeBytesMin: number,
+): ByteFiles {
+  const node = SimNode.ready(simDisk(), {
+    limits: { segmentBytes, slabBytes: 1 << 15, mergeBytesMin },
+  });
+  node.produce(node.topic("quiet"), "deleted");
+  node.good(node.broker.deleteTopic(node.broker.topic("quiet")!));
+  const quiet = node.topic("quiet", 3);
+  const busy = node.topic("busy");
+  for (let i = 0; i < rounds; i++) {
+    // Both records go into one entry.
+    node.send(busy, "busy".padEnd(20_000, "."));
+    node.produce(quiet, `quiet ${i}`, { partition: i % 3 });
+    for (let bytes = 0; bytes < busyBytes; bytes += 20_000)
+      node.produce(busy, "busy".padEnd(20_000, "."));
+  }
+  node.good(node.broker.deleteBefore({ topic: "quiet", partition: 0, beforeOffset: 2 }));
+  if (mergeBytesMin === 1) node.good(node.broker.deleteTopic(node.broker.topic("busy")!));
+  node.replica.log.reclaimer.hurry();
+  for (let i = 0; i < 5; i++) node.rest();
+  return ByteFiles.copyOf(node.disk.files);
+}
+
+function salvaged(files: ByteFiles, topic: string | undefined) {
+  const salvage = new Salvage(files, { topic });
+  const records: string[] = [];
+  for (const { topic, partition, firstOffset, bytes, start, end } of salvage.records())
+    if (topic === "quiet")
+      records.push(`${partition}/${firstOffset} ${bytes.subarray(start, end).toHex()}`);
+  const missing = salvage.missing.filter((range) => range.topic === "quiet");
+  return { records, missing, isDamaged: salvage.damagedPlaces > 0 };
+}
+
+test("the bytes read for a quiet topic do not grow with the log between its records", () => {
+  const [few = 0, many = 0] = [300_000, 1_200_000].map((busyBytes) => {
+    const files = written(18, busyBytes, 1 << 20, 1 << 30);
+    const expected = salvaged(files, undefined);
+    using read = spyOn(files, "read");
+    expect(salvaged(files, "quiet")).toEqual(expected);
+    expect(expected.records).toHaveLength(16);
+    return read.mock.results.reduce((sum, { value }) => sum + Number(value), 0);
+  });
+
+  expect(many).toBeLessThan(1.5 * few);
+});
+
+test.each([
+  ["segments", 1 << 30],
+  ["archives", 1],
+])("after any damage, a topic in %s has the records that a scan finds", (kind, mergeBytesMin) => {
+  const whole = written(24, 0, 1 << 17, mergeBytesMin);
+  expect(whole.list().some((name) => name.endsWith(".archive"))).toBe(kind === "archives");
+  expect(salvaged(whole, "quiet")).toEqual(salvaged(whole, undefined));
+  const harms = fc.constantFrom("missing", "cut", "garbage", "zeros");
+  const names = fc.constantFrom(...whole.list());
+  fc.assert(
+    fc.property(
+      harms,
+      names,
+      fc.nat(1 << 17),
+      fc.integer({ min: -200, max: 200 }),
+      (harm, name, from, shift) => {
+        const files = ByteFiles.copyOf(whole);
+        const bytes = Buffer.from(files.bytesOf(name));
+        const record = bytes.indexOf("quiet ", from % bytes.length);
+        const at = record < 0 ? from % bytes.length : record + shift;
+        if (harm === "missing") files.remove(name);
+        else if (harm === "cut") files.truncate(name, at);
+        else
+          files.write(
+            name,
+            at,
+            new Uint8Array(Math.min(64, Math.max(0, bytes.length - at))).fill(
+              harm === "zeros" ? 0 : 7,
+            ),
+          );
+
+        const scanned = salvaged(files, undefined);
+        const found = salvaged(files, "quiet");
+        // Damage that costs the topic no record may go unnoticed.
+        const isDamaged = scanned.isDamaged && (found.isDamaged || scanned.missing.length > 0);
+        expect(found).toEqual({ ...scanned, isDamaged });
+      },
+    ),
+  );
+});

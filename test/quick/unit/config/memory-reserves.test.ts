@@ -1,0 +1,18 @@
+// The reserves of scopes count in the plan of the memory.
+
+import { expect, test } from "bun:test";
+import { loadConfig, memoryPlanOf } from "../../../../src/base/config/mod.ts";
+
+function sharesWith(tokens: string) {
+  const env = { RF_BEARER_TOKENS: tokens, RF_KV_BYTES: "4MiB" };
+  const loaded = loadConfig({ argv: [], env, readFile: () => undefined });
+  if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
+  return memoryPlanOf(loaded.value.config).shares;
+}
+
+test("a token with a scope adds a quarter to the shares that have reserves", () => {
+  const [plain, scoped] = [sharesWith("dev"), sharesWith("dev,a@write=a.*")];
+
+  expect(plain).toMatchObject({ keys: 4 << 20, queues: 300e6, rocket: 256 << 20 });
+  expect(scoped).toMatchObject({ keys: 5 << 20, queues: 375e6, rocket: 256 << 20 });
+});

@@ -1,0 +1,91 @@
+// The limits that a node reads from its control groups, and the warnings about settings that exceed its memory.
+
+import { expect, test } from "bun:test";
+import fc from "fast-check";
+import { type ConfigInput, containerLimits, loadConfig } from "../../../../src/base/config/mod.ts";
+
+const MIB = 1 << 20;
+const NONE = Number.POSITIVE_INFINITY;
+
+const limitsOf = (groups: string, files: Readonly<Record<string, string>>) =>
+  containerLimits((path) =>
+    path === "/proc/self/cgroup" ? groups : files[path.replace("/sys/fs/cgroup/", "")],
+  );
+
+test("cgroup v1 as in Docker: the hard limit and the quota count, and the soft limit does not", () => {
+  const limits = limitsOf("5:cpuset:/x\n4:memory:/docker/a\n3:cpu,cpuacct:/docker/a\n0::/\n", {
+    "memory/memory.limit_in_bytes": "2147483648\n",
+    "memory/memory.soft_limit_in_bytes": "268435456\n",
+    "cpu/cpu.cfs_quota_us": "250000\n",
+    "cpu/cpu.cfs_period_us": "100000\n",
+  });
+
+  expect(limits).toEqual({ memoryBytes: 2048 * MIB, processors: 2 });
+});
+
+test("cgroup v2: the lowest limit of the group and its parents counts", () => {
+  const limits = limitsOf("0::/a.slice/b.service\n", {
+    "a.slice/b.service/memory.max": "max\n",
+    "a.slice/b.service/memory.high": "2000\n",
+    "a.slice/b.service/cpu.max": "25000 100000\n",
+    "a.slice/memory.max": "1000\n",
+    "a.slice/cpu.max": "max 100000\n",
+  });
+
+  expect(limits).toEqual({ memoryBytes: 1000, processors: 1 });
+});
+
+test("groups without limits differ from groups that cannot be read", () => {
+  const files = {
+    "memory.max": "max\n",
+    "cpu/cpu.cfs_quota_us": "-1",
+    "cpu/cpu.cfs_period_us": "9",
+  };
+
+  expect(limitsOf("1:cpu:/\n0::/\n", files)).toEqual({ memoryBytes: NONE, processors: NONE });
+  expect(limitsOf("0::/\n", {})).toEqual({ memoryBytes: undefined, processors: NONE });
+});
+
+test("any path and any content give positive limits", () => {
+  const path = fc.array(fc.constantFrom("/", "..", ".", "a", ":", " ")).map((all) => all.join(""));
+  fc.assert(
+    fc.property(path, fc.oneof(fc.string(), fc.integer().map(String)), (group, text) => {
+      const { memoryBytes = 1, processors } = containerLimits((file) =>
+        file === "/proc/self/cgroup" ? `1:cpu,memory:/${group}\n0::/${group}\n` : text,
+      );
+      return memoryBytes > 0 && processors >= 1;
+    }),
+  );
+});
+
+function load(memoryMib: number, env: ConfigInput["env"] = {}, more: Partial<ConfigInput> = {}) {
+  const machine = { memoryBytes: memoryMib * MIB, readFile: () => undefined };
+  const loaded = loadConfig({ ...machine, argv: [], env, ...more });
+  if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
+  const { config, notices } = loaded.value;
+  const warnings = notices.filter(({ event }) => event === "memory_overcommitted");
+  return { config, warnings: warnings.map(({ fields }) => fields["message"]) };
+}
+
+test.each([1024, 2048, 65_536])("the defaults fit into %d MiB", (memoryMib) => {
+  expect(load(memoryMib).warnings).toEqual([]);
+});
+
+test("settings that exceed the memory get a warning, which lower settings remove", () => {
+  const lower = { RF_ROCKET_BYTES: String(64 * MIB), RF_IDEMPOTENCY_KEYS_MAX: "100000" };
+
+  expect(load(512).warnings).toEqual([
+    expect.stringContaining("take 798 MiB, but the machine or container has 512 MiB"),
+  ]);
+  expect(load(512, lower).warnings).toEqual([]);
+  expect(load(2048, { RF_QUERY_BYTES: String(4096 * MIB) }).warnings).toEqual([
+    expect.stringContaining("RF_QUERY_BYTES allows 4096 MiB"),
+  ]);
+});
+
+test("a limit that the runtime misses neither lowers nor refuses the limit of the keys", () => {
+  const reported = { reportedMemoryBytes: 8192 * MIB };
+
+  expect(load(1024, {}, reported).config.keyBytesMax).toBe(2048 * MIB);
+  expect(load(1024, { RF_KV_BYTES: String(4096 * MIB) }, reported).warnings).toHaveLength(1);
+});

@@ -1,0 +1,108 @@
+// The console's bundle, and the lines that it finds in a result of SQL.
+
+import { expect, test } from "bun:test";
+import { CONSOLE } from "../../../../src/server/console/mod.ts";
+import { sentenceOf } from "../../../../src/server/console/page/names.ts";
+import { seriesOf } from "../../../../src/server/console/page/views/sql/series.ts";
+import { noteOf } from "../../../../src/server/console/page/views/topics/note.ts";
+
+test("the note of a page does not count the holes of a compacted topic as messages", () => {
+  const compacted = { settings: { "cleanup.policy": "compact,delete" } };
+  const page = { messages: [{}, {}], older: 7, searched: 2, newer: 1, searched_to_ms: null };
+  expect(noteOf({}, page, {}, false)).toBe("2–3 of 10 messages");
+  expect(noteOf(compacted, page, {}, false)).toBe("2 messages");
+  expect(noteOf({}, { ...page, searched: 900 }, {}, false)).toBe("2 messages");
+  expect(noteOf(compacted, page, { key: "k" }, false)).toBe("2 messages found in 2 of 10 offsets");
+});
+
+test("the page has less than 150 KB compressed, and no inline script", () => {
+  const sizes = ["/", "/console.js", "/console.css"].map(
+    (path) => Bun.gzipSync(CONSOLE[path]?.text ?? "").length,
+  );
+  expect(Math.min(...sizes)).toBeGreaterThan(200);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(150_000);
+  expect(CONSOLE["/"]?.text).not.toMatch(/<script>|<style|style=/);
+});
+
+test("a result with a time first is drawn by its columns, or by its names", () => {
+  const day = Date.UTC(2026, 0, 2);
+  expect(
+    seriesOf({
+      columns: ["t", "a", "b"],
+      rows: [
+        ["2026-01-02 00:01:00", 1, null],
+        [day / 1000, 2, 3n],
+      ],
+    }),
+  ).toEqual({
+    timesMs: [day, day + 60_000],
+    lines: [
+      { label: "a", values: [2, 1] },
+      { label: "b", values: [3, null] },
+    ],
+  });
+  expect(
+    seriesOf({
+      columns: ["t", "name", "n"],
+      rows: [
+        [day, "eu", 1],
+        [day, "us", 2],
+        [day + 1, "eu", 3],
+      ],
+    })?.lines,
+  ).toEqual([
+    { label: "eu", values: [1, 3] },
+    { label: "us", values: [2, null] },
+  ]);
+});
+
+test.each([
+  [
+    [
+      [1, 2],
+      [2, 3],
+    ],
+  ],
+  [
+    [
+      ["2026-01-01", "a"],
+      ["2026-01-02", "b"],
+    ],
+  ],
+  [
+    [
+      ["2026-01-01", 1],
+      ["2026-01-01", 2],
+      ["2026-01-02", 2],
+    ],
+  ],
+])("%j is not drawn", (rows) => {
+  expect(seriesOf({ columns: ["t", "n"], rows })).toBeUndefined();
+});
+
+test.each([
+  [
+    "Queue of of of has 3 dead jobs.",
+    { queue: "of", topic: "of" },
+    "Queue [of] of [of] has 3 dead jobs.",
+  ],
+  [
+    "Group a has b has stopped: 1 record waits in a.b.",
+    { group: "a has b", topic: "a.b" },
+    "Group [a has b] has stopped: 1 record waits in [a.b].",
+  ],
+  [
+    "Group (lo… falls further behind.",
+    { group: "(long", topic: "t" },
+    "Group [(lo…] falls further behind.",
+  ],
+  [
+    "Schedule $& of due is due and cannot fire.",
+    { topic: "due" },
+    "Schedule [$&] of [due] is due and cannot fire.",
+  ],
+  ["Node down is down or cut off.", { node: "down" }, "Node [down] is down or cut off."],
+])("the names in the problem %j are set off, and no other word", (message, subject, marked) => {
+  const sentence = sentenceOf({ code: "", severity: "warning", docs: "", message, ...subject });
+  expect(sentence.replaceAll("\u2068", "[").replaceAll("\u2069", "]")).toBe(marked);
+});

@@ -1,0 +1,161 @@
+// Tests reclaiming of disk space: when the node merges its state files for it, and which files the node does not rewrite.
+
+import { describe, expect, spyOn, test } from "bun:test";
+import { fileName } from "../../../../src/engine/log/format/files.ts";
+import { IndexFile } from "../../../../src/engine/log/format/offset-index.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+
+const KIB = 1024;
+const LIMITS = {
+  segmentBytes: 64 * KIB,
+  reserveBytes: 64 * KIB,
+  slabBytes: 16 * KIB,
+  tailBytes: 16 * KIB,
+  segmentsKept: 0,
+};
+
+/** Advances the node's clock in steps of 100 ms, and lets its background work run. */
+function pass(node: SimNode, times: number): void {
+  for (let i = 0; i < times; i += 1) {
+    node.clock.pass(100);
+    node.replica.tick();
+    node.until(() => node.disk.pending === 0 && !node.isTurnRequested);
+  }
+}
+
+/** Fills `segments` segments with records of a topic, then deletes all these records except the last. */
+function waste(node: SimNode, topic: number, segments: number): void {
+  for (let i = 0; i < segments * 8; i += 1) node.produce(topic, new Uint8Array(8000));
+  const { nextOffset } = node.broker.partition(topic, 0);
+  const request = { topic: "flow", partition: 0, beforeOffset: nextOffset - 1 };
+  node.good(node.broker.deleteBefore(request));
+  pass(node, 20);
+}
+
+describe("the base", () => {
+  test("is merged to free a single segment if the base is small", () => {
+    const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, mergeBytesMin: 1 << 30 } });
+    const flow = node.topic("flow");
+    waste(node, flow, 3);
+
+    expect(node.replica.log.counts.merges).toBeGreaterThan(0);
+    expect(node.replica.log.counts.reclaimedFiles).toBeGreaterThan(1);
+  });
+
+  test("is not merged if this frees less than the size of the base", () => {
+    const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, mergeBytesMin: 1 << 30 } });
+    const flow = node.topic("flow");
+    // Store about 600 KiB of idempotency keys, so that the node's state snapshot is as large as ten log segments.
+    const idempotencyKey = (i: number): string => `${i}`.padStart(200, "k");
+    for (let i = 0; i < 2500; i += 1) node.send(flow, "x", { idempotencyKey: idempotencyKey(i) });
+    node.rest();
+    node.broker.compact();
+    pass(node, 20);
+    const { merges, reclaimedBytes } = node.replica.log.counts;
+    const rounds = 20;
+    for (let i = 0; i < rounds; i += 1) waste(node, flow, 2);
+    const after = node.replica.log.counts;
+
+    expect(after.reclaimedBytes - reclaimedBytes).toBeGreaterThan(600 * KIB);
+    expect(after.merges).toBeGreaterThan(merges);
+    expect((after.merges - merges) * 600 * KIB).toBeLessThan(
+      rounds * 2 * LIMITS.segmentBytes * 1.2,
+    );
+  });
+});
+
+test("the newest sealed segments are kept, even if all their records are deleted", () => {
+  const node = SimNode.ready(simDisk(), {
+    limits: { ...LIMITS, mergeBytesMin: 1, segmentsKept: 3 },
+  });
+  const flow = node.topic("flow");
+  waste(node, flow, 8);
+  node.broker.compact();
+  pass(node, 30);
+
+  const sealed = node.replica.log.segments.all().filter(({ isDerived }) => isDerived);
+  expect(sealed).toHaveLength(3);
+  expect(node.replica.log.firstIndex).toBe(sealed[0]?.firstIndex ?? 0);
+  expect(node.replica.log.counts.compactedIndex).toBe(node.replica.log.firstIndex - 1);
+});
+
+test("a segment with many remaining records is not rewritten", () => {
+  const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, mergeBytesMin: 1 } });
+  const flow = node.topic("flow");
+  const kept = node.topic("kept");
+  for (let i = 0; i < 40; i += 1) {
+    node.produce(flow, new Uint8Array(3000));
+    node.produce(kept, new Uint8Array(5000).fill(i));
+  }
+  node.good(node.broker.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 40 }));
+  node.broker.compact();
+  pass(node, 30);
+
+  expect(node.replica.log.counts.archives).toBe(0);
+  expect(node.replica.log.counts.reclaimedFiles).toBe(0);
+  expect(node.replica.log.counts.deadBytes).toBeGreaterThan(0);
+});
+
+test("neighbouring small archives are merged", () => {
+  const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, mergeBytesMin: 1 } });
+  const flow = node.topic("flow");
+  const kept = node.topic("kept");
+  for (let i = 0; i < 24; i += 1) {
+    node.produce(kept, `kept ${i}`);
+    waste(node, flow, 1);
+  }
+  node.broker.compact();
+  pass(node, 30);
+
+  const { archives } = node.replica.log.counts;
+  expect(archives).toBeGreaterThan(0);
+  expect(archives).toBeLessThan(8);
+  expect(node.texts(kept)).toEqual(Array.from({ length: 24 }, (_, i) => `kept ${i}`));
+});
+
+test("deltas are merged although some segment always waits for its own", () => {
+  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 15, mergeDeltasMax: 2, underivedMax: 99 };
+  const node = SimNode.ready(simDisk(), { limits });
+  const topic = node.topic("t");
+  const { disk } = node;
+  const run = disk.run.bind(disk);
+  const held: (() => void)[] = [];
+  let merges = 0;
+  disk.run = (job, token) => {
+    merges += Number(job.kind === "merge_base");
+    if (job.kind === "derive_segment") held.push(() => run(job, token));
+    else run(job, token);
+  };
+
+  for (let i = 0; i < 20; i++) {
+    node.produce(topic, "x".repeat(20_000));
+    if (i > 1) held.shift()?.();
+  }
+
+  expect(merges).toBeGreaterThan(0);
+});
+
+test("a rewrite whose new index comes back damaged is reported, and repeated", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const [flow, kept] = [node.topic("flow"), node.topic("kept")];
+  node.produce(kept, "kept");
+  const { open } = IndexFile;
+  const isArchive = (sequence: number) => node.disk.files.size(fileName(sequence, "archive")) > 0;
+  using warn = spyOn(node.replica.logger, "warn");
+  {
+    using _ = spyOn(IndexFile, "open").mockImplementation((bytes, sequence, clusterId) =>
+      isArchive(sequence) ? undefined : open(bytes, sequence, clusterId),
+    );
+    waste(node, flow, 3);
+  }
+  expect(node.replica.log.counts.archives).toBe(0);
+  expect(node.replica.log.counts.rewriteFailures).toBeGreaterThan(0);
+  expect(warn).toHaveBeenCalledWith("rewrite_failed", {
+    message: expect.stringContaining("index"),
+  });
+
+  pass(node, 100);
+
+  expect(node.replica.log.counts.archives).toBeGreaterThan(0);
+  expect(node.texts(kept)).toEqual(["kept"]);
+});

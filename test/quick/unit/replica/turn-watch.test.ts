@@ -1,0 +1,35 @@
+// Tests that passes (turns) of the event loop that take too long are logged, at a limited rate.
+
+import { expect, test } from "bun:test";
+import type { Logger } from "../../../../src/base/lib/logger.ts";
+import { REPLICA_TUNING } from "../../../../src/engine/replica/tuning.ts";
+import { TurnWatch } from "../../../../src/engine/replica/turn-watch.ts";
+import { TestClock } from "../../../support/sim/node.ts";
+
+test("a turn that exceeds its budget is logged with its longest part, at most once per second", () => {
+  const clock = new TestClock();
+  const said: unknown[] = [];
+  const logger = {
+    warn: (event: string, fields: unknown) => said.push([event, fields]),
+  } as unknown as Logger;
+  const watch = new TurnWatch(clock, logger, REPLICA_TUNING);
+  const turn = (applyMs: number): void => {
+    watch.begin("peers");
+    clock.pass(2);
+    watch.begin("apply");
+    clock.pass(applyMs);
+    watch.end();
+    watch.end();
+  };
+
+  for (const applyMs of [1, 30, 40]) turn(applyMs);
+  clock.pass(1000);
+  turn(50);
+
+  expect(said).toEqual([
+    ["slow_turn", { turn_ms: 32, part: "apply", part_ms: 30 }],
+    ["slow_turn", { turn_ms: 52, part: "apply", part_ms: 50 }],
+  ]);
+  expect(watch.micros.count).toBe(4);
+  expect([watch.takeWorst(), watch.takeWorst()]).toEqual([52, 0]);
+});

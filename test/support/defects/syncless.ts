@@ -21,6 +21,8 @@ export async function syncless(): Promise<
     outdir: path,
     naming: { entry: "[name].[ext]" },
     target: "bun",
+    // The bundle has no package.json from which it could read its version.
+    define: { AYDER_VERSION: '"syncless"' },
     plugins: [{ name: "without-syncs", setup: cut }],
   });
   // Ayder loads its disk worker by the name of the source file, so add a stub of that name that imports the bundle.

@@ -13,6 +13,10 @@ import { buildBothForms } from "./both-forms.ts";
 import { bundledComponents, writeThirdParty } from "./third-party.ts";
 
 const ROOT = join(import.meta.dir, "..");
+const BUNDLE: Bun.BuildConfig = {
+  entrypoints: [join(ROOT, "src/client/client/mod.ts")],
+  target: "browser",
+};
 
 const README = `# ayder-client
 
@@ -43,13 +47,17 @@ async function shareClasses(out: string): Promise<void> {
   );
 }
 
+/** Replaces the folder `out` by the three forms of the library. This needs only Bun. */
+export async function buildClientCode(out: string): Promise<void> {
+  await rm(out, { recursive: true, force: true });
+  await Bun.build({ ...BUNDLE, outdir: out, naming: "client.js" });
+  await buildBothForms(BUNDLE, out, "client.cjs", "node.js");
+  await shareClasses(out);
+}
+
 /** Replaces the folder `out` by the package. */
 export async function buildClient(out: string): Promise<void> {
-  await rm(out, { recursive: true, force: true });
-  const entrypoints = [join(ROOT, "src/client/client/mod.ts")];
-  await Bun.build({ entrypoints, target: "browser", outdir: out, naming: "client.js" });
-  await buildBothForms({ entrypoints, target: "browser" }, out, "client.cjs", "node.js");
-  await shareClasses(out);
+  await buildClientCode(out);
   const config = join(import.meta.dir, "tsconfig.client.json");
   await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${join(out, "types")}`;
   // An ES module can import the declarations of CommonJS, but not the other way round.
@@ -73,6 +81,6 @@ export async function buildClient(out: string): Promise<void> {
   await Bun.write(join(out, "package.json"), `${JSON.stringify(manifest, null, 2)}\n`);
   await Bun.write(join(out, "README.md"), README);
   await copyFile(join(ROOT, "LICENSE"), join(out, "LICENSE"));
-  const components = await bundledComponents({ entrypoints, target: "browser" });
+  const components = await bundledComponents(BUNDLE);
   await writeThirdParty(out, manifest.name, components);
 }

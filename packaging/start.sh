@@ -10,11 +10,16 @@ for option in port data http config log_level curl; do
   fi
 done
 
-sh packaging/setup.sh
-# Programs in the clone import `ayder/client` from this folder.
-built=dist/client/node.js
+sh packaging/setup.sh --node
+# Programs in the clone import `ayder/client` from this folder. Its type declarations need tsc, which `npm test` installs.
+if [ -e node_modules/.bin/tsc ]; then
+  build=buildClient built=dist/client/node.d.ts
+else
+  build=buildClientCode built=dist/client/node.js
+fi
 if [ ! -f $built ] || [ -n "$(find src -type f -newer $built)" ]; then
-  node_modules/.bin/bun -e 'await (await import("./packaging/client.ts")).buildClient("dist/client")' ||
+  echo "Building the client library in dist/client" >&2
+  node_modules/.bin/bun -e "await (await import('./packaging/client.ts')).$build('dist/client')" ||
     echo "Cannot build the client library. The node starts without it." >&2
 fi
 exec node_modules/.bin/bun src/main.ts "$@"

@@ -1,7 +1,16 @@
 // Installs the npm package in empty folders, from its tarball and from the git URL of the newest commit, and uses its command.
+// Also runs `npm start` in a fresh clone of that commit.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import packageFile from "../../../package.json" with { type: "json" };
@@ -12,6 +21,7 @@ import { hasTools, isAvailable, isLongRun } from "../../support/available.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { processesOf } from "../../support/process/processes-of.ts";
+import { blocksOf } from "../../support/process/samples.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 const INSTALL_MS = 600_000;
@@ -60,7 +70,7 @@ async function serve(folder: string, ayder: string) {
     child.kill("SIGKILL");
     throw error;
   }
-  return { child, call, [Symbol.dispose]: () => child.kill("SIGKILL") };
+  return { child, port, call, [Symbol.dispose]: () => child.kill("SIGKILL") };
 }
 
 describe.if(hasNpm)("the npm package", () => {
@@ -199,3 +209,62 @@ describe.if(hasNpm)("the npm package", () => {
     INSTALL_MS,
   );
 });
+
+test.if(hasNpm && hasGit)(
+  "npm start in a fresh clone installs only what a node needs, and later needs no registry",
+  async () => {
+    const clone = join(work, "fresh clone");
+    await run(work, ["git", "clone", "--quiet", ROOT, clone]);
+    const has = (path: string): boolean => existsSync(join(clone, path));
+    const megabytes = async () =>
+      Number.parseInt(await run(clone, ["du", "-sm", "node_modules"]), 10);
+    const versions = async (): Promise<string[]> => {
+      const paths = new Bun.Glob("node_modules/{*,@*/*}/package.json").scanSync(clone);
+      const manifests = await Promise.all(
+        [...paths].map((path) => Bun.file(join(clone, path)).json()),
+      );
+      return manifests.map(({ name, version }) => `${name}@${version}`).sort();
+    };
+    const offline = [
+      "env",
+      `npm_config_registry=http://127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`,
+      `BUN_INSTALL_CACHE_DIR=${join(work, "empty cache")}`,
+    ];
+    const version = [...offline, "npm", "start", "--silent", "--", "version"];
+
+    const first = Bun.spawn(["npm", "start", "--silent", "--", "version"], {
+      cwd: clone,
+      env,
+      stderr: "pipe",
+    });
+    expect(await first.stderr.text()).toStartWith("Installing Bun and the libraries of a node");
+    expect(await first.stdout.text()).toBe(`${packageFile.version}\n`);
+    expect(await megabytes()).toBeLessThan(180);
+    const lock = await Bun.file(join(clone, "bun.lock")).text();
+    expect((await versions()).filter((one) => !lock.includes(`["${one}"`))).toEqual([]);
+    expect(await run(clone, version)).toBe(packageFile.version);
+
+    const command = join(work, "start");
+    await Bun.write(command, '#!/bin/sh\nexec sh packaging/start.sh "$@"\n');
+    chmodSync(command, 0o755);
+    {
+      using node = await serve(clone, command);
+      for (const path of ["/console/console.js", "/docs", "/openapi.json", "/metrics"])
+        expect([path, (await node.call(path)).status]).toEqual([path, 200]);
+      const blocks = blocksOf(await Bun.file(join(clone, "README.md")).text());
+      const program = blocks.find(({ kind }) => kind === "js")?.body ?? "";
+      const local = program.replace("localhost:1109", `127.0.0.1:${node.port}`);
+      expect(await run(clone, ["node", "--input-type=module", "-e", local])).toBe(
+        "{ item: 'pen' }",
+      );
+    }
+
+    await run(clone, ["npm", "run", "setup"]);
+    const all = await versions();
+    expect(await run(clone, version)).toBe(packageFile.version);
+    expect(await versions()).toEqual(all);
+    expect(has("dist/client/node.d.ts")).toBe(true);
+    expect(await run(clone, ["git", "status", "--porcelain"])).toBe("");
+  },
+  INSTALL_MS,
+);

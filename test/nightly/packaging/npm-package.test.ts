@@ -31,7 +31,7 @@ const hasGit = hasTools("git") && isAvailable("a git checkout", existsSync(join(
 
 const work = mkdtempSync(join(tmpdir(), "ayder-npm-"));
 const tarball = join(work, `ayder-${packageFile.version}.tgz`);
-afterAll(() => rmSync(work, { recursive: true, force: true }));
+afterAll(() => rmSync(work, { recursive: true, force: true }), USE_MS);
 
 /** A user's environment: without the programs of the checkout, which `npm run` adds, and without settings of a node. */
 const env = {

@@ -158,10 +158,11 @@ function answerLeftOver(
   places: readonly Place[],
   request: Request,
 ): Response {
-  const refusal = isPublic(places, request)
-    ? undefined
-    : refusalOf(grantOf(services, request), "any");
-  if (refusal !== undefined) return services.errors.reply(refusal, request);
+  if (!isPublic(places, request)) {
+    const grant = grantOf(services, request);
+    const refusal = grant === undefined ? refuse("unauthorized") : refusalOf(grant, "any");
+    if (refusal !== undefined) return services.errors.reply(refusal, request);
+  }
   if (places.length === 0) {
     return services.errors.reply(
       refuse("route_not_found", `No route has the path ${pathOf(request.url).slice(0, 200)}`),

@@ -7,6 +7,7 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Need } from "../../base/model/rights.ts";
+import { ALL_TOPICS } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Grant,
@@ -14,8 +15,8 @@ import {
   namespaceRefusal,
   nodeRefusal,
   Overtaken,
+  PUBLIC_GRANT,
   refusalOf,
-  scopeOfGrant,
   topicRefusal,
   type Verified,
 } from "../serving/mod.ts";
@@ -105,8 +106,8 @@ export interface Call {
   readonly doc: RouteDoc;
   readonly request: Request;
   readonly params: Params;
-  /** The permissions of the request's token; undefined on a route that needs no token. */
-  readonly grant: Grant | undefined;
+  /** The permissions of the request's token; `PUBLIC_GRANT` on a route that needs no token. */
+  readonly grant: Grant;
   /** Returns why this node cannot accept the write; undefined when it can, and always for a route that is not a write. */
   readonly gate: () => Refusal | undefined;
   /** The checked JSON body, once it has arrived. */
@@ -134,11 +135,11 @@ export const verifying = (
   { headers }: Request,
 ): Promise<Verified> | undefined => authority.verify(headers.get("authorization"));
 
-/** The account for the body of a request that no route has admitted. */
+/** The account for the body of a request that no route has admitted. Without a token it is the account of `ALL_TOPICS`. */
 export const accountOf = (
   services: Pick<RouteServices, "authority" | "admission">,
   request: Request,
-): Account => services.admission.of(scopeOfGrant(grantOf(services, request)));
+): Account => services.admission.of(grantOf(services, request)?.scope ?? ALL_TOPICS);
 
 /**
  * The permissions of a short-lived token in the URL of a stream. Browsers cannot send headers with `EventSource`. Other tokens
@@ -159,7 +160,7 @@ function grantInUrl(
 /** Checks a token against a route and the names in its path; undefined when the request may pass. Names in the body are the route's. */
 export function accessRefusal(
   { access, isForWholeNode, method }: RouteDoc,
-  grant: Grant | undefined,
+  grant: Grant,
   { topic, namespace, group }: Params,
 ): Refusal | undefined {
   if (access === "open") return undefined;
@@ -251,7 +252,7 @@ async function audited({ audit }: RouteServices, call: Call, handler: Handler): 
   const isUnknown = !outcome.ok && outcome.error.fields?.["outcome"] === "unknown";
   // Of all that administrators read, only a backup is worth a line.
   const isList = doc.method === "GET" && typeof doc.reply !== "string";
-  if (grant !== undefined && (outcome.ok || isUnknown) && !isList)
+  if ((outcome.ok || isUnknown) && !isList)
     audit.changed(grant, doc.id, {
       ...params,
       request: body === undefined ? undefined : JSON.stringify(body),
@@ -276,9 +277,10 @@ export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler
     if (outcome.ok || !revealsState(outcome.error)) return outcome;
     return confirmedRefusal(services, outcome.error).then(fail);
   };
-  const admit = (request: Request, params: Params): Result<Grant | undefined, Refusal> => {
-    if (doc.access === "open") return succeed(undefined);
+  const admit = (request: Request, params: Params): Result<Grant, Refusal> => {
+    if (doc.access === "open") return succeed(PUBLIC_GRANT);
     const grant = grantOf(services, request) ?? grantInUrl(services, doc, request);
+    if (grant === undefined) return fail(refuse("unauthorized"));
     const refusal = accessRefusal(doc, grant, params) ?? gate();
     return refusal === undefined ? succeed(grant) : fail(refusal);
   };
@@ -349,7 +351,7 @@ export async function withJson<Body>(
 ): Promise<Outcome> {
   const collected = call.doc.isLenient === true ? warningsFor(call.request) : succeed(undefined);
   if (!collected.ok) return collected;
-  const account = services.admission.of(scopeOfGrant(call.grant));
+  const account = services.admission.of(call.grant.scope);
   const held = await readBody(
     services,
     call.request,

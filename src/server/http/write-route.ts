@@ -4,7 +4,7 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { type Grant, scopeOfGrant, tooLarge } from "../serving/mod.ts";
+import { type Grant, tooLarge } from "../serving/mod.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
   askForBody,
@@ -31,8 +31,8 @@ export interface WriteCall {
   readonly request: Request;
   readonly params: Params;
   readonly body: Uint8Array;
-  /** The permissions of the request's token; undefined only before the request is admitted. */
-  readonly grant: Grant | undefined;
+  /** The permissions of the request's token. */
+  readonly grant: Grant;
   /** Runs the route's handler on this request again, after the handler had to wait for another operation. */
   readonly again: () => void;
 }
@@ -92,7 +92,7 @@ class Writes {
     if (packing?.ok === false) return this.#refuse(packing.error, request, startedNs);
     // The size of a compressed request body is known only after decompression.
     const declared = packing?.value === undefined ? length : -1;
-    const account = admission.of(scopeOfGrant(grant));
+    const account = admission.of(grant.scope);
     const crowded = waiters.refusalOf(account.scope);
     if (crowded !== undefined) return this.#refuse(crowded, request, startedNs);
     const reserved = Math.max(declared, 0);
@@ -144,7 +144,7 @@ class Writes {
     slot: number,
     request: Request,
     params: Params,
-    grant: Grant | undefined,
+    grant: Grant,
     packing: Packing | undefined,
   ): void {
     const { waiters } = this.#services;
@@ -161,13 +161,7 @@ class Writes {
     );
   }
 
-  #arrived(
-    slot: number,
-    request: Request,
-    params: Params,
-    grant: Grant | undefined,
-    body: Uint8Array,
-  ): void {
+  #arrived(slot: number, request: Request, params: Params, grant: Grant, body: Uint8Array): void {
     const { waiters } = this.#services;
     const packing = this.#handler.isForFiles === true ? packingIn(body) : undefined;
     if (packing === undefined) {
@@ -198,7 +192,7 @@ class Writes {
     slot: number,
     request: Request,
     params: Params,
-    grant: Grant | undefined,
+    grant: Grant,
     body: Uint8Array,
     isSettled = false,
   ): void {

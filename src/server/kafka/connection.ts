@@ -4,7 +4,7 @@
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
-import type { Account, Budget, Held } from "../serving/mod.ts";
+import { type Account, type Budget, type Held, PUBLIC_GRANT } from "../serving/mod.ts";
 import { ANSWERS_ITSELF } from "./api.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
@@ -260,7 +260,7 @@ export class Connection implements Line {
             "unauthenticated",
             `${api.name} needs a login, such as SASL PLAIN with a valid token as the password`,
           );
-    const exchange = new Exchange(this, decoded, grant, this.#pace.waitedMs);
+    const exchange = new Exchange(this, decoded, grant ?? PUBLIC_GRANT, this.#pace.waitedMs);
     this.#clientId = decoded.clientId;
     this.#isOldClient &&= !decoded.dialect.isFlexible;
     this.#isInUse = api.isOpen !== true;

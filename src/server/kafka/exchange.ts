@@ -1,6 +1,5 @@
 // One request of a connection, from its start until its reply is sent.
 
-import { assert } from "../../base/lib/assert.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 import type { Grant, ServingParts } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
@@ -50,21 +49,17 @@ export class Exchange implements ConnectionCall {
   hasReply = true;
   /** Number of batches that count as in flight for it. */
   batches = 0;
+  /** `PUBLIC_GRANT` before the login. */
+  readonly grant: Grant;
   readonly #line: Line;
-  readonly #grant: Grant | undefined;
 
-  constructor(line: Line, decoded: Decoded, grant: Grant | undefined, throttleMs: number) {
+  constructor(line: Line, decoded: Decoded, grant: Grant, throttleMs: number) {
     this.#line = line;
-    this.#grant = grant;
+    this.grant = grant;
     this.dialect = decoded.dialect;
     this.correlationId = decoded.correlationId;
     this.clientId = decoded.clientId;
     this.throttleMs = throttleMs;
-  }
-
-  get grant(): Grant {
-    assert(this.#grant !== undefined, "A request that needs no token must not ask for it");
-    return this.#grant;
   }
 
   get version(): number {

@@ -39,7 +39,3 @@ export function overloaded(
   const { fields, sentence } = limit.refused(scope);
   return refuse("overloaded", message + sentence, { ...more, ...fields });
 }
-
-/** The scope of a request. One that needs no token counts for `ALL_TOPICS`. */
-export const scopeOfGrant = (grant: { readonly scope: Scope } | undefined): Scope =>
-  grant?.scope ?? ALL_TOPICS;

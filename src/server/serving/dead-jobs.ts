@@ -30,7 +30,7 @@ interface Page<T> {
 /** Reads a page, the newest job first. It may be short after a long search. Rejects like `browse`. */
 export async function newestDeadJobs<T>(
   services: ServingParts,
-  grant: Grant | undefined,
+  grant: Grant,
   queue: { readonly topic: string; readonly group: string },
   { from, limit, keep }: Wanted<T>,
 ): Promise<Result<Page<T>, Refusal>> {

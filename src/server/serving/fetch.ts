@@ -6,7 +6,6 @@ import { fail } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
-import { scopeOfGrant } from "./budget.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
@@ -15,7 +14,7 @@ import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
 export interface FetchRequest {
-  readonly grant: Grant | undefined;
+  readonly grant: Grant;
   /** Its signal tells when the client has disconnected. It is asked for only when the request waits. */
   readonly client: { readonly signal: AbortSignal };
   readonly topic: string;
@@ -284,7 +283,7 @@ function wait<T>(
   const leftMs = untilMs - performance.now();
   if (leftMs <= 0 || signal.aborted) return undefined;
   return services.longPolls
-    .wait(scopeOfGrant(poll.request.grant), signal, leftMs, subscribe)
+    .wait(poll.request.grant.scope, signal, leftMs, subscribe)
     .then(async (over) => {
       if (!over.ok) return over;
       // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read

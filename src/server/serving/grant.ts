@@ -108,6 +108,17 @@ export class Grant {
   }
 }
 
+/**
+ * The grant of requests that need no token: public routes, webhooks and Kafka's login. It has no right and owns nothing.
+ * A webhook needs none, because its configuration names the topic and its signature admits the request.
+ */
+export const PUBLIC_GRANT: Grant = new Grant({
+  topics: {},
+  groups: [],
+  scope: NO_TOPICS,
+  keyPrefix: `${NO_TOPICS}\0`,
+});
+
 const RIGHT_NAMES: Partial<Record<Need, string>> = {
   full: "admin",
   transact: "produce or consume",
@@ -130,8 +141,8 @@ function lack(grant: Grant, need: Need, on?: string): Refusal {
 }
 
 /** How long a request may wait for records: not beyond the end of its token. */
-export const waitMsOf = (grant: Grant | undefined, wantedMs: number): number =>
-  grant === undefined || grant.expiresMs === Infinity
+export const waitMsOf = (grant: Grant, wantedMs: number): number =>
+  grant.expiresMs === Infinity
     ? wantedMs
     : Math.max(0, Math.min(wantedMs, grant.expiresMs - Date.now()));
 
@@ -139,9 +150,8 @@ export const waitMsOf = (grant: Grant | undefined, wantedMs: number): number =>
 export const rightRefusal = (grant: Grant, need: Need): Refusal | undefined =>
   grant.allows(need) ? undefined : lack(grant, need);
 
-/** Checks a request's token, its right on some topic, and its rate limit. */
-export function refusalOf(grant: Grant | undefined, need: Need): Refusal | undefined {
-  if (grant === undefined) return refuse("unauthorized");
+/** Checks a client's right on some topic, and its rate limit. */
+export function refusalOf(grant: Grant, need: Need): Refusal | undefined {
   if (!grant.allows(need)) return lack(grant, need);
   if (grant.limiter === undefined) return undefined;
   const seconds = grant.limiter.take(Date.now());
@@ -152,41 +162,32 @@ export function refusalOf(grant: Grant | undefined, need: Need): Refusal | undef
 }
 
 /** Checks a right on a topic. */
-export const topicRefusal = (
-  grant: Grant | undefined,
-  need: Need,
-  topic: string,
-): Refusal | undefined =>
-  grant === undefined || grant.may(need, topic)
-    ? undefined
-    : lack(grant, need, `the topic ${topic}`);
+export const topicRefusal = (grant: Grant, need: Need, topic: string): Refusal | undefined =>
+  grant.may(need, topic) ? undefined : lack(grant, need, `the topic ${topic}`);
 
 /** Checks a right on a namespace of keys. */
 export const namespaceRefusal = (
-  grant: Grant | undefined,
+  grant: Grant,
   need: Need,
   namespace: string,
 ): Refusal | undefined =>
-  grant === undefined || grant.may(need, namespace)
-    ? undefined
-    : lack(grant, need, `the namespace ${namespace}`);
+  grant.may(need, namespace) ? undefined : lack(grant, need, `the namespace ${namespace}`);
 
 /** Checks a right on the whole node. */
-export function nodeRefusal(grant: Grant | undefined, need: Need): Refusal | undefined {
-  if (grant === undefined) return refuse("unauthorized");
+export function nodeRefusal(grant: Grant, need: Need): Refusal | undefined {
   return grant.mayAll(need) ? undefined : lack(grant, need, "all topics");
 }
 
 /** Checks that a group, a queue or a transactional id is among the client's `groups`. */
-export function nameRefusal(grant: Grant | undefined, name: string): Refusal | undefined {
-  if (grant === undefined || grant.mayChange(name)) return undefined;
+export function nameRefusal(grant: Grant, name: string): Refusal | undefined {
+  if (grant.mayChange(name)) return undefined;
   const message = `User ${grant.rights.user} may not change ${name}, which is not among its groups`;
   return refuse("forbidden", message, { right: "groups" });
 }
 
 /** Checks a change of a group or a queue in a topic. @param need Default: that of joining, committing, leasing and settling. */
 export const groupRefusal = (
-  grant: Grant | undefined,
+  grant: Grant,
   { topic, group }: { readonly topic: string; readonly group: string },
   need: Need = rightForGroup(group),
 ): Refusal | undefined => topicRefusal(grant, need, topic) ?? nameRefusal(grant, group);

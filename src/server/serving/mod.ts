@@ -12,7 +12,7 @@ export { Alarms } from "./alarms.ts";
 export { Audit } from "./audit.ts";
 export { Authority, type LimiterStates } from "./auth.ts";
 export { type Browsed, browse, endOf, isAtStart, type Position } from "./browse.ts";
-export { Budget, overloaded, scopeOfGrant } from "./budget.ts";
+export { Budget, overloaded } from "./budget.ts";
 export { ColdPartitions } from "./cold-partitions.ts";
 export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { newestDeadJobs } from "./dead-jobs.ts";
@@ -24,6 +24,7 @@ export {
   nameRefusal,
   namespaceRefusal,
   nodeRefusal,
+  PUBLIC_GRANT,
   refusalOf,
   rightRefusal,
   topicRefusal,

@@ -58,7 +58,7 @@ export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
 /** Finds a topic by name, if the client may read it. */
 export function findTopic(
   services: ServingParts,
-  grant: Grant | undefined,
+  grant: Grant,
   name: string,
 ): Result<HeldTopic, Refusal> {
   const refusal = topicRefusal(grant, "read", name);
@@ -80,7 +80,7 @@ export const partitionsOf = (
  */
 export function findReadable(
   services: ServingParts,
-  grant: Grant | undefined,
+  grant: Grant,
   name: string,
   partition: number,
 ): Result<HeldTopic | undefined, Refusal> {

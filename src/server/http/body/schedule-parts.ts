@@ -26,11 +26,11 @@ const ONLY_TIMERS = refuse(
 );
 
 /** Why a token may not set, pause or resume a recurring schedule; undefined if it may. */
-export const recurringRefusal = (grant: Grant | undefined): Refusal | undefined =>
-  grant?.rights.isShortLived === true ? ONLY_TIMERS : undefined;
+export const recurringRefusal = (grant: Grant): Refusal | undefined =>
+  grant.rights.isShortLived === true ? ONLY_TIMERS : undefined;
 
 /** The schedule that a body defines. Its record may have no value, and is then empty. */
-export function scheduleOf(body: Body, grant: Grant | undefined): Result<Schedule, Refusal> {
+export function scheduleOf(body: Body, grant: Grant): Result<Schedule, Refusal> {
   const timing = timingOf(body);
   if (!timing.ok) return timing;
   const refusal =
@@ -88,7 +88,7 @@ function hasStrayQuestionMark(cron: string): boolean {
 /** The changes of schedules in a transaction. Cancellations come first, so that they make room. */
 export function scheduleChangesOf(
   { schedule = [], unschedule = [] }: InferOutput<typeof TransactionBody>,
-  grant: Grant | undefined,
+  grant: Grant,
 ): Result<readonly ScheduleChange[], Refusal> {
   const changes: ScheduleChange[] = unschedule.map(({ topic, name }, part) => ({
     op: "cancel",

@@ -4,14 +4,7 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../../query/runner/mod.ts";
 import { putSlice, SCHEMAS_SOURCE } from "../../../query/runner/mod.ts";
-import {
-  type HeldTopic,
-  outcomeOf,
-  overloaded,
-  readChunk,
-  readGate,
-  scopeOfGrant,
-} from "../../serving/mod.ts";
+import { type HeldTopic, outcomeOf, overloaded, readChunk, readGate } from "../../serving/mod.ts";
 import { PieceReply } from "../reply/piece-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -66,7 +59,7 @@ export function answerByProcess(
 ): Promise<Outcome> {
   const release = admit(services, call);
   if (!release.ok) return Promise.resolve(release);
-  const scope = scopeOfGrant(call.grant);
+  const scope = call.grant.scope;
   const reply = new PieceReply(services, scope, TYPES[work.form], work.form === "lines");
   answer(services, call, work, reply)
     .catch((error: unknown) => reply.reject(error))
@@ -92,7 +85,7 @@ export async function runByProcess(
 /** Counts a running query, until the result is called. */
 function admit({ runningQueries }: HttpServices, call: Call): Result<() => void, Refusal> {
   const { limit } = runningQueries;
-  const scope = scopeOfGrant(call.grant);
+  const scope = call.grant.scope;
   if (!limit.fits(scope))
     return fail(overloaded(limit, scope, `More than ${limit.table.max} queries are running`));
   runningQueries.add(scope, 1);
@@ -143,7 +136,7 @@ function run(
     },
     send,
   };
-  const scope = services.shares.ownerOf(scopeOfGrant(grant));
+  const scope = services.shares.ownerOf(grant.scope);
   return services.queries.run({ ...query, host, scope, signal });
 }
 

@@ -34,7 +34,7 @@ export interface Table {
 /** Finds the topics that an SQL statement uses as tables. A token learns nothing about topics outside its scope, not even their names. */
 export async function findTables(
   services: HttpServices,
-  grant: Grant | undefined,
+  grant: Grant,
   query: SqlQuery,
   names: readonly string[],
 ): Promise<Result<readonly Table[], Refusal>> {
@@ -64,7 +64,7 @@ const spellingsOf = (text: string, word: string): ReadonlySet<string> =>
 
 function topicOf(
   services: HttpServices,
-  grant: Grant | undefined,
+  grant: Grant,
   { tables, sql }: SqlQuery,
   name: string,
 ): Result<HeldTopic, Refusal> {

@@ -13,10 +13,7 @@ import {
 import type { HttpServices } from "../services.ts";
 
 /** The registry's topic, if the client may read it. */
-export function findSchemas(
-  services: HttpServices,
-  grant: Grant | undefined,
-): Result<HeldTopic, Refusal> {
+export function findSchemas(services: HttpServices, grant: Grant): Result<HeldTopic, Refusal> {
   // During a re-sync, the topic would seem to be missing.
   const gate = readGate(services);
   if (gate !== undefined) return fail(gate);

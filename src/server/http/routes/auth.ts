@@ -84,9 +84,7 @@ function shownGrant(grant: Grant): v.InferOutput<typeof GrantReply> {
 
 /** The routes of tokens. */
 export const authRoutes = (services: HttpServices): readonly Route[] => [
-  guarded(services, SHOW, ({ grant }) =>
-    grant === undefined ? fail(refuse("unauthorized")) : succeed(jsonReply(shownGrant(grant))),
-  ),
+  guarded(services, SHOW, ({ grant }) => succeed(jsonReply(shownGrant(grant)))),
   guarded(services, DOC, (call) =>
     withJson(services, call, TokenBody, (body) => {
       const { access = "read", topics = "*", ttl_s: ttl = TTL_S_DEFAULT } = body;

@@ -9,7 +9,7 @@ import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { Share } from "../../../engine/broker/mod.ts";
 import type { Fetched, PagePart } from "../../serving/mod.ts";
-import { fetchRecords, groupRefusal, scopeOfGrant, sinceOf, waitMsOf } from "../../serving/mod.ts";
+import { fetchRecords, groupRefusal, sinceOf, waitMsOf } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
@@ -110,7 +110,7 @@ function consume(
   return fetchRecords(services, request, (fetched) =>
     fetched === undefined
       ? noRecords(path, query)
-      : reply(services, scopeOfGrant(call.grant), path, query, fetched),
+      : reply(services, call.grant.scope, path, query, fetched),
   );
 }
 

@@ -5,7 +5,7 @@ import { limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { unitWarnings } from "../../../base/lib/time-number.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { findTopic, partitionsOf, readGate, scopeOfGrant } from "../../serving/mod.ts";
+import { findTopic, partitionsOf, readGate } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { groupsOf, listGroups, membersOf, showGroup } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
@@ -120,10 +120,10 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
       if (!found.ok) return found;
     }
     const covers = (name: string): boolean =>
-      (topic === undefined || name === topic) && call.grant?.may("read", name) === true;
+      (topic === undefined || name === topic) && call.grant.may("read", name);
     const page = { after, limit, hasQueues, hasMembers };
     const { groups, nextAfter } = await listGroups(services, covers, page);
-    return largeJsonReply(services, scopeOfGrant(call.grant), {
+    return largeJsonReply(services, call.grant.scope, {
       ok: true,
       groups,
       next_after: nextAfter,
@@ -138,7 +138,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     if (!topic.ok) return topic;
     const { after, limit = limits.GROUP_LIST_MAX } = query.value;
     const { groups, nextAfter } = groupsOf(topic.value, { after, limit });
-    return largeJsonReply(services, scopeOfGrant(call.grant), {
+    return largeJsonReply(services, call.grant.scope, {
       ok: true,
       groups,
       next_after: nextAfter,
@@ -162,7 +162,7 @@ export const groupRoutes = (services: HttpServices): readonly Route[] => [
     if (offsets.every((offset) => offset === undefined) && !joined?.members && !isRead)
       return fail(refuse("not_found", `Topic ${topic.value.name} has no group ${group}`));
     const shown = await showGroup(services, topic.value, group);
-    return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, ...shown, ...joined });
+    return largeJsonReply(services, call.grant.scope, { ok: true, ...shown, ...joined });
   }),
   guarded(services, RESET, (call) =>
     withJson(services, call, ResetGroupBody, (body) => reset(services, call, body)),

@@ -14,7 +14,6 @@ import {
   isAtStart,
   Overtaken,
   readGate,
-  scopeOfGrant,
   topicRefusal,
 } from "../../serving/mod.ts";
 import { HOOK_HEADER } from "../hooks/event.ts";
@@ -91,7 +90,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
       },
     ];
   });
-  return largeJsonReply(services, scopeOfGrant(call.grant), {
+  return largeJsonReply(services, call.grant.scope, {
     ok: true,
     node_id: services.config.cluster?.nodeId ?? null,
     hooks,

@@ -4,7 +4,7 @@ import type { InferOutput } from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
-import { nameRefusal, readGate, scopeOfGrant } from "../../serving/mod.ts";
+import { nameRefusal, readGate } from "../../serving/mod.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
@@ -63,7 +63,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
     timeout_ms: timeoutMs,
     partitions,
   }));
-  return largeJsonReply(services, scopeOfGrant(call.grant), {
+  return largeJsonReply(services, call.grant.scope, {
     ok: true,
     transactions,
     truncated: open.length > LISTED_MAX,

@@ -33,7 +33,7 @@ function list(services: HttpServices, { request, grant }: Call): Outcome | Promi
   return confirmed(services, query.value, () => {
     const rest = services.broker
       .namespaces()
-      .filter(({ name }) => name > after && grant?.may("read", name) === true)
+      .filter(({ name }) => name > after && grant.may("read", name))
       .sort((left, right) => (left.name < right.name ? -1 : 1));
     const namespaces = rest.slice(0, limit);
     const next = rest.length > limit ? namespaces.at(-1)?.name : null;

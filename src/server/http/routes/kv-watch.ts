@@ -13,7 +13,7 @@ import {
   type KeyChangesFound,
   WAITING_BROKER,
 } from "../../../engine/broker/mod.ts";
-import { readGate, scopeOfGrant } from "../../serving/mod.ts";
+import { readGate } from "../../serving/mod.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
 import {
@@ -57,7 +57,7 @@ function open(
   const from = firstBatch(request, first, lastSyncedBatchId + 1);
   if (!from.ok) return from;
   const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
-  const crowded = services.longPolls.refusalOf(scopeOfGrant(grant));
+  const crowded = services.longPolls.refusalOf(grant.scope);
   if (crowded !== undefined) return fail(crowded);
   const begin = (found: KeyChangesFound): Outcome => {
     const isGone = isMissing(found, from.value);
@@ -67,9 +67,9 @@ function open(
     const next = isFromStart && (isGone || !isResumed) ? undefined : from.value;
     const stream = openStream(
       services,
-      scopeOfGrant(grant),
-      new Watch(services, scopeOfGrant(grant), asked, next),
-      grant?.expiresMs,
+      grant.scope,
+      new Watch(services, grant.scope, asked, next),
+      grant.expiresMs,
     );
     return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
   };

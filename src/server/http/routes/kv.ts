@@ -6,7 +6,6 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
-import { scopeOfGrant } from "../../serving/mod.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { keyPlaceOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
@@ -263,7 +262,7 @@ function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
     if (found === undefined) return noKey(key, services.broker.hasExpired(namespace, key));
     if (isMeta) return succeed(metaReply(services, found));
     const shown = shownValue(found.value, query.value.encoding);
-    return largeJsonReply(services, scopeOfGrant(call.grant), { ...shown, cas: found.cas });
+    return largeJsonReply(services, call.grant.scope, { ...shown, cas: found.cas });
   };
   return confirmed(services, query.value, answer);
 }
@@ -300,7 +299,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
       ? namedKeys(services, namespace, keys, encoding)
       : pageOfKeys(services, namespace, query.value));
     return page.ok
-      ? largeJsonReply(services, scopeOfGrant(call.grant), {
+      ? largeJsonReply(services, call.grant.scope, {
           ok: true,
           ...page.value,
           batch_id: batchId,

@@ -3,7 +3,7 @@
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import { findTopic, scopeOfGrant } from "../../serving/mod.ts";
+import { findTopic } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
@@ -86,7 +86,7 @@ export const memberRoutes = (services: HttpServices): readonly Route[] => [
         },
       }),
     }));
-    return largeJsonReply(services, scopeOfGrant(grant), {
+    return largeJsonReply(services, grant.scope, {
       ok: true,
       generation: all[0]?.generation ?? null,
       members,

@@ -23,7 +23,6 @@ import {
   type Position,
   partitionsOf,
   readGate,
-  scopeOfGrant,
 } from "../../serving/mod.ts";
 import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
@@ -79,8 +78,8 @@ export const messageRoutes = (services: HttpServices): readonly Route[] => [
 function topicOf(services: HttpServices, call: Call, partition = 0): Result<HeldTopic, Refusal> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
-  if (!services.replyMemory.hasRoom(scopeOfGrant(call.grant)))
-    return fail(services.replyMemory.overloaded(scopeOfGrant(call.grant)));
+  if (!services.replyMemory.hasRoom(call.grant.scope))
+    return fail(services.replyMemory.overloaded(call.grant.scope));
   const { topic: name = "" } = call.params;
   const topic = findReadable(services, call.grant, name, partition);
   if (!topic.ok) return topic;
@@ -96,7 +95,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const from = await startOf(topic.value, query);
   if (!from.ok) return from;
   const isBackward = query.order !== "oldest";
-  const held = services.replyMemory.hold(scopeOfGrant(call.grant), 0, () => undefined);
+  const held = services.replyMemory.hold(call.grant.scope, 0, () => undefined);
   const parts = new FramedParts(services, call, query.decode !== undefined);
   const page = await pageOf(services, call, query, {
     topic: topic.value,
@@ -107,7 +106,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   if (!page.ok) return page;
   const { items, to, reachedMs } = page.value;
   const [older, newer] = isBackward ? [to, from.value] : [from.value, to];
-  return largeJsonReply(services, scopeOfGrant(call.grant), {
+  return largeJsonReply(services, call.grant.scope, {
     ok: true,
     messages: items,
     count: items.length,
@@ -159,7 +158,7 @@ async function pageOf(
         bytes >= limits.BROWSE_BYTES_MAX ||
         framedChars >= limits.BROWSE_DECODED_BYTES ||
         performance.now() > untilMs ||
-        !services.replyMemory.hasRoom(scopeOfGrant(call.grant)),
+        !services.replyMemory.hasRoom(call.grant.scope),
     },
   );
   const wanted = {
@@ -271,7 +270,7 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
           `Partition ${partition} of ${topic.value.name} has no message at offset ${offset}`,
         ),
       )
-    : largeJsonReply(services, scopeOfGrant(call.grant), {
+    : largeJsonReply(services, call.grant.scope, {
         ok: true,
         message,
         ...parts.undecoded,

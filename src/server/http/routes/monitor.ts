@@ -59,15 +59,15 @@ const SHARES: RouteDoc = {
   reply: SharesReply,
 };
 
-const sees = (grant: Grant | undefined, scope: Scope): boolean =>
-  grant !== undefined && (covers(grant.scope, scope) || covers(grant.topicsOf("read"), scope));
+const sees = (grant: Grant, scope: Scope): boolean =>
+  covers(grant.scope, scope) || covers(grant.topicsOf("read"), scope);
 
 /** Creates the routes of the monitor. They also answer while the node is not ready. */
 export const monitorRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, PROBLEMS, ({ grant }) => {
     const seen = services.monitor
       .problems()
-      .filter(({ topic }) => topic === undefined || grant?.may("read", topic))
+      .filter(({ topic }) => topic === undefined || grant.may("read", topic))
       .filter(({ scope }) => scope === undefined || sees(grant, scope));
     const problems = seen.slice(0, PROBLEMS_MAX).map((problem) => {
       const { code, severity, message, docs, node, topic, group, queue, scope } = problem;
@@ -110,7 +110,7 @@ export const monitorRoutes = (services: HttpServices): readonly Route[] => [
   ),
 ];
 
-const tablesOf = ({ shares }: HttpServices, grant: Grant | undefined) =>
+const tablesOf = ({ shares }: HttpServices, grant: Grant) =>
   Array.from(shares.limits(), (limit) => {
     const { name, max, setting = null } = limit.table;
     const scopes = usesOf(limit)
@@ -143,11 +143,11 @@ function nodesOf({ broker, monitor }: HttpServices) {
   return { nodes, term };
 }
 
-function topicsOf({ monitor }: HttpServices, grant: Grant | undefined) {
+function topicsOf({ monitor }: HttpServices, grant: Grant) {
   const sums = { count: 0, bytes: 0, writes: 0, reads: 0 };
   const busiest: { topic: string; bytes: number; writes: number; reads: number }[] = [];
   for (const one of monitor.topics()) {
-    if (grant?.may("read", one.topic) !== true) continue;
+    if (!grant.may("read", one.topic)) continue;
     sums.count += 1;
     sums.bytes += one.bytes;
     sums.writes += one.writes;

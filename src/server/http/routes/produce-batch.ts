@@ -87,12 +87,7 @@ class BatchHandler implements WriteHandler {
     const timeoutMs = timeoutOf(query.timeoutMs, config);
     const topic = writableTopic(broker, name);
     if (topic === undefined) {
-      const refusal = whyNotCreated(
-        this.#services,
-        name,
-        query,
-        grant?.may("write", name) === true,
-      );
+      const refusal = whyNotCreated(this.#services, name, query, grant.may("write", name));
       if (refusal !== undefined) return refusal;
       createTopicFor(this.#services, slot, name, again, timeoutMs);
       return "later";

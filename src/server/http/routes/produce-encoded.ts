@@ -76,7 +76,7 @@ function take(
   const record = recordIn(body);
   if (record === undefined) return INVALID;
   // A backup can have records with more headers, which an administrator must be able to restore.
-  if (record.headerCount > RECORD_HEADERS_MAX && !grant?.mayAll("full"))
+  if (record.headerCount > RECORD_HEADERS_MAX && !grant.mayAll("full"))
     return refuse(
       "limit_exceeded",
       `${tooManyHeaders(record.headerCount)}, unless the token has the scope admin for all topics`,

@@ -131,7 +131,7 @@ class ProduceHandler implements WriteHandler {
     }
     if (query.traits?.isNull && body.length > 0) return NOT_EMPTY;
     const timeoutMs = timeoutOf(query.timeoutMs, config);
-    const mayCreate = grant?.may("write", topicName) === true;
+    const mayCreate = grant.may("write", topicName);
     if (topic === undefined || topic.isBeingDeleted === true) {
       const refusal =
         whyNotCreated(this.#services, topicName, query, mayCreate) ??

@@ -5,7 +5,7 @@ import { decodeText } from "../../../base/lib/bytes.ts";
 import { fail } from "../../../base/lib/result.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Job } from "../../../engine/broker/mod.ts";
-import { newestDeadJobs, scopeOfGrant, topicRefusal } from "../../serving/mod.ts";
+import { newestDeadJobs, topicRefusal } from "../../serving/mod.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
@@ -75,7 +75,7 @@ function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
   });
   const last = names.length > limit ? names[limit - 1] : undefined;
   const next = last === undefined ? null : `${last.topic}/${last.group}`;
-  return largeJsonReply(services, scopeOfGrant(grant), { ok: true, queues, next_after: next });
+  return largeJsonReply(services, grant.scope, { ok: true, queues, next_after: next });
 }
 
 async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
@@ -97,7 +97,7 @@ async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
   if (!queue.ok) return queue;
   const jobs: object[] = [];
   const page = (next: string | null): Outcome =>
-    largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, jobs, next_after: next });
+    largeJsonReply(services, call.grant.scope, { ok: true, jobs, next_after: next });
   const isWanted = (job: Job): boolean =>
     key === undefined || Buffer.compare(key, job.record?.key ?? NO_KEY) === 0;
   if (Array.isArray(after) || order === "newest") {

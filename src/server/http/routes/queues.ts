@@ -14,7 +14,6 @@ import {
   groupRefusal,
   type LeaseRequest,
   leaseMessages,
-  scopeOfGrant,
   topicRefusal,
   waitMsOf,
 } from "../../serving/mod.ts";
@@ -288,7 +287,7 @@ function list(services: HttpServices, call: Call): Outcome {
     leased_until_ms: isLeased ? message.leasedUntilMs : null,
     ready_ms: message.readyMs,
   }));
-  return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, messages });
+  return largeJsonReply(services, call.grant.scope, { ok: true, messages });
 }
 
 /** A checked request for messages. */
@@ -304,7 +303,7 @@ function checkLease(call: Call, body: InferOutput<typeof LeaseBody>): Result<Lea
   if (!query.ok) return query;
   const { ack: acks = [], wait_ms: waitMs = 0, encoding = query.value.encoding } = body;
   return succeed({
-    scope: scopeOfGrant(call.grant),
+    scope: call.grant.scope,
     topic,
     group,
     limit,

@@ -17,13 +17,7 @@ import {
 } from "../../../base/model/schedule.ts";
 import { EMPTY_TRANSACTION, type TransactionOutcome } from "../../../base/model/transaction.ts";
 import { noSuchTopic } from "../../../engine/topics/mod.ts";
-import {
-  type Grant,
-  scopeOfGrant,
-  tooLarge,
-  topicRefusal,
-  valueBytesMaxOf,
-} from "../../serving/mod.ts";
+import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { sentHeaders } from "../body/record-parts.ts";
 import {
   clockWarnings,
@@ -183,7 +177,7 @@ export class ScheduleWriter implements WriteHandler {
     };
     waiters.mark(slot, maker, false);
     waiters.extend(slot, timeoutOf(undefined, config));
-    const idempotencyKey = key === undefined ? undefined : encodeText(grant?.ownKey(key) ?? key);
+    const idempotencyKey = key === undefined ? undefined : encodeText(grant.ownKey(key));
     const transaction = { ...EMPTY_TRANSACTION, idempotencyKey, schedules: [change] };
     return broker.transact(waiters.taken(slot, undefined), transaction, (outcome) => {
       waiters.warn(slot, [
@@ -195,11 +189,7 @@ export class ScheduleWriter implements WriteHandler {
     });
   }
 
-  #changeOf(
-    params: Params,
-    bytes: Uint8Array,
-    grant: Grant | undefined,
-  ): Result<ScheduleChange, Refusal> {
+  #changeOf(params: Params, bytes: Uint8Array, grant: Grant): Result<ScheduleChange, Refusal> {
     const { broker, config } = this.#services;
     const op = this.#op;
     let sent: unknown;
@@ -332,7 +322,7 @@ async function show(services: HttpServices, call: Call): Promise<Outcome> {
   if (!held.ok) return held;
   const view = held.value.broker.schedules.get(held.value.id, name);
   if (view === undefined) return fail(noSuchSchedule(topic, name));
-  return largeJsonReply(services, scopeOfGrant(call.grant), { ok: true, ...shown(topic, view) });
+  return largeJsonReply(services, call.grant.scope, { ok: true, ...shown(topic, view) });
 }
 
 /** The schedules of a topic whose names have a prefix, and come after a name. */
@@ -368,7 +358,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
     last = view.name;
   }
   const page = { ok: true, schedules, total: broker.schedules.count(id), next_after: next };
-  return largeJsonReply(services, scopeOfGrant(call.grant), page);
+  return largeJsonReply(services, call.grant.scope, page);
 }
 
 /** Costs a look at each topic and a seek in those with schedules, however many schedules there are. */
@@ -387,7 +377,7 @@ async function listAll(services: HttpServices, { request, grant }: Call): Promis
   const total = topics.reduce((sum, { id }) => sum + broker.schedules.count(id), 0);
   const schedules: object[] = [];
   const page = (next: string | null): Outcome =>
-    largeJsonReply(services, scopeOfGrant(grant), { ok: true, schedules, total, next_after: next });
+    largeJsonReply(services, grant.scope, { ok: true, schedules, total, next_after: next });
   let last = "";
   for (const { id, name: topic } of topics) {
     if (inByteOrder(topic, mark.topic) < 0) continue;

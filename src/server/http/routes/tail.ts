@@ -11,7 +11,6 @@ import {
   outcomeOf,
   partitionsOf,
   readGate,
-  scopeOfGrant,
   sinceOf,
 } from "../../serving/mod.ts";
 import { formOf } from "../query/process-reply.ts";
@@ -128,7 +127,7 @@ async function tail(
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
   const start = await startOf(services, call, path, query);
   if (!start.ok) return retryLater(call.request, start);
-  const crowded = services.longPolls.refusalOf(scopeOfGrant(call.grant));
+  const crowded = services.longPolls.refusalOf(call.grant.scope);
   if (crowded !== undefined) return retryLater(call.request, fail(crowded));
   const headers = {
     ...EVENT_HEADERS,
@@ -137,7 +136,7 @@ async function tail(
   };
   if (call.request.method === "HEAD") return succeed(new Response(null, { headers }));
   const request = {
-    scope: scopeOfGrant(call.grant),
+    scope: call.grant.scope,
     name: path.topic,
     partition: path.partition,
     form,
@@ -146,7 +145,7 @@ async function tail(
   };
   const source = new TailSource(services, request, start.value);
   return succeed(
-    streamedReply(openStream(services, scopeOfGrant(call.grant), source, call.grant?.expiresMs), {
+    streamedReply(openStream(services, call.grant.scope, source, call.grant.expiresMs), {
       headers,
     }),
   );

@@ -14,7 +14,6 @@ import {
   newTopicDefaults,
   readGate,
   recordsGate,
-  scopeOfGrant,
   topicRefusal,
 } from "../../serving/mod.ts";
 import { groupsOf } from "../reply/group-page.ts";
@@ -148,9 +147,9 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       (name) =>
         name.startsWith(prefix) &&
         name.toLowerCase().includes(part) &&
-        call.grant?.may("read", name) === true,
+        call.grant.may("read", name),
     );
-    return listTopics(services, scopeOfGrant(call.grant), names, query.value);
+    return listTopics(services, call.grant.scope, names, query.value);
   }),
   guarded(services, GET, (call) => {
     const refusal = readGate(services);
@@ -164,7 +163,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       return fail(elsewhere);
     return largeTextReply(
       services,
-      scopeOfGrant(call.grant),
+      call.grant.scope,
       `${describe(services, topic.value)},"ok":true}`,
     );
   }),
@@ -179,7 +178,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       if (!topic.ok) return topic;
       return largeTextReply(
         services,
-        scopeOfGrant(call.grant),
+        call.grant.scope,
         `${describe(services, topic.value)},"ok":true}`,
       );
     }),

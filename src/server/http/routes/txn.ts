@@ -192,7 +192,7 @@ function wideHeaders({ produce = [] }: v.InferOutput<typeof TransactionBody>): R
 function transactionOf(
   body: v.InferOutput<typeof TransactionBody>,
   ack: Transaction["ack"],
-  grant: Grant | undefined,
+  grant: Grant,
   wideBytesMax: number,
 ): Result<Transaction, Refusal> {
   const { expect = [], produce = [], kv = [], idempotency_key: name } = body;
@@ -265,7 +265,7 @@ function transactionOf(
   }
   // Different clients may choose the same idempotency key without knowing of each other, so the key includes the scope of
   // the token.
-  const idempotencyKey = name === undefined ? undefined : encodeText(grant?.ownKey(name) ?? name);
+  const idempotencyKey = name === undefined ? undefined : encodeText(grant.ownKey(name));
   return succeed({
     idempotencyKey,
     expect: expectations,
@@ -305,7 +305,7 @@ function isRepeat(one: KeyPart, earlier: KeyPart | undefined): boolean {
 }
 
 /** Returns why a client may not run some part of a transaction; undefined when it may run all. */
-function refusalOf(grant: Grant | undefined, transaction: Transaction): Refusal | undefined {
+function refusalOf(grant: Grant, transaction: Transaction): Refusal | undefined {
   const { expect, produce, commit, kv, settle, schedules = [] } = transaction;
   const groups = expect.filter((one) => one.kind !== "key");
   const keys = expect.filter((one) => one.kind === "key");

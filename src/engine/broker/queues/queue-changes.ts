@@ -1,5 +1,6 @@
 // Logs changes to work queues on the leader, and tracks them until they are applied. A message that an unapplied log entry
-// changes must not be changed again before that entry is applied. The read positions of queues include unapplied entries.
+// changes must not be changed again before that entry is applied, except that a transaction may acknowledge it after an
+// extension of its lease. The read positions of queues include unapplied entries.
 
 import { putCommand } from "../../../base/model/command-codec.ts";
 import { FEATURE } from "../../../base/model/features.ts";
@@ -18,8 +19,8 @@ import { partsByName } from "../owned.ts";
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
   readonly #replica: Replica;
-  /** Work queue messages with an unapplied change. New messages are not listed: no request can change them before they are applied. */
-  readonly #messages: Pending<true>;
+  /** Work queue messages as their last unapplied change leaves them. New messages are not listed: no request can change them before they are applied. */
+  readonly #messages: Pending<HeldMessage | "settled">;
   /** Counts the messages that unapplied log entries add to work queues. */
   readonly #added: Pending<true>;
   /** Record keys of the messages that unapplied log entries add to work queues that are ordered by key. */
@@ -77,6 +78,16 @@ export class QueueChanges {
     return this.#messages.get(nameOf(queue, partition, offset)) !== undefined;
   }
 
+  /** A message of a work queue as unapplied log entries leave it; undefined if they settle it, or the queue does not hold it. */
+  latest(
+    queue: Queue,
+    { partition, offset }: Pick<HeldMessage, "partition" | "offset">,
+  ): HeldMessage | undefined {
+    const pending = this.#messages.get(nameOf(queue, partition, offset));
+    if (pending === undefined) return queue.messages.find(partition, offset);
+    return pending === "settled" ? undefined : pending;
+  }
+
   /** Whether the work queue has an earlier, unsettled message with the same record key. */
   isKeyHeld(queue: Queue, partition: number, keyHash: number): boolean {
     if (keyHash === 0) return false;
@@ -105,7 +116,8 @@ export class QueueChanges {
     const { batcher, openIndex } = this.#replica.writes;
     const { partition, offset, keyHash, attempts } = message;
     batcher.addCommand((writer) => putMessageHeld(writer, queue.id, message, how));
-    if (how !== HELD.first) this.#messages.set(nameOf(queue, partition, offset), true, openIndex);
+    if (how !== HELD.first)
+      this.#messages.set(nameOf(queue, partition, offset), message, openIndex);
     if (keyHash === 0) return;
     const key = nameOf(queue, partition, keyHash);
     if (how !== HELD.again) this.#keys.set(key, true, openIndex);
@@ -128,7 +140,7 @@ export class QueueChanges {
     const { batcher, openIndex } = this.#replica.writes;
     const { partition, offset } = message;
     batcher.addCommand((writer) => putMessageSettled(writer, queue.id, message, how));
-    this.#messages.set(nameOf(queue, partition, offset), true, openIndex);
+    this.#messages.set(nameOf(queue, partition, offset), "settled", openIndex);
     if (how === SETTLED.done) this.#doneMs.set(queue, this.#replica.clock.monotonicMs());
     if (how === SETTLED.dead) this.count(queue, partition, "deadCount", 1);
     if (how === SETTLED.lost) this.count(queue, partition, "lostCount", 1);

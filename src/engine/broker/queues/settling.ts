@@ -77,18 +77,26 @@ export class Settling {
     });
   }
 
-  /** Returns the work queue message that a lease is for; undefined when the lease is no longer valid. */
+  /**
+   * Returns the work queue message that a lease is for; undefined when the lease is no longer valid. Unapplied log entries
+   * count: a worker's transaction can arrive while its last extension is still being written.
+   */
   held(queue: Queue, id: LeaseId): HeldMessage | undefined {
-    const message = queue.messages.find(id.partition, id.offset);
+    const message = this.#changes.latest(queue, id);
     const isIts = message?.tag === id.tag && message.attempts === id.attempts;
     // Check the lease against the current time, not the timestamp of the log entry being built: the settlement may go into a later entry.
     const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
-    return isIts && isOn && !this.#changes.isBusy(queue, id) ? message : undefined;
+    return isIts && isOn ? message : undefined;
+  }
+
+  /** Like `held`, but undefined also while an unapplied log entry changes the message. */
+  #heldUnchanged(queue: Queue, id: LeaseId): HeldMessage | undefined {
+    return this.#changes.isBusy(queue, id) ? undefined : this.held(queue, id);
   }
 
   /** Adds the settlement of one work queue message to the log entry being built. Returns `later` if the message must be dead-lettered. */
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
-    const message = this.held(queue, id);
+    const message = this.#heldUnchanged(queue, id);
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
     const { batcher, writes } = this.#replica;
     const { kind } = settlement;
@@ -160,7 +168,7 @@ export class Settling {
       outcomes.map((outcome, i): SettlementOutcome | Promise<SettlementOutcome> => {
         const { settlement, id } = read[i] as Read;
         if (outcome !== "later") return outcome;
-        const message = this.held(queue, id);
+        const message = this.#heldUnchanged(queue, id);
         if (message === undefined) return "expired";
         const reason = "reason" in settlement ? settlement.reason : "";
         return this.#deadLetters.giveUp(queue, message, reason).then((given) => {

@@ -5,12 +5,20 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { Ayder } from "../../../src/client/client/mod.ts";
 import { makeAuthority } from "../../support/certificates/authority.ts";
-import { type Action, Driver, JAVASCRIPT, PYTHON } from "../../support/clients/drivers.ts";
+import {
+  type Action,
+  Driver,
+  JAVASCRIPT,
+  type Library,
+  PYTHON,
+} from "../../support/clients/drivers.ts";
 import { type Fault, FaultyProxy, type Seen } from "../../support/clients/faulty-proxy.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { spawnNode, startNode, waitUntil } from "../../support/process/node.ts";
 
+const LIBRARIES = [JAVASCRIPT, ...PYTHON];
 const stack = new AsyncDisposableStack();
+const drivers = new Map<Library, Driver>();
 let nodeUrl: string;
 let untrustedUrl: string;
 /** Prepares and inspects the node, past the proxy. */
@@ -26,6 +34,12 @@ beforeAll(async () => {
   nodeUrl = stack.use(await startNode({ dataDir: join(path, "node") })).url;
   untrustedUrl = `${(await untrusted.line("started")).url}`;
   direct = new Ayder({ nodes: [nodeUrl], timeoutMs: 120_000, silenceMs: 60_000 });
+  for (const library of LIBRARIES.filter(({ isAvailable }) => isAvailable)) {
+    const driver = stack.use(new Driver(library));
+    drivers.set(library, driver);
+    // No scenario's time includes the start of the process.
+    await driver.client([nodeUrl]).call({ op: "add", name: "starts", value: 1 });
+  }
 }, 300_000);
 afterAll(() => stack.disposeAsync());
 
@@ -155,7 +169,8 @@ scenario("a call leaves a black hole for the next node", async ({ name, proxy, d
   expect([proxy.requests[0]?.door, proxy.requests.at(-1)?.door]).toEqual([0, 1]);
 });
 
-const DEADLINE_MS = 3000;
+/** A write that is still unsent at its deadline leaves no doubt, so this is longer than a busy machine stalls. */
+const DEADLINE_MS = 10_000;
 const ENDLESS: Readonly<Record<string, Fault | undefined>> = {
   "all nodes are black holes": undefined,
   "a healthy node never answers": { kind: "swallow" },
@@ -176,8 +191,8 @@ for (const [what, fault] of Object.entries(ENDLESS))
       client.failure({ op: "add", name, value: 1 }),
     ]);
 
-    // A client begins no attempt just before its deadline, and a busy machine reports late.
-    expect(performance.now() - startMs).toBeWithin(DEADLINE_MS - 500, DEADLINE_MS + 20_000);
+    // A client begins no attempt just before its deadline, and a busy machine reports late. The default deadline is 30 s.
+    expect(performance.now() - startMs).toBeWithin(DEADLINE_MS - 500, DEADLINE_MS + 15_000);
     const doubt = { code: "unreachable", isOutcomeUnknown: true };
     expect(failures).toMatchObject([doubt, doubt]);
   });
@@ -188,10 +203,10 @@ const NO_LEADER: Fault = {
   body: '{"ok":false,"error":"not_leader","message":"No leader"}',
 };
 
-timed("a write that no node has accepted ends as not written", async (day) => {
+scenario("a write that no node has accepted ends as not written", async (day) => {
   const { name, proxy, driver } = day;
   proxy.rule = () => NO_LEADER;
-  const client = driver.client(proxy.urls, { timeoutMs: DEADLINE_MS });
+  const client = driver.client(proxy.urls, { timeoutMs: 3000 });
 
   const failure = await client.failure({ op: "add", name, value: 1 });
 
@@ -209,7 +224,11 @@ scenario("a write goes to the next node if one knows no leader", async (day) => 
   expect(proxy.requests.map(({ door }) => door)).toEqual([0, 1]);
 });
 
-const LEASE_MS = 6000;
+/**
+ * A worker renews after a third of its lease, so a stall for the other two thirds takes the job from a correct client too.
+ * This length leaves 16 s, and is no default of a client or a node.
+ */
+const LEASE_MS = 24_000;
 
 for (const op of ["work", "consume"] as const)
   timed(`${op} keeps what a handler has while that blocks for longer than a lease`, async (day) => {
@@ -220,16 +239,23 @@ for (const op of ["work", "consume"] as const)
     await fill(name, [7]);
     const service = client.start({ op, name, leaseMs: LEASE_MS, permits: 0 });
     await service.has(1);
-    const overMs = performance.now() + LEASE_MS;
+    const beganMs = performance.now();
+    const overMs = beganMs + LEASE_MS;
 
     await waitUntil("the first lease is over", () =>
       proxy.requests.some((request) => isRenewal(request) && request.atMs > overMs),
     );
+    // The handler ends just after a renewal, so its transaction may arrive while the node still writes that.
     await client.call({ op: "allow", name, permits: 10 });
     await summed(name, 7);
     await client.call({ op: "stop", name });
 
     expect([service.items, proxy.faults]).toEqual([[7], 1]);
+    // The pace follows from the lease, and is no constant. A stall lengthens one pause, so only the shortest counts.
+    const times = proxy.requests.filter(isRenewal).map(({ atMs }) => atMs);
+    const pauses = times.map((atMs, at) => atMs - (times[at - 1] ?? beganMs));
+    // The second request repeats the first at once.
+    expect(Math.min(...pauses.toSpliced(1, 1))).toBeLessThan(0.4 * LEASE_MS);
   });
 
 const actionsOf = (name: string): Action[] => [
@@ -429,31 +455,31 @@ scenario("a worker whose topic is deleted stops, and says why", async ({ name, c
   expect((await worker.ended).error).toMatchObject({ status: 404, isRetriable: false });
 });
 
-async function goodDay({ name, proxy, client }: Day): Promise<void> {
-  expect(await client.call({ op: "add", name, value: 1 })).toBe(1);
-  expect(proxy.requests.length).toBe(1);
+function playAll(library: Library, plays: readonly [string, Play][]): void {
+  describe.if(library.isAvailable)(library.title, () => {
+    for (const [title, play] of plays)
+      test.concurrent(title, async () => {
+        const day = await begin(drivers.get(library)!);
+        using _ = day.proxy;
+        await play(day);
+      }, 120_000);
+  });
 }
 
-for (const library of [JAVASCRIPT, ...PYTHON])
-  describe.if(library.isAvailable)(library.title, () => {
-    let driver: Driver;
-    beforeAll(async () => {
-      driver = new Driver(library);
-      // No scenario's time includes the start of the process.
-      await driver.client([nodeUrl]).call({ op: "add", name: "starts", value: 1 });
-    }, 300_000);
-    afterAll(() => driver[Symbol.asyncDispose]());
+// The timed scenarios mostly wait, so those of all libraries share that time.
+for (const library of LIBRARIES) playAll(library, timedScenarios);
+// A test that is not concurrent runs alone, and so keeps the load of later scenarios away from earlier ones.
+for (const library of LIBRARIES) {
+  test.if(library.isAvailable)(
+    `${library.title} writes on a good day with one request`,
+    async () => {
+      const { name, proxy, client } = await begin(drivers.get(library)!);
+      using _ = proxy;
 
-    const run = (play: Play) => async () => {
-      const day = await begin(driver);
-      using _ = day.proxy;
-      await play(day);
-    };
-    const timeout = 120_000;
-    // A machine that stalls for a whole lease defeats any client, while a wrong client fails each time.
-    for (const [title, play] of timedScenarios)
-      test.concurrent(title, run(play), { timeout, retry: 2 });
-    // This runs alone, and so keeps the load of the other scenarios away from the timed ones.
-    test("a write on a good day takes one request", run(goodDay), timeout);
-    for (const [title, play] of scenarios) test.concurrent(title, run(play), timeout);
-  });
+      expect(await client.call({ op: "add", name, value: 1 })).toBe(1);
+      expect(proxy.requests.length).toBe(1);
+    },
+    120_000,
+  );
+  playAll(library, scenarios);
+}

@@ -99,6 +99,12 @@ test(`clients behind a load balancer write through ${KILLS} kills of leaders, an
     ? Bun.spawn(["python3", "-c", PYTHON, url, TOPIC], { stdin: "pipe", stdout: "pipe" })
     : undefined;
   const printed = python?.stdout.text();
+  // A writer sends its second record only after the first was acknowledged.
+  for (const partition of python === undefined ? [0] : [0, 1])
+    await cluster.until(`partition ${partition} has two records`, async () => {
+      const records = await readAll((await cluster.leader()).url, TOPIC, partition);
+      return records.length >= 2 || undefined;
+    });
   for (let kill = 0; kill < KILLS; kill++) {
     await Bun.sleep(700);
     const leader = await cluster.leader();

@@ -14,6 +14,7 @@ import {
   spawnNode,
   startNode,
   within,
+  waitUntil,
 } from "../../support/process/node.ts";
 import { call, createTopic } from "../../support/process/node-client.ts";
 
@@ -86,6 +87,9 @@ test("SIGTERM ends long polls and tails immediately, and idle connections do not
   await createTopic(node.url, TOPIC, PARTITIONS);
   const poll = call(node.url, `/broker/consume/${TOPIC}/g/0?wait_ms=60000`);
   const tail = await call(node.url, `/broker/tail/${TOPIC}/0`);
+  await waitUntil("the poll waits", async () =>
+    /^ayder_http_long_polls\S* 1$/m.test(await (await call(node.url, "/metrics")).text()),
+  );
 
   const asked = performance.now();
   const exit = await node.kill("SIGTERM");

@@ -6,7 +6,7 @@ import { Prng } from "../../../src/base/lib/prng.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { type ClusterNode, startCluster } from "../../support/process/cluster.ts";
 import { producePath, send, write } from "../../support/process/cluster-client.ts";
-import { SMALL_SEGMENTS, startNode } from "../../support/process/node.ts";
+import { SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import { call, produce, produceBatch } from "../../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
@@ -72,7 +72,9 @@ test(`${ROUNDS} kills during writes assign no offset twice, and committed offset
         if (!isOver) throw error;
       }),
     );
+    const wanted = answered + 1000;
     await Bun.sleep(100 + random.below(500));
+    await waitUntil("the round has written records", () => answered > wanted);
     for (let partition = 0; partition < PARTITIONS; partition++) {
       const page = (await (
         await call(url, `/broker/consume/${TOPIC}/r/${partition}?offset=0&limit=1000`)

@@ -119,7 +119,12 @@ test(
     await createTopic(node.url, TOPIC, 1);
     const busy = new Busy(node.url, 60_000);
     for (let round = 0; round < ROUNDS; round++) {
+      const { size } = busy.stored;
       await Bun.sleep(700);
+      await waitUntil(
+        "records are stored and committed",
+        () => busy.stored.size > size && busy.committed >= 0,
+      );
       const before = new Map(busy.stored);
       const { committed } = busy;
       const put = await call(node.url, "/kv/app/round", { method: "POST", body: `${round}` });
@@ -404,6 +409,7 @@ test(
     const leader = await cluster.leader();
     const busy = new Busy(leader.url, 20_000);
     await Bun.sleep(1500);
+    await waitUntil("records are stored", () => busy.stored.size > 0);
     const before = new Map(busy.stored);
     // A follower may lag. Wait until it has applied the acknowledged writes, so that its backup must contain them.
     const index = (await leader.stateHash())?.index ?? 0;

@@ -396,8 +396,12 @@ export function keyTests(client: () => ContractClient): void {
       for (const key of ["a1", "b", "a2"]) await put(key);
 
       const response = await watch();
-      const reading = readUntil(response, (seen) => seen.includes('"a3"'));
-      await Bun.sleep(50);
+      let isReady = false;
+      const reading = readUntil(response, (seen) => {
+        isReady = seen.includes("event: ready");
+        return seen.includes('"a3"');
+      });
+      await waitUntil("the watch has sent the existing keys", () => isReady);
       await put("b2");
       await put("a3");
       const text = await reading;

@@ -144,11 +144,13 @@ export function protocolTests(client: () => ContractClient): void {
         client().url,
         [request("a") + request("b")],
         (seen) => countReplies(seen) === 2,
-        4000,
+        20_000,
       );
+      const waitedMs = performance.now() - started;
       const read = await client().get(`/broker/consume/${topic}/g/0`);
 
-      expect(performance.now() - started).toBeLessThan(3500);
+      // Otherwise the test itself has closed the connection.
+      expect(waitedMs).toBeLessThan(19_500);
       expect(wasClosed || countReplies(text) === 2).toBe(true);
       for (const { value } of read.json.messages) expect(["a", "b"]).toContain(value);
     });

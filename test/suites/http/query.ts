@@ -3,6 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import avsc from "avsc";
 import protobuf from "protobufjs";
+import { waitUntil } from "../../support/process/node.ts";
 import { type ContractClient, freshName, type Reply } from "./client.ts";
 
 const lines = (reply: Reply) =>
@@ -404,12 +405,14 @@ export function queryTests(client: () => ContractClient): void {
       }
 
       expect(refused).toMatchObject({ limit: "time_ms", max: 1 });
-      const ask = () => client().post("/broker/query?timeout_ms=120000", request);
-      let after = await ask();
-      for (let i = 0; i < 50 && after.status === 503; i++) {
-        await Bun.sleep(20);
-        after = await ask();
-      }
+      const after = await waitUntil(
+        "the node takes a query again",
+        async () => {
+          const reply = await client().post("/broker/query?timeout_ms=120000", request);
+          return reply.status === 503 ? undefined : reply;
+        },
+        20_000,
+      );
       expect(after.json).toMatchObject({ ok: true, stats: { groups: 100_000 } });
     });
 

@@ -1,6 +1,6 @@
 // Web pages as clients: the origins that can read replies, and the permissions of short-lived tokens.
 
-import { expect, test } from "bun:test";
+import { expect, setSystemTime, test } from "bun:test";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { readUntil } from "../../../suites/http/stream.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
@@ -65,10 +65,13 @@ test("a short-lived token has the requested permissions, on every node with the 
 test("a short-lived token expires after its time, or when the token that created it is removed", async () => {
   await using node = await start();
   const read = (token: string) => node.client.get("/broker/topics", { token });
+  using _ = { [Symbol.dispose]: () => void setSystemTime() };
+  // The clock stands still, so that the token cannot expire before its first use.
+  setSystemTime(Date.now());
   const short = await node.tokenOf({ ttl_s: 1 });
   const long = await node.tokenOf({});
   expect([(await read(short)).status, (await read(long)).status]).toEqual([200, 200]);
-  await Bun.sleep(1100);
+  setSystemTime(Date.now() + 1100);
   await node.client.refused(read(short), "unauthorized");
   node.server.serving.useTokens([
     { secret: "another", access: "full", scope: undefined, rate: undefined },

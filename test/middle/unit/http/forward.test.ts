@@ -198,9 +198,9 @@ test("writes are stored while hundreds of workers wait for messages", async () =
       .end(body),
   );
   while (nodes.leader.http.probe.longPolls < workers.length) await Bun.sleep(10);
-  const startedMs = performance.now();
   expect((await client.post("/broker/topics/jobs/produce", "x")).status).toBe(200);
-  expect(performance.now() - startedMs).toBeLessThan(5000);
+  // The write has waited for no poll to end. One worker gets its record.
+  expect(nodes.leader.http.probe.longPolls).toBeGreaterThanOrEqual(workers.length - 1);
   for (const worker of workers) worker.destroy();
   while (nodes.leader.http.probe.longPolls > 0) await Bun.sleep(10);
 }, 300_000);

@@ -3,12 +3,14 @@
 
 import { afterAll, expect, test } from "bun:test";
 import { readTlsMaterial } from "../../../../src/adapters/peers/tls.ts";
+import { limits } from "../../../../src/base/config/mod.ts";
 import { createLogger, silentLogger } from "../../../../src/base/lib/logger.ts";
 import { fail, succeed } from "../../../../src/base/lib/result.ts";
 import { type ErrorCode, refuse } from "../../../../src/base/model/errors.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
 import { sendRaw } from "../../../suites/http/raw.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
+import { waitUntil } from "../../../support/process/node.ts";
 import { follow, startHttpNode } from "../../../support/sim/http-node.ts";
 
 const authority = await makeAuthority(["node1"]);
@@ -51,17 +53,21 @@ test("the memory for request bodies is limited, and a request beyond the limit i
     `POST /broker/topics/${topic}/produce?partition=0 HTTP/1.1\r\n${AUTH}Content-Length: ${bytes}\r\n\r\n`;
 
   // Reserve more than half of the memory for request bodies, with a request whose body never arrives.
-  const slow = sendRaw(server.url, [`${head(700_000)}x`], undefined, 400);
-  await Bun.sleep(50);
+  const { hostname, port } = new URL(server.url);
+  const slow = await Bun.connect({
+    hostname,
+    port: Number(port),
+    socket: { data: () => undefined },
+  });
+  slow.write(`${head(700_000)}x`);
+  await waitUntil("the memory is reserved", () => server.http.probe.inflightBytes >= 700_000);
   const { text } = await sendRaw(server.url, [head(500_000)], (seen) => seen.includes("}"));
-  await slow;
-  await Bun.sleep(50);
+  slow.end();
+  await waitUntil("the memory is free again", () => server.http.probe.inflightBytes === 0);
 
   expect(text).toStartWith("HTTP/1.1 503");
   expect(text).toContain('"error":"overloaded"');
   expect(text.toLowerCase()).toContain("retry-after: 1");
-  // The slow client has disconnected, so the memory reserved for its request body is free again.
-  expect(server.http.probe.inflightBytes).toBe(0);
   expect(server.http.probe.waitingWrites).toBe(0);
 });
 
@@ -310,14 +316,15 @@ test("a stopping node ends tails and long polls, and completes writes", async ()
   const tail = await fetch(`${server.url}/broker/tail/${topic}/0`, { headers });
   const ended = tail.text();
   const poll = client.get(`/broker/consume/${topic}/g/0?wait_ms=30000`);
-  await Bun.sleep(50);
+  await waitUntil("the poll waits", () => server.http.probe.longPolls === 1);
   const started = performance.now();
 
   await server.stop();
 
   expect(await ended).toContain("event: end");
   expect((await poll).json.count).toBe(0);
-  expect(performance.now() - started).toBeLessThan(3000);
+  // A stop that waited for the readers would take the whole grace period.
+  expect(performance.now() - started).toBeLessThan(limits.STOP_GRACE_MS - 1000);
   await expect(fetch(`${server.url}/health`)).rejects.toThrow();
 });
 
@@ -335,15 +342,16 @@ test("the resources of a disconnected reader are freed", async () => {
     headers,
     signal: abort.signal,
   });
-  await Bun.sleep(50);
-  const before = [server.http.probe.tailReaders, server.http.probe.longPolls];
+  const readers = () => [server.http.probe.tailReaders, server.http.probe.longPolls];
+  await waitUntil("both readers wait", () => !readers().includes(0));
+  const before = readers();
 
   abort.abort();
   await Promise.allSettled([tail.text(), poll]);
-  await Bun.sleep(100);
 
   expect(before).toEqual([1, 1]);
-  expect([server.http.probe.tailReaders, server.http.probe.longPolls]).toEqual([0, 0]);
+  // The limit is below the poll's own time and the tail's keep-alive, which would free them too.
+  await waitUntil("both readers are freed", () => readers().every((count) => count === 0), 10_000);
 });
 
 test("an address that is in use stops the node with its own error", async () => {

@@ -240,7 +240,7 @@ test("a token that a reload removes is refused on the HTTP threads too", async (
   expect(await put("dev")).toBe(200);
 
   node.serving.useTokens([{ secret: "next", access: "full", scope: undefined, rate: undefined }]);
-  for (let i = 0; i < 100 && (await put("next")) !== 200; i++) await Bun.sleep(20);
+  await waitUntil("the new token is accepted", async () => (await put("next")) === 200);
 
   expect(await put("next")).toBe(200);
   expect(await put("dev")).toBe(401);

@@ -28,14 +28,14 @@ test("after the time limit the outcome is unknown, and a late result is ignored"
   const write = Promise.withResolvers<Result<number, Refusal>>();
   const started = performance.now();
 
-  const outcome = await deadlines.bound(write.promise);
+  // Timers keep their order on a busy machine, too.
+  const outcome = await Promise.race([deadlines.bound(write.promise), Bun.sleep(1000)]);
   const elapsedMs = performance.now() - started;
   write.reject(new Error("late"));
   await Bun.sleep(0);
 
   expect(outcome).toMatchObject(UNKNOWN);
   expect(elapsedMs).toBeGreaterThan(55);
-  expect(elapsedMs).toBeLessThan(1000);
   expect(deadlines.size).toBe(0);
 });
 

@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { Alarms } from "../../../../src/server/serving/alarms.ts";
+import { waitUntil } from "../../../support/process/node.ts";
 
 test("an alarm is called once, not early, and at most one tick late", async () => {
   const alarms = new Alarms();
@@ -26,7 +27,7 @@ test("a cancelled alarm is not called", async () => {
   alarms.after(60, () => {
     rings += 10;
   });
-  await Bun.sleep(250);
+  await waitUntil("an alarm is called", () => rings > 0);
 
   expect(rings).toBe(10);
 });
@@ -39,7 +40,8 @@ test("a function for every tick is called until it returns false", async () => {
     sweeps += 1;
     return sweeps < 2;
   });
-  await Bun.sleep(300);
+  await waitUntil("the function has returned false", () => sweeps >= 2);
+  await new Promise<void>((resolve) => alarms.after(150, resolve));
 
   expect(sweeps).toBe(2);
 });

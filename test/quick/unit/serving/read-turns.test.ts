@@ -68,6 +68,9 @@ test("an error of one reader does not affect the next one", async () => {
 test("while writes are in progress, readers pause between their pieces, but continue", async () => {
   const turns = new ReadTurns(() => true);
   const startMs = performance.now();
+  // Unlike the clock, this counts a stall of the machine as one tick.
+  let ticks = 0;
+  using _ = setInterval(() => ticks++, 10);
   for (let i = 0; i < 5; i++) {
     await turns.run(work);
     await turns.run(work);
@@ -76,7 +79,7 @@ test("while writes are in progress, readers pause between their pieces, but cont
 
   const restsMin = 4;
   expect(performance.now() - startMs).toBeGreaterThan(15 + restsMin * (limits.READ_REST_MS - 1));
-  expect(performance.now() - startMs).toBeLessThan(2000);
+  expect(ticks).toBeLessThan(200);
 });
 
 test("only a few reads from the disk run at the same time", async () => {

@@ -1,9 +1,10 @@
 // A re-sync with files ends on its bad days too: a damaged file at the leader, a broken transfer, a very long list of files.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { filesOf } from "../../../../src/engine/log/mod.ts";
+import { FileSender } from "../../../../src/engine/replica/healing/file-transfer.ts";
 import {
   type ControlMessage,
   decodePeer,
@@ -324,4 +325,135 @@ test("a follower gets as entries what was written during its copy, however much 
 
   expect(said(wiped, "files_installed")).toHaveLength(1);
   expectWhole();
+});
+
+/** A cluster with a stopped follower that lacks so much that it is offered files. */
+function withLate(meanwhile: (cluster: SimCluster) => void = () => undefined) {
+  const cluster = SimCluster.ready({ catchUpBytes: 1, limits: LIMITS });
+  const topic = cluster.topic("t");
+  cluster.settle();
+  const [late] = cluster.followers();
+  late.kill();
+  meanwhile(cluster);
+  for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+  cluster.settle();
+  return { cluster, leader: cluster.leader(), late, topic };
+}
+
+test("a follower declines files that end before the entries which it has acknowledged meanwhile", () => {
+  const { cluster, leader, late } = withLate();
+  late.start();
+  const delay = spyOn(late.replica.healing, "newerFiles").mockReturnValue(undefined);
+  cluster.until(() => late.hasSaid("received_files"));
+  // The leader gives the transfer up, and sends entries.
+  leader.replica.healing.handle(late.id, { kind: "filesEnded", index: 0, isInstalled: false });
+  cluster.settle();
+  delay.mockRestore();
+  cluster.pass(200);
+
+  expect(late.hasSaid("files_declined")).toBe(true);
+  expect(late.hasSaid("files_installed")).toBe(false);
+});
+
+test("a follower uses a membership that it gets only in files", () => {
+  const { cluster, late } = withLate((cluster) => {
+    const added = { nodeId: "n4", address: "n4:7000", httpUrl: "http://n4" };
+    cluster.good(cluster.leader().broker.addNode(added));
+  });
+  late.start();
+  cluster.until(() => late.hasSaid("files_installed") && late.hasReplica);
+
+  expect(late.replica.membership.learners).toEqual(["n4"]);
+});
+
+/** A leader that has offered files to a follower, which does not ask for them. */
+function withUnanswered() {
+  const { cluster, leader, late, topic } = withLate();
+  const { log, raft } = leader.replica;
+  let isDeaf = true;
+  rewrite(leader, (message) =>
+    message.kind === "wantFiles" && isDeaf ? { ...message, index: 0 } : message,
+  );
+  late.start();
+  cluster.until(() => leader.hasSaid("offering_files"));
+  const progress = raft.progress.get(late.id);
+  if (progress === undefined) throw new Error("The leader replicates to the follower");
+  const index = progress.pendingSnapshot;
+  const reclaim = (): void => {
+    for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+    cluster.good(leader.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 59 }));
+    leader.broker.compact();
+    cluster.pass(4000);
+  };
+  const answer = (): void => {
+    isDeaf = false;
+    cluster.until(() => late.hasSaid("files_installed"), 20_000);
+  };
+  return { log, progress, index, reclaim, answer };
+}
+
+test("the entries after offered files are held, even if a late rejection lowers the follower's next index", () => {
+  const { log, progress, index } = withUnanswered();
+  progress.nextIndex = 1;
+
+  const holds = [...log.holds.all()].filter(({ holder }) => holder === "transfer");
+  expect(holds).toMatchObject([{ index: index + 1 }]);
+});
+
+test("an unanswered offer whose index is compacted is replaced by a new one", () => {
+  const { log, index, reclaim, answer } = withUnanswered();
+  // No entries are held on a short disk.
+  Object.defineProperty(log.space, "isShort", { value: true });
+  reclaim();
+
+  expect(log.firstIndex).toBeGreaterThan(index + 1);
+  answer();
+});
+
+/** A sender of a leader's files, whose clock and commit index the test sets. */
+function withSender() {
+  const { leader } = withLate();
+  const { log, tuning } = leader.replica.consensus;
+  const index = log.offer()?.index ?? 0;
+  const given = { nowMs: 0, committedIndex: index };
+  const sender = new FileSender({
+    tuning,
+    log,
+    // Nothing is read for an offer to a follower of level 0.
+    disk: undefined as never,
+    sharedLevel: () => 0,
+    logger: leader.logger,
+    nowMs: () => given.nowMs,
+    committedIndex: () => given.committedIndex,
+    sendControl: () => undefined,
+    sendList: () => undefined,
+    sendPiece: () => true,
+  });
+  const offer = (entryBytes = Number.POSITIVE_INFINITY) => sender.offer("late", 1, entryBytes);
+  return { sender, tuning, index, given, offer };
+}
+
+test("files are offered only when their last entry is committed", () => {
+  const { index, given, offer } = withSender();
+  given.committedIndex = index - 1;
+  expect(offer()).toBeUndefined();
+  given.committedIndex = index;
+  expect(offer()?.index).toBe(index);
+});
+
+test("a repeated offer up to the same index keeps its list of files", () => {
+  const { offer } = withSender();
+  const first = offer();
+
+  expect(first).toBeDefined();
+  expect(offer()).toBe(first);
+});
+
+test("after a failed transfer, files are soon offered again only if the follower's entries are gone", () => {
+  const { sender, tuning, index, given, offer } = withSender();
+  sender.end("late", true);
+  given.nowMs = tuning.offerAgainMs;
+
+  expect(offer(2 ** 30)).toBeUndefined();
+  expect(offer()?.index).toBe(index);
 });

@@ -107,3 +107,21 @@ describe("a stuck key with more jobs than the queues can hold", () => {
     expect(jobs.status()).toMatchObject({ ready: 0, delayed: 0, lost: COUNT - 1 });
   });
 });
+
+test("a lease that ends while an entry is open settles nothing, because the change may go into a later entry", () => {
+  const jobs = new Jobs();
+  jobs.put("a");
+  const [leased] = jobs.lease();
+  jobs.node.send(jobs.topicId, "opens an entry");
+  jobs.node.clock.pass(1001);
+
+  expect(jobs.settle("ack", leased?.lease)).toBe("expired");
+});
+
+test("a request gets no more leases than fit into a segment", () => {
+  const jobs = new Jobs({}, 1, undefined, { limits: { segmentBytes: 1 << 15 } });
+  const ranges = Int32Array.from({ length: 2000 }, (_, i) => (i + 1) >> 1);
+  jobs.node.produce(jobs.topicId, new Uint8Array(1000), { count: 1000, ranges });
+
+  expect(jobs.lease(1000).length).toBeWithin(1, 1000);
+});

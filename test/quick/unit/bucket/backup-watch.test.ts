@@ -142,3 +142,11 @@ test("an idle cluster makes no request between two sweeps", () => {
   cluster.pass(10_000);
   expect(site.store.counts).toEqual(counts);
 });
+
+test("the first leader of a new cluster claims its folder at once", () => {
+  const world = new BucketCluster();
+  world.cluster.pass(2000);
+
+  // Without the claim, a successor could take this leader's objects for those of a copy.
+  expect(world.keys("claim")).not.toEqual([]);
+});

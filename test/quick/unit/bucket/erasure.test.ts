@@ -1,6 +1,6 @@
 // Deleted records and keys leave a simulated bucket within the manual's bound, and live ones stay readable.
 
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { encodeDone, packsOf } from "../../../../src/engine/bucket/backup/catalog.ts";
 import { parsePackKey } from "../../../../src/engine/bucket/layout.ts";
 import {
@@ -240,4 +240,38 @@ describe("a pack that is partly alive", () => {
     runFor(node, BOUND_MS);
     expect(packKeys(store).filter((one) => one.startsWith(key))).toEqual([key]);
   });
+});
+
+test("an idle node purges no more after a purge that has outlasted the wait of its checkpoint", () => {
+  const node = SimNode.ready(simDisk());
+  const { purge } = node.replica.log;
+  let begunMs = 0;
+  using begin = spyOn(purge, "begin").mockImplementation(() => {
+    begunMs = node.clock.monotonic;
+  });
+  Object.defineProperty(purge, "isDone", { get: () => node.clock.monotonic > begunMs + 3000 });
+  startBucket(node, { keepMs: KEEP_MS }, { purgeWaitMsMin: 0 });
+  node.produce(node.topic("t"), "live");
+  runFor(node, BOUND_MS);
+  expect(begin).toHaveBeenCalled();
+  begin.mockClear();
+  runFor(node, KEEP_MS);
+
+  expect(begin).not.toHaveBeenCalled();
+});
+
+test("a round uploads no pack of a topic that was deleted after its records were gathered", () => {
+  const node = SimNode.ready(simDisk(), SMALL);
+  const topics = ["a", "b"].map((name) => node.topic(name));
+  for (let i = 0; i < 40; i++)
+    for (const topic of topics) node.produce(topic, new Uint8Array(2000));
+  node.rest();
+  const { store, status } = startTiering(node, {}, { packsAtOnce: 1 });
+  // The first upload has begun, and the second waits for it.
+  node.until(() => status.roundBytes > 0);
+  const deletions = ["b", "a"].map((name) => node.broker.deleteTopic(node.broker.topic(name)!));
+  for (const deletion of deletions) node.good(deletion);
+  runFor(node, 2000);
+
+  expect(packKeys(store)).toHaveLength(1);
 });

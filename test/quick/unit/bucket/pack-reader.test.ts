@@ -19,6 +19,7 @@ import { BUCKET_TUNING } from "../../../../src/engine/bucket/tuning.ts";
 import { encodeKept } from "../../../../src/engine/log/format/archive.ts";
 import { partitionKey } from "../../../../src/engine/log/mod.ts";
 import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SIM_ZSTD, SimBucket } from "../../../support/sim/bucket.ts";
 
 const [CLUSTER, WRITER, TOPIC] = ["c".repeat(32), "0123456789abcdef", 7];
@@ -128,7 +129,7 @@ test("a single read fetches one block, and a search by time finds every record",
 });
 
 test("whichever packs are missing, only their records fail, with the first key and the next readable offset", async () => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (let seed = 1; seed <= runs(30); seed++) {
     const prng = new Prng(seed);
     const { store, refusalAt } = setUp();
     const isGone = STORED.map(() => prng.chance(seed / 30));
@@ -200,4 +201,18 @@ test("waits for the bucket take no turn from reads of the disk", async () => {
   for (let i = 0; i < 100; i++)
     void turns.run(() => coldWait(new Promise(() => undefined)).then(() => i));
   expect(await turns.run(() => Promise.resolve("from the disk"))).toBe("from the disk");
+});
+
+test("a search by time finds its record after a pack that arrives damaged at first, and intact later", async () => {
+  for (const damagedGets of [1, 2, 3]) {
+    let left = damagedGets;
+    const { store, reader } = setUp(undefined, async (key, ...rest) => {
+      const got = await store.direct.get(key, ...rest);
+      if (key !== keyOf(PACKS / 2) || left-- <= 0) return got;
+      return got.map((byte) => byte ^ 1);
+    });
+    const offset = (PACKS / 2 + 1) * PER_PACK;
+
+    expect(await reader.offsetSince(TOPIC, 0, 0, 10 * offset)).toBe(offset);
+  }
 });

@@ -3,6 +3,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { IndexFile } from "../../../../src/engine/log/format/offset-index.ts";
+import { bytesBetween } from "../../../../src/engine/log/read/stored-bytes.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const KIB = 1024;
@@ -158,4 +159,93 @@ test("a rewrite whose new index comes back damaged is reported, and repeated", (
 
   expect(node.replica.log.counts.archives).toBeGreaterThan(0);
   expect(node.texts(kept)).toEqual(["kept"]);
+});
+
+test("the scrub finds a damaged base, and stops the node", () => {
+  const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, scrubPassMs: 1000 } });
+  waste(node, node.topic("flow"), 3);
+  const name = node.disk.files.list().find((one) => one.endsWith(".base")) ?? "";
+  node.disk.corruptSyncedSector(name, 0);
+
+  expect(() => pass(node, 100)).toThrow(name);
+});
+
+describe("work that waits for the disk", () => {
+  /** A node with 40 records of `flow` in several segments, and a small record of `kept` after each. */
+  function filled() {
+    const limits = { ...LIMITS, mergeBytesMin: 1, reclaimBytesPerSecond: 0 };
+    const node = SimNode.ready(simDisk(), { limits });
+    const [flow, kept] = [node.topic("flow"), node.topic("kept")];
+    for (let i = 0; i < 40; i += 1) {
+      node.produce(flow, new Uint8Array(8000));
+      node.produce(kept, `${i}`);
+    }
+    node.rest();
+    const reclaim = (): void => {
+      node.good(node.broker.deleteBefore({ topic: "flow", partition: 0, beforeOffset: 27 }));
+      node.broker.compact();
+      pass(node, 20);
+      expect(node.replica.log.counts.archives).toBeGreaterThan(0);
+    };
+    return { node, flow, kept, reclaim };
+  }
+
+  /** Delays the result of the first disk read of `start` until `meanwhile` has returned. */
+  function around<T>(node: SimNode, start: () => T | Promise<T>, meanwhile: () => void): T {
+    const gate = Promise.withResolvers<void>();
+    const read = node.disk.read.bind(node.disk);
+    using spy = spyOn(node.disk, "read").mockImplementation(read);
+    spy.mockImplementationOnce((...args) => read(...args).finally(() => gate.promise));
+    const result = start();
+    node.until(() => spy.mock.calls.length > 0);
+    meanwhile();
+    gate.resolve();
+    return node.wait(result);
+  }
+
+  const range = { partition: 0, offset: 0, maxRecords: 100, maxBytes: 1 << 20 };
+
+  test("a read ends before records that are reclaimed meanwhile, and reports the new start offset", () => {
+    const { node, flow, reclaim } = filled();
+    const { slices, startOffset } = around(
+      node,
+      () => node.broker.read({ ...range, topicId: flow }),
+      reclaim,
+    );
+
+    expect(slices.map(({ baseOffset }) => baseOffset)).toEqual(slices.map((_, i) => i));
+    expect(startOffset).toBe(27);
+  });
+
+  test("the next read does not continue in a segment that is reclaimed meanwhile", () => {
+    const { node, kept, reclaim } = filled();
+    around(node, () => node.broker.read({ ...range, topicId: kept, maxRecords: 1 }), reclaim);
+
+    expect(node.values(kept, 0, 1)).toHaveLength(39);
+  });
+
+  test("a count of bytes has no result if its records are reclaimed meanwhile", () => {
+    const { node, flow, reclaim } = filled();
+
+    expect(
+      around(node, () => bytesBetween(node.replica.log, flow, 0, 1, 20), reclaim),
+    ).toBeUndefined();
+  });
+});
+
+test("a read can begin in the last batch of one that has ended in the next segment", () => {
+  const node = SimNode.ready(simDisk(), { limits: LIMITS });
+  const topicId = node.topic("t");
+  for (let i = 0; i < 20; i += 1) node.produce(topicId, new Uint8Array(8000));
+  node.rest();
+  const offsetsFrom = (offset: number): number[] =>
+    node
+      .wait(node.broker.read({ topicId, partition: 0, offset, maxRecords: 20, maxBytes: 1 << 20 }))
+      .slices.map(({ baseOffset }) => baseOffset);
+  // Damage ends the read before its first record of the second segment.
+  const sequence = node.replica.log.segments.all()[1]?.sequence ?? 0;
+  node.disk.corruptSyncedSector(fileName(sequence, "log"), 6000);
+  const last = offsetsFrom(0).at(-1) ?? 0;
+
+  expect(offsetsFrom(last)).toEqual([last]);
 });

@@ -310,6 +310,28 @@ describe("the sealed log", () => {
     expect(recoverFrom(files).replayed).toEqual([1, 2, 3, 4, 5]);
   });
 
+  test("replays the entries after a damaged delta, although their own deltas are intact", () => {
+    const first = segmentOf(1, 2);
+    const second = segmentOf(2, 2, { chain: first.chain });
+    const files = logDirectory({
+      segments: [first, second, segmentOf(3, 1, { chain: second.chain })],
+      sealed: [sealedEntry(first, true), sealedEntry(second, true)],
+    });
+    for (const { sequence, salt, position, previous, chain } of [first, second])
+      deriveSegment(files, {
+        kind: "derive_segment",
+        sequence,
+        salt,
+        clusterId: CLUSTER_ID,
+        validBytes: position,
+        chain: previous,
+        lastIndex: chain.index,
+      });
+    flip(files, fileName(1, "delta"), 50);
+
+    expect(recoverFrom(files).replayed).toEqual([1, 2, 3, 4, 5]);
+  });
+
   test.each([
     ["a missing segment", (files: SimDirectory) => files.remove(fileName(1, "log"))],
     ["a short segment", (files: SimDirectory) => files.truncate(fileName(2, "log"), 4096)],

@@ -9,9 +9,14 @@ import {
   findMarks,
   type ScanResult,
   scanSegment,
+  verifySegment,
   visitEntries,
 } from "../../../../src/engine/log/format/segment-scan.ts";
-import { type EntryParts, SegmentBuilder } from "../../../support/log/segment-builder.ts";
+import {
+  CLUSTER_ID,
+  type EntryParts,
+  SegmentBuilder,
+} from "../../../support/log/segment-builder.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 
 const record = (bytes: number, baseOffset: number): EntryParts => ({
@@ -218,4 +223,35 @@ describe("visitEntries()", () => {
     files.file(segment.name).flipBit(SEGMENT_DATA_START + FRAME_BYTES + 16);
     expect(visit).toThrow("no valid entry");
   });
+
+  test("reports an unreadable sector as damage to the log", () => {
+    const segment = built();
+    const files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
+    segment.putInto(files);
+    files.file(segment.name).breakSector(SEGMENT_DATA_START);
+
+    expect(() =>
+      visitEntries(files, segment.name, SEGMENT_DATA_START, segment.position, () => undefined),
+    ).toThrow(expect.objectContaining({ reason: "log_corrupt" }));
+  });
+});
+
+test("verifySegment() reports a damaged header, although all entries are intact", () => {
+  const segment = built();
+  const files = new SimDirectory(new Prng(1), 4096, 2 ** 30);
+  segment.putInto(files);
+  const { sequence, salt, position: validBytes, previous: chain } = segment;
+  const verify = () =>
+    verifySegment(files, {
+      sequence,
+      salt,
+      clusterId: CLUSTER_ID,
+      validBytes,
+      chain,
+      lastIndex: 4,
+    });
+
+  expect(verify()).toEqual(segment.chain);
+  files.file(segment.name).flipBit(20);
+  expect(verify).toThrow("damaged header");
 });

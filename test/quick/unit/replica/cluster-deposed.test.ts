@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import type { Result } from "../../../../src/base/lib/result.ts";
 import type { Refusal } from "../../../../src/base/model/errors.ts";
+import { partitionKey } from "../../../../src/engine/log/mod.ts";
 import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
@@ -286,4 +287,20 @@ test("a leader that can confirm its leadership refuses requests based on the com
   expect(cluster.refusal(leader.broker.deleteTopic({ id: 0, name: "nothing" }))).toBe(
     "topic_not_found",
   );
+});
+
+test("a segment that loses all records of a partition in a truncation is no longer listed for it", () => {
+  const { cluster, topic, leader } = clusterWithTopic();
+  const { log, raft } = leader.replica;
+  const listed = () => log.segments.of(partitionKey(topic, 0));
+  cluster.isolate(leader);
+  leader.send(topic, "lost");
+  cluster.until(() => log.syncedIndex > raft.commitIndex);
+  expect(listed()).toHaveLength(1);
+  cluster.until(() => cluster.live().some((node) => node !== leader && node.replica.isLeading));
+  cluster.heal();
+  cluster.settle();
+
+  // A search by time bisects this list, and would take such a segment for an old one.
+  expect(listed()).toHaveLength(0);
 });

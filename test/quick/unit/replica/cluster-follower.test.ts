@@ -189,3 +189,25 @@ test("after many power failures, a follower has the same log bytes as its leader
   expect(follower.entries()).toEqual(leader.entries());
   expect(follower.texts(topic)).toEqual(Array.from({ length: count }, (_, i) => `${i}`));
 });
+
+test("a follower that has missed entries which the leader read from its disk gets them again", () => {
+  const cluster = SimCluster.ready({
+    limits: { tailBytes: 1 << 15, slabBytes: 1 << 15 },
+    nodeTuning: { replica: { appendBytes: 1 << 14 } },
+  });
+  const topic = cluster.topic("t");
+  const [late] = cluster.followers();
+  late.kill();
+  for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+  late.start();
+  // The first append with entries is a probe. The leader waits for the reply to the second.
+  let appends = 0;
+  late.transport.tap = (delivery) =>
+    delivery.kind === "message" && delivery.bytes.length > 8000 && ++appends === 2
+      ? undefined
+      : delivery;
+  cluster.settle();
+
+  expect(appends).toBeGreaterThan(2);
+  expect(late.texts(topic)).toHaveLength(30);
+});

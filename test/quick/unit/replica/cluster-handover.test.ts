@@ -202,3 +202,12 @@ test("a leader whose disk does not respond hands over to a node with a working d
   cluster.settle();
   for (const node of cluster.nodes) expect(node.texts(topic)).toEqual(leader.texts(topic));
 });
+
+test("an idle frame long after the last write does not count as a disk that does not respond", () => {
+  const { cluster, leader } = clusterWithTopic({ nodeTuning: { replica: { idleFrameMs: 4000 } } });
+  const { appends } = leader.disk;
+  cluster.pass(5000);
+
+  expect(leader.disk.appends).toBe(appends + 1);
+  expect(leader.hasSaid("leadership_offered")).toBe(false);
+});

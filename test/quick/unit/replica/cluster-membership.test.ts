@@ -370,3 +370,14 @@ test("a node is refused if the addresses of all members become too long to be sa
   expect(outcomes.at(-1)).toBe("invalid_parameter");
   cluster.produce(cluster.topic("after"), "x");
 });
+
+test("a learner that has caught up may be promoted even just after the leader has checked its quorum", () => {
+  const { cluster } = withSpare();
+  const spare = cluster.node(4);
+  changeOf(cluster, "add", spare);
+  cluster.settle();
+  const { raft, members } = cluster.leader().replica;
+  cluster.until(() => raft.progress.get(spare.id)?.isActive === false);
+
+  expect(members.missing(spare.id)).toBeUndefined();
+});

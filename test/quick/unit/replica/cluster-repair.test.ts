@@ -8,6 +8,11 @@ import {
   META_FILE,
   STATE_FILE,
 } from "../../../../src/engine/log/format/metadata.ts";
+import { CHAIN_START } from "../../../../src/engine/log/format/segment.ts";
+import type { FileSetHost } from "../../../../src/engine/log/healing/incoming-files.ts";
+import { SegmentRepair } from "../../../../src/engine/log/healing/segment-repair.ts";
+import type { DiskJob } from "../../../../src/engine/log/jobs.ts";
+import { freshSegment } from "../../../../src/engine/log/live-segment.ts";
 import { encodeEntriesHead } from "../../../../src/engine/replica/peer-codec.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
@@ -319,3 +324,44 @@ test.each(Object.keys(USELESS))(
     expect(node.broker.stateHash()).toEqual(cluster.leader().broker.stateHash());
   },
 );
+
+test("the replacement of a segment without entries is as long as its first page, which a start requires", () => {
+  const header = { sequence: 1, salt: 1, fileBytes: 1 << 16, clusterId: "c".repeat(32) };
+  const jobs: DiskJob[] = [];
+  const host = {
+    allocate: () => [2],
+    noteIncoming: (_: unknown, then: () => void) => then(),
+    run: (job: DiskJob) => jobs.push(job),
+  } as unknown as FileSetHost;
+  const repair = new SegmentRepair(freshSegment(header, CHAIN_START), host, header.clusterId, 2);
+  repair.begin(() => undefined);
+
+  expect(repair.isComplete).toBe(true);
+  expect(jobs.map((job) => job.kind === "write_piece" && job.bytes.length)).toEqual([
+    repair.fresh.position,
+  ]);
+});
+
+test("a read that waits for a damaged segment during its repair continues in the new file", () => {
+  const { cluster, topic } = filled();
+  const [node] = cluster.followers();
+  node.disk.corruptSyncedSector(segmentOf(node), 20_000);
+  const gate = Promise.withResolvers<void>();
+  const read = node.disk.read.bind(node.disk);
+  node.disk.read = (...args) => {
+    node.disk.read = read;
+    return read(...args).finally(() => gate.promise);
+  };
+  const reading = node.broker.read({
+    topicId: topic,
+    partition: 0,
+    offset: 0,
+    maxRecords: 5,
+    maxBytes: 1 << 20,
+  });
+  expect(isServed(node, topic)).toBe(false);
+  cluster.until(() => isRepaired(node));
+  gate.resolve();
+
+  expect(cluster.wait(reading).slices).toHaveLength(5);
+});

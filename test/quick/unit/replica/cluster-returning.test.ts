@@ -2,6 +2,7 @@
 // because it no longer knows what it had acknowledged.
 
 import { expect, spyOn, test } from "bun:test";
+import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
 
 /** Creates a cluster in which a write is on the leader and on one follower, which is then wiped. The other follower lacks the write. */
@@ -241,4 +242,47 @@ test("a leader that stops remembers the last acknowledgement of each member", ()
   leader.replica.stop();
 
   expect(consensus.positions.save(membership)).toEqual([raftIndex, raftIndex, raftIndex]);
+});
+
+test("a member ignores the candidacy of a node that it knows to run on an old copy", () => {
+  const { cluster, topic, leader } = clusterWithTopic();
+  const [copied, other] = cluster.followers();
+  const copy = copied.disk.files.copy(2 ** 26);
+  cluster.produce(topic, "after the copy");
+  cluster.pass(1000);
+  leader.kill();
+  copied.wipe(copy);
+  copied.start();
+  // The old copy hears nothing, so it becomes a candidate.
+  copied.transport.tap = (delivery) => (delivery.kind === "message" ? undefined : delivery);
+  using drive = spyOn(other.replica.consensus, "drive");
+  using send = spyOn(copied.transport, "send");
+  cluster.pass(2000);
+
+  expect(other.hasSaid("peer_went_back")).toBe(true);
+  const sent = send.mock.calls.map(([, , parts]) => decodePeer(Buffer.concat(parts)));
+  expect(sent.some((peer) => peer?.kind === "raft" && peer.message.kind === "preVote")).toBe(true);
+  expect(drive.mock.calls.filter(([event]) => event.kind === "received")).toEqual([]);
+});
+
+test("a member still knows an old copy after its own re-sync", () => {
+  const { cluster, topic } = clusterWithTopic({
+    catchUpBytes: 1,
+    limits: { tailBytes: 1 << 15, slabBytes: 1 << 15 },
+  });
+  const [copied, other] = cluster.followers();
+  const hello = copied.replica.self;
+  const copy = copied.disk.files.copy(2 ** 26);
+  cluster.produce(topic, "after the copy");
+  cluster.pass(1000);
+  copied.wipe(copy);
+  copied.start();
+  cluster.until(() => copied.hasSaid("data_is_old_copy") && other.hasSaid("peer_went_back"));
+  cluster.settle();
+  other.transport.tap = (delivery) => (delivery.kind === "message" ? undefined : delivery);
+  for (let i = 0; i < 30; i += 1) cluster.produce(topic, "x".repeat(8000));
+  other.transport.tap = (delivery) => delivery;
+  cluster.until(() => other.hasSaid("files_installed") && other.hasReplica, 5000);
+
+  expect(other.replica.consensus.positions.lostBy(hello)).toBeDefined();
 });

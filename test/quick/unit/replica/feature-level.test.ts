@@ -68,3 +68,17 @@ test("the data directory records that older versions cannot read its log", () =>
 
   expect(again.restarted().replica.consensus.identity.meta.format).toBe(4);
 });
+
+test("a lone voter does not raise the feature level above that of its learner", () => {
+  const featureLevels: Record<string, number> = { n1: 0, n2: 0 };
+  const cluster = SimCluster.ready({ voters: 1, spares: 1, featureLevels });
+  const voter = cluster.leader();
+  cluster.node(2).start();
+  cluster.good(voter.broker.addNode({ nodeId: "n2", address: "n2:7000", httpUrl: "http://n2" }));
+  cluster.settle();
+  featureLevels[voter.id] = FEATURE_LEVEL;
+  voter.restart();
+  cluster.settle();
+
+  expect(levelsOf(cluster)).toEqual([0, 0]);
+});

@@ -181,7 +181,7 @@ async function latency(): Promise<void> {
     beside.push(fill(url, 1e12, 10e6, over.signal));
     const durationMs = Number(values.seconds) * 1000;
     const load = { url, work, durationMs, connections: 32, warmupMs: 500, ratePerSecond: 1000 };
-    const result = await runLoad({ ...load, protocol: "http1" });
+    const result = await runLoad(load);
     over.abort();
     await Promise.all(beside);
     return result.latency.p99;

@@ -80,7 +80,6 @@ const write = async (connections: number) =>
     await runLoad({
       url: (await cluster.leader()).url,
       work: produceWork(TARGET, Number(values.bytes)),
-      protocol: "http1",
       connections,
       warmupMs: WARMUP_MS,
       durationMs: 1000 * Number(values.seconds),

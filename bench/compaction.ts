@@ -106,7 +106,7 @@ async function p99Of(url: string, bodies: readonly string[]): Promise<number> {
   };
   const work = produceWork({ topic: "bench", partition: 0, token: "dev" }, 64);
   const load = { url, work, durationMs, connections: 32, warmupMs: 0, ratePerSecond: 1000 };
-  const [{ latency }] = await Promise.all([runLoad({ ...load, protocol: "http1" }), update()]);
+  const [{ latency }] = await Promise.all([runLoad(load), update()]);
   return latency.p99;
 }
 

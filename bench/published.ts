@@ -59,7 +59,6 @@ async function round(leader: Leader, ratePerSecond?: number) {
     ...leader,
     ...(ratePerSecond !== undefined && { ratePerSecond }),
     work,
-    protocol: "http1",
     connections: Number(settings.connections),
     durationMs: Number(settings.seconds) * 1000,
     warmupMs: WARMUP_MS,

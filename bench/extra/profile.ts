@@ -7,7 +7,8 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { produceWork, runLoad } from "../../src/tools/load/mod.ts";
+import { produceWork } from "../../src/tools/load/mod.ts";
+import { runLoadOver } from "../load/protocols.ts";
 import { circumstances, keepResult, median, printTable } from "../load/report.ts";
 import {
   benchDirectory,
@@ -62,7 +63,7 @@ interface Slice {
 
 async function slice(server: RunningServer, file: string): Promise<Slice> {
   const seconds = Number(values.seconds);
-  const load = runLoad({
+  const load = runLoadOver({
     url: server.url,
     serverPids: [server.pid],
     work: produceWork(target, 64),

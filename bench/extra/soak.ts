@@ -144,7 +144,7 @@ const untilMs = startedMs + Number(values.minutes) * 60_000;
 
 try {
   while (performance.now() < untilMs) {
-    const common = { url, durationMs: SAMPLE_MS, warmupMs: 0, protocol: "http1" } as const;
+    const common = { url, durationMs: SAMPLE_MS, warmupMs: 0 } as const;
     const [lone, batches] = await Promise.all([
       runLoad({
         ...common,

@@ -240,7 +240,6 @@ try {
     connections: 16,
     warmupMs: 1000,
     durationMs: Number(values.seconds) * 1000,
-    protocol: "http1" as const,
     ratePerSecond: Number(values.rate),
     serverPids: [node.pid],
   };

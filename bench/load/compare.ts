@@ -6,13 +6,8 @@
 //        [--before OTHER/ayder-linux-x64] [--name compare]
 
 import { parseArgs } from "node:util";
-import {
-  consumeWork,
-  type LoadResult,
-  produceWork,
-  runLoad,
-  type Work,
-} from "../../src/tools/load/mod.ts";
+import { consumeWork, type LoadResult, produceWork, type Work } from "../../src/tools/load/mod.ts";
+import { runLoadOver } from "./protocols.ts";
 import { circumstances, keepResult, printTable } from "./report.ts";
 import {
   type Contender,
@@ -62,7 +57,7 @@ function contenders(
   work: Work = produceWork(target, Number(values.bytes)),
 ): Contender<LoadResult>[] {
   const slice = (protocol: "http1" | "http2", connections: number) => (): Promise<LoadResult> =>
-    runLoad({
+    runLoadOver({
       url: server.url,
       serverPids: [server.pid],
       work,

@@ -8,14 +8,13 @@ import { parseArgs } from "node:util";
 import {
   batchWork,
   consumeWork,
-  type LoadOptions,
   type LoadResult,
   produceWork,
   recordsWork,
-  runLoad,
   tailWork,
   type Work,
 } from "../../src/tools/load/mod.ts";
+import { type ProtocolOptions, runLoadOver } from "./protocols.ts";
 import { circumstances, printLoad } from "./report.ts";
 import { benchDirectory, createTopic, startAyder } from "./servers.ts";
 
@@ -82,7 +81,7 @@ async function fill(url: string, records: number): Promise<void> {
   const options = { url, connections: 4, warmupMs: 0, durationMs: 500, protocol: "http1" } as const;
   const batch = batchWork(target, Number(values.bytes), FILL_BATCH_RECORDS);
   for (let written = 0; written < records; ) {
-    const result = await runLoad({ ...options, work: batch });
+    const result = await runLoadOver({ ...options, work: batch });
     if (result.records === 0)
       throw new Error(`Cannot fill the topic: ${JSON.stringify(result.statuses)}`);
     written += result.records;
@@ -97,7 +96,7 @@ async function main(): Promise<void> {
   const around = await circumstances(benchDirectory);
   await createTopic(url, target, values.rocket ? "rocket" : "sealed");
   if (values.fill !== undefined) await fill(url, Number(values.fill));
-  const options: LoadOptions = {
+  const options: ProtocolOptions = {
     url,
     work: work(),
     connections: Number(values.connections),
@@ -109,7 +108,7 @@ async function main(): Promise<void> {
     ...(values.rate === undefined ? {} : { ratePerSecond: Number(values.rate) }),
     ...(serverPid === undefined ? {} : { serverPids: [serverPid] }),
   };
-  const result: LoadResult = await runLoad(options);
+  const result: LoadResult = await runLoadOver(options);
   printLoad(result);
   if (values.mode.startsWith("tail")) {
     const perSecond = Math.round(result.records / Math.max(result.activeSeconds, 0.001));

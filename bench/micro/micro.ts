@@ -29,17 +29,3 @@ export async function loadMicro(file: string): Promise<MicroBench> {
     throw new Error(`bench/micro/${file} exports no function run`);
   return loaded as MicroBench;
 }
-
-/**
- * Measures `act` in five loops and takes the median, so that a single interruption has no effect.
- * @returns nanoseconds per call.
- */
-export function nanosecondsPerCall(calls: number, act: (i: number) => void): number {
-  const blocks = Array.from({ length: 5 }, () => {
-    const from = Bun.nanoseconds();
-    for (let i = 0; i < calls; i++) act(i);
-    return (Bun.nanoseconds() - from) / calls;
-  });
-  blocks.sort((a, b) => a - b);
-  return Math.round(blocks[2]! * 10) / 10;
-}

@@ -7,9 +7,9 @@ import {
   cpuBetween,
   LatencyHistogram,
   readProcessesCpu,
-  runLoad,
   type Work,
 } from "../../src/tools/load/mod.ts";
+import { runLoadOver } from "../load/protocols.ts";
 import { demandGood } from "../load/rounds.ts";
 import { type Dialogue, DialogueConnection, type Follower } from "./dialogue.ts";
 import type { PeerSlice, PeerWork } from "./peer.ts";
@@ -105,7 +105,7 @@ export async function httpSlice(
   const isHttp1 = target.protocol === "http1";
   const connections = isHttp1 ? inFlight : Math.min(HTTP2_CONNECTIONS, inFlight);
   const result = demandGood(
-    await runLoad({
+    await runLoadOver({
       ...target,
       connections,
       streams: Math.ceil(inFlight / connections),

@@ -1,11 +1,7 @@
 // What the comparisons share: their load, their turns, and the form of a row.
 
-import {
-  type LoadOptions,
-  type LoadResult,
-  produceWork,
-  runLoad,
-} from "../../src/tools/load/mod.ts";
+import { type LoadResult, produceWork } from "../../src/tools/load/mod.ts";
+import { type ProtocolOptions, runLoadOver } from "../load/protocols.ts";
 import { median, milliseconds } from "../load/report.ts";
 import { demandGood } from "../load/rounds.ts";
 
@@ -77,9 +73,9 @@ export function rowOf(
 export const produce = (
   url: string,
   { seconds }: Settings,
-  options: Partial<LoadOptions> = {},
+  options: Partial<ProtocolOptions> = {},
 ): Promise<LoadResult> =>
-  runLoad({
+  runLoadOver({
     url,
     work: produceWork(TARGET, VALUE_BYTES),
     protocol: "http1",

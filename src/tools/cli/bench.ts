@@ -96,7 +96,6 @@ function optionsOf(url: string, values: Settings, from: number): LoadOptions {
     durationMs: seconds * 1000,
     // No warm-up in `tail` mode: the streaming read starts only once, so records sent during a warm-up would be missing from the result.
     warmupMs: mode === "tail" ? 0 : warmup * 1000,
-    protocol: "http1",
     ...(ca !== undefined && { ca }),
     ...(rate !== undefined && mode !== "tail" && { ratePerSecond: rate }),
   };
@@ -129,7 +128,6 @@ async function fillFor(url: string, values: Settings, voice: Voice): Promise<voi
       connections: 2,
       durationMs: FILL_TURN_MS,
       warmupMs: 0,
-      protocol: "http1",
       ...(values.ca !== undefined && { ca: values.ca }),
     });
     if (records === 0)

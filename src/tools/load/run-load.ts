@@ -2,7 +2,6 @@
 
 import type { Run } from "./connection.ts";
 import { Http1Connection } from "./http1-connection.ts";
-import { Http2Connection } from "./http2-connection.ts";
 import type { LatencySummary } from "./latency-histogram.ts";
 import { type Pacer, RatePacer, SaturationPacer } from "./pacer.ts";
 import { type CpuTime, cpuBetween, readProcessesCpu } from "./process-cpu.ts";
@@ -26,9 +25,6 @@ export interface LoadOptions {
   readonly durationMs: number;
   /** Duration of the load test's warm-up, which is not measured. */
   readonly warmupMs: number;
-  readonly protocol: "http1" | "http2";
-  /** Requests in flight per HTTP/2 connection. */
-  readonly streams?: number;
   /** Requests per second at a fixed rate; undefined: each connection sends its next request after the reply. */
   readonly ratePerSecond?: number;
   /** At a fixed request rate: busy-wait on a whole core to send requests accurate to a few microseconds. Needs spare cores. */
@@ -85,8 +81,12 @@ export interface LoadResult {
 }
 
 /** Runs a load test and returns its results. Rejects when the server cannot be reached at the start. */
-export async function runLoad(options: LoadOptions): Promise<LoadResult> {
-  const { protocol, ratePerSecond, serverPids } = options;
+export async function runLoad(
+  options: LoadOptions,
+  connectionOf: (run: Run) => Pick<Http1Connection, "open" | "close"> = (run) =>
+    new Http1Connection(run),
+): Promise<LoadResult> {
+  const { ratePerSecond, serverPids } = options;
   const url = new URL(options.url);
   const tally = new Tally(ratePerSecond !== undefined);
   const pacer: Pacer =
@@ -101,11 +101,7 @@ export async function runLoad(options: LoadOptions): Promise<LoadResult> {
     pacer,
     isOpen: true,
   };
-  const connections = Array.from({ length: options.connections }, () =>
-    protocol === "http1"
-      ? new Http1Connection(run)
-      : new Http2Connection(run, options.streams ?? 1),
-  );
+  const connections = Array.from({ length: options.connections }, () => connectionOf(run));
   try {
     await Promise.all(connections.map((connection) => connection.open()));
     const startedAt = performance.now();

@@ -1,13 +1,12 @@
 // Runs the load generator against small servers in the same process, and checks its requests and its counts.
 
 import { expect, test } from "bun:test";
+import { type ProtocolOptions, runLoadOver } from "../../../../bench/load/protocols.ts";
 import {
   batchWork,
   consumeWork,
-  type LoadOptions,
   type LoadResult,
   produceWork,
-  runLoad,
   tailWork,
   type Work,
 } from "../../../../src/tools/load/mod.ts";
@@ -30,17 +29,17 @@ function serve(fetch: (request: Request) => Response | Promise<Response>) {
 async function load(
   url: string,
   work: Work,
-  { durationMs = 60, ...rest }: Partial<LoadOptions> = {},
+  { durationMs = 60, ...rest }: Partial<ProtocolOptions> = {},
   isEnough = (_result: LoadResult): boolean => true,
-): ReturnType<typeof runLoad> {
+): ReturnType<typeof runLoadOver> {
   const options = { url, work, connections: 3, warmupMs: 10, protocol: "http1" as const, ...rest };
-  const result = await runLoad({ ...options, durationMs });
+  const result = await runLoadOver({ ...options, durationMs });
   if (isEnough(result) || durationMs > 10_000) return result;
   return load(url, work, { ...rest, durationMs: durationMs * 4 }, isEnough);
 }
 
 for (const protocol of ["http1", "http2"] as const) {
-  test(`runLoad() over ${protocol} sends the whole request and counts replies by status`, async () => {
+  test(`runLoadOver() over ${protocol} sends the whole request and counts replies by status`, async () => {
     const bodies = new Set<string>();
     await using server = serve(async (request) => {
       const { pathname, search } = new URL(request.url);
@@ -60,7 +59,7 @@ for (const protocol of ["http1", "http2"] as const) {
     expect(result.latency.count).toBe(result.replies);
   });
 
-  test(`runLoad() over ${protocol} sends bodies larger than any window and counts their records`, async () => {
+  test(`runLoadOver() over ${protocol} sends bodies larger than any window and counts their records`, async () => {
     const sizes = new Set<number>();
     await using server = serve(async (request) => {
       sizes.add((await request.bytes()).length);
@@ -79,7 +78,7 @@ for (const protocol of ["http1", "http2"] as const) {
     expect(result.records).toBe(result.replies * 2000);
   });
 
-  test(`runLoad() over ${protocol} reads on where the last reply ended, and starts over at the end`, async () => {
+  test(`runLoadOver() over ${protocol} reads on where the last reply ended, and starts over at the end`, async () => {
     const offsets = new Set<string>();
     await using server = serve((request) => {
       const offset = Number(new URL(request.url).searchParams.get("offset"));
@@ -103,7 +102,7 @@ for (const protocol of ["http1", "http2"] as const) {
     expect(result.errors).toBe(0);
   });
 
-  test(`runLoad() over ${protocol} counts the lines of a stream`, async () => {
+  test(`runLoadOver() over ${protocol} counts the lines of a stream`, async () => {
     await using server = serve(() => {
       let lines = 0;
       const pull = (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
@@ -125,7 +124,7 @@ for (const protocol of ["http1", "http2"] as const) {
     expect(result.replies).toBe(0);
   });
 
-  test(`runLoad() over ${protocol} keeps to a rate and counts a stall against every request it delayed`, async () => {
+  test(`runLoadOver() over ${protocol} keeps to a rate and counts a stall against every request it delayed`, async () => {
     let requests = 0;
     await using server = serve(async () => {
       requests += 1;
@@ -149,7 +148,7 @@ for (const protocol of ["http1", "http2"] as const) {
   });
 }
 
-test("runLoad() reconnects when the server closes a connection, and counts only unannounced closes as errors", async () => {
+test("runLoadOver() reconnects when the server closes a connection, and counts only unannounced closes as errors", async () => {
   let requests = 0;
   await using server = serve(() => {
     requests += 1;
@@ -162,7 +161,7 @@ test("runLoad() reconnects when the server closes a connection, and counts only 
   expect(requests).toBeGreaterThan(6);
 });
 
-test("runLoad() reports a stall that is longer than the measurement period", async () => {
+test("runLoadOver() reports a stall that is longer than the measurement period", async () => {
   await using server = serve(() => Bun.sleep(300).then(() => new Response("late")));
 
   const result = await load(server.url, produceWork(target, 8), { durationMs: 20 });
@@ -171,7 +170,7 @@ test("runLoad() reports a stall that is longer than the measurement period", asy
   expect(result.latency.max).toBeGreaterThan(250);
 });
 
-test("runLoad() rejects if no server listens", async () => {
+test("runLoadOver() rejects if no server listens", async () => {
   const server = Bun.serve({ port: 0, hostname: "127.0.0.1", fetch: () => new Response() });
   const url = `http://127.0.0.1:${server.port}`;
   await server.stop(true);

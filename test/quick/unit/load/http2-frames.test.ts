@@ -1,7 +1,7 @@
 // The small part of HPACK that the load generator encodes and decodes itself.
 
 import { expect, test } from "bun:test";
-import { decodeStatus, encodeHeaderBlock } from "../../../../src/tools/load/http2-frames.ts";
+import { decodeStatus, encodeHeaderBlock } from "../../../../bench/load/http2-frames.ts";
 
 const statuses: [string, number[], number][] = [
   ["indexed 200", [0x88], 200],

@@ -2,7 +2,7 @@
 // main advantage of HTTP/2 for the load generator.
 
 import type { Socket } from "bun";
-import { Outbox, type SocketUser } from "./connection.ts";
+import { Outbox, type SocketUser } from "../../src/tools/load/connection.ts";
 
 const BUFFER_BYTES = 65_536;
 

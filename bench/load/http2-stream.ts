@@ -1,9 +1,9 @@
 // A slot for one request at a time on an HTTP/2 connection. Each of its requests uses a new stream.
 
+import type { Lane } from "../../src/tools/load/pacer.ts";
+import { ReplyBody } from "../../src/tools/load/reply-body.ts";
+import type { RequestShape, Work } from "../../src/tools/load/work.ts";
 import { encodeHeaderBlock, FLAG, FRAME, frame } from "./http2-frames.ts";
-import type { Lane } from "./pacer.ts";
-import { ReplyBody } from "./reply-body.ts";
-import type { RequestShape, Work } from "./work.ts";
 
 /** A request encoded as HTTP/2 frames with stream id 0. Each send copies the frames and fills in the real stream id. */
 export interface PreparedRequest {

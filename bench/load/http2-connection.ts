@@ -3,7 +3,7 @@
 // closed.
 
 import type { Socket } from "bun";
-import { connect, type Run, type SocketUser } from "./connection.ts";
+import { connect, type Run, type SocketUser } from "../../src/tools/load/connection.ts";
 import {
   decodeStatus,
   FLAG,

@@ -1,7 +1,7 @@
 // The parts of HTTP/2 (RFC 9113) and HPACK (RFC 7541) that a client with prepared requests needs. It announces a header
 // table of size 0, so that it need not store headers of replies.
 
-import type { RequestShape } from "./work.ts";
+import type { RequestShape } from "../../src/tools/load/work.ts";
 
 /** HTTP/2 frame types, RFC 9113 section 6. */
 export const FRAME = {

@@ -4,6 +4,9 @@
 # When nothing is missing, it needs no network.
 set -eu
 
+# The checks of `npm test` run beside each other, and must not install at once.
+[ -z "${AYDER_IS_SET_UP-}" ] || exit 0
+
 bun=node_modules/.bin/bun
 works() { "$1" --version >/dev/null 2>&1; }
 

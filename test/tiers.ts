@@ -1,56 +1,42 @@
-// Which test files belong to `npm test`, and which only to `npm run test:all`. A new file is quick unless it or its
-// folder is listed here.
+// The three tiers of tests. A file's folder is its tier, and each tier has a budget of processor time.
 
-import { readFileSync } from "node:fs";
+import { statSync } from "node:fs";
+import { join, relative } from "node:path";
 
-/** Files that are slow, or are of no use without a program besides Node and npm. */
-const SLOW = [
-  "test/{backup,bucket,cli,client,cluster,console,fault,http,kafka,kv,packaging,queries,queues,topics}/**",
-  "test/contract/*-page.test.ts",
-  "test/contract/{samples,samples-with-setup,queue-workers,service-manager}.test.ts",
-  "test/contract/{first-start,generated-client,kubernetes,threads}.test.ts",
-  "test/property/fuzz/*",
-  "test/sim/cluster-{bugs,seeds}.test.ts",
-  "test/property/streams/duckdb.test.ts",
-  "test/unit/build/install.test.ts",
+const ROOT = join(import.meta.dir, "..");
+
+/** The processor seconds that the files of a tier may take together, by `costs.json`. */
+export const BUDGETS = { quick: 150, middle: 1500, nightly: 3000 } as const;
+
+/** The only quick files that start nodes: they prove the main job on the binary. */
+const ON_THE_BINARY = [
+  "test/quick/contract/node.test.ts",
+  "test/quick/contract/published.test.ts",
+  "test/quick/fault/kill-loop.test.ts",
+  "test/quick/kafka/records.test.ts",
 ];
 
-/** Quick files in slow folders: `kill -9` during writes, the failover of three nodes, and the contract of Kafka's protocol. */
-const QUICK = [
-  "test/{fault/kill-loop,cluster/kills}.test.ts",
-  "test/kafka/{admin,groups,records}.test.ts",
-];
+/** The most processor seconds of a quick file, and the files that may take more. */
+export const QUICK_FILE_SECONDS_MAX = 5;
+export const LARGE_QUICK_FILES = [...ON_THE_BINARY, "test/quick/sim/first-seeds.test.ts"];
 
-/** The contract of a node: the files that run once more with HTTP threads. `threads.test.ts` is `sim.test.ts` with threads. */
-const THREADS = [
-  "test/contract/{node,tls,transport,published,sql-answers,foreign-page,queue-workers,samples}.test.ts",
-  "test/contract/client-{commands,library,worker}.test.ts",
-  "test/http/rights.test.ts",
-  "test/kafka/{admin,groups,records}.test.ts",
-];
+/** The test file that is running, relative to the project's root. */
+export const runningFile = (): string => relative(ROOT, Bun.main);
 
-const matches = (patterns: readonly string[], file: string): boolean =>
-  patterns.some((pattern) => new Bun.Glob(pattern).match(file));
+/** Throws if the running test file is quick and may start no node. */
+export function assertMayStartNodes(): void {
+  const file = runningFile();
+  if (file.startsWith("test/quick/") && !ON_THE_BINARY.includes(file))
+    throw new Error(`A quick test starts no node: move ${file} to test/middle`);
+}
 
-const isQuick = (file: string): boolean => !matches(SLOW, file) || matches(QUICK, file);
-
-/** Whether some tests of a file are skipped on a machine that has only Node and npm. */
-const usesPrograms = (file: string): boolean =>
-  /\bhas(Tools|Minio)\(/.test(readFileSync(file, "utf8"));
-
-/** Programs in Java take a processor each while they start, so these files run one at a time. */
-const usesJava = (file: string): boolean => /\bhasJava\(/.test(readFileSync(file, "utf8"));
-
-/** `rest`: what a run of `quick` on a machine with only Node and npm has left out. */
-export type Tier = "quick" | "rest" | "threads" | "java" | "all";
-
-/** The test files of a tier, relative to the project's root, which must be the working directory. */
-export function filesOf(tier: Tier): string[] {
-  const files = [...new Bun.Glob("test/**/*.test.ts").scanSync()].sort();
-  const all = files.filter((file) => usesJava(file) === (tier === "java"));
-  if (tier === "all" || tier === "java") return all;
-  if (tier === "threads") return all.filter((file) => matches(THREADS, file));
-  return all.filter((file) =>
-    tier === "quick" ? isQuick(file) : !isQuick(file) || usesPrograms(file),
-  );
+/** The test files of a folder, or the file itself. Paths are relative to the project's root. */
+export function filesOf(path: string): string[] {
+  const place = join(ROOT, path);
+  const kind = statSync(place, { throwIfNoEntry: false });
+  const files = kind?.isDirectory() ? new Bun.Glob("**/*.test.ts").scanSync(place) : [""];
+  return [...files]
+    .map((file) => relative(ROOT, join(place, file)))
+    .filter((file) => kind !== undefined && !file.startsWith("test/artefacts/"))
+    .sort();
 }

@@ -6,6 +6,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      arguments:
+        type: string
+        default: ""
 
 permissions:
   contents: read
@@ -25,4 +29,6 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
-      - run: sh .ci/run
+      - run: sh .ci/run $ARGUMENTS
+        env:
+          ARGUMENTS: ${{ inputs.arguments }}

@@ -16,6 +16,9 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+
   # This job runs the code of dependencies, so it has neither secrets nor the right to sign.
   build:
     runs-on: ubuntu-24.04
@@ -69,7 +72,7 @@ jobs:
           path: "*.tar"
 
   github:
-    needs: [test, build, image]
+    needs: [test, nightly, build, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

@@ -13,20 +13,7 @@ export interface Difference {
   readonly edits: readonly Edit[];
 }
 
-export const DIFFERENCES: readonly Difference[] = [
-  {
-    file: "test/contract/command-line.test.ts",
-    test: "colours appear only in a terminal and without NO_COLOR",
-    lines: ["the commands stand in groups"],
-    edits: [["[1mCommands", "[1mRun a node"]],
-  },
-  {
-    file: "test/contract/first-start.test.ts",
-    test: "on a terminal, errors are plain text unless the log format is JSON",
-    lines: ['the refusal says "must be"'],
-    edits: [["--prot: a flag:", "--prot: must be a flag:"]],
-  },
-];
+export const DIFFERENCES: readonly Difference[] = [];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
 export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};

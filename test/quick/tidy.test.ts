@@ -3,7 +3,6 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
-import ts from "typescript5";
 import { ERROR_CODES } from "../../src/base/model/errors.ts";
 import { anchor } from "../../src/server/manual/anchor.ts";
 
@@ -217,49 +216,6 @@ describe("files", () => {
       }
     }
     expect(wrong).toEqual([]);
-  });
-
-  // This test checks lengths itself, because the linter's length limits ignore comments and parameters.
-  test("no file has more than 600 lines, no function more than 100, and no constructor more than 60", async () => {
-    const long: string[] = [];
-    for (const file of await filesOf("**/*.ts", "src")) {
-      const source = ts.createSourceFile(file, await textOf(`src/${file}`), ts.ScriptTarget.Latest);
-      if (source.text.trimEnd().split("\n").length > 600) long.push(file);
-      const visit = (node: ts.Node): void => {
-        const lines = ts.isFunctionLike(node) ? node.getText(source).split("\n") : [];
-        if (lines.length > (ts.isConstructorDeclaration(node) ? 60 : 100))
-          long.push(`${file}: ${lines[0]}`);
-        node.forEachChild(visit);
-      };
-      visit(source);
-    }
-    expect(long).toEqual([]);
-  });
-
-  test("no other class or type repeats the members of the broker or of the probe", async () => {
-    const types = new Map<string, Set<string>>();
-    for (const file of await filesOf("{src,test,bench}/**/*.ts")) {
-      const source = ts.createSourceFile(file, await textOf(file), ts.ScriptTarget.Latest);
-      const visit = (node: ts.Node): void => {
-        if (ts.isClassLike(node) || ts.isInterfaceDeclaration(node) || ts.isTypeLiteralNode(node)) {
-          const names = node.members.map(({ name }) => name?.getText(source) ?? "#");
-          const name = ts.getNameOfDeclaration(node)?.getText(source) ?? node.pos;
-          types.set(`${file}: ${name}`, new Set(names.filter((each) => !each.startsWith("#"))));
-        }
-        node.forEachChild(visit);
-      };
-      visit(source);
-    }
-    for (const original of [
-      "src/engine/broker/broker.ts: Broker",
-      "src/engine/broker/probe.ts: NodeProbe",
-    ]) {
-      const members = types.get(original)!;
-      const copies = [...types].filter(
-        ([, names]) => names.intersection(members).size > members.size / 2,
-      );
-      expect(copies.map(([name]) => name)).toEqual([original]);
-    }
   });
 
   test("only produce, keys and leases open an entry by hand", async () => {

@@ -1,4 +1,4 @@
-// The first seeds of a simulator, as every test run has them.
+// The first seeds of a simulator, which must reach its cases.
 
 import { expect } from "bun:test";
 import { SimDisk } from "../support/sim/disk.ts";

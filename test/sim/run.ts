@@ -1,7 +1,8 @@
 // `bun run sim`: runs seeds from the command line. For a failure, it prints the command that repeats it.
 //   --seed N               one seed; prints the end of its trace if it fails (--trace: the complete trace)
 //   --seeds N [--from N]   many seeds, and how often each pair of features met (--keepgoing: past a failure)
-//   --cluster              simulates a cluster instead of a single node
+//   --node                 simulates a single node (the default)
+//   --cluster              simulates a cluster
 //   --listeners            sends drawn requests to the HTTP and Kafka handlers of a simulated cluster
 //   --family               simulates clusters in one bucket that are restored, taken over and copied
 //   --watch                simulates a cluster with a faulty bucket, and compares its reports with restores
@@ -12,48 +13,17 @@
 //   --bug NAME             plants a bug and stops at the seed that has its violation
 
 import { parseArgs } from "node:util";
-import { CLUSTER_FEATURES } from "./cluster/features.ts";
-import { runClusterSeed } from "./cluster/run-seed.ts";
-import { CLUSTER_PLANTED } from "./cluster/sightings.ts";
-import { COMPRESSION } from "./compression.ts";
-import { DISK_FEATURES } from "./disks/plan.ts";
-import { DISK_PLANTED } from "./disks/planted.ts";
-import { runDiskSeed } from "./disks/world.ts";
-import { FAMILY_PLANTED, runFamilySeed } from "./family/world.ts";
-import { type Chances, Meetings, overridesOf } from "./features.ts";
-import { LISTENER_FEATURES } from "./listeners/features.ts";
-import { LISTENER_PLANTED } from "./listeners/planted.ts";
-import { runListenerSeed } from "./listeners/run-seed.ts";
-import { NODE_FEATURES } from "./plan.ts";
-import { PLANTED } from "./planted.ts";
-import { runSeed, type SeedResult } from "./run-seed.ts";
-import { type Findable, findBug, type SeedOptions } from "./search.ts";
-import { runUsageSeed, USAGE_PLANTED } from "./usage.ts";
-import { PLANTS } from "./watch/planted.ts";
-import { runWatchSeed } from "./watch/world.ts";
+import { Meetings, overridesOf } from "./features.ts";
+import type { SeedResult } from "./run-seed.ts";
+import { findBug } from "./search.ts";
+import { SIMULATORS } from "./simulators.ts";
 
 const TRACE_LINES_SHOWN = 60;
 const PROGRESS_MS = 5000;
 
-interface Simulator {
-  run(seed: number, options: SeedOptions<string, string>): SeedResult;
-  readonly chances: Chances<string>;
-  readonly bugs: Readonly<Record<string, Findable>>;
-}
-
-const ONE_NODE: Simulator = { run: runSeed, chances: NODE_FEATURES, bugs: PLANTED };
-const SIMULATORS: Record<string, Simulator> = {
-  cluster: { run: runClusterSeed, chances: CLUSTER_FEATURES, bugs: CLUSTER_PLANTED },
-  listeners: { run: runListenerSeed, chances: LISTENER_FEATURES, bugs: LISTENER_PLANTED },
-  family: { run: runFamilySeed, chances: COMPRESSION, bugs: FAMILY_PLANTED },
-  watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
-  disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
-  usage: { run: runUsageSeed, chances: COMPRESSION, bugs: USAGE_PLANTED },
-};
-
 const given = process.argv.slice(2);
 const simulator =
-  Object.entries(SIMULATORS).find(([name]) => given.includes(`--${name}`))?.[1] ?? ONE_NODE;
+  SIMULATORS[Object.keys(SIMULATORS).find((name) => given.includes(`--${name}`)) ?? "node"]!;
 const names = [
   ...Object.keys(SIMULATORS),
   ...Object.keys(simulator.chances).flatMap((name) => [name, `no-${name}`]),

@@ -35,11 +35,11 @@ export function findBug<Bug extends string, Feature extends string>(
     if (canShow?.(seed) === false) continue;
     const result = run(seed, { bug, features });
     if (result.failure === undefined) continue;
-    if (process.env["SHOW_BUGS"] === "1") console.log(`${bug}: seed ${seed}: ${result.failure}`);
     other = result.failure;
     if (!violation.test(String(result.failure))) continue;
     const { failure: cause } = run(seed, { features });
     if (cause !== undefined) throw new Error(`Seed ${seed} fails without ${bug}`, { cause });
+    if (seed !== hint) console.log(`The hint of ${bug} is now ${seed}, not ${hint}`);
     return result;
   }
   throw new Error(`No seed finds ${bug} by ${violation}`, { cause: other });

@@ -37,8 +37,53 @@ import { wholeTopicTests } from "./http/whole-topic.ts";
 /** Starts a server with these environment variables. */
 export type StartServer = (settings: Readonly<Record<string, string>>) => Promise<ContractServer>;
 
-/** Defines all tests of the HTTP API for the server that `start` starts. */
-export function contractSuite(name: string, start: StartServer, role: Role = "single"): void {
+export type Part = (client: () => ContractClient, role: Role) => void;
+
+/** Records, groups, keys and jobs: `npm test` runs these on the binary. */
+export const MAIN_PARTS: readonly Part[] = [
+  topicTests,
+  produceTests,
+  produceBatchTests,
+  consumeTests,
+  tailTests,
+  groupTests,
+  keyTests,
+  transactionTests,
+  queueTests,
+  authTests,
+];
+
+export const OTHER_PARTS: readonly Part[] = [
+  wholeTopicTests,
+  messageTests,
+  keyReadTests,
+  counterTests,
+  recordBatchTests,
+  exactRecordTests,
+  topicSettingTests,
+  scheduleTests,
+  rocketTests,
+  queryTests,
+  sqlTests,
+  joinTests,
+  streamAnswerTests,
+  streamQuestionTests,
+  adminTests,
+  backupTests,
+  clusterTests,
+  protocolTests,
+  requestFormTests,
+  jsonLimitTests,
+  memberTests,
+];
+
+/** Defines the tests of the HTTP API for the server that `start` starts. */
+export function contractSuite(
+  name: string,
+  start: StartServer,
+  role: Role = "single",
+  parts = [...MAIN_PARTS, ...OTHER_PARTS],
+): void {
   describe(name, () => {
     let server: ContractServer | undefined;
     let connected: ContractClient | undefined;
@@ -51,36 +96,6 @@ export function contractSuite(name: string, start: StartServer, role: Role = "si
       if (connected === undefined) throw new Error("The server has not started");
       return connected;
     };
-    topicTests(client);
-    produceTests(client);
-    produceBatchTests(client);
-    consumeTests(client);
-    tailTests(client);
-    wholeTopicTests(client);
-    messageTests(client);
-    groupTests(client);
-    keyTests(client);
-    keyReadTests(client);
-    counterTests(client);
-    recordBatchTests(client);
-    exactRecordTests(client);
-    topicSettingTests(client);
-    transactionTests(client);
-    queueTests(client);
-    scheduleTests(client);
-    rocketTests(client);
-    queryTests(client);
-    sqlTests(client);
-    joinTests(client);
-    streamAnswerTests(client);
-    streamQuestionTests(client);
-    adminTests(client);
-    backupTests(client);
-    clusterTests(client, role);
-    authTests(client);
-    protocolTests(client);
-    requestFormTests(client);
-    jsonLimitTests(client);
-    memberTests(client);
+    for (const define of parts) define(client, role);
   });
 }

@@ -5,8 +5,8 @@ import { appendFileSync } from "node:fs";
 
 /** Returns `condition`. If it is false, the end of `npm test` names `need` as a reason for skipped tests. */
 export function isAvailable(need: string, condition: boolean): boolean {
-  const { MISSING_NEEDS_FILE: path } = process.env;
-  if (!condition && path !== undefined) appendFileSync(path, `${need}\n`);
+  const { TEST_RUN_DIR: folder } = process.env;
+  if (!condition && folder !== undefined) appendFileSync(`${folder}/missing`, `${need}\n`);
   return condition;
 }
 

@@ -1,6 +1,13 @@
-// Loaded before every test file: fast-check draws the same cases in every run, unless `SEED` names others.
+// Loaded before every test file: random tests draw the same cases in every run, unless `SEED` names others.
 
 import fc from "fast-check";
 
-const { SEED = "1" } = process.env;
-fc.configureGlobal({ seed: Number(SEED) });
+export const SEED = Number(process.env["SEED"] ?? 1);
+
+/** Whether random tests draw all their cases, as they do at night. */
+export const hasAllCases = process.env["ALL_CASES"] === "1";
+
+/** How many of its `count` cases a random test draws: an eighth, or all with `ALL_CASES=1`. */
+export const runs = (count: number): number => Math.ceil(hasAllCases ? count : count / 8);
+
+fc.configureGlobal({ seed: SEED, numRuns: runs(100) });

@@ -15,6 +15,7 @@ import { freePorts } from "../../support/process/network.ts";
 import { SMALL_SEGMENTS } from "../../support/process/node.ts";
 import { committedOffset, metrics } from "../../support/process/node-client.ts";
 import { RELEASES, type Release } from "../../support/process/releases.ts";
+import { hasAllCases } from "../../support/seeded.ts";
 
 const SETTINGS = { RF_HOOKS: JSON.stringify(HOOKS), RF_COMPRESS_AFTER_MS: "0" };
 const TICK_MS = 100;
@@ -74,7 +75,9 @@ async function dueTimes(cluster: Cluster): Promise<number[]> {
   return (await reply.json()).messages.map(({ event_time_ms }) => event_time_ms);
 }
 
-for (const release of RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.kafka))
+const WITH_KAFKA = RELEASES.filter(({ featureLevel }) => featureLevel >= FEATURE.kafka);
+
+for (const release of hasAllCases ? WITH_KAFKA : WITH_KAFKA.slice(-1))
   test.if(release.isBuilt)(
     `a rolling upgrade from ${release.version} loses and doubles nothing, and new features wait for the last node`,
     () => roll(release),
@@ -163,12 +166,11 @@ async function roll(release: Release): Promise<void> {
     if (node === last) {
       if ((await cluster.leader()) === last) await cluster.transfer(first);
       await cluster.leader([first, second]);
-      if (hasHooks)
-        expect((await ask(cluster, `${ticks}/pause`, {})).error).toBe("upgrade_pending");
-      else {
+      if (!hasHooks) {
         expect(await newFeatures(cluster)).toEqual(Array(3).fill("upgrade_pending"));
         expect(compressing()).toHaveLength(0);
-      }
+      } else if (release.featureLevel < FEATURE.scheduleSteering)
+        expect((await ask(cluster, `${ticks}/pause`, {})).error).toBe("upgrade_pending");
     }
     // A worker that never answers leaves its jobs leased across the restart.
     await ask(cluster, "/broker/lease", { ...QUEUE, limit: 1, wait_ms: 1000 });

@@ -12,6 +12,7 @@ import {
   type Sample,
   samplesOf,
 } from "../../support/process/samples.ts";
+import { SEED } from "../../support/seeded.ts";
 import { shuffled } from "../../support/shuffled.ts";
 
 const WITH_SETUP = "test/middle/contract/samples-with-setup.test.ts runs it";
@@ -236,7 +237,6 @@ describe("documents", () => {
 
 /** Number of tasks from docs/how-to.md that a test run tries. */
 const TASKS = Number(process.env["TASKS"] ?? 10);
-const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 
 describe(`tasks (SEED=${SEED})`, async () => {
   const [beginning = "", ...sections] = (await Bun.file(HOW_TO).text()).split(/^#{2,3} /m);

@@ -3,9 +3,7 @@
 import { contractSuite } from "../../suites/http.ts";
 import { startHttpNode } from "../../support/sim/http-node.ts";
 
-contractSuite("HTTP on a simulated disk", startHttpNode);
-
-// Runs the API tests again with every read returning a promise, like a read from the disk.
+// Every read returns a promise, like a read from the disk.
 contractSuite("HTTP on a simulated disk with slow reads", async (settings) => {
   const node = await startHttpNode(settings);
   const read = node.broker.read.bind(node.broker);

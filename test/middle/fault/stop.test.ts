@@ -13,8 +13,8 @@ import {
   SMALL_SEGMENTS,
   spawnNode,
   startNode,
-  within,
   waitUntil,
+  within,
 } from "../../support/process/node.ts";
 import { call, createTopic } from "../../support/process/node-client.ts";
 

@@ -100,7 +100,10 @@ async function setSchedules(cluster: Cluster): Promise<() => Promise<void>> {
   };
 }
 
-const isCommon = (release) => release === RELEASES[0] || release === RELEASES.at(-1);
+const isCommon = (release) =>
+  release === RELEASES[0] ||
+  release === RELEASES.at(-1) ||
+  release === RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL);
 
 for (const release of isLongRun ? RELEASES : RELEASES.filter(isCommon))
   describe.if(release.isBuilt)(`from ${release.version}`, () => {

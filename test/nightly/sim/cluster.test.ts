@@ -4,7 +4,6 @@ import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { planOf } from "../../sim/cluster/circumstances.ts";
 import { CLUSTER_FEATURES, type ClusterFeature, usedIn } from "../../sim/cluster/features.ts";
-import { runClusterSeed } from "../../sim/cluster/run-seed.ts";
 import { ClusterWorld } from "../../sim/cluster/world.ts";
 import { Meetings, namesOf, only, overridesOf } from "../../sim/features.ts";
 
@@ -105,17 +104,5 @@ describe("simulations of several nodes", () => {
     for (let seed = 1; seed <= SEARCHED_SEEDS && unreached.get(cases)?.size !== 0; seed++)
       live(new ClusterWorld(seed, { features }));
     expect(unreached.get(cases)).toBeEmpty();
-  });
-
-  test("are the same when a seed runs twice", () => {
-    const hashes = new Set<number>();
-    for (let seed = 1; seed <= 3; seed++) {
-      const first = runClusterSeed(seed, { keepTrace: true });
-      const again = runClusterSeed(seed, { keepTrace: true });
-      expect(again.lines).toEqual([...first.lines]);
-      expect(again.hash).toBe(first.hash);
-      hashes.add(first.hash);
-    }
-    expect(hashes.size).toBe(3);
   });
 });

@@ -15,10 +15,6 @@ describe("everyday load", () => {
       100 * QUICK_SEEDS,
     );
   }, 300_000);
-
-  test("is the same when a seed runs twice", () => {
-    for (const seed of [1, 2, 3]) expect(runUsageSeed(seed).hash).toBe(runUsageSeed(seed).hash);
-  });
 });
 
 test.each(USAGE_BUGS)(

@@ -1,11 +1,18 @@
-// The draws of the simulators' features.
+// The draws of the simulators' features and thresholds.
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
+import { BROKER_TUNING } from "../../../src/engine/broker/tuning.ts";
+import { KV_TUNING } from "../../../src/engine/kv/tuning.ts";
+import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
+import { RAFT_TUNING } from "../../../src/engine/raft/tuning.ts";
+import { REPLICA_TUNING } from "../../../src/engine/replica/tuning.ts";
+import { TOPICS_TUNING } from "../../../src/engine/topics/tuning.ts";
 import { CLUSTER_FEATURES as cluster } from "../../sim/cluster/features.ts";
 import { drawFeatures, Meetings, overridesOf, pickByWeight } from "../../sim/features.ts";
 import { LISTENER_FEATURES as listeners } from "../../sim/listeners/features.ts";
+import { CHOICES } from "../../sim/tuning.ts";
 
 /** The chance with which a seed has each feature of the product. */
 const DRAWS: Record<string, number> = {
@@ -78,4 +85,15 @@ test("a pair that never met is named", () => {
   meetings.add(["a", "b"]);
   meetings.add(["b", "c"]);
   expect(meetings.missing()).toEqual(["a and c"]);
+});
+
+test.each([
+  ["REPLICA", REPLICA_TUNING],
+  ["BROKER", BROKER_TUNING],
+  ["RAFT", RAFT_TUNING],
+  ["TOPICS", TOPICS_TUNING],
+  ["KV", KV_TUNING],
+  ["LOG", LOG_TUNING],
+] as const)("every threshold of %s has values for the simulators", (name, tuning) => {
+  expect(Object.keys(CHOICES[name]).sort()).toEqual(Object.keys(tuning).sort());
 });

@@ -41,6 +41,7 @@ export interface Reply {
 }
 
 let topics = 0;
+let document: OpenApi | undefined;
 
 /** Returns a name, such as a topic name, that no other test uses. */
 export const freshName = (prefix = "t"): string => `${prefix}.${process.pid}.${++topics}`;
@@ -55,9 +56,10 @@ export class ContractClient {
     this.#openApi = openApi;
   }
 
-  /** Creates a client for a server, and loads that server's OpenAPI document. */
+  /** Creates a client for a server. All servers are of one build, so a process loads the OpenAPI document only once. */
   static async connect(url: string): Promise<ContractClient> {
-    return new ContractClient(url, new OpenApi(await (await fetch(`${url}/openapi.json`)).json()));
+    document ??= new OpenApi(await (await fetch(`${url}/openapi.json`)).json());
+    return new ContractClient(url, document);
   }
 
   /** Sends a request and checks its reply against the OpenAPI document. */

@@ -2,8 +2,8 @@
 // clients. At the end, the run checks the stored records, the memory and the open descriptors.
 
 import { connect } from "node:http2";
+import { FRAME, FRAME_HEADER_BYTES } from "../../../bench/load/http2-frames.ts";
 import { Prng } from "../../../src/base/lib/prng.ts";
-import { FRAME, FRAME_HEADER_BYTES } from "../../../src/tools/load/http2-frames.ts";
 import {
   descriptors,
   measureUse,

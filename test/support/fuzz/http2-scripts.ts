@@ -1,8 +1,8 @@
 // Scripts for fuzzed HTTP/2 connections that break the protocol or use it in unusual ways: floods, endless or growing header blocks,
 // overflowing windows, meaningless frames. Each one depends on the seed, and some are also damaged or cut off.
 
+import { FLAG, FRAME, frame, SETTING, WINDOW_MAX } from "../../../bench/load/http2-frames.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
-import { FLAG, FRAME, frame, SETTING, WINDOW_MAX } from "../../../src/tools/load/http2-frames.ts";
 import { oneOf, spoilBytes } from "./values.ts";
 
 /** The frames that one fuzzed HTTP/2 connection sends. */

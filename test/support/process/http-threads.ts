@@ -1,9 +1,13 @@
-// Draws how many HTTP threads each node of a test cluster has, because a node with four processors starts them by default.
+// Draws how many HTTP threads the nodes of tests have, because a node with four processors starts them by default.
 
-import { relative } from "node:path";
 import { Prng } from "../../../src/base/lib/prng.ts";
+import { runningFile } from "../../tiers.ts";
 
 const THREADS_MAX = 2;
+/** The files that test a node's contract, which must hold with and without threads. */
+const CONTRACT = new Bun.Glob(
+  "test/*/{contract/{node,node-rest,tls,transport,published,sql-answers,foreign-page,queue-workers,samples,client-{commands,library,worker}},http/rights,kafka/{admin,groups,records}}.test.ts",
+);
 /** How many clusters each test file has started. */
 const started = new Map<string, number>();
 
@@ -13,7 +17,7 @@ const started = new Map<string, number>();
  */
 export function drawThreads(nodes: number): Readonly<Record<string, string>>[] {
   const { SEED = "1", NODE_THREADS, RF_HTTP_THREADS } = process.env;
-  const file = relative(import.meta.dir, Bun.main);
+  const file = runningFile();
   if (RF_HTTP_THREADS !== undefined || !file.endsWith(".test.ts")) return [];
   const before = started.get(file) ?? 0;
   started.set(file, before + 1);
@@ -25,4 +29,11 @@ export function drawThreads(nodes: number): Readonly<Record<string, string>>[] {
   );
   console.log(`SEED=${SEED} NODE_THREADS=${counts.join()}`);
   return counts.map((count) => ({ RF_HTTP_THREADS: count }));
+}
+
+/** The settings of a node outside a cluster. The contract's nodes have two threads if `SEED` is even; others have none. */
+export function singleNodeThreads(): Readonly<Record<string, string>> {
+  const { SEED = "1", RF_HTTP_THREADS } = process.env;
+  const drawn = Number(SEED) % 2 === 0 && CONTRACT.match(runningFile()) ? THREADS_MAX : 0;
+  return { RF_HTTP_THREADS: RF_HTTP_THREADS ?? String(drawn), RF_HTTP_THREADS_FROM: "0" };
 }

@@ -3,6 +3,8 @@
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { assertMayStartNodes } from "../../tiers.ts";
+import { singleNodeThreads } from "./http-threads.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 const START_MS_MAX = 90_000;
@@ -88,8 +90,8 @@ export const program: readonly string[] = (() => {
 
 /** Starts a node without waiting until it serves requests, for tests of failed starts and of kills during startup. */
 export function spawnNode(options: NodeOptions): NodeProcess {
-  const { PATH = "", HOME = "/", TMPDIR = "/tmp", RF_HTTP_THREADS = "0" } = process.env;
-  const threads = { RF_HTTP_THREADS, RF_HTTP_THREADS_FROM: "0" };
+  assertMayStartNodes();
+  const { PATH = "", HOME = "/", TMPDIR = "/tmp" } = process.env;
   const { dataDir, env = {}, args = [], wrapper = [], port = 0 } = options;
   const child = Bun.spawn(
     [
@@ -103,7 +105,7 @@ export function spawnNode(options: NodeOptions): NodeProcess {
     ],
     {
       cwd: ROOT,
-      env: { PATH, HOME, TMPDIR, NODE_ENV: "production", ...threads, ...env },
+      env: { PATH, HOME, TMPDIR, NODE_ENV: "production", ...singleNodeThreads(), ...env },
       stdin: "ignore",
       stdout: "ignore",
       stderr: "pipe",

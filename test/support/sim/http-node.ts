@@ -12,6 +12,8 @@ import { HttpServer } from "../../../src/server/http/mod.ts";
 import { createHaMetrics, createMetrics } from "../../../src/server/metrics/mod.ts";
 import { Monitor } from "../../../src/server/monitor/mod.ts";
 import { Serving } from "../../../src/server/serving/serving.ts";
+import { assertMayStartNodes } from "../../tiers.ts";
+import { singleNodeThreads } from "../process/http-threads.ts";
 import { program } from "../process/node.ts";
 import type { SimDisk } from "./disk.ts";
 import { SimNode, type SimNodeOptions, simDisk, TestClock } from "./node.ts";
@@ -50,10 +52,8 @@ export async function startHttpNode(
   findListener: ConstructorParameters<typeof HttpServer>[1]["findListener"] = Listener.find,
   { disk = simDisk(), ...options }: SimNodeOptions & { readonly disk?: SimDisk } = {},
 ): Promise<HttpNode> {
-  // With `RF_HTTP_THREADS` in its environment, a test run covers nodes with HTTP threads.
-  const { RF_HTTP_THREADS = "0" } = process.env;
-  const threads = { RF_HTTP_THREADS, RF_HTTP_THREADS_FROM: "0" };
-  const env = { RF_HTTP_ADDR: "127.0.0.1:0", ...threads, ...settings };
+  assertMayStartNodes();
+  const env = { RF_HTTP_ADDR: "127.0.0.1:0", ...singleNodeThreads(), ...settings };
   const loaded = loadConfig({ argv: [], env, readFile: () => undefined });
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
   const { config } = loaded.value;

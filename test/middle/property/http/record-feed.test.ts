@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
+import { SEED } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
-const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 1e9));
 const PARTITIONS = 40;
 
 test(`all records of many partitions come in the order of their times (SEED=${SEED})`, async () => {

@@ -18,11 +18,12 @@ import {
   seal,
 } from "../../../support/kafka-batch.ts";
 import { CODECS, portablePack } from "../../../support/kafka-codecs.ts";
+import { runs } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import { KafkaNode } from "../../../support/sim/kafka-node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 
-const { SEED = "1", HISTORIES = "4" } = process.env;
+const { SEED = "1", HISTORIES = runs(4) } = process.env;
 const SEEDS = Array.from({ length: Number(HISTORIES) }, (_, i) => 1000 * Number(SEED) + i);
 const PARTITIONS = 3;
 const STEPS = 50;

@@ -2,9 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
+import { SEED } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
-const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 1e9));
 const RECORDS = 300;
 const REQUESTS = 60;
 const CITIES = ["Paris", "New York", "Łódź", "Köln", "o'Fallon"];

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { asJsonLines } from "../../../../src/base/lib/saved-json.ts";
 import { ContractClient } from "../../../suites/http/client.ts";
+import { runs } from "../../../support/seeded.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 
 const LINES = ['{"id":12345678901234567890,"name":"Zoë }{"}', '{"id":2.50,"tags":[]}'];
@@ -130,7 +131,7 @@ describe("the lines of pretty-printed JSON", () => {
         for (const line of lines.ok ? lines.lines.toString().split("\n") : [])
           if (line !== "") expect(() => JSON.parse(line)).not.toThrow();
       }),
-      { numRuns: 5000 },
+      { numRuns: runs(5000) },
     );
   });
 });

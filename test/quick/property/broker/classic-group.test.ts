@@ -18,6 +18,7 @@ import {
 import { KafkaCoordinator } from "../../../../src/engine/broker/groups/kafka-coordinator.ts";
 import { BROKER_TUNING } from "../../../../src/engine/broker/tuning.ts";
 import { assignmentOf, subscriptionOf } from "../../../support/kafka-consumer-bytes.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const CLIENTS = 5;
 const SESSION_MS = 6000;
@@ -222,7 +223,7 @@ test("a Kafka group answers each request once, fences old members, and settles w
       expect(world.coordinator.totals.counts()).toMatchObject({ members: 0, bytes: 0 });
       expect([...(world.group?.topics() ?? [])]).toEqual([]);
     }),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   );
 });
 

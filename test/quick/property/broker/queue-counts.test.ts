@@ -4,6 +4,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const QUEUE = { topic: "jobs", group: "g" };
@@ -79,6 +80,6 @@ test("ready, leased and delayed are exact", () => {
         );
       }
     }),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   );
 });

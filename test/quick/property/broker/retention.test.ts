@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { runs } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const PARTITIONS = 4;
@@ -82,6 +83,6 @@ test("retention keeps exactly what the rule of each partition allows, in any fil
       pass(4000, 20_000);
       pass(1, 0);
     }),
-    { numRuns: 60, includeErrorInReport: true },
+    { numRuns: runs(60), includeErrorInReport: true },
   );
 }, 300_000);

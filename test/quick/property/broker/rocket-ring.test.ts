@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { type RocketPartition, RocketRing } from "../../../../src/engine/broker/rocket/ring.ts";
+import { runs } from "../../../support/seeded.ts";
 
 interface TwinRecord {
   readonly offset: number;
@@ -164,6 +165,6 @@ test("the ring contains the newest records and stays within its memory limit", (
         }
       },
     ),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });

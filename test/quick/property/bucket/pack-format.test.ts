@@ -17,6 +17,7 @@ import {
   rowOf,
 } from "../../../../src/engine/bucket/packs/format.ts";
 import { encodeKept, partitionKey, type StoredSlice } from "../../../../src/engine/log/mod.ts";
+import { runs as cases } from "../../../support/seeded.ts";
 
 const IDENTITY = { topicId: 7, number: 2 ** 33, writer: "00ff00ff00ff00a1" };
 
@@ -110,7 +111,7 @@ test("a pack with a flipped bit or without its end is refused", () => {
       pack[at] = (pack[at] ?? 0) ^ (1 << bit);
       expect(read(pack)).toBeUndefined();
     }),
-    { numRuns: 500 },
+    { numRuns: cases(500) },
   );
 });
 

@@ -9,6 +9,7 @@ import { inputLines } from "../../../../src/tools/cli/import/input-lines.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
 import { compact, JsonSplitter } from "../../../../src/tools/cli/import/json-values.ts";
 import { checkUtf8, withPlainEnds } from "../../../../src/tools/cli/import/text-stream.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const size = fc.integer({ min: 1, max: 40 });
 const text = fc.string({ unit: fc.constantFrom(...'ab ,;"\\\n{}[]é€'), maxLength: 8 });
@@ -150,7 +151,7 @@ test("produce reads any input as produce-ndjson does", async () => {
         lines.filter((line) => line.trim() !== ""),
       );
     }),
-    { numRuns: 2000, examples },
+    { numRuns: runs(2000), examples },
   );
 });
 

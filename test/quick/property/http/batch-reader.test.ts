@@ -1,4 +1,4 @@
-// Compares the reader of batches with `JSON.parse`. `SEED` repeats a run.
+// Compares the reader of batches with `JSON.parse`.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -7,6 +7,7 @@ import { JsonScanner } from "../../../../src/base/lib/json-scanner.ts";
 import { DELAY_HEADER } from "../../../../src/base/model/queue.ts";
 import { encodeHeaders, traitsOf } from "../../../../src/base/model/record.ts";
 import { readBatch } from "../../../../src/server/http/body/batch-reader.ts";
+import { runs } from "../../../support/seeded.ts";
 
 function readWhole(body: Uint8Array) {
   const steps = readBatch(body);
@@ -16,8 +17,7 @@ function readWhole(body: Uint8Array) {
   }
 }
 
-const { SEED = `${Date.now() % 1e9}` } = process.env;
-const options = { seed: Number(SEED), numRuns: 1000 };
+const options = { numRuns: runs(1000) };
 
 const unit = fc.oneof(
   fc.string({ unit: "binary", minLength: 1, maxLength: 1 }),
@@ -99,7 +99,7 @@ test("the scanner accepts exactly what JSON.parse accepts, and keeps its meaning
       const copy = Buffer.from(scanner.out.subarray(0, scanner.length)).toString();
       if (parsed !== "SyntaxError") expect({ value: JSON.parse(copy) }).toEqual(parsed as never);
     }),
-    { ...options, numRuns: 5000 },
+    { ...options, numRuns: runs(5000) },
   );
 });
 

@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { splitLines } from "../../../../src/server/http/body/ndjson.ts";
+import { runs } from "../../../support/seeded.ts";
 
 /** A simple implementation of the documented rules for splitting NDJSON. Each character of `body` is one byte. */
 function simpleLines(body: string): string[] {
@@ -63,7 +64,7 @@ test("the records are those of the simple implementation", () => {
       );
       expect(seen).toEqual(expected);
     }),
-    { numRuns: 5000 },
+    { numRuns: runs(5000) },
   );
 });
 

@@ -8,6 +8,7 @@ import {
 } from "../../../../src/server/http/routes/produce-query.ts";
 import { checkQuery } from "../../../../src/server/http/schemas/check.ts";
 import { ProduceQuerySchema } from "../../../../src/server/http/schemas/requests.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const names = fc.constantFrom(
   "partition",
@@ -85,6 +86,6 @@ test("the fast parser and the schema return the same for every query", () => {
         isBase64: false,
       });
     }),
-    { numRuns: 5000 },
+    { numRuns: runs(5000) },
   );
 });

@@ -9,6 +9,7 @@ import {
   recordSize,
 } from "../../../../src/base/model/record.ts";
 import { RecordWriter } from "../../../../src/server/http/reply/record-writer.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 80 }),
@@ -70,7 +71,7 @@ test("text and base64 values are those of a simple JSON writer", () => {
         expect(Object.keys(JSON.parse(text)[0])).toEqual(Object.keys(expected[0] ?? {}));
       },
     ),
-    { numRuns: 3000 },
+    { numRuns: runs(3000) },
   );
 });
 

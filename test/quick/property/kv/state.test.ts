@@ -13,6 +13,7 @@ import { Applier } from "../../../../src/engine/replica/apply.ts";
 import { TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
 import type { EntryParts } from "../../../support/log/segment-builder.ts";
+import { runs } from "../../../support/seeded.ts";
 
 /** A log file size that is large enough for all operations of one test run. */
 const FILE_BYTES = 1 << 20;
@@ -188,7 +189,7 @@ test("keys have the latest state, whether loaded from entries, deltas or merged 
         }
       },
     ),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
 
@@ -220,6 +221,6 @@ test("expired keys are returned once each, earliest first", () => {
         expect(times).toEqual([...times].sort((one, other) => one - other));
       }
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });

@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { AddressTable } from "../../../../src/base/lib/address-table.ts";
+import { runs } from "../../../support/seeded.ts";
 
 type Act = { readonly kind: "insert" | "remove"; readonly hash: number };
 
@@ -53,7 +54,7 @@ const act: fc.Arbitrary<Act> = fc.record({
 test("contains the same as a map of sets", () => {
   fc.assert(
     fc.property(fc.array(act, { maxLength: 400, size: "max" }), (acts) => runBoth(acts)),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });
 

@@ -9,6 +9,7 @@ import {
   QueueWriter,
   queueMemory,
 } from "../../../../src/base/lib/shared-queue.ts";
+import { runs } from "../../../support/seeded.ts";
 
 type Act =
   { readonly kind: "write"; readonly bytes: number } | { readonly kind: "publish" | "drain" };
@@ -70,6 +71,6 @@ test("every frame arrives whole and in order, whatever its size", () => {
       }
       expect(arrived).toBe(sent);
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });

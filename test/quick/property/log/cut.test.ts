@@ -21,6 +21,7 @@ import type { LogTuning } from "../../../../src/engine/log/tuning.ts";
 import type { SealedEntry } from "../../../../src/engine/replica/apply.ts";
 import { Batcher } from "../../../../src/engine/replica/batcher.ts";
 import { CLUSTER_ID, encodeEntry } from "../../../support/log/segment-builder.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SimCrash, SimDisk } from "../../../support/sim/disk.ts";
 
 const LIMITS = { segmentBytes: 1 << 16, reserveBytes: 0, slabBytes: 1 << 13, tailBytes: 1 << 14 };
@@ -265,7 +266,7 @@ class World {
 }
 
 test("the log equals the expected list after any appends, truncations, reads and power failures", () => {
-  for (let seed = 1; seed <= 150; seed++) {
+  for (let seed = 1; seed <= runs(150); seed++) {
     const world = new World(seed);
     try {
       for (let step = 0; step < 300; step++) {

@@ -17,6 +17,7 @@ import {
 } from "../../../../src/engine/log/format/segment.ts";
 import { LOG_TUNING } from "../../../../src/engine/log/tuning.ts";
 import { CLUSTER_ID, encodeEntry } from "../../../support/log/segment-builder.ts";
+import { runs } from "../../../support/seeded.ts";
 
 interface Chunk {
   readonly key: number;
@@ -141,7 +142,7 @@ test("returns the position of an offset, from memory and from the file", () => {
         }
       },
     ),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });
 

@@ -3,6 +3,7 @@
 
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { runs } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const SMALL = {
@@ -66,7 +67,7 @@ test("any range returns the produced records", () => {
           expect(node.values(topic, partition)).toEqual(twin[partition] ?? []);
       },
     ),
-    { numRuns: 40 },
+    { numRuns: runs(40) },
   );
 }, 300_000);
 

@@ -21,6 +21,7 @@ import { Applier } from "../../../../src/engine/replica/apply.ts";
 import { TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
 import type { EntryParts } from "../../../support/log/segment-builder.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const GROUPS = ["g", "h"];
@@ -309,6 +310,6 @@ test("loading deltas and merged bases returns the same state as applying all ent
         }
       },
     ),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   );
 });

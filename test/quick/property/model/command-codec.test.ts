@@ -16,6 +16,7 @@ import {
   type Remembered,
 } from "../../../../src/base/model/command-codec.ts";
 import { putGroupCommitted } from "../../../../src/base/model/group-commands.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const u16 = fc.nat({ max: 0xff_ff });
 const u32 = fc.nat({ max: 0xff_ff_ff_ff });
@@ -190,6 +191,6 @@ test("any bytes are decoded within their bounds and without an exception", () =>
           expect(cursor.groupStart).toBeLessThanOrEqual(cursor.bodyEnd);
       }
     }),
-    { numRuns: 2000 },
+    { numRuns: runs(2000) },
   );
 });

@@ -19,6 +19,7 @@ import {
   recordSize,
   unpackTraits,
 } from "../../../../src/base/model/record.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const bytes = fc.oneof(
   fc.constantFrom("", "a", "7", "__proto__", "\ufffd", "x".repeat(127)).map(encodeText),
@@ -62,6 +63,6 @@ test("the JSON of a record has its exact headers: in header_list, or else in hea
         parseHeaderList(shown.header_list) ?? Object.entries<string>(shown.headers).map(textHeader);
       expect(read).toEqual([...written.headers]);
     }),
-    { numRuns: 1000 },
+    { numRuns: runs(1000) },
   );
 });

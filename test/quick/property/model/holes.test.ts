@@ -10,6 +10,7 @@ import { limitRanges } from "../../../../src/server/serving/range-limits.ts";
 import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
 import { holeyParts, holeySlice, offsetsIn } from "../../../support/holes.ts";
 import { decodeBatches } from "../../../support/kafka-batch.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const BASE = 2 ** 33;
 
@@ -40,7 +41,7 @@ test("a clipped slice spans exactly the offsets within the bounds", () => {
       expect([clipped.baseOffset, clipped.count]).toEqual([first, count]);
       expect(offsetsIn(clipped)).toEqual(slice.offsets.filter((at) => at >= from && at < to));
     }),
-    { numRuns: 1000 },
+    { numRuns: runs(1000) },
   );
 });
 

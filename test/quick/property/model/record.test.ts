@@ -13,6 +13,7 @@ import {
   varintSize,
 } from "../../../../src/base/model/record.ts";
 import { decodeHeaders } from "../../../support/headers.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const bytes = (maxLength: number) => fc.uint8Array({ maxLength });
 const records = fc.array(
@@ -67,7 +68,7 @@ test("any bytes end the cursor within their bounds", () => {
       }
       expect(steps).toBeLessThanOrEqual(noise.length);
     }),
-    { numRuns: 2000 },
+    { numRuns: runs(2000) },
   );
 });
 

@@ -10,6 +10,7 @@ import {
 import { type Word, WordReader } from "../../../../src/adapters/peers/hello.ts";
 import { MessageReader } from "../../../../src/adapters/peers/message-reader.ts";
 import { Outbox } from "../../../../src/adapters/peers/outbox.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const keyOf = (hasKey: boolean): FrameKey | undefined =>
   hasKey ? new FrameKey(new Uint8Array(32).fill(9)) : undefined;
@@ -95,7 +96,7 @@ test("messages arrive once, unchanged and in order per priority", () => {
         expect(remaining).toEqual({ urgent: [], bulk: [] });
       },
     ),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });
 
@@ -122,7 +123,7 @@ test("a changed bit is an error, and no later message is delivered", () => {
       const isLength = at % (bytes.length / 5) < 4;
       if (!isLength) expect(fault).toMatch(/^bad_/);
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });
 

@@ -6,6 +6,7 @@ import { DatabaseSync } from "node:sqlite";
 import fc from "fast-check";
 import { putRecord, RecordCursor, recordSize } from "../../../../src/base/model/record.ts";
 import { DatabaseImage } from "../../../../src/query/runner/child/database-image.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const encoder = new TextEncoder();
 
@@ -87,7 +88,7 @@ test("SQLite returns every row as it was added", () => {
           );
       },
     ),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
 

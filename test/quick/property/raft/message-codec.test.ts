@@ -3,6 +3,7 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { decodeMessage, encodeMessage, type RaftMessage } from "../../../../src/engine/raft/mod.ts";
+import { runs as cases } from "../../../support/seeded.ts";
 
 const number = fc.oneof(fc.nat(), fc.maxSafeNat());
 const id = fc.oneof(
@@ -87,7 +88,7 @@ test("a message is decoded as it was encoded, without the bytes after it", () =>
 
       expect(decoded).toEqual({ message: original, end: bytes.length });
     }),
-    { numRuns: 3000 },
+    { numRuns: cases(3000) },
   );
 });
 
@@ -100,7 +101,7 @@ describe("bytes that are no message", () => {
         if (decoded !== undefined)
           expect(decodeMessage(encodeMessage(decoded.message))?.message).toEqual(decoded.message);
       }),
-      { numRuns: 5000 },
+      { numRuns: cases(5000) },
     );
   });
 
@@ -110,7 +111,7 @@ describe("bytes that are no message", () => {
         const bytes = encodeMessage(original);
         expect(decodeMessage(bytes.subarray(0, cut % bytes.length))).toBeUndefined();
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     );
   });
 
@@ -121,7 +122,7 @@ describe("bytes that are no message", () => {
         bytes[at % bytes.length] = (bytes[at % bytes.length] ?? 0) ^ (1 << bit);
         decodeMessage(bytes);
       }),
-      { numRuns: 2000 },
+      { numRuns: cases(2000) },
     );
   });
 

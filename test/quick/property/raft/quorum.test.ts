@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { majorityIndex, voteOutcome } from "../../../../src/engine/raft/configuration.ts";
 import type { Configuration } from "../../../../src/engine/raft/mod.ts";
 import { NOBODY } from "../../../raft/driver.ts";
+import { runs } from "../../../support/seeded.ts";
 
 /** The highest log index that more than half of the voters have, found by brute force. */
 function slowly(matchIndexes: readonly number[]): number {
@@ -22,7 +23,7 @@ test("is the highest index that more than half of the voters have", () => {
   const indexes = fc.array(fc.nat({ max: 12 }), { minLength: 1, maxLength: 9 });
   fc.assert(
     fc.property(indexes, (list) => expect(majorityIndex(list)).toBe(slowly(list))),
-    { numRuns: 5000 },
+    { numRuns: runs(5000) },
   );
 });
 
@@ -47,6 +48,6 @@ test("a vote is won or lost as soon as missing votes cannot change the result", 
         (best === worst ? best : "pending") as never,
       );
     }),
-    { numRuns: 2000 },
+    { numRuns: runs(2000) },
   );
 });

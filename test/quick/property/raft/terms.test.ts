@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { TermRuns } from "../../../../src/engine/raft/state.ts";
+import { runs as cases } from "../../../support/seeded.ts";
 
 type Act =
   | { readonly kind: "append"; readonly count: number; readonly rise: number }
@@ -63,7 +64,7 @@ test("returns the same as a list of all terms", () => {
           firstDifference(plain, low, term) as number,
         );
     }),
-    { numRuns: 1500 },
+    { numRuns: cases(1500) },
   );
 });
 

@@ -23,6 +23,7 @@ import { scanSegment } from "../../../../src/engine/log/format/segment-scan.ts";
 import { TailBuffer } from "../../../../src/engine/log/read/tail-buffer.ts";
 import { Batcher } from "../../../../src/engine/replica/batcher.ts";
 import { SegmentBuilder } from "../../../support/log/segment-builder.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
 import { simDisk } from "../../../support/sim/node.ts";
 import { wholeBatch } from "../../../support/whole-batch.ts";
@@ -215,7 +216,7 @@ test("entries contain all additions in order per partition, with a chunk per who
       expect(found).toEqual(wanted);
       expect(seen).toEqual({ commands, noOps, batches });
     }),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   );
 });
 

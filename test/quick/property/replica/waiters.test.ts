@@ -7,6 +7,7 @@ import {
   ProduceWaiters,
   WaitingReaders,
 } from "../../../../src/engine/replica/waiters.ts";
+import { runs } from "../../../support/seeded.ts";
 
 test("the ring returns the same values as a list, also while it grows", () => {
   const act = fc.oneof(
@@ -50,7 +51,7 @@ test("the ring returns the same values as a list, also while it grows", () => {
       }
       expect(woken).toEqual(wanted);
     }),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });
 

@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { putRecord, type RecordSlice, recordSize } from "../../../../src/base/model/record.ts";
 import { browse, type Position } from "../../../../src/server/serving/browse.ts";
 import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { runs } from "../../../support/seeded.ts";
 
 interface Stored {
   readonly partition: number;
@@ -137,7 +138,7 @@ test("pages give each record once and in order, and so do the pages back from an
       expect([...there.names, ...rest.names]).toEqual(wanted.map(nameOf));
       expect(back.names).toEqual(there.names.toReversed());
     }),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   ));
 
 test("retention during the reads repeats no record, and hides none that it keeps", () =>
@@ -158,5 +159,5 @@ test("retention during the reads repeats no record, and hides none that it keeps
         expect(names).toEqual(wanted.filter(isDue).map(nameOf));
       },
     ),
-    { numRuns: 150 },
+    { numRuns: runs(150) },
   ));

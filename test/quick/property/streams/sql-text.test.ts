@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { openDatabase, prepare, rowsOf } from "../../../../src/query/runner/child/sql-statement.ts";
 import { markTopics, parametersOf } from "../../../../src/query/runner/child/sql-text.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const noise = fc
   .array(fc.constantFrom("'", '"', "`", "[", "?", ":a", "-", "/", ";", " dbstat ", "é"))
@@ -36,6 +37,6 @@ test("texts and comments contain neither parameters nor tables", () => {
         columns.flatMap(({ text }, i) => [text, names[i]]),
       );
     }),
-    { seed: 1, numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });

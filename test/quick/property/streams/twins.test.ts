@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { runs } from "../../../support/seeded.ts";
 import * as twins from "../../../support/streams/reference.ts";
 import { joinSpec, runJoin, runQuery } from "../../../support/streams/run.ts";
 
@@ -21,7 +22,7 @@ test("a filter keeps the same records in order", () => {
       );
       expect(rows).toEqual(kept.map(({ record }) => record));
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 300_000);
 
@@ -50,7 +51,7 @@ test("groups, windows and aggregates are the same", () => {
       }
       expect(counts.late).toBe(twin.late);
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 300_000);
 
@@ -91,7 +92,7 @@ test("a join finds the same pairs in order", () => {
       expect(rows.map((row) => [offsetOf(row.left), offsetOf(row.right)])).toEqual(twin.pairs);
       expect(run.left.late + run.right.late).toBe(twin.late);
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 300_000);
 
@@ -123,6 +124,6 @@ test("rows do not depend on the division of records into requests", () => {
         expect(paged).toEqual(whole.rows);
       },
     ),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 300_000);

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { GroupTable } from "../../../../src/engine/topics/groups.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const act = fc.oneof(
   {
@@ -59,7 +60,7 @@ test("contains the same as a map", () => {
         );
       expect(table.get(1, 9, encodeText("a"))).toBe(-1);
     }),
-    { numRuns: 100 },
+    { numRuns: runs(100) },
   );
 });
 

@@ -7,6 +7,7 @@ import type { Remembered } from "../../../../src/base/model/command-codec.ts";
 import { newRemembered } from "../../../../src/base/model/command-codec.ts";
 import { KeyWindow } from "../../../../src/engine/topics/mod.ts";
 import { TOPICS_TUNING } from "../../../../src/engine/topics/tuning.ts";
+import { runs } from "../../../support/seeded.ts";
 
 type Act =
   | {
@@ -126,7 +127,7 @@ test("contains the same as a list", () => {
   fc.assert(
     fc.property(fc.array(act, { maxLength: 200, size: "max" }), (acts) => runBoth(acts, "")),
     {
-      numRuns: 100,
+      numRuns: runs(100),
     },
   );
 });

@@ -10,6 +10,7 @@ import {
   putProducer,
 } from "../../../../src/base/model/producer-codec.ts";
 import { ProducerTable } from "../../../../src/engine/topics/mod.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const change = fc.record({
   topicId: fc.integer({ min: 1, max: 3 }),
@@ -76,6 +77,6 @@ test("the table has the latest state of each producer, gives up the oldest first
       expect(times).toEqual([...model.values()].map(({ timeMs }) => timeMs).sort((a, b) => a - b));
       expect(textsOf(snapshot)).toEqual(textsOf(fresh.snapshot()));
     }),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });

@@ -17,6 +17,7 @@ import { KvState } from "../../../../src/engine/kv/mod.ts";
 import { Applier } from "../../../../src/engine/replica/apply.ts";
 import { type Queue, TopicsState } from "../../../../src/engine/topics/mod.ts";
 import { DerivedLog } from "../../../support/log/derived-log.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const TUNING = { queuePageBytes: 96, queueHeapMin: 1, settlementsKept: 7 };
 
@@ -179,6 +180,6 @@ test("deltas and merged bases have the same queues as the log", () => {
         }
       },
     ),
-    { numRuns: 200 },
+    { numRuns: runs(200) },
   );
 });

@@ -16,6 +16,7 @@ import { Waiters } from "../../../../src/server/http/waiters.ts";
 import { Admission } from "../../../../src/server/serving/admission.ts";
 import { Alarms } from "../../../../src/server/serving/alarms.ts";
 import { TopicTraffic } from "../../../../src/server/serving/traffic.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const REQUEST = new Request("http://node:1/broker/topics/t/produce?partition=0");
 
@@ -211,6 +212,6 @@ test("for any order of events, each client gets one reply with its own record", 
       }
       expect([desk.waiters.waitingWrites, desk.admission.bytes]).toEqual([0, 0]);
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });

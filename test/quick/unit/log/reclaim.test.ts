@@ -219,7 +219,7 @@ describe("work that waits for the disk", () => {
 
   test("the next read does not continue in a segment that is reclaimed meanwhile", () => {
     const { node, kept, reclaim } = filled();
-    around(node, () => node.broker.read({ ...range, topicId: kept, maxRecords: 1 }), reclaim);
+    void around(node, () => node.broker.read({ ...range, topicId: kept, maxRecords: 1 }), reclaim);
 
     expect(node.values(kept, 0, 1)).toHaveLength(39);
   });

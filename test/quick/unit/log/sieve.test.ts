@@ -12,6 +12,7 @@ import {
 import { KeyMap } from "../../../../src/engine/log/compaction/key-map.ts";
 import { Sieve } from "../../../../src/engine/log/compaction/sieve.ts";
 import type { PartitionOrder } from "../../../../src/engine/log/compaction/sieve-order.ts";
+import { runs } from "../../../support/seeded.ts";
 import { simDisk } from "../../../support/sim/node.ts";
 
 const PARTITION = 259;
@@ -138,7 +139,7 @@ test("sift() removes exactly the replaced records and the purged tombstones, and
       sieve.sift({ key: PARTITION, baseOffset: from, count: to - from, lead: 0 }, into, again);
       expect([again, sieve.removed]).toEqual([into, items.length - kept.length]);
     }),
-    { numRuns: 500 },
+    { numRuns: runs(500) },
   );
 });
 
@@ -154,7 +155,7 @@ test("sift() forces a rewrite only for a purged tombstone, a record of a deleted
       sieve.sift(chunk, records);
       expect(sieve.isForced).toBe(items.some(mustGo));
     }),
-    { numRuns: 500 },
+    { numRuns: runs(500) },
   );
 });
 

@@ -3,8 +3,9 @@
 
 import { expect, test } from "bun:test";
 import { type Tally, World } from "../../../raft/world.ts";
+import { runs } from "../../../support/seeded.ts";
 
-const { RAFT_SEEDS = "1-300" } = process.env;
+const { RAFT_SEEDS = `1-${runs(300)}` } = process.env;
 const [FIRST = 1, LAST = 300] = RAFT_SEEDS.split("-").map(Number);
 const ACTS = 1500;
 

@@ -13,6 +13,7 @@ import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts
 import { planRepair, type RepairPlan } from "../../../../src/engine/log/repair/directory-repair.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SimCrash } from "../../../support/sim/directory.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -21,7 +22,7 @@ const SMALL = {
   limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, mergeBytesMin: 1, segmentsKept: 1 },
 };
 /** Number of random seeds to test. More seeds find rare errors: `AYDER_SEEDS=1000`. */
-const SEEDS = Number(process.env["AYDER_SEEDS"] ?? 25);
+const SEEDS = Number(process.env["AYDER_SEEDS"] ?? runs(25));
 const PARTITIONS = 3;
 /** Id of the topic that is not deleted, whose records the tests read back. */
 const KEPT = 2;

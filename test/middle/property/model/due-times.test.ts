@@ -4,6 +4,7 @@ import { expect, spyOn, test } from "bun:test";
 import { Cron } from "croner";
 import fc from "fast-check";
 import { dueTimesOf, lastDue } from "../../../../src/base/model/due-times.ts";
+import { runs } from "../../../support/seeded.ts";
 
 const QUARTER_MS = 900_000;
 const DAY_MS = 86_400_000;
@@ -85,7 +86,7 @@ test("each time of day is due when the wall clock first reaches or passes it", (
   };
   fc.assert(fc.property(fc.constantFrom(...CHANGES), hours, minutes, check), {
     seed: 1,
-    numRuns: 30,
+    numRuns: runs(30),
   });
 });
 
@@ -102,7 +103,7 @@ test("any text is an expression with later times, or is refused by name", () => 
   };
   fc.assert(fc.property(fc.array(likely, { minLength: 4, maxLength: 7 }), check), {
     seed: 1,
-    numRuns: 3000,
+    numRuns: runs(3000),
   });
 });
 
@@ -133,7 +134,7 @@ test("an expression has the times that the parser's own search finds", () => {
   };
   fc.assert(fc.property(fields, fc.integer({ min: 0, max: 5e12 }), check), {
     seed: 1,
-    numRuns: 1000,
+    numRuns: runs(1000),
   });
 });
 

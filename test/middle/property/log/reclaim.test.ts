@@ -5,6 +5,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { recordSize } from "../../../../src/base/model/record.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
+import { runs as cases } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 const SMALL = {
@@ -168,10 +169,10 @@ describe("what is alive", () => {
             ).toBe(true);
         },
       ),
-      { numRuns: 100 },
+      { numRuns: cases(100) },
     );
     console.log(`reclaimed in ${runs} runs, ${archives} archives at the ends`);
-    expect(runs).toBeGreaterThan(20);
+    expect(runs).toBeGreaterThan(cases(20));
     expect(archives).toBeGreaterThan(2);
   }, 120_000);
 });

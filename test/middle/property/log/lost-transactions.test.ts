@@ -6,12 +6,13 @@ import { Prng } from "../../../../src/base/lib/prng.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { planRepair, Salvage } from "../../../../src/engine/log/mod.ts";
 import { isLongRun } from "../../../support/available.ts";
+import { runs } from "../../../support/seeded.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
 
-const SEEDS = Array.from({ length: isLongRun ? 300 : 26 }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: isLongRun ? 300 : runs(26) }, (_, i) => i + 1);
 
 /** Runs transactions. Each has a group of its own, and notes the indexes of its entries. */
 function history(node: SimNode, topicId: number, prng: Prng) {

@@ -7,6 +7,7 @@ import avsc from "avsc";
 import fc from "fast-check";
 import protobuf from "protobufjs";
 import type { Value } from "../../../../src/query/operators/compare.ts";
+import { runs } from "../../../support/seeded.ts";
 import { decodeOne } from "../../../support/streams/inflate.ts";
 
 const RUNS = 1500;
@@ -163,7 +164,7 @@ test("records written by avsc and avro-js in binary and JSON are read correctly"
           decodeOne({ type: "avro", encoding: "json", schema }, new TextEncoder().encode(text)),
         ).toEqual(expected as never);
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 120_000);
 
@@ -273,7 +274,7 @@ test("records with a different reader schema are read like avsc reads them", () 
       );
       expect(decode()).toEqual(JSON.parse(JSON.stringify(plain)));
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 120_000);
 
@@ -297,7 +298,7 @@ test("random and incomplete records are refused without an exception", () => {
           }
       },
     ),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 120_000);
 
@@ -406,6 +407,6 @@ test("records written by protobufjs in binary and JSON are read correctly", () =
           bytes.subarray(0, cut),
         );
     }),
-    { numRuns: RUNS },
+    { numRuns: runs(RUNS) },
   );
 }, 120_000);

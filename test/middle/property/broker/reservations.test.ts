@@ -24,13 +24,14 @@ import {
   type Transaction,
 } from "../../../../src/base/model/transaction.ts";
 import { encodeResults, resultsBytesMax } from "../../../../src/engine/broker/batch-results.ts";
+import { runs } from "../../../support/seeded.ts";
 import { SimNode, type SimNodeOptions, simDisk, TestClock } from "../../../support/sim/node.ts";
 import { wholeBatch } from "../../../support/whole-batch.ts";
 
 const TOPIC = "t".repeat(NAME_CHARS_MAX);
 const LABEL = "😀".repeat(LABEL_CHARS_MAX);
 const PARTITIONS = 256;
-const RUNS = { numRuns: 15 };
+const RUNS = { numRuns: runs(15) };
 
 /** The ends of a range, and the sizes at which a length takes another byte. */
 const sizeUpTo = (max: number): fc.Arbitrary<number> =>

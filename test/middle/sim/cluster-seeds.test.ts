@@ -1,0 +1,8 @@
+// Seeds of clusters, from `SEED` on. CI derives it from the commit, and the night draws it.
+
+import { seedTests } from "../../sim/seed-tests.ts";
+import { runs, SEED } from "../../support/seeded.ts";
+
+seedTests("cluster", SEED, runs(96));
+seedTests("watch", SEED, runs(16));
+seedTests("family", SEED, runs(16));

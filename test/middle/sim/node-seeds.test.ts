@@ -1,0 +1,8 @@
+// Seeds of one node, from `SEED` on. CI derives it from the commit, and the night draws it.
+
+import { seedTests } from "../../sim/seed-tests.ts";
+import { runs, SEED } from "../../support/seeded.ts";
+
+seedTests("node", SEED, runs(160));
+seedTests("usage", SEED, runs(24));
+seedTests("disks", SEED, runs(8));

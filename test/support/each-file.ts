@@ -1,0 +1,50 @@
+// Loaded before every test file. Under `test/run.ts` it reports what each file costs, and lets the files with programs in
+// Java, which take a processor each while they start, run one at a time.
+
+import { afterAll, beforeAll } from "bun:test";
+import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { runningFile } from "../tiers.ts";
+
+const TURN_MS_MAX = 3_600_000;
+
+/** The processor time of this process, and on Linux of the children that it has waited for. */
+function processorSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  const stat = existsSync("/proc/self/stat") ? readFileSync("/proc/self/stat", "utf8") : "";
+  // After the name in brackets, the children's times are fields 16 and 17, in hundredths of a second.
+  const [childUser = 0, childSystem = 0] = stat.split(") ")[1]?.split(" ").slice(13, 15) ?? [];
+  return (user + system) / 1e6 + (Number(childUser) + Number(childSystem)) / 100;
+}
+
+function tryLock(path: string): boolean {
+  try {
+    writeFileSync(path, "", { flag: "wx" });
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
+    return false;
+  }
+}
+
+const { TEST_RUN_DIR: folder } = process.env;
+if (folder !== undefined) {
+  const lock = join(folder, "java");
+  const rounded = (seconds: number): number => Math.round(seconds * 100) / 100;
+  let [spent, startMs, isLocked] = [processorSeconds(), 0, false];
+  // In a worker of a parallel run, these two run for each file.
+  beforeAll(async () => {
+    while (runningFile().includes("/java/") && !isLocked) {
+      isLocked = tryLock(lock);
+      if (!isLocked) await Bun.sleep(200);
+    }
+    startMs = performance.now();
+  }, TURN_MS_MAX);
+  afterAll(() => {
+    if (isLocked) rmSync(lock);
+    const now = processorSeconds();
+    const cost = [rounded(now - spent), rounded((performance.now() - startMs) / 1000)];
+    appendFileSync(join(folder, "costs"), `${JSON.stringify([runningFile(), cost])}\n`);
+    [spent, isLocked] = [now, false];
+  });
+}

@@ -48,7 +48,13 @@ def spans(monkeypatch):
 def javascript(node, name, tmp_path):
     """Runs a statement on Node, and returns its spans."""
     library = tmp_path / "client.mjs"
-    build = [ROOT / "node_modules/.bin/bun", "build", "src/client/client/mod.ts", "--outfile", library]
+    build = [
+        ROOT / "node_modules/.bin/bun",
+        "build",
+        "src/client/client/mod.ts",
+        "--outfile",
+        library,
+    ]
     subprocess.run(build, cwd=ROOT, check=True, timeout=60)
 
     def run(action):

@@ -43,7 +43,6 @@ export {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND,
   type EntryHeader,
-  entryBytes,
   FRAME_BYTES,
   newEntryHeader,
   readEntryHeader,

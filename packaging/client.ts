@@ -31,7 +31,7 @@ Every node serves the manual at \`/docs/concepts/javascript\`.
 
 /** The declarations of both forms. The reference supplies `Error.cause` to projects whose `lib` is older than ES2022. */
 const DECLARATIONS = `/// <reference lib="es2022.error" />
-export * from "./types/client/client/mod.js";
+export * from "./types/client/mod.js";
 `;
 
 /** Makes both forms export the classes of the one that is loaded first, so that `instanceof` holds across them. */
@@ -55,11 +55,24 @@ export async function buildClientCode(out: string): Promise<void> {
   await shareClasses(out);
 }
 
+/** Writes `types/`, without the folders of the layers: tsc copies these paths into the declarations of users' libraries. */
+async function writeDeclarations(out: string): Promise<void> {
+  const [config, layers] = [join(import.meta.dir, "tsconfig.client.json"), join(out, "layers")];
+  await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${layers}`;
+  for await (const file of new Bun.Glob("**/*.d.ts").scan(layers)) {
+    const text = await Bun.file(join(layers, file)).text();
+    await Bun.write(
+      join(out, "types", file.replace(/^\w+\//, "")),
+      text.replaceAll("../base/", ""),
+    );
+  }
+  await rm(layers, { recursive: true });
+}
+
 /** Replaces the folder `out` by the package. */
 export async function buildClient(out: string): Promise<void> {
   await buildClientCode(out);
-  const config = join(import.meta.dir, "tsconfig.client.json");
-  await $`${join(ROOT, "node_modules/.bin/tsc")} -p ${config} --outDir ${join(out, "types")}`;
+  await writeDeclarations(out);
   // An ES module can import the declarations of CommonJS, but not the other way round.
   await Bun.write(join(out, "types/package.json"), '{ "type": "commonjs" }\n');
   for (const file of ["client.d.ts", "client.d.cts", "node.d.ts"])

@@ -258,6 +258,9 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
       join(app, "typed.ts"),
       `import { Ayder, AyderError } from "ayder-client";
       import { Ayder as Same } from "ayder/client";
+      // The declarations of users' libraries name these files.
+      export type { StreamEvent } from "ayder/dist/client/types/client/events.js";
+      export type { ErrorCode } from "ayder/dist/client/types/model/errors.js";
       export const offset: number = (await new Same().produce("t", 1)).offset;
       // @ts-expect-error
       await new Ayder().produce("t", 1, { delay: 5 });

@@ -43,3 +43,15 @@ test("no test is retried", async () => {
       retried.push(file);
   expect(retried).toEqual([]);
 });
+
+test("every path that a script gives to bun test has test files", async () => {
+  const { scripts } = await Bun.file("package.json").json();
+  const calls = Object.values<string>(scripts).flatMap((script) =>
+    script.split("bun test ").slice(1),
+  );
+  const paths = calls.flatMap((call) => call.split(" ")).filter((word) => word.includes("/"));
+  const isFound = (path: string): boolean =>
+    filesOf("test").some((file) => new Bun.Glob(`{${path},${path}/**}`).match(file));
+  expect(paths.length).toBeGreaterThan(0);
+  expect(paths.filter((path) => !isFound(path))).toEqual([]);
+});

@@ -2,8 +2,8 @@
 // Java, which take a processor each while they start, run one at a time.
 
 import { afterAll, beforeAll } from "bun:test";
-import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { runningFile } from "../tiers.ts";
 
 const TURN_MS_MAX = 3_600_000;
@@ -17,34 +17,35 @@ function processorSeconds(): number {
   return (user + system) / 1e6 + (Number(childUser) + Number(childSystem)) / 100;
 }
 
-function tryLock(path: string): boolean {
-  try {
-    writeFileSync(path, "", { flag: "wx" });
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-    return false;
+/** The lock is an abstract socket, which Linux frees even if this process is killed. Other systems take no turns. */
+async function takeTurn(name: string): Promise<Disposable | undefined> {
+  while (process.platform === "linux") {
+    try {
+      return Bun.listen({ unix: `\0${name}`, socket: { data() {} } });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== "EADDRINUSE") throw error;
+      await Bun.sleep(200);
+    }
   }
 }
 
 const { TEST_RUN_DIR: folder } = process.env;
 if (folder !== undefined) {
-  const lock = join(folder, "java");
   const rounded = (seconds: number): number => Math.round(seconds * 100) / 100;
-  let [spent, startMs, isLocked] = [processorSeconds(), 0, false];
+  let [spent, startMs] = [processorSeconds(), 0];
+  let turn: Disposable | undefined;
   // In a worker of a parallel run, these two run for each file.
   beforeAll(async () => {
-    while (runningFile().includes("/java/") && !isLocked) {
-      isLocked = tryLock(lock);
-      if (!isLocked) await Bun.sleep(200);
-    }
+    turn = runningFile().includes("/java/")
+      ? await takeTurn(`${basename(folder)}-java`)
+      : undefined;
     startMs = performance.now();
   }, TURN_MS_MAX);
   afterAll(() => {
-    if (isLocked) rmSync(lock);
+    turn?.[Symbol.dispose]();
     const now = processorSeconds();
     const cost = [rounded(now - spent), rounded((performance.now() - startMs) / 1000)];
     appendFileSync(join(folder, "costs"), `${JSON.stringify([runningFile(), cost])}\n`);
-    [spent, isLocked] = [now, false];
+    spent = now;
   });
 }

@@ -31,9 +31,10 @@ export function drawThreads(nodes: number): Readonly<Record<string, string>>[] {
   return counts.map((count) => ({ RF_HTTP_THREADS: count }));
 }
 
-/** The settings of a node outside a cluster. The contract's nodes have two threads if `SEED` is even; others have none. */
+/** The settings of a node outside a cluster. The contract's nodes have two threads at night and if `SEED` is even; others have none. */
 export function singleNodeThreads(): Readonly<Record<string, string>> {
-  const { SEED = "1", RF_HTTP_THREADS } = process.env;
-  const drawn = Number(SEED) % 2 === 0 && CONTRACT.match(runningFile()) ? THREADS_MAX : 0;
+  const { SEED = "1", ALL_CASES, RF_HTTP_THREADS } = process.env;
+  const hasThreads = ALL_CASES === "1" || Number(SEED) % 2 === 0;
+  const drawn = hasThreads && CONTRACT.match(runningFile()) ? THREADS_MAX : 0;
   return { RF_HTTP_THREADS: RF_HTTP_THREADS ?? String(drawn), RF_HTTP_THREADS_FROM: "0" };
 }

@@ -24,7 +24,7 @@ import { KafkaNode } from "../../../support/sim/kafka-node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 
 const { SEED = "1", HISTORIES = runs(4) } = process.env;
-const SEEDS = Array.from({ length: Number(HISTORIES) }, (_, i) => 1000 * Number(SEED) + i);
+const SEEDS = Array.from({ length: Number(HISTORIES) }, (_, i) => 1001 * Number(SEED) + i);
 const PARTITIONS = 3;
 const STEPS = 50;
 const TRANSACTIONAL = 16;

@@ -60,21 +60,15 @@ async function runTests(files: readonly string[], options: readonly string[]) {
     { env: { ...process.env, TEST_RUN_DIR: path }, stdio: ["ignore", "inherit", "inherit"] },
   );
   const isPassed = (await run.exited) === 0;
-  const missing: [file: string, need: string][] = linesOf("missing").map((line) =>
-    JSON.parse(line),
-  );
-  for (const need of [...new Set(missing.map(([, need]) => need))].sort())
+  for (const need of [...new Set(linesOf("missing"))].sort())
     console.log(`Skipped tests need ${need}`);
-  // A file that lacked a program has not shown its cost. The budgets leave out the long tests.
-  const partial = missing.filter(([, need]) => !need.startsWith("BIG=1")).map(([file]) => file);
-  const measured = linesOf("costs").map((line) => JSON.parse(line));
-  const costs: Costs = Object.fromEntries(measured.filter(([file]) => !partial.includes(file)));
+  const costs: Costs = Object.fromEntries(linesOf("costs").map((line) => JSON.parse(line)));
   clean();
   return { isPassed, costs };
 }
 
 /** Only nightly files are recorded with all cases: the other tiers' budgets are for their everyday runs. */
-function record(costs: Costs, count: number): void {
+function record(costs: Costs): void {
   const hasAllCases = process.env["ALL_CASES"] === "1";
   const kept = Object.entries(costs).filter(
     ([file]) => !hasAllCases || file.startsWith("test/nightly/"),
@@ -82,7 +76,7 @@ function record(costs: Costs, count: number): void {
   recordCosts(Object.fromEntries(kept));
   const seconds = kept.reduce((sum, [, [processor]]) => sum + processor, 0);
   console.log(
-    `Recorded ${seconds.toFixed(1)} processor seconds for ${kept.length} of ${count} files`,
+    `Recorded ${seconds.toFixed(1)} processor seconds of ${kept.length} files. Skipped tests count as free.`,
   );
 }
 
@@ -108,7 +102,7 @@ if (!given.includes("--built")) {
 }
 if (isPassed) {
   const tests = await runTests([...new Set(files)], options);
-  if (given.includes("--record")) record(tests.costs, files.length);
+  if (given.includes("--record")) record(tests.costs);
   isPassed = tests.isPassed;
 }
 for (const check of await Promise.all(checks)) {

@@ -2,13 +2,11 @@
 // the missing ones at its end.
 
 import { appendFileSync } from "node:fs";
-import { runningFile } from "../tiers.ts";
 
 /** Returns `condition`. If it is false, the end of `npm test` names `need` as a reason for skipped tests. */
 export function isAvailable(need: string, condition: boolean): boolean {
   const { TEST_RUN_DIR: folder } = process.env;
-  if (!condition && folder !== undefined)
-    appendFileSync(`${folder}/missing`, `${JSON.stringify([runningFile(), need])}\n`);
+  if (!condition && folder !== undefined) appendFileSync(`${folder}/missing`, `${need}\n`);
   return condition;
 }
 

@@ -127,7 +127,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
       recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
   ],
   passed_records_unhidden: [
-    11,
+    26,
     /passes on records that are not committed/,
     ["txn"],
     ({ partitionsMax }) => partitionsMax > 1,

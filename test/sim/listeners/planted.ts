@@ -26,28 +26,28 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 15,
+    hint: 68,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },
   /** A transaction logs one settlement for each time that it names a lease, and the second stops the node that applies it. */
   lease_settled_twice: {
     violation: /must be settled under only one lease/,
-    hint: 44,
+    hint: 59,
     features: QUEUES,
     plant: plantRepeatedSettlement,
   },
   /** A group's name means the same group for all teams. */
   teams_share_groups: {
     violation: /Team A cannot join its group|Team B has changed team A's (group|positions)/,
-    hint: 8,
+    hint: 13,
     features: { teams: true, groups: true },
     plant: plantSharedGroups,
   },
   /** A transactional id belongs to the team that takes it first. */
   teams_share_ids: {
     violation: /Team A cannot get its transactional id|Team B has changed team A's transaction/,
-    hint: 7,
+    hint: 8,
     features: { teams: true, txn: true },
     plant: () => [replace(KafkaTransactions.prototype, { keyOf: (name) => name })],
   },

@@ -62,7 +62,11 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ],
   ["docs/concepts/queues.md", "let leader", "test/nightly/contract/queue-workers.test.ts runs it"],
   ["docs/concepts/queues.md", "CREATE TABLE outbox", "test/nightly/queues/outbox.test.ts runs it"],
-  ["docs/concepts/queues.md", "package main", "test/nightly/contract/queue-workers.test.ts runs it"],
+  [
+    "docs/concepts/queues.md",
+    "package main",
+    "test/nightly/contract/queue-workers.test.ts runs it",
+  ],
   [
     "docs/reference/http.md",
     "import createClient",

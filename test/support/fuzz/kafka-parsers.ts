@@ -5,11 +5,12 @@ import { Prng } from "../../../src/base/lib/prng.ts";
 import { unpackSnappy } from "../../../src/base/lib/snappy.ts";
 import { Unpacked } from "../../../src/base/lib/unpacked.ts";
 import { AT } from "../../../src/base/model/batches/layout.ts";
-import { RecordCursor } from "../../../src/base/model/record.ts";
+import { CODEC, RecordCursor } from "../../../src/base/model/record.ts";
 import { readHeader } from "../../../src/server/kafka/batches/batch-check.ts";
 import { BatchWriter } from "../../../src/server/kafka/batches/batch-writer.ts";
 import { BatchRefused, errorsOf } from "../../../src/server/kafka/batches/refused.ts";
 import { StoredForm } from "../../../src/server/kafka/batches/stored-form.ts";
+import { unpack as unpackBatch } from "../../../src/server/kafka/batches/unpack.ts";
 import { ALL_APIS, decodeRequest } from "../../../src/server/kafka/protocol.ts";
 import { Dismissed } from "../../../src/server/kafka/stats.ts";
 import { Malformed, WireReader } from "../../../src/server/kafka/wire/reader.ts";
@@ -156,7 +157,10 @@ export const KAFKA_TARGETS: readonly ParserTarget[] = [
       // Most inputs get a right checksum, or the reader would look no further.
       const batch =
         input.length > AT.records && random.chance(0.9) ? seal(Buffer.from(input)) : input;
-      return isAccepted(() => decodeBatches(roundTrip(batch)), BatchRefused);
+      // The records are plain whatever the codec, but an unknown one is refused, as it is before a node stores a batch.
+      const plain = (codec: number, records: Uint8Array): Uint8Array =>
+        codec <= CODEC.zstd ? records : (unpackBatch(codec, records, 1) as Uint8Array);
+      return isAccepted(() => decodeBatches(roundTrip(batch, plain)), BatchRefused);
     },
   },
   decompressor("lz4", packLz4, unpackLz4),

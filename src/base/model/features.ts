@@ -90,7 +90,9 @@ export const FEATURE = {
   coordinatorRelay: 5,
   /** Feature: the log has the addresses of named Kafka listeners. A node without peers serves them at any level. */
   namedListeners: 5,
+  /** Feature: the entries of archives have many chunks, and scattered segments become archives (ADR 27). */
+  sortedArchives: 6,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
-export const FEATURE_LEVEL = 5;
+export const FEATURE_LEVEL = 6;

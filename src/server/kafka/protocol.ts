@@ -21,8 +21,8 @@ const FEATURES = [
   { name: "group.version", version: 1, level: FEATURE.storedGroups },
 ];
 
-const offered = (): { key: number; from: number; to: number }[] =>
-  ALL_APIS.map(({ key, versions: [from, to] }) => ({ key, from, to }));
+const offered = (apis: readonly AnyApi[]): { key: number; from: number; to: number }[] =>
+  apis.map(({ key, versions: [from, to] }) => ({ key, from, to }));
 
 const API_VERSIONS = api({
   name: "ApiVersions",
@@ -47,7 +47,7 @@ const API_VERSIONS = api({
     noteSoftware(call, software);
     const { featureLevel } = call.broker;
     return {
-      apis: offered(),
+      apis: offered(ALL_APIS),
       supported: FEATURES.map(({ name, version }) => ({ name, from: 1, to: version })),
       featuresEpoch: featureLevel,
       finalized: FEATURES.filter(({ level }) => level <= featureLevel).map(({ name, version }) => ({
@@ -82,9 +82,15 @@ function dialectOf(declared: AnyApi, version: number): Dialect {
   return { api: declared, ...form, decode: request.decoder(form), encode: reply.encoder(form) };
 }
 
-/** A newer client asks in a version that the node does not know. The answer in version 0 tells it which to use. */
+/**
+ * A newer client asks in a version that the node does not know. The answer in version 0 tells it which to use.
+ * It lists only this request (KIP-511): franz-go takes a longer list for the final answer, and never learns the features.
+ */
 const NEWER_VERSIONS = dialectOf(
-  { ...API_VERSIONS, handle: () => ({ error: CODE.unsupportedVersion, apis: offered() }) },
+  {
+    ...API_VERSIONS,
+    handle: () => ({ error: CODE.unsupportedVersion, apis: offered([API_VERSIONS]) }),
+  },
   0,
 );
 

@@ -331,12 +331,13 @@ describe("tokens", () => {
 });
 
 describe("connections", () => {
-  test("a newer ApiVersions is answered in version 0 with the versions to use", async () => {
+  test("a newer ApiVersions is answered in version 0 with only the versions of ApiVersions", async () => {
     const reply = await client.exchange(
       framed(Buffer.of(0, 18, 0, 99, 0, 0, 0, 7, 255, 255, 0, 1, 2)),
     );
     expect([reply.readInt32BE(0), reply.readInt16BE(4)]).toEqual([7, CODE.unsupportedVersion]);
-    expect(reply.length).toBe(10 + 6 * reply.readInt32BE(6));
+    // One row: ApiVersions, from 0 to 3.
+    expect(reply.toString("hex", 6)).toBe("00000001001200000003");
   });
 
   test.each([

@@ -43,7 +43,7 @@ export function recordsOf(slices: readonly RecordSlice[], offset: number): ReadR
         headers: part(slice, cursor.headersStart, cursor.headersEnd),
       });
     }
-    claim(!cursor.next() && !cursor.isBroken, `The slice from ${slice.baseOffset} has more in it`);
+    claim(!cursor.next(), `The slice from ${slice.baseOffset} has more in it`);
     expected = slice.baseOffset + slice.count;
   }
   return records;

@@ -44,7 +44,7 @@ export function offsetsIn(slice: RecordSlice, from = 0): number[] {
     if (`${value}` !== `${cursor.offset}`) throw new Error(`Record ${value} at ${cursor.offset}`);
     offsets.push(cursor.offset);
   }
-  if (cursor.isBroken || cursor.offset + 1 !== slice.baseOffset + slice.count)
+  if (cursor.offset + 1 !== slice.baseOffset + slice.count)
     throw new Error(`The slice ends at ${cursor.offset}`);
   return offsets;
 }

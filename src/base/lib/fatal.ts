@@ -65,6 +65,16 @@ export class DamagedRecords extends DiskFailure {
   }
 }
 
+/** Runs a function that decodes stored records, and returns its `DamagedRecords` instead of throwing them. */
+export function orDamage<T>(decode: () => T): T | DamagedRecords {
+  try {
+    return decode();
+  } catch (error) {
+    if (error instanceof DamagedRecords) return error;
+    throw error;
+  }
+}
+
 /** The error for a read that a re-sync has overtaken: the files that it began with are gone. The caller can read again. */
 export class LogReplaced extends DamagedRecords {
   constructor(file: string) {

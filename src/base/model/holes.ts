@@ -1,5 +1,5 @@
 // Takes records out of slices: those outside some bounds, and those of aborted transactions, which leave holes. A whole batch
-// stays whole unless it loses a part.
+// stays whole unless it loses a part. Invalid bytes never become a hole: the functions throw `DamagedRecords`.
 
 import { opened } from "./batches/open.ts";
 import { isBatch } from "./batches/whole.ts";
@@ -88,13 +88,9 @@ export function clipSlice(slice: RecordSlice, from: number, to: number): RecordS
   let at = leading > 0 ? putHole(bytes, 0, leading) : 0;
   bytes.set(slice.bytes.subarray(keptStart, keptEnd), at);
   at += keptEnd - keptStart;
-  // Invalid bytes must not become a hole, which would hide the loss. The slice then ends before them.
-  if (behind < end && !cursor.isBroken) {
-    at = putHole(bytes, at, end - behind);
-    behind = end;
-  }
+  if (behind < end) at = putHole(bytes, at, end - behind);
   const { timestampMs } = slice;
-  return { bytes, start: 0, end: at, baseOffset, count: behind - baseOffset, timestampMs };
+  return { bytes, start: 0, end: at, baseOffset, count: end - baseOffset, timestampMs };
 }
 
 /** A slice without its aborted records, and without those from the stable end on. It is a copy if that changes anything. */
@@ -104,7 +100,7 @@ export function hideAborted(
   stableEnd = Infinity,
 ): RecordSlice {
   const { baseOffset, timestampMs } = slice;
-  let end = Math.min(stableEnd, baseOffset + slice.count);
+  const end = Math.min(stableEnd, baseOffset + slice.count);
   const hidden = [...ranges.aborted(baseOffset, end)];
   if (hidden.length === 0 && end === baseOffset + slice.count) return slice;
   if (isBatch(slice)) {
@@ -131,8 +127,6 @@ export function hideAborted(
     at += cursor.position - start;
     next = cursor.offset + 1;
   }
-  // Invalid bytes must not become a hole, which would hide the loss. The slice then ends before them.
-  if (cursor.isBroken) end = next;
   if (next < end) at = putHole(bytes, at, end - next);
   return { bytes, start: 0, end: at, baseOffset, count: end - baseOffset, timestampMs };
 }

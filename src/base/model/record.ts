@@ -7,6 +7,7 @@
 // value is null, 128 has a codec. A hole, `64 | offsets, varint`, stands for records that compaction by key removed.
 
 import { sameBytes } from "../lib/bytes.ts";
+import { DamagedRecords } from "../lib/fatal.ts";
 
 /**
  * Maximum number of partitions of a topic. The limit is part of the file format: a partition's numeric key is
@@ -198,8 +199,7 @@ export interface RecordSlice {
 
 /**
  * Iterates over encoded records in place, without an object per record. The bytes come from a batch with a valid checksum,
- * and still every length is checked: `next` returns false at the end, and when the bytes are not a valid record
- * (`isBroken`).
+ * and still every length is checked: `next` and `skipTo` throw `DamagedRecords` if the bytes are not a valid record.
  */
 export class RecordCursor {
   bytes: Uint8Array = new Uint8Array(0);
@@ -227,7 +227,8 @@ export class RecordCursor {
   headersEnd = -1;
   valueStart = 0;
   valueEnd = 0;
-  isBroken = false;
+  /** The offset after the slice, at which a reader can continue if the slice is invalid. */
+  #nextOffset: number | undefined;
 
   /** Points the cursor at the records in `bytes[start, end)`, of which the first has the offset `baseOffset`. */
   reset(bytes: Uint8Array, start: number, end: number, baseOffset = 0, chunkMs = 0): this {
@@ -236,13 +237,15 @@ export class RecordCursor {
     this.end = end;
     this.offset = baseOffset - 1;
     this.#chunkMs = chunkMs;
-    this.isBroken = false;
+    this.#nextOffset = undefined;
     return this;
   }
 
   /** Points the cursor before the first record of a slice. */
-  open({ bytes, start, end, baseOffset, timestampMs }: RecordSlice): this {
-    return this.reset(bytes, start, end, baseOffset, timestampMs);
+  open({ bytes, start, end, baseOffset, count, timestampMs }: RecordSlice): this {
+    this.reset(bytes, start, end, baseOffset, timestampMs);
+    this.#nextOffset = baseOffset + count;
+    return this;
   }
 
   /** The time at which the current record was appended. */
@@ -267,7 +270,7 @@ export class RecordCursor {
     return this;
   }
 
-  /** Moves the cursor to the next record, past any holes. Returns false at the end, or at an invalid record. */
+  /** Moves the cursor to the next record, past any holes. Returns false at the end. */
   next(): boolean {
     if (this.position >= this.end) return false;
     const flags = this.bytes[this.position] as number;
@@ -298,14 +301,14 @@ export class RecordCursor {
     this.valueStart = this.position;
     this.position += length;
     this.valueEnd = this.position;
-    return this.position <= this.end ? !this.isBroken : this.#broken();
+    return this.position <= this.end || this.#invalid();
   }
 
   #nextAfterHoles(): boolean {
     while (this.position < this.end) {
       const flags = this.bytes[this.position] as number;
       if ((flags & RECORD_HOLE) === 0) return this.next();
-      if (flags !== RECORD_HOLE) return this.#broken();
+      if (flags !== RECORD_HOLE) this.#invalid();
       this.#passHole();
     }
     return false;
@@ -314,19 +317,18 @@ export class RecordCursor {
   #passHole(): void {
     this.position += 1;
     const offsets = this.#varint();
-    if (offsets === 0 || this.isBroken || this.position > this.end) this.#broken();
-    else this.offset += offsets;
+    if (offsets === 0 || this.position > this.end) this.#invalid();
+    this.offset += offsets;
   }
 
-  #broken(): false {
-    this.isBroken = true;
-    this.position = this.end;
-    return false;
+  #invalid(): never {
+    const message = `Cannot read the records near offset ${Math.max(0, this.offset)}: their encoding is invalid, or of a newer version`;
+    throw new DamagedRecords(message, false, this.#nextOffset);
   }
 
   #codec(): number {
     const codec = this.bytes[this.position++] as number;
-    if (codec < CODEC.gzip || codec > CODEC.zstd) this.isBroken = true;
+    if (codec < CODEC.gzip || codec > CODEC.zstd) this.#invalid();
     return codec;
   }
 
@@ -352,8 +354,7 @@ export class RecordCursor {
       if ((byte & 128) === 0) return value;
       scale *= 128;
     }
-    this.isBroken = true;
-    return value;
+    return this.#invalid();
   }
 }
 

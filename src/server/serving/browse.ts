@@ -2,7 +2,6 @@
 // A position is an offset in each partition, so no record is missed or repeated whatever is appended or deleted between pages.
 
 import { limits } from "../../base/config/mod.ts";
-import { assert } from "../../base/lib/assert.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
@@ -195,7 +194,6 @@ function readStep<T>(
         const item = keep(cursor, partition);
         if (item !== undefined) window.found.push({ offset: cursor.offset, timeMs, item });
       }
-      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
       window.next = Math.max(window.next, Math.min(cursor.offset + 1, window.to));
     }
     // A read that finds nothing means that the rest of the window has no records.

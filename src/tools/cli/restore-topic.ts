@@ -41,7 +41,7 @@ const PROGRESS_MS = 200;
 /** The consumer group under which a topic restore reads the last record of a partition. No offset is committed for the group. */
 const READER = "ayder.restore";
 
-/** Restores one topic from a backup. Returns the exit status; throws when the topic is missing, or could not be restored completely. */
+/** Restores one topic from a backup. Returns the exit status, 3 if the backup lacks records; throws when the topic is missing, or could not be restored completely. */
 export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
@@ -92,7 +92,7 @@ export async function restoreTopic(
   );
   if (!json)
     for (const line of [...missingLines(missing), ...packedLines(packed)]) voice.complain(line);
-  return EXIT_CODES.ok;
+  return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
 function storedTopic(file: string, shelf: BackupShelf, name: string): StoredTopic {

@@ -295,6 +295,7 @@ test(
       expect(values.every((value) => stored.has(value))).toBe(true);
       const words = ["--topic", TOPIC, "--as", "whole", "--json"];
       const topic = await run("restore", partial, other.url, ...words);
+      expect(topic.code).toBe(MISSING);
       expect(topic.json).toMatchObject({
         ok: true,
         stored: stored.size - lost,

@@ -223,10 +223,7 @@ export class CompactedCalls {
           for (cursor.open(slice).skipTo(offset); cursor.next(); )
             found.set(cursor.offset, keyedRecordAt(cursor));
           offset = slice.baseOffset + slice.count;
-          claim(
-            !cursor.isBroken && cursor.offset + 1 === offset,
-            `${where} is broken at ${offset}`,
-          );
+          claim(cursor.offset + 1 === offset, `${where} is broken at ${offset}`);
         }
       };
       const reading = broker.read(request);

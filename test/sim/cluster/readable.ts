@@ -53,7 +53,7 @@ export function checkedRead(
       const { state = "committed" } = transaction ?? {};
       claim(state === "committed", `${where} shows ${next}, which is ${state}`);
     }
-    claim(!cursor.isBroken && cursor.offset + 1 === end, `${where} is broken at ${next}`);
+    claim(cursor.offset + 1 === end, `${where} is broken at ${next}`);
     passTo(end);
   }
   return records.slice(offset, next);

@@ -1,4 +1,5 @@
-// Converts the records of a Kafka batch to the log's encoding (`record.ts`). The leader has checked them, so nothing is checked here.
+// Converts the records of a Kafka batch to the log's encoding (`record.ts`). The leader has checked them. Only their lengths
+// are checked again, which bounds the work for a stored batch that is damaged.
 
 import {
   putEventTime,
@@ -27,7 +28,7 @@ export interface Conversion {
 /** The position in the input. */
 let at = 0;
 
-/** Writes the records to the beginning of `output`, which must have room. Returns their size. */
+/** Writes the records to the beginning of `output`, which must have room. Returns their size, or -1 if a length is wrong. */
 export function convertRecords(conversion: Conversion, output: Memory): number {
   const { input, count, baseTimeMs, keepsEventTime, codec } = conversion;
   const from = input.bytes;
@@ -61,6 +62,7 @@ export function convertRecords(conversion: Conversion, output: Memory): number {
     const valueStart = at;
     at += valueBytes;
     const headers = length(from);
+    if (end > from.length || at + 2 * headers > end) return -1;
     if (headers > 0) {
       const nullShift = nullShiftOf(from, headers);
       flags |= RECORD_HAS_HEADERS | (nullShift * RECORD_HAS_NULL_HEADERS);
@@ -68,7 +70,7 @@ export function convertRecords(conversion: Conversion, output: Memory): number {
     }
     into[flagsAt] = flags;
     to = copy(input, valueStart, valueStart + valueBytes, output, putVarint(into, to, valueBytes));
-    at = end;
+    if (at !== end) return -1;
   }
   return to;
 }

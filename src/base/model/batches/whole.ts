@@ -42,6 +42,9 @@ export function putFacts(view: DataView, facts: BatchFacts): void {
 export const isBatch = ({ bytes, start, end }: ChunkData): boolean =>
   start < end && bytes[start] === MARK;
 
+/** The `keepsBatch` of a read that needs only the time of an append. Unlike any other, it also keeps a batch that the read enters in the middle. */
+export const keepsEveryBatch = (): boolean => true;
+
 /** The size of the opened records of the verified batch that begins at `start`; 0 if records begin there. */
 export const batchBytesAt = (bytes: Uint8Array, start: number): number =>
   bytes[start] === MARK

@@ -1,5 +1,6 @@
 // Takes the records out of a read for work queues. Not every offset has one: aborted transactions leave holes.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { type PackedRecord, packedCopyOf } from "../../../base/model/packed-headers.ts";
 import { RecordCursor } from "../../../base/model/record.ts";
 import type { RecordBatch } from "../record-batch.ts";
@@ -15,7 +16,10 @@ export interface Stretch<T> {
 /** A record with the time of its append. */
 export type TimedRecord = PackedRecord & { readonly timestampMs: number };
 
-/** Takes the records of a read from `from` up to `end`. The stretch is empty if the first offset was deleted. */
+/**
+ * Takes the records of a read from `from` up to `end`. The stretch is empty if the first offset was deleted. It ends before
+ * invalid bytes. Throws `DamagedRecords` if it would begin with them.
+ */
 export function stretchOf<T>(
   { slices }: RecordBatch,
   from: number,
@@ -26,17 +30,18 @@ export function stretchOf<T>(
   const records: T[] = [];
   const cursor = new RecordCursor();
   let to = from;
-  for (const slice of slices) {
-    if (slice.baseOffset > to || to >= end) break;
-    for (cursor.open(slice).skipTo(to); cursor.next() && cursor.offset < end; ) {
-      offsets.push(cursor.offset);
-      records.push(take(cursor));
-      to = cursor.offset + 1;
+  const damage = orDamage(() => {
+    for (const slice of slices) {
+      if (slice.baseOffset > to || to >= end) break;
+      for (cursor.open(slice).skipTo(to); cursor.next() && cursor.offset < end; ) {
+        offsets.push(cursor.offset);
+        records.push(take(cursor));
+        to = cursor.offset + 1;
+      }
+      to = Math.max(to, slice.baseOffset + slice.count);
     }
-    // Invalid bytes are no hole.
-    if (cursor.isBroken) break;
-    to = Math.max(to, slice.baseOffset + slice.count);
-  }
+  });
+  if (damage instanceof DamagedRecords && to === from) throw damage;
   return { from, to: Math.min(to, end), offsets, records };
 }
 

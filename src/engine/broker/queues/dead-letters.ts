@@ -12,7 +12,6 @@ import {
 } from "../../../base/model/queue-codec.ts";
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
-import type { RecordBatch } from "../record-batch.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
 import { copiesOf, type TimedRecord } from "./batch-records.ts";
 import { letterHeaders } from "./letter-headers.ts";
@@ -23,7 +22,7 @@ import type { ReadRecords } from "./unseen.ts";
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
 
 /** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
-export function readRecord(
+export async function readRecord(
   read: ReadRecords,
   topicId: number,
   partition: number,
@@ -32,13 +31,8 @@ export function readRecord(
   const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
   const batch = read(request);
   // Copy the record at once: the bytes of a read are valid only until the next `await`.
-  return batch instanceof Promise
-    ? batch.then((found) => recordOf(found, offset))
-    : Promise.resolve(recordOf(batch, offset));
+  return copiesOf(batch instanceof Promise ? await batch : batch, offset, 1).records[0];
 }
-
-const recordOf = (batch: RecordBatch, offset: number): TimedRecord | undefined =>
-  copiesOf(batch, offset, 1).records[0];
 
 /** Why a work queue cannot dead-letter messages, as a machine-readable code. */
 export type DeadLetterTrouble =

@@ -7,7 +7,6 @@ import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queu
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, QueueMessages, Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
-import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { copiesOf, type Stretch, type TimedRecord } from "./batch-records.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
@@ -168,21 +167,21 @@ export class JobSearch {
   }
 
   /** Copies the next records. Those damaged on the disk must not hide the other jobs, so they count as missing. */
-  #records(
+  async #records(
     topic: Topic,
     place: PartitionOffset,
     maxRecords: number,
   ): Promise<Stretch<TimedRecord>> {
     const { offset } = place;
-    const copy = (batch: RecordBatch): Stretch<TimedRecord> => copiesOf(batch, offset, maxRecords);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#read({ topicId: topic.id, ...place, maxRecords, maxBytes });
-    if (!(batch instanceof Promise)) return Promise.resolve(copy(batch));
-    return batch.then(copy, (error: unknown) => {
+    try {
+      return copiesOf(batch instanceof Promise ? await batch : batch, offset, maxRecords);
+    } catch (error) {
       if (error instanceof DamagedRecords && !(error instanceof ColdFailure))
         return { from: offset, to: offset, offsets: [], records: [] };
       throw error;
-    });
+    }
   }
 }
 

@@ -1,6 +1,7 @@
 // Keeps the message counts of work queues up to date on the leader, in small steps, so that a status or a scrape of the metrics
 // only reads them.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { isColdWait } from "../../../base/model/cold-reads.ts";
 import type { HeldMessage } from "../../../base/model/queue.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
@@ -188,7 +189,11 @@ export class QueueCounts {
     const take = (batch: RecordBatch): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
       if (this.#foreseen.get(queue.id) !== foreseen) return;
-      const stretch = describeAll(queue, partition, offset, batch);
+      const stretch = orDamage(() => describeAll(queue, partition, offset, batch));
+      if (stretch instanceof DamagedRecords) {
+        rest();
+        return;
+      }
       if (stretch.to === offset) rest();
       foreseen.add(partition, stretch, this.#replica.writes.entryMs);
       budget.left -= Math.max(stretch.records.length, queueReadAheadMax >> 1);

@@ -174,25 +174,23 @@ export class Redrive {
   }
 
   /** The next letters. None if they are damaged or deleted. */
-  #read(run: Run): Promise<Stretch<PackedRecord>> {
+  async #read(run: Run): Promise<Stretch<PackedRecord>> {
     const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
-    if (!(batch instanceof Promise)) return Promise.resolve(copiesOf(batch, offset, maxRecords));
-    return batch.then(
-      (found) => copiesOf(found, offset, maxRecords),
-      (error: unknown) => {
-        if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
-        // A lost pack may hold millions of letters, so the caller must learn its name.
-        if (error instanceof ColdFailure) throw error;
-        // Damaged letters are left, in case that the disk can be repaired.
-        run.offset = Math.max(offset + 1, error.nextOffset ?? 0);
-        run.result.skipped += run.offset - offset;
-        run.hasGap = true;
-        return { from: run.offset, to: run.offset, offsets: [], records: [] };
-      },
-    );
+    try {
+      return copiesOf(batch instanceof Promise ? await batch : batch, offset, maxRecords);
+    } catch (error) {
+      if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
+      // A lost pack may hold millions of letters, so the caller must learn its name.
+      if (error instanceof ColdFailure) throw error;
+      // Damaged letters are left, in case that the disk can be repaired.
+      run.offset = Math.max(offset + 1, error.nextOffset ?? 0);
+      run.result.skipped += run.offset - offset;
+      run.hasGap = true;
+      return { from: run.offset, to: run.offset, offsets: [], records: [] };
+    }
   }
 
   /** Handles the letters of one read. Resolves with the refusal that ends the redrive, if there is one. */

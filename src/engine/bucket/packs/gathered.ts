@@ -3,6 +3,7 @@
 import { assert } from "../../../base/lib/assert.ts";
 import { ByteWriter, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { isBatch, plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { clipSlice, hideAborted } from "../../../base/model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
@@ -97,9 +98,12 @@ export class Gathered {
     }
     const chunk = { bytes, start, end, baseOffset: base, count, timestampMs };
     // Deleted records stay out of the bucket.
-    const live = clipSlice(chunk, baseOffset, Infinity);
+    const live = orDamage(() => clipSlice(chunk, baseOffset, Infinity));
+    // Every peer has the same invalid bytes, so no repair is asked for. The partition stays local until they are deleted.
+    if (live instanceof DamagedRecords) return true;
     const ranges = topic.ranges.get(partition);
-    const shown = ranges === undefined ? live : hideAborted(live, ranges);
+    const shown = ranges === undefined ? live : orDamage(() => hideAborted(live, ranges));
+    if (shown instanceof DamagedRecords) return true;
     const records = shown.bytes.subarray(shown.start, shown.end);
     const checksum = shown === chunk ? sum : crc32(records);
     const run = this.#runOf(key);

@@ -1,6 +1,7 @@
 // Makes the successor of a pack: the same pack without the records below some start offsets. Only the block in which a start
 // offset lies is compressed again.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { type ChunkData, plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { clipSlice } from "../../../base/model/holes.ts";
 import { encodeKept, partitionKey } from "../../log/mod.ts";
@@ -71,9 +72,12 @@ async function cutBlock(
   const plain = await zstd.decompress(stored, block.plainBytes);
   const slices = parseBlock(plain, topicId, partition, block);
   if (slices === undefined) throw damaged(partition);
-  const kept = slices
-    .filter(({ baseOffset, count }) => baseOffset + count > start)
-    .map((slice) => ({ ...slice, ...clipSlice(slice, start, Infinity) }));
+  const kept = orDamage(() =>
+    slices
+      .filter(({ baseOffset, count }) => baseOffset + count > start)
+      .map((slice) => ({ ...slice, ...clipSlice(slice, start, Infinity) })),
+  );
+  if (kept instanceof DamagedRecords) throw damaged(partition);
   const rest = encodeKept(partitionKey(topicId, partition), kept);
   if (parseBlock(rest, topicId, partition, { ...block, firstOffset: start }) === undefined)
     throw damaged(partition);

@@ -1,9 +1,11 @@
 // The background jobs of compaction by key. Each reads a few chunks of one file, and changes no file.
 
 import { assert } from "../../../base/lib/assert.ts";
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, RecordCursor } from "../../../base/model/record.ts";
-import type { ReadableFiles } from "../disk.ts";
+import { damaged, type ReadableFiles } from "../disk.ts";
+import { fileName } from "../format/files.ts";
 import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
 import {
   CHUNK_FIELDS,
@@ -17,7 +19,21 @@ import { KeyMap } from "./key-map.ts";
 import { Sieve } from "./sieve.ts";
 
 /** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
-export function mapKeys(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
+export const mapKeys = (files: ReadableFiles, job: KeyJob): MappedKeys =>
+  namingFile(job, () => mapped(files, job));
+
+/** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
+export const siftChunks = (files: ReadableFiles, job: KeyJob): SiftedChunks =>
+  namingFile(job, () => sifted(files, job));
+
+/** Of the errors of a job, only a `FileError` lets the node go on. */
+function namingFile<T>({ source }: KeyJob, run: () => T): T {
+  const result = orDamage(run);
+  if (!(result instanceof DamagedRecords)) return result;
+  throw damaged(`Cannot read ${fileName(source.sequence, source.kind)}: ${result.message}`);
+}
+
+function mapped(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
   const map = new KeyMap(order.map);
   const walk = walkOf(files, source);
   const cursor = new RecordCursor();
@@ -45,14 +61,12 @@ export function mapKeys(files: ReadableFiles, { source, chunks, order }: KeyJob)
       seen.tombstonesFrom = Math.min(seen.tombstonesFrom, offset);
       seen.tombstonesTo = offset + 1;
     }
-    assert(!cursor.isBroken, "A verified chunk must be readable");
     seen.mappedTo = baseOffset + chunk.count;
   }
   return { partitions, isFull: false };
 }
 
-/** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
-export function siftChunks(files: ReadableFiles, { source, chunks, order }: KeyJob): SiftedChunks {
+function sifted(files: ReadableFiles, { source, chunks, order }: KeyJob): SiftedChunks {
   const sieve = new Sieve(order, files);
   const walk = walkOf(files, source);
   const plan: number[] = [];

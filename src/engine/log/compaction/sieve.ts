@@ -1,6 +1,7 @@
 // Decides which records of a chunk compaction by key keeps, and encodes the chunk with holes in place of the others.
 
 import { assert } from "../../../base/lib/assert.ts";
+import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, putHole, RECORD_HOLE, RecordCursor } from "../../../base/model/record.ts";
 import type { ReadableFiles } from "../disk.ts";
@@ -38,6 +39,7 @@ export class Sieve {
 
   /**
    * Filters the verified records of a chunk, and returns the size of the result. Writes the result to `into`, if given.
+   * Throws `DamagedRecords` if they are invalid.
    * @param lead Number of offsets before `baseOffset` that join the chunk as a hole.
    */
   sift(
@@ -76,10 +78,11 @@ export class Sieve {
       next = cursor.offset + 1;
       this.hasRecords = true;
     }
-    assert(
-      !cursor.isBroken && cursor.offset + 1 === baseOffset + count,
-      "A verified chunk must span its offsets",
-    );
+    if (cursor.offset + 1 !== baseOffset + count)
+      throw new DamagedRecords(
+        `The ${count} records at offset ${baseOffset} end at offset ${cursor.offset}`,
+        false,
+      );
     holeTo(baseOffset + count);
     return size;
   }

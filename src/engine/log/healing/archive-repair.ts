@@ -1,6 +1,7 @@
 // Repairs a damaged archive, or a damaged segment whose entries no peer has any more: writes a new archive with the records
 // that a peer still has. The damaged file is no longer used once the manifest lists the new one.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { clipSlice, recordsIn } from "../../../base/model/holes.ts";
 import { FileError } from "../disk.ts";
 import { encodeArchiveHeader, encodeKept, endOfKept, slicesOfKept } from "../format/archive.ts";
@@ -66,7 +67,7 @@ export class ArchiveRepair {
   /**
    * Appends record batches that a peer has sent for the first missing offset range to the replacement archive.
    * @param floor The peer's start offset of the partition. Records below it are deleted there.
-   * @returns False if the batches are not the requested ones.
+   * @returns False if the batches are not the requested ones, or are invalid.
    */
   add(sent: Uint8Array, floor: number, done: Done): boolean {
     const [first] = this.wanted;
@@ -76,9 +77,11 @@ export class ArchiveRepair {
     if (sentEnd === undefined || sentEnd === first.offset) return false;
     const end = Math.min(sentEnd, first.endOffset);
     const slices = slicesOfKept(sent, first.key) ?? [];
+    const fitted = orDamage(() => slices.map((slice) => this.#fitted(slice, offset, end)));
+    if (fitted instanceof DamagedRecords) return false;
     const kept = encodeKept(
       first.key,
-      slices.map((slice) => this.#fitted(slice, offset, end)).filter(({ count }) => count > 0),
+      fitted.filter(({ count }) => count > 0),
     );
     first.offset = end;
     if (end >= first.endOffset) this.wanted.shift();
@@ -96,9 +99,9 @@ export class ArchiveRepair {
   #fitted(slice: StoredSlice, from: number, to: number): StoredSlice {
     const { firstIndex, chain } = this.damaged;
     const raftIndex = Math.min(Math.max(slice.raftIndex, firstIndex), chain.index);
-    const clipped = clipSlice(slice, from, to);
-    const isKeptWhole = clipped === slice || recordsIn(slice) === slice.count;
-    return { ...slice, ...(isKeptWhole ? slice : clipped), raftIndex };
+    const isInside = slice.baseOffset >= from && slice.baseOffset + slice.count <= to;
+    const isKeptWhole = isInside || recordsIn(slice) === slice.count;
+    return { ...slice, ...(isKeptWhole ? slice : clipSlice(slice, from, to)), raftIndex };
   }
 
   /** Whether the damaged file has no live record, so that it can be removed without a replacement. */

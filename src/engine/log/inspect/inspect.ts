@@ -1,6 +1,9 @@
 // Reports the contents of a data directory, for `ayder inspect`: reads everything, changes nothing, and continues after
 // damage.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
+import { verified } from "../../../base/model/batches/open.ts";
+import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { recordsIn } from "../../../base/model/holes.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
@@ -22,6 +25,7 @@ import {
   CHAIN_START,
   type ChainEnd,
   ENTRY_HEADER_BYTES,
+  type EntryHeader,
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
 import { findMarks, isZeroFrom, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
@@ -219,6 +223,7 @@ function segmentsOf(
     if (sealed === undefined && missingBytes > 0)
       problems.push(`${name} has ${size} bytes, but was created with ${header.fileBytes}`);
     let records = 0;
+    let invalid: string | undefined;
     const compacted = manifest?.compacted ?? CHAIN_START;
     if (
       chain.index < compacted.index &&
@@ -229,8 +234,11 @@ function segmentsOf(
     const scan = { salt: header.salt, from: SEGMENT_DATA_START, end, chain };
     const result = scanSegment(readable, name, scan, (bytes, view, at, entry, position) => {
       records += entry.recordCount;
+      const read = recordsOfEntry(bytes, view, at, entry);
+      if (read instanceof DamagedRecords) invalid ??= `${name} at ${position}: ${read.message}`;
       topics.visit(bytes, view, at, entry, position);
     });
+    if (invalid !== undefined) problems.push(invalid);
     const later =
       result.fault === undefined
         ? 0
@@ -291,12 +299,11 @@ function archivesOf(
     let records = 0;
     let fault: string | undefined;
     try {
-      scanArchive(files, { sequence, validBytes, clusterId }, (bytes, _view, at, header) => {
-        const start = at + ENTRY_HEADER_BYTES;
+      scanArchive(files, { sequence, validBytes, clusterId }, (bytes, view, at, header) => {
         chunks += 1;
-        const { dataBytes, recordCount: count, timestampMs } = header;
-        const end = start + dataBytes;
-        records += recordsIn({ bytes, start, end, baseOffset: 0, count, timestampMs });
+        const read = recordsOfEntry(bytes, view, at, header);
+        if (read instanceof DamagedRecords) fault ??= read.message;
+        else records += read;
       });
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
@@ -304,6 +311,35 @@ function archivesOf(
     }
     const name = fileName(sequence, "archive");
     return { name, firstIndex, lastIndex, chunks, records, validBytes, fault };
+  });
+}
+
+/** Counts the records of a verified entry by reading each. A checksum does not show that they can be read. */
+function recordsOfEntry(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  header: EntryHeader,
+): number | DamagedRecords {
+  if (header.dataBytes === 0) return 0;
+  const { timestampMs, dataBytes, commandBytes } = header;
+  let end = at + ENTRY_HEADER_BYTES;
+  const commands = new CommandCursor().reset(
+    bytes,
+    view,
+    end + dataBytes,
+    end + dataBytes + commandBytes,
+  );
+  return orDamage(() => {
+    let records = 0;
+    while (commands.next()) {
+      if (commands.kind !== COMMAND.chunk) continue;
+      const { chunkBaseOffset: baseOffset, chunkCount: count } = commands;
+      const start = end;
+      end += commands.chunkDataBytes;
+      records += recordsIn(verified({ bytes, start, end, baseOffset, count, timestampMs }));
+    }
+    return records;
   });
 }
 

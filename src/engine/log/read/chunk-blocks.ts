@@ -45,7 +45,7 @@ export function divideChunk(
   return { offsets, starts: starts.map((at) => at - entryStart), checksums, ...facts };
 }
 
-/** Divides records into blocks of about `blockBytes`. */
+/** Divides records into blocks of about `blockBytes`. Throws `DamagedRecords` if they are invalid. */
 export function boundsOf(
   { bytes, start, end, baseOffset }: Omit<RecordSlice, "count" | "timestampMs">,
   blockBytes: number,
@@ -61,7 +61,7 @@ export function boundsOf(
     starts.push(last);
   }
   // The records end in a hole.
-  if (last !== end && !cursor.isBroken) {
+  if (last !== end) {
     offsets.push(cursor.offset + 1);
     starts.push(end);
   }

@@ -3,8 +3,8 @@
 
 import { isZero } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
-import { FatalError } from "../../../base/lib/fatal.ts";
-import { opened } from "../../../base/model/batches/open.ts";
+import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
+import { verified } from "../../../base/model/batches/open.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { hideAborted } from "../../../base/model/holes.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
@@ -208,11 +208,17 @@ export class Salvage {
       this.damagedPlaces += 1;
       return undefined;
     }
-    this.#miss(key, baseOffset);
-    this.#ends.set(key, baseOffset + count);
     const topic = this.#names.get(topicId);
     const place = { topicId, topic, partition, baseOffset, count, firstOffset, timestampMs };
-    const records = opened({ ...place, bytes, start, end });
+    const records = orDamage(() => verified({ ...place, bytes, start, end }));
+    if (records instanceof DamagedRecords) {
+      this.damagedPlaces += 1;
+      // They count as missing even if no later record shows the gap.
+      this.#expectedEnds.set(key, Math.max(this.#expectedEnds.get(key) ?? 0, baseOffset + count));
+      return undefined;
+    }
+    this.#miss(key, baseOffset);
+    this.#ends.set(key, baseOffset + count);
     const hidden = this.#transactions.uncommitted(key);
     return hidden === undefined ? records : { ...records, ...hideAborted(records, hidden) };
   }

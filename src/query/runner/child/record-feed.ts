@@ -124,7 +124,6 @@ export class PartitionFeed implements StreamRecord {
         this.hasRecord = true;
         return "record";
       }
-      assert(!this.cursor.isBroken, `Records at ${slice.baseOffset} must be readable`);
       const behind = Math.min(slice.baseOffset + slice.count, this.#endOffset);
       this.position = Math.max(this.position, behind);
       this.#slices.shift();

@@ -2,6 +2,8 @@
 // only by asking the node.
 
 import { writeFileSync } from "node:fs";
+import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { refuse } from "../../../base/model/errors.ts";
 import type { DecodeRequest } from "../decode-request.ts";
 import type { Coverage } from "../messages.ts";
 import type { SqlRequest } from "../sql-request.ts";
@@ -27,6 +29,8 @@ export async function serveQueries(): Promise<never> {
     } catch (error) {
       if (error instanceof Dropped) continue;
       if (error instanceof Refused) node.fail({ ask: "end", refusal: error.refusal });
+      else if (error instanceof DamagedRecords)
+        node.fail({ ask: "end", refusal: refuse("records_damaged", error.message) });
       else
         node.fail({
           ask: "end",

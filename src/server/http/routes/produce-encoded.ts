@@ -2,6 +2,7 @@
 // too large for a JSON body, and the head of a request has no room for long keys or headers.
 
 import { limits } from "../../../base/config/mod.ts";
+import { orDamage } from "../../../base/lib/fatal.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { RECORD_HEADERS_MAX, tooManyHeaders } from "../../../base/model/header-list.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
@@ -100,7 +101,8 @@ function take(
 /** The record that fills `bytes`; undefined when they are anything else. */
 function recordIn(bytes: Uint8Array): (PlainRecord & { readonly headerCount: number }) | undefined {
   const cursor = new RecordCursor().reset(bytes, 0, bytes.length);
-  if (!cursor.next() || cursor.offset > 0 || cursor.position < bytes.length) return undefined;
+  const isRecord = orDamage(() => cursor.next()) === true;
+  if (!isRecord || cursor.offset > 0 || cursor.position < bytes.length) return undefined;
   const { flags, isNull, headersStart, headersEnd } = cursor;
   let end = -1;
   let hasNull = false;

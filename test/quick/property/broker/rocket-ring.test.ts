@@ -78,7 +78,6 @@ function readAll(ring: RocketRing, records: RocketPartition, offset: number, pag
         });
         next = at + 1;
       }
-      expect(cursor.isBroken).toBe(false);
       expect(at + 1).toBe(slice.baseOffset + slice.count);
     }
     expect(next).toBeGreaterThan(before);

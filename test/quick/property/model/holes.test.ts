@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { DamagedRecords } from "../../../../src/base/lib/fatal.ts";
 import { clipSlice, recordsIn } from "../../../../src/base/model/holes.ts";
 import { RECORD_HOLE, RecordCursor } from "../../../../src/base/model/record.ts";
 import { divideChunk } from "../../../../src/engine/log/read/chunk-blocks.ts";
@@ -52,8 +53,8 @@ test.each([
   ["has other flags", [RECORD_HOLE | 2, 1]],
 ])("a hole that %s is invalid", (_, bytes) => {
   const open = () => new RecordCursor().reset(Uint8Array.from(bytes), 0, bytes.length);
-  const cursor = open();
-  expect([cursor.next(), cursor.isBroken, open().skipTo(5).isBroken]).toEqual([false, true, true]);
+  expect(() => open().next()).toThrow(DamagedRecords);
+  expect(() => open().skipTo(5)).toThrow(DamagedRecords);
 });
 
 test("the blocks of a batch cover all its offsets", () => {

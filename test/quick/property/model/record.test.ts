@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { DamagedRecords, orDamage } from "../../../../src/base/lib/fatal.ts";
 import {
   encodeHeaders,
   numberHeader,
@@ -50,7 +51,6 @@ test("consecutive records are decoded as they were encoded, and their size is pr
           value: slice(cursor.valueStart, cursor.valueEnd),
         });
       }
-      expect(cursor.isBroken).toBe(false);
       expect(read).toEqual(list);
     }),
   );
@@ -61,7 +61,7 @@ test("any bytes end the cursor within their bounds", () => {
     fc.property(fc.uint8Array({ maxLength: 400 }), (noise) => {
       const cursor = new RecordCursor().reset(noise, 0, noise.length);
       let steps = 0;
-      while (cursor.next()) {
+      while (orDamage(() => cursor.next()) === true) {
         steps += 1;
         expect(cursor.valueEnd).toBeLessThanOrEqual(noise.length);
         expect(cursor.valueStart).toBeLessThanOrEqual(cursor.valueEnd);
@@ -79,8 +79,7 @@ test("an incomplete record is invalid at any length", () => {
   putRecord(whole, 0, key, undefined, value, 0, 200);
   for (let end = 1; end < whole.length; end++) {
     const cursor = new RecordCursor().reset(whole, 0, end);
-    expect(cursor.next()).toBe(false);
-    expect(cursor.isBroken).toBe(true);
+    expect(() => cursor.next()).toThrow(DamagedRecords);
   }
 });
 
@@ -88,7 +87,7 @@ test("a record names one of four codecs, or is invalid", () => {
   for (let codec = 0; codec < 256; codec++) {
     const cursor = new RecordCursor().reset(Uint8Array.of(128, codec, 1, 7, 0, 0), 0, 6);
     const isKnown = codec >= 1 && codec <= 4;
-    expect([cursor.next(), cursor.isBroken]).toEqual([isKnown, !isKnown]);
+    expect(orDamage(() => cursor.next())).toEqual(isKnown || expect.any(DamagedRecords));
     if (!isKnown) continue;
     expect([cursor.codec, cursor.valueStart, cursor.valueEnd]).toEqual([codec, 3, 4]);
     expect([cursor.next(), cursor.codec]).toEqual([true, 0]);

@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { DamagedRecords } from "../../../../src/base/lib/fatal.ts";
 import {
   holeSize,
   putHole,
@@ -164,8 +165,8 @@ test("sift() stops at a chunk whose records do not span its offsets, so that no 
     fc.property(cases, ({ chunk, records, items, order }) => {
       const sieve = sieveOf(items, order);
       const longer = { ...chunk, count: chunk.count + 1 };
-      expect(() => sieve.sift(longer, records)).toThrow("must span its offsets");
-      expect(() => sieve.sift(chunk, records.subarray(0, -1))).toThrow("must span its offsets");
+      expect(() => sieve.sift(longer, records)).toThrow(DamagedRecords);
+      expect(() => sieve.sift(chunk, records.subarray(0, -1))).toThrow(DamagedRecords);
     }),
   );
 });

@@ -1,8 +1,10 @@
 // Opens the whole batches that a read has found, and keeps their records for the reads that follow. When memory is short, each
 // reader keeps an equal share from where it has read last. So workers on many partitions open a batch a few times, not per job.
+// A small batch is cheaper to open than to find among thousands, so it is kept only while a read has left a part of it.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { opened } from "../../../base/model/batches/open.ts";
-import { isBatch } from "../../../base/model/batches/whole.ts";
+import { isBatch, keepsEveryBatch, plainBytesOf } from "../../../base/model/batches/whole.ts";
 import type { RecordSlice } from "../../../base/model/record.ts";
 import type { LogTuning } from "../tuning.ts";
 import { type BlockBounds, blocksFor, boundsOf, holdsOffset } from "./chunk-blocks.ts";
@@ -12,7 +14,7 @@ export interface OpeningRead {
   readonly offset: number;
   readonly maxRecords: number;
   readonly maxBytes: number;
-  /** Whether a batch that the read does not enter in the middle is returned whole. Default: none is. */
+  /** Whether a batch that the read does not enter in the middle is returned whole. Default: none is. See also `keepsEveryBatch`. */
   readonly keepsBatch?: ((batch: RecordSlice) => boolean) | undefined;
 }
 
@@ -74,7 +76,8 @@ export class OpenedBatches {
   }
 
   /**
-   * Replaces the batches among the slices of a read by records. The result can end earlier than the slices.
+   * Replaces the batches among the slices of a read by records. The result can end earlier than the slices, and ends before a
+   * batch that does not open. Throws `DamagedRecords` if that is the first slice.
    * @param generation Its value before the slices were read.
    */
   open(
@@ -86,20 +89,27 @@ export class OpenedBatches {
     if (!found.some(isBatch)) return found;
     const left = leftOf(read);
     const slices: RecordSlice[] = [];
-    for (const slice of found) {
-      const nextOffset = slice.baseOffset + slice.count;
-      const isWhole = slice.baseOffset >= read.offset && read.keepsBatch?.(slice) === true;
-      if (!isBatch(slice) || isWhole) {
+    const add = (slice: RecordSlice): void => {
+      const isEntered = slice.baseOffset < read.offset && read.keepsBatch !== keepsEveryBatch;
+      if (!isBatch(slice) || (!isEntered && read.keepsBatch?.(slice) === true)) {
         slices.push(slice);
-        left.offset = nextOffset;
-      } else if (generation !== this.generation) return [...slices, this.#opened(slice)];
+        left.offset = slice.baseOffset + slice.count;
+      } else if (generation !== this.generation || this.#isUsedUp(slice, left))
+        slices.push(counted(this.#opened(slice), left));
       else {
-        const kept = this.#holding(place, left.offset) ?? this.#keep(place, slice, left);
-        slices.push(this.#take(kept, left));
+        slices.push(
+          this.#take(this.#holding(place, left.offset) ?? this.#keep(place, slice, left), left),
+        );
         this.#trim();
-        if (left.offset < nextOffset || isDone(left)) break;
       }
-    }
+    };
+    const damage = orDamage(() => {
+      for (const slice of found) {
+        add(slice);
+        if (left.offset < slice.baseOffset + slice.count || isDone(left)) return;
+      }
+    });
+    if (damage instanceof DamagedRecords && slices.length === 0) throw damage;
     return slices;
   }
 
@@ -115,6 +125,18 @@ export class OpenedBatches {
   shrink(): void {
     if (!this.#isUsed && this.bytes > 0) this.clear();
     this.#isUsed = false;
+  }
+
+  /** As with a chunk of records, dividing pays only above two blocks. */
+  #isSmall(plainBytes: number): boolean {
+    return plainBytes <= 2 * this.#tuning.openedBlockBytes;
+  }
+
+  /** Whether a batch is small, and the read wants all that is left of it. */
+  #isUsedUp(batch: RecordSlice, { offset, records, bytes }: Left): boolean {
+    const plainBytes = plainBytesOf(batch);
+    const isWanted = batch.baseOffset + batch.count <= offset + records;
+    return this.#isSmall(plainBytes) && isWanted && (batch.count === 1 || plainBytes <= bytes);
   }
 
   #holding(place: number, offset: number): Kept | undefined {
@@ -154,10 +176,12 @@ export class OpenedBatches {
     this.#all.add(kept);
     kept.readOffset = left.offset;
     kept.isSpent = Math.min(nextOffset, left.offset + left.records) >= (offsets.at(-1) as number);
-    left.records -= nextOffset - left.offset;
-    left.bytes = behind < offsets.length - 1 ? 0 : left.bytes - (end - start);
-    left.offset = nextOffset;
-    return { bytes, start, end, baseOffset, count: nextOffset - baseOffset, timestampMs };
+    if (kept.isSpent && this.#isSmall(bytes.length)) this.#drop(kept);
+    if (behind < offsets.length - 1) left.bytes = 0;
+    return counted(
+      { bytes, start, end, baseOffset, count: nextOffset - baseOffset, timestampMs },
+      left,
+    );
   }
 
   #trim(): void {
@@ -209,5 +233,14 @@ const leftOf = ({ offset, maxRecords, maxBytes }: OpeningRead): Left => ({
   records: maxRecords,
   bytes: maxBytes,
 });
+
+/** Takes records off what a read still wants, and returns them. */
+function counted(records: RecordSlice, left: Left): RecordSlice {
+  const nextOffset = records.baseOffset + records.count;
+  left.records -= nextOffset - left.offset;
+  left.bytes -= records.end - records.start;
+  left.offset = nextOffset;
+  return records;
+}
 
 const isDone = ({ records, bytes }: Left): boolean => records <= 0 || bytes <= 0;

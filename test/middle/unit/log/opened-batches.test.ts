@@ -105,3 +105,13 @@ test("records are forgotten after an idle period, and those read before a clear 
   read(0, 1, 1, generation);
   expect([cache.bytes, cache.count]).toEqual([0, 2]);
 });
+
+test("a small batch is kept only while a read has left a part of it", () => {
+  const { cache, read } = cacheOf(2, { openedBlockBytes: PLAIN_BYTES / 2 });
+
+  read(0, 0, COUNT);
+  expect(cache.bytes).toBe(0);
+  for (let offset = 0; offset < COUNT; offset++) read(1, offset);
+
+  expect([cache.bytes, cache.count]).toEqual([0, 2]);
+});

@@ -1,8 +1,11 @@
 // ListOffsets: the first and the next offset of partitions, and the search by the time that Kafka's clients see.
 
+import { viewOf } from "../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
+import { AT } from "../../base/model/batches/layout.ts";
+import { opened } from "../../base/model/batches/open.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
-import type { RecordCursor } from "../../base/model/record.ts";
+import { RecordCursor, type RecordSlice } from "../../base/model/record.ts";
 import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
@@ -53,12 +56,30 @@ async function search(
   /** What has been read of the current stretch, and of the earlier ones without a mark. */
   let read = { first: 0, next: 0, timeMs: -1 };
   const learned: (typeof read)[] = [];
-  const visit = (cursor: RecordCursor): boolean => {
-    const [own, { offset }] = [timeOf(cursor), cursor];
-    read.next = offset + 1;
+  /** A copy of the whole batch that has the answer. Until the search ends, `found` has its first offset and its latest time. */
+  let holder: RecordSlice | undefined;
+  /** Notes records by their latest time. Returns whether they have the best answer so far. */
+  const note = (offset: number, count: number, own: number): boolean => {
+    read.next = offset + count;
     read.timeMs = Math.max(read.timeMs, own);
     const isBetter = own > found.timeMs || (own === found.timeMs && offset < found.offset);
-    if (own >= timeMs && isBetter) found = { offset, timeMs: own };
+    if (own < timeMs || !isBetter) return false;
+    found = { offset, timeMs: own };
+    return true;
+  };
+  const visit = (cursor: RecordCursor): boolean => {
+    if (note(cursor.offset, 1, timeOf(cursor))) holder = undefined;
+    return !isDone();
+  };
+  const visitBatch = (batch: RecordSlice): boolean => {
+    const { bytes, start, end, baseOffset, count } = batch;
+    if (note(baseOffset, count, headerTime(batch, AT.maxTime)))
+      holder = {
+        ...batch,
+        bytes: Buffer.from(bytes.subarray(start, end)),
+        start: 0,
+        end: end - start,
+      };
     return !isDone();
   };
   const stretches = broker.timeMarks.stretches(topicId, partition, from, endOffset);
@@ -67,11 +88,13 @@ async function search(
     if (stretch.timeMs < Math.max(timeMs, found.timeMs)) continue;
     if (stretch.timeMs === found.timeMs && stretch.first > found.offset) continue;
     read = { first: stretch.first, next: stretch.first, timeMs: -1 };
+    const wants = ({ baseOffset, count }: RecordSlice) => baseOffset + count <= stretch.next;
+    const batches = { wants, visit: visitBatch };
     // A scan ends when retention overtakes it, and the search goes on from the new start.
     for (let first = -1, next = stretch.first; !isDone() && next > first; ) {
       first = next;
       const range = { from: first, to: stretch.next, includesOpen: true };
-      const scan = { topic, partition, ...range, visit, bytesWanted: () => Infinity };
+      const scan = { topic, partition, ...range, visit, batches, bytesWanted: () => Infinity };
       const end = await scanRecords(call, scan);
       read.next = Math.max(read.next, end);
       next = Math.max(next, topic.partition(partition).startOffset);
@@ -81,7 +104,19 @@ async function search(
     if (stretch.timeMs === Infinity && stretch.next < at.nextOffset) learned.push(read);
   }
   topic.broker.timeMarks.learn(topicId, partition, learned);
-  return found;
+  return holder === undefined ? found : firstIn(holder, isLatest ? found.timeMs : timeMs);
+}
+
+const headerTime = ({ bytes, start }: RecordSlice, at: number): number =>
+  Number(viewOf(bytes).getBigInt64(start + at));
+
+/** The first record of a whole batch whose time is at least `timeMs`. The header has the time of the very first. */
+function firstIn(batch: RecordSlice, timeMs: number): Found {
+  const firstMs = headerTime(batch, AT.baseTime);
+  if (firstMs >= timeMs) return { offset: batch.baseOffset, timeMs: firstMs };
+  const cursor = new RecordCursor().open(opened(batch));
+  while (cursor.next() && timeOf(cursor) < timeMs);
+  return { offset: cursor.offset, timeMs: timeOf(cursor) };
 }
 
 /** @param bucket Whether a search of this request has found the bucket unavailable. Each further one would wait as long. */

@@ -2,6 +2,7 @@
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type PastTime, resolveTime } from "../../base/lib/time-text.ts";
+import { isBatch, keepsEveryBatch } from "../../base/model/batches/whole.ts";
 import { ColdFailure, isColdWait } from "../../base/model/cold-reads.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { invalidParameter } from "../../base/model/invalid-parameter.ts";
@@ -43,12 +44,13 @@ export function timeAt(
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
-  const read = reading.run(() => readTime(topic, partition, offset));
-  return Promise.resolve(read).catch((error: unknown) => {
-    if (error instanceof ColdFailure || error instanceof Overtaken) throw error;
-    // Ignore a damaged record when only its timestamp is needed: a client that consumes the record gets the error.
-    return undefined;
-  });
+  return Promise.try(() => reading.run(() => readTime(topic, partition, offset))).catch(
+    (error: unknown) => {
+      if (error instanceof ColdFailure || error instanceof Overtaken) throw error;
+      // Ignore a damaged record when only its timestamp is needed: a client that consumes the record gets the error.
+      return undefined;
+    },
+  );
 }
 
 /** Like `timeAt`, but never waits for the bucket, and rejects only with `Overtaken`. Until a cold record is cached, the oldest local one stands in for it. */
@@ -58,13 +60,15 @@ export function localTimeAt(
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
-  const read = reading.run(() => {
-    const time = readTime(topic, partition, offset);
-    if (!isColdWait(time)) return time;
-    Promise.resolve(time).catch(() => undefined);
-    return readTime(topic, partition, topic.localStart(partition));
-  });
-  return Promise.resolve(read).catch((error: unknown) => {
+  const read = Promise.try(() =>
+    reading.run(() => {
+      const time = readTime(topic, partition, offset);
+      if (!isColdWait(time)) return time;
+      Promise.resolve(time).catch(() => undefined);
+      return readTime(topic, partition, topic.localStart(partition));
+    }),
+  );
+  return read.catch((error: unknown) => {
     if (error instanceof Overtaken) throw error;
     return undefined;
   });
@@ -76,8 +80,11 @@ function readTime(
   offset: number,
 ): number | undefined | Promise<number | undefined> {
   const timeOf = ({ slices, nextOffset }: RecordBatch): ReturnType<typeof readTime> => {
-    for (const slice of slices)
+    for (const slice of slices) {
+      // The records of a whole batch share one append time.
+      if (isBatch(slice)) return slice.timestampMs;
       if (cursor.open(slice).skipTo(offset).next()) return cursor.timestampMs;
+    }
     // The read has spent its budget on holes. The next record is no older than the last of them.
     const last = slices.at(-1);
     if (last?.timestampMs !== 0) return last?.timestampMs;
@@ -85,6 +92,12 @@ function readTime(
     const behind = last.baseOffset + last.count;
     return behind < nextOffset ? readTime(topic, partition, behind) : undefined;
   };
-  const batch = topic.read({ partition, offset, maxRecords: 1, maxBytes: 1 });
+  const batch = topic.read({
+    partition,
+    offset,
+    maxRecords: 1,
+    maxBytes: 1,
+    keepsBatch: keepsEveryBatch,
+  });
   return batch instanceof Promise ? batch.then(timeOf) : timeOf(batch);
 }

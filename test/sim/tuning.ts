@@ -167,6 +167,8 @@ const BROKER: Choices<BrokerTuning> = {
   backupsMax: [],
   backupPieceBytes: [],
   hashStepItems: [1, 3],
+  // Only Kafka's listener reads it. Simulated producers keep batches of any size whole.
+  wholeBytesMin: [],
   // The repeated batch of a forgotten producer is stored twice, so the producers of the simulation must stay known.
   producerIdleMsMax: [],
   producerGraceMs: [],

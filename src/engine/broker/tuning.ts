@@ -225,6 +225,11 @@ export interface BrokerTuning {
   readonly backupPieceBytes: number;
   /** Number of keys, consumer groups and partitions that one step of the state hash covers. A step takes half a millisecond. */
   readonly hashStepItems: number;
+  /**
+   * A Kafka batch whose records have fewer bytes after decompression is converted: it would take more of the disk than its
+   * records in a compressed file. A full batch of Java's producer, which ends a record short of 16 KiB, stays whole.
+   */
+  readonly wholeBytesMin: number;
 }
 
 /** The broker's thresholds in production. */
@@ -351,4 +356,5 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   backupsMax: 2,
   backupPieceBytes: 256 << 10,
   hashStepItems: 500,
+  wholeBytesMin: 14 << 10,
 });

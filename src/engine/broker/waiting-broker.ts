@@ -8,6 +8,7 @@ import { NO_SETTINGS } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
 import type { FoundGroup, GroupUser } from "./groups/group-finder.ts";
 import type { KafkaTransactionApi } from "./kafka/kafka-transactions.ts";
+import { BROKER_TUNING } from "./tuning.ts";
 
 const REFUSAL = refuse("not_ready", "The node waits for its peers");
 
@@ -53,6 +54,7 @@ export const WAITING_BROKER = {
   timeMarks: { stretches: () => [], learn: nothing },
   isBacklogged: false,
   featureLevel: 0,
+  tuning: BROKER_TUNING,
   advertise: nothing,
   noteMembers: nothing,
   wantedTopics: { create: nothing, told: nothing },

@@ -20,16 +20,17 @@ export const storedCodec = (call: Call, topicId: number, codec: number): number 
     : CODEC.uncompressed;
 
 /**
- * Whether the log can hold a whole batch in this codec, and a Fetch would get it in that codec. A compacted topic takes no
- * compressed one: compaction would open it, and so need disk space where it should free some.
+ * From how many bytes of records a batch in this codec stays whole. Infinity if the log cannot hold it, or a Fetch would get another
+ * codec. A compacted topic takes no compressed one: compaction would open it, and so need disk space where it should free some.
  */
-export function mayStayWhole(call: Call, topicId: number, codec: number): boolean {
+export function wholeBytesMinOf(call: Call, topicId: number, codec: number): number {
+  const { broker } = call;
   const compression = compressionOf(call, topicId);
-  return (
-    call.broker.featureLevel >= FEATURE.wholeBatches &&
-    (codec === CODEC.uncompressed || !call.broker.topicSettings(topicId).isCompacted) &&
-    (compression === "producer" || CODEC[compression] === codec)
-  );
+  const mayStayWhole =
+    broker.featureLevel >= FEATURE.wholeBatches &&
+    (codec === CODEC.uncompressed || !broker.topicSettings(topicId).isCompacted) &&
+    (compression === "producer" || CODEC[compression] === codec);
+  return mayStayWhole ? broker.tuning.wholeBytesMin : Infinity;
 }
 
 /** The codec in which a Fetch gets a record of a topic, for each codec that can be stored with it. */

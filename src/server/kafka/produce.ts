@@ -7,14 +7,16 @@ import { AT } from "../../base/model/batches/layout.ts";
 import { batchBytesAt } from "../../base/model/batches/whole.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { emptyEncodedBatch } from "../../base/model/produce.ts";
+import { CODEC } from "../../base/model/record.ts";
 import { isName } from "../../engine/topics/mod.ts";
 import { ANSWERS_ITSELF, api, type ConnectionCall, topicDenial } from "./api.ts";
 import { type BatchHeader, readHeader } from "./batches/batch-check.ts";
+import { widenWindow } from "./batches/portable.ts";
 import { BatchRefused } from "./batches/refused.ts";
 import { StoredForm } from "./batches/stored-form.ts";
 import { unpack } from "./batches/unpack.ts";
 import { CODE, codeOf } from "./codes.ts";
-import { mayStayWhole, storedCodec } from "./compression.ts";
+import { storedCodec, wholeBytesMinOf } from "./compression.ts";
 import { inTime } from "./groups/shared.ts";
 import { topicWith } from "./topics.ts";
 import { errorOf, mayTransact, senderOf } from "./transactions.ts";
@@ -238,7 +240,9 @@ class Produce {
       this.#turnBytes += records.length - bodyBytesMax;
       return records;
     };
-    const records = unpack(codec, part.records.subarray(AT.records), bodyBytesMax);
+    const packed = part.records.subarray(AT.records);
+    if (codec === CODEC.zstd) widenWindow(packed);
+    const records = unpack(codec, packed, bodyBytesMax);
     return records instanceof Promise ? records.then(counted) : counted(records);
   }
 
@@ -265,7 +269,7 @@ class Produce {
       keepsEventTime: !isAppendTime,
       needsKeys: isCompacted,
       codec: storedCodec(this.#call, topic.id, header.codec),
-      mayStayWhole: mayStayWhole(this.#call, topic.id, header.codec),
+      wholeBytesMin: wholeBytesMinOf(this.#call, topic.id, header.codec),
     };
     const { check } = form;
     encoded.body = form.of(header, unpacked, rules);

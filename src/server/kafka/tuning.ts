@@ -10,8 +10,6 @@ export const LARGE_REQUESTS_SHARE = 0.75;
 export const TURN_BYTES = 2_097_152;
 /** Most bytes of one read of records. It has room for a full batch of a producer, which would otherwise be read in parts. */
 export const SCAN_STEP_BYTES = 1_179_648;
-/** An uncompressed batch with fewer records is converted: its header would cost more than that saves. */
-export const WHOLE_RECORDS_MIN = 8;
 /** A batch that has shrunk by more than this factor is converted, which bounds how far opening can enlarge a file. */
 export const WHOLE_RATIO_MAX = 64;
 /** A partition's part of a reply ends with a stored batch if less than this share of its room is left. */

@@ -138,11 +138,11 @@ test("a compacted topic keeps only uncompressed batches whole, so compaction nee
   const pack = (bytes: Buffer) => portablePack(CODEC.zstd, bytes);
 
   await client.produce("t", 0, encodeBatch(records, { attributes: CODEC.zstd, pack }));
-  await client.produce("t", 0, encodeBatch(records.slice(0, 10)));
+  await client.produce("t", 0, encodeBatch(records.slice(0, 100)));
 
   const text = await (await call(node.url, "/metrics")).text();
   expect(text).toContain(`ayder_kafka_produced_records_total{form="converted"} ${COUNT}\n`);
-  expect(text).toContain('ayder_kafka_produced_records_total{form="whole"} 10\n');
+  expect(text).toContain('ayder_kafka_produced_records_total{form="whole"} 100\n');
 });
 
 test("what was read ahead is served in order, but not after it was deleted or its topic replaced", async () => {

@@ -2,8 +2,8 @@
 // A declaration shows its fields only to a reader, so the shape of a message is what its decoder makes of a reader of markers.
 
 import { CODEC } from "../../../src/base/model/record.ts";
+import { BROKER_TUNING } from "../../../src/engine/broker/tuning.ts";
 import type { ALL_APIS } from "../../../src/server/kafka/protocol.ts";
-import { WHOLE_RECORDS_MIN } from "../../../src/server/kafka/tuning.ts";
 import type { Field } from "../../../src/server/kafka/wire/fields.ts";
 import { Malformed, WireReader } from "../../../src/server/kafka/wire/reader.ts";
 import { WireWriter } from "../../../src/server/kafka/wire/writer.ts";
@@ -183,14 +183,17 @@ function batchOf(values: Values): Buffer {
     timeMs: values.isOdd() ? values.integer("time", -1, Number.MAX_SAFE_INTEGER) : Date.now(),
   }));
   const [codec = 0, packer] = values.hasCodecs && prng.chance(0.7) ? values.pick(PACKERS) : [];
-  // Repeated records are enough for an uncompressed batch to stay whole, and make a compressed one shrink.
+  // Digits in a header make a batch large enough to stay whole, and let a compressed one shrink.
   const isWhole = batchPrng?.chance(0.6) === true;
-  const records = isWhole
-    ? Array.from(
-        { length: Math.ceil(WHOLE_RECORDS_MIN / Math.max(1, drawn.length)) },
-        () => drawn,
-      ).flat()
-    : drawn;
+  const digits = (): string =>
+    Array.from({ length: BROKER_TUNING.wholeBytesMin / 8 }, () =>
+      `${batchPrng?.below(100)}`.padEnd(8),
+    ).join("");
+  const records = drawn.map((record, i) =>
+    isWhole && i === 0
+      ? { ...record, headers: [...record.headers, ["filler", digits()] as const] }
+      : record,
+  );
   const pack = (bytes: Buffer): Uint8Array =>
     isWhole ? portablePack(codec, bytes) : (packer?.(bytes, prng) ?? bytes);
   if (!values.knows("producerid")) return encodeBatch(records, { attributes: codec, pack });

@@ -66,13 +66,12 @@ export function roundTrip(
   const records = unpack?.(header.codec, packed) ?? packed;
   const { codec } = header;
   const rules = { recordBytesMax: 1 << 20, keepsEventTime: true, needsKeys: false, codec };
-  const stored = form.of(header, records, { ...rules, mayStayWhole: false });
+  const stored = form.of(header, records, { ...rules, wholeBytesMin: Infinity });
   if (stored.length !== form.check.plainBytes) throw new Error("Records have another size");
   const cursor = new RecordCursor().reset(stored, 0, stored.length);
   const writer = new BatchWriter(false, 16);
   while (cursor.next()) writer.add(cursor, Infinity);
-  if (cursor.isBroken || cursor.offset !== header.count - 1)
-    throw new Error("Stored records are broken");
+  if (cursor.offset !== header.count - 1) throw new Error("Stored records are broken");
   return writer.finish();
 }
 

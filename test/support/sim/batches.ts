@@ -13,7 +13,7 @@ export type BatchBody = Pick<EncodedBatch, "body" | "count"> &
 const form = new StoredForm();
 
 /**
- * Compresses records by `packedCodec`. The body is that batch if the listener would keep it whole, and otherwise its records.
+ * Compresses records by `packedCodec`. The body is that batch if the listener would keep it whole with no least size, and otherwise its records.
  * @param codec The codec that is stored with each record; 0 for none.
  */
 export function storedBatch(
@@ -28,7 +28,7 @@ export function storedBatch(
   };
   const header = readHeader(encodeBatch(records, { attributes: packedCodec, pack }));
   const rules = { recordBytesMax: Infinity, keepsEventTime: true, needsKeys: false, codec };
-  const body = new Uint8Array(form.of(header, unpacked, { ...rules, mayStayWhole: true }));
+  const body = new Uint8Array(form.of(header, unpacked, { ...rules, wholeBytesMin: 0 }));
   const { eventMsMin, eventMsMax, isTimed } = form.check;
   return { body, count: records.length, eventMsMin, eventMsMax, isTimed };
 }

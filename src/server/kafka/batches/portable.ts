@@ -22,8 +22,6 @@ const ZSTD_BLOCK = { run: 1, compressed: 2 } as const;
 const ZSTD_BLOCK_BYTES_MAX = 131_072;
 /** The window that every decoder should support (RFC 8878, 3.1.1.1.2). */
 const ZSTD_WINDOW_BYTES_MAX = 8_388_608;
-/** The window of franz-go, also for larger batches. */
-const ZSTD_WINDOW_BYTES_MIN = 65_536;
 /** The size of kafka-python's buffer for a frame without a content size. */
 const ZSTD_UNSIZED_BYTES = 1_048_576;
 
@@ -41,17 +39,27 @@ export function isPortable(codec: number, packed: Uint8Array, unpacked: Uint8Arr
 }
 
 /**
- * Makes a portable zstd frame declare a window that covers its output. `unpack` follows a match beyond the window, for which
- * Java returns other bytes. No checksum of the frame covers this field.
+ * Makes a zstd frame declare a window that covers its output, if it can be portable. franz-go's is only 64 KiB, and decoders
+ * return different bytes for a match beyond the window. For the same reason this must precede `unpack`, so that the stored frame
+ * is the checked one. No checksum of the frame covers this field.
  */
-export function widenWindow(frame: Uint8Array, unpackedBytes: number): void {
-  if (((frame[4] as number) & ZSTD_FLAG.singleSegment) !== 0) return;
-  const exponent = Math.max(0, 32 - Math.clz32(unpackedBytes - 1) - 10);
-  frame[5] = Math.max(frame[5] as number, exponent << 3);
+export function widenWindow(frame: Uint8Array): void {
+  const flags = numberAt(frame, 4, 1);
+  const isOther = (flags & (ZSTD_FLAG.singleSegment | ZSTD_FLAG.dictionaryOrReserved)) !== 0;
+  if (isOther || numberAt(frame, 0, 4) !== ZSTD_MAGIC) return;
+  const sizeCode = flags >> 6;
+  // A content size of two bytes counts from 256.
+  const bytes =
+    sizeCode === 0
+      ? ZSTD_UNSIZED_BYTES
+      : numberAt(frame, 6, 1 << sizeCode) + (sizeCode === 1 ? 256 : 0);
+  if (bytes > ZSTD_WINDOW_BYTES_MAX) return;
+  const exponent = Math.max(0, Math.ceil(Math.log2(bytes)) - 10);
+  frame[5] = Math.max(numberAt(frame, 5, 1), exponent << 3);
 }
 
 /** A little-endian number. Bytes after the end count as 0. */
-function numberAt(input: Buffer, at: number, count: number): number {
+function numberAt(input: Uint8Array, at: number, count: number): number {
   let value = 0;
   for (let i = count - 1; i >= 0; i--) value = value * 256 + (input[at + i] ?? 0);
   return value;
@@ -174,8 +182,7 @@ function isPortableZstd(input: Buffer, bytes: number): boolean {
   if (sizeBytes === 0 && bytes >= ZSTD_UNSIZED_BYTES) return false;
   const code = numberAt(input, 5, 1);
   const windowBytes = isSingle ? bytes : 2 ** (7 + (code >> 3)) * (8 + (code & 7));
-  if (windowBytes < Math.min(bytes, ZSTD_WINDOW_BYTES_MIN)) return false;
-  if (windowBytes > ZSTD_WINDOW_BYTES_MAX) return false;
+  if (windowBytes < bytes || windowBytes > ZSTD_WINDOW_BYTES_MAX) return false;
   const blockBytesMax = Math.min(windowBytes, ZSTD_BLOCK_BYTES_MAX);
   let at = (isSingle ? 5 : 6) + sizeBytes;
   let bytesMax = 0;

@@ -3,20 +3,20 @@
 import { convertRecords } from "../../../base/model/batches/convert.ts";
 import { AT, type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
 import { putFacts, WHOLE_BYTES_MAX } from "../../../base/model/batches/whole.ts";
-import { CODEC, RECORD_BYTES_MIN } from "../../../base/model/record.ts";
-import { WHOLE_RATIO_MAX, WHOLE_RECORDS_MIN } from "../tuning.ts";
+import { RECORD_BYTES_MIN } from "../../../base/model/record.ts";
+import { WHOLE_RATIO_MAX } from "../tuning.ts";
 import { putInt64 } from "../wire/writer.ts";
 import { BatchCheck, type BatchHeader, type RecordRules } from "./batch-check.ts";
 import { crc32c } from "./crc32c.ts";
-import { isPortable, widenWindow } from "./portable.ts";
+import { isPortable } from "./portable.ts";
 
 /** Size of the output buffer that is kept. It holds the default batches of all clients; larger ones get their own. */
 const KEPT_BYTES = 1_572_864;
 
 /** What a topic demands of a batch. */
 export interface BatchRules extends RecordRules {
-  /** Whether the log has whole batches, and the topic is served in this one's codec. */
-  readonly mayStayWhole: boolean;
+  /** A batch whose records have fewer bytes after decompression is converted. */
+  readonly wholeBytesMin: number;
 }
 
 /** Prepares one batch at a time. */
@@ -35,11 +35,10 @@ export class StoredForm {
     const start = unpacked === undefined ? AT.records : 0;
     check.run(header, unpacked ?? packed.bytes, start, rules);
     const unpackedBytes = (unpacked ?? packed.bytes).length - start;
-    const { keepsEventTime, codec, mayStayWhole } = rules;
-    if (mayStayWhole && unpackedBytes <= WHOLE_BYTES_MAX && this.#staysWhole(header, unpacked)) {
+    const { keepsEventTime, codec, wholeBytesMin } = rules;
+    const hasSize = unpackedBytes >= wholeBytesMin && unpackedBytes <= WHOLE_BYTES_MAX;
+    if (hasSize && this.#staysWhole(header, unpacked)) {
       const { valueBytes, plainBytes, eventMsMax } = check;
-      if (header.codec === CODEC.zstd)
-        widenWindow(packed.bytes.subarray(AT.records), unpackedBytes);
       showAsFetched(header, eventMsMax);
       putFacts(packed.view, { codec, valueBytes, unpackedBytes, plainBytes });
       return packed.bytes;
@@ -56,7 +55,7 @@ export class StoredForm {
     const { isExact, isTimed, eventMsMin, plainBytes } = this.check;
     // Clients differ in how they read times before 1970.
     if (!isExact || !isTimed || eventMsMin < 0) return false;
-    if (unpacked === undefined) return count >= WHOLE_RECORDS_MIN;
+    if (unpacked === undefined) return true;
     const { length } = packed.bytes;
     // A repair takes the lost bytes of a file for a bound on its lost offsets.
     const bytesMin = Math.max(count * RECORD_BYTES_MIN, plainBytes / WHOLE_RATIO_MAX);

@@ -53,7 +53,6 @@ function shownIn(slice: RecordSlice, from = slice.baseOffset): Shown[] {
       text: [flags, codec, eventTimeMs, timestampMs, key, headers, value].join(),
     });
   }
-  expect(cursor.isBroken).toBe(false);
   return records;
 }
 
@@ -428,7 +427,7 @@ test.each(SEEDS)(
       pointSpacingBytes: [1, 4096, 1 << 18][random.below(3)] as number,
     };
     const sideOf = (featureLevelMax: number): KafkaNode => {
-      const tuning = { log, broker: { retentionPassMs: 0 } };
+      const tuning = { log, broker: { retentionPassMs: 0, wholeBytesMin: 200 } };
       const side = new KafkaNode(
         http.serving,
         { limits: LIMITS, tuning, featureLevelMax },

@@ -3,9 +3,14 @@
 import { afterAll, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
 import { constants, zstdCompressSync } from "node:zlib";
+import { DamagedRecords } from "../../../../src/base/lib/fatal.ts";
 import { FEATURE } from "../../../../src/base/model/features.ts";
+import { emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
 import { CODEC } from "../../../../src/base/model/record.ts";
+import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
 import { unpack } from "../../../../src/server/kafka/batches/unpack.ts";
+import { HeldTopic } from "../../../../src/server/serving/held-topic.ts";
+import { localTimeAt } from "../../../../src/server/serving/record-times.ts";
 import { expected } from "../../../support/fuzz/kafka-parsers.ts";
 import { only } from "../../../support/kafka.ts";
 import {
@@ -21,6 +26,7 @@ import { portablePack } from "../../../support/kafka-codecs.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
 import { KafkaNode } from "../../../support/sim/kafka-node.ts";
 import type { SimNodeOptions } from "../../../support/sim/node.ts";
+import { unreadableBatch } from "../../../support/whole-batch.ts";
 
 const http = await startHttpNode();
 afterAll(() => http.stop());
@@ -54,7 +60,11 @@ interface Case {
 }
 
 function start({ settings, node }: Case = {}): KafkaNode {
-  const side = new KafkaNode(http.serving, { limits: { segmentBytes: 8 * MIB }, ...node });
+  const side = new KafkaNode(http.serving, {
+    limits: { segmentBytes: 8 * MIB },
+    tuning: { broker: { wholeBytesMin: 0 } },
+    ...node,
+  });
   for (const [name, value] of Object.entries({ "compression.type": "producer", ...settings }))
     side.set(name, value);
   return side;
@@ -90,8 +100,20 @@ async function stored(given: Case) {
 /** Changes the first record, whose length, attributes, time delta and offset delta take one byte each. */
 const withFirst = (pack: (records: Buffer) => Uint8Array): BatchOptions => ({ pack });
 
+/** A batch with so many bytes of records, for a node with the default least size. */
+const sized = (bytes: number, batch: BatchOptions = {}): Case => ({
+  records: events(1, () => ({
+    value: noise(bytes >> 2)
+      .toHex()
+      .padEnd(bytes - 11),
+  })),
+  batch,
+  node: { tuning: {} },
+});
+
 const WHOLE: Readonly<Record<string, Case>> = {
-  "eight uncompressed records": { records: events(8) },
+  "14 KiB, uncompressed": sized(14_336),
+  "14 KiB in zstd": sized(14_336, ZSTD),
   gzip: { batch: packed(CODEC.gzip) },
   snappy: { batch: packed(CODEC.snappy) },
   lz4: { batch: packed(CODEC.lz4) },
@@ -124,7 +146,12 @@ test.each(Object.entries(WHOLE))(
 );
 
 const CONVERTED: Readonly<Record<string, Case>> = {
-  "seven uncompressed records": { records: events(7) },
+  ...Object.fromEntries(
+    [0, 1, 2, 3, 4].map((codec) => [
+      `a byte less than 14 KiB in codec ${codec}`,
+      sized(14_335, packed(codec)),
+    ]),
+  ),
   "an overlong length": {
     batch: withFirst((all) =>
       Buffer.concat([Buffer.of(all.readUInt8(0) | 128, 0), all.subarray(1)]),
@@ -172,14 +199,14 @@ test.each(Object.entries(CONVERTED))("a batch is converted: %s", async (_, given
   expect((await stored(given)).form).toBe("converted");
 });
 
-test("the window of a zstd frame is widened to its output, and nothing else changes", async () => {
+test("the window of a zstd frame is widened to cover its output, and nothing else changes", async () => {
   const params = { [constants.ZSTD_c_windowLog]: 16, [constants.ZSTD_c_contentSizeFlag]: 0 };
   const pack = (records: Buffer) => zstdCompressSync(records, { params });
 
   const { form, sent, batches } = await stored({ records: large(3), batch: { ...ZSTD, pack } });
 
   const windowOf = (batch: Buffer): number => 1024 << (batch.readUInt8(66) >> 3);
-  expect([form, windowOf(sent), windowOf(only(batches))]).toEqual(["whole", 65_536, 262_144]);
+  expect([form, windowOf(sent), windowOf(only(batches))]).toEqual(["whole", 65_536, MIB]);
   expect(only(batches).subarray(67).equals(sent.subarray(67))).toBe(true);
 });
 
@@ -198,4 +225,89 @@ test("a read that ended at the stable end, inside an entry, goes on after the co
   expect(node.wait(kafkaTransactions.end({ ...own, ...given.value }, true, 8)).ok).toBe(true);
 
   expect(node.values(topicId, 0, 10)).toHaveLength(10);
+});
+
+test("a zstd frame is checked with the window that is stored", async () => {
+  const [blockBytes, size, source] = [65_536, 3 * 65_536 + 1000, 100];
+  const records = [{ value: "a".repeat(size - 11) }, { value: "second" }].map((one) => ({
+    ...one,
+    timeMs: 1,
+  }));
+  const block = (kind: number, length: number, bytes: Uint8Array, last = 0): Buffer => {
+    const head = Buffer.alloc(3);
+    head.writeUIntLE((length << 3) | (kind << 1) | last, 0, 3);
+    return Buffer.concat([head, bytes]);
+  };
+  // The second record is one match beyond the window of 64 KiB. It is valid only for a decoder whose buffer has wrapped.
+  const pack = (plain: Buffer): Buffer => {
+    plain.copy(plain, 3 * blockBytes + source, size);
+    const match = Buffer.of(0, 1, 0x54, 0, 17, plain.length - size - 3, 0, 0, 0);
+    match.writeUIntLE(size - source + 3, 6, 3);
+    const run = block(1, blockBytes, Buffer.from("a"));
+    const raw = (from: number, to: number) => block(0, to - from, plain.subarray(from, to));
+    const head = Buffer.from("28b52ffd0030", "hex");
+    return Buffer.concat([
+      head,
+      raw(0, blockBytes),
+      run,
+      run,
+      raw(3 * blockBytes, size),
+      block(2, match.length, match, 1),
+    ]);
+  };
+
+  await expect(start().send(0, encodeBatch(records, { ...ZSTD, pack }))).rejects.toThrow("Refused");
+});
+
+test("looking up a lag, or a time that a header has, opens no batch", async () => {
+  const side = start();
+  const { node, topicId } = side;
+  for (let i = 0; i < 3; i++)
+    await side.send(
+      0,
+      encodeBatch(
+        events(10, (j) => ({ timeMs: 100 * i + j })),
+        ZSTD,
+      ),
+    );
+  side.commit();
+  const { wall } = node.clock;
+
+  expect(await side.search(0, 150)).toMatchObject({ offset: 20, timeMs: 200 });
+  const topic = new HeldTopic(http.serving, node.broker.topic("t")!);
+  for (const offset of [10, 15])
+    expect(await localTimeAt(http.serving, topic, 0, offset)).toBe(wall);
+  expect(await side.search(0, 105)).toMatchObject({ offset: 15, timeMs: 105 });
+  expect(await side.search(0, -3)).toMatchObject({ offset: 29, timeMs: 209 });
+
+  expect(node.replica.log.reader.opened.count).toBe(0);
+  expect(node.values(topicId)).toHaveLength(30);
+});
+
+test("a stored batch that does not open is damage for readers and tools, and can be deleted", async () => {
+  const side = start();
+  const { node, topicId } = side;
+  await side.send(0, encodeBatch(EVENTS));
+  side.commit();
+  const body = unreadableBatch(Array(10).fill(noise(20)));
+  node.broker.produceEncoded(1, { ...emptyEncodedBatch(), topicId, count: 10, body });
+  node.outcome(1);
+  const read = async (offset: number) =>
+    node.broker.read({ topicId, partition: 0, offset, maxRecords: 99, maxBytes: MIB });
+
+  expect((await read(0)).slices).toMatchObject([{ baseOffset: 0, count: 10 }]);
+  const error = await read(12).catch((thrown: unknown) => thrown);
+  expect(error).toBeInstanceOf(DamagedRecords);
+  expect(error).toMatchObject({ nextOffset: 20, isRepairing: false });
+
+  const salvage = new Salvage(node.disk.files);
+  expect([...salvage.records()]).toMatchObject([{ baseOffset: 0 }]);
+  expect(salvage).toMatchObject({ damagedPlaces: 1, missing: [{ offset: 10, endOffset: 20 }] });
+  expect(inspectLog(node.disk.files).problems.join()).toContain(
+    "Cannot open the batch at offset 10",
+  );
+
+  for (const beforeOffset of [15, 20])
+    node.good(node.broker.controls.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
+  expect(node.broker.partition(topicId, 0)).toMatchObject({ startOffset: 20, bytes: 0 });
 });

@@ -80,11 +80,6 @@ const PORTABLE: [string, number, Uint8Array][] = [
   ["a zstd frame with a checksum", ZSTD, SUMMED],
   ["a zstd window of 8 MiB", ZSTD, zstd("0068", zstdRun(9))],
   ["a zstd window that the output fills", ZSTD, zstd("0000", zstdRun(1000, false), zstdRun(24))],
-  [
-    "more output than a zstd window of 64 KiB",
-    ZSTD,
-    zstd("0030", zstdRun(65_536, false), zstdRun(9)),
-  ],
   ["less than 1 MiB of zstd without a size", ZSTD, zstd("0058", zstdRuns(7), zstdRun(131_071))],
   ["more than 1 MiB of zstd with a size", ZSTD, zstd("805801001000", zstdRuns(8), zstdRun(1))],
 ];
@@ -144,6 +139,11 @@ const OTHERS: [string, number, Uint8Array][] = [
     "a tiny zstd window that the output exceeds",
     ZSTD,
     zstd("0000", zstdRun(1000, false), zstdRun(25)),
+  ],
+  [
+    "more output than a zstd window of 64 KiB",
+    ZSTD,
+    zstd("0030", zstdRun(65_536, false), zstdRun(9)),
   ],
   ["1 MiB of zstd without a size", ZSTD, zstd("0058", zstdRuns(7), zstdRun(131_072))],
   ["a compressed zstd block of 2 bytes", ZSTD, zstd("0058", "1400000000", zstdRun(9))],

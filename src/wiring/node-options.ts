@@ -82,6 +82,7 @@ export function createNode(
       openedBytesMax: openedBytesOf(config),
       compresses: config.compressesFiles,
       compressAgeMs: config.compressAfterMs,
+      sorts: config.sortsSegments,
     },
     tuning: {
       ...(cluster && { replica: { absenceMsMax: cluster.absenceMs } }),

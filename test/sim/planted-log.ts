@@ -26,7 +26,6 @@ export function endOfWholeWrites(bytes: Uint8Array): number {
   if (typeof segment === "string") return bytes.length;
   const frame = newFrame();
   const header = newEntryHeader();
-  const cursor = new CommandCursor();
   for (let at = SEGMENT_DATA_START; ; ) {
     if (!readFrame(bytes, view, at, at, segment.salt, frame)) return at;
     const end = at + FRAME_BYTES + frame.entryBytes;
@@ -36,7 +35,7 @@ export function endOfWholeWrites(bytes: Uint8Array): number {
         readEntryHeader(view, entry, header) &&
         entry + header.bytes <= bytes.length &&
         verifyEntry(bytes, entry, header) &&
-        verifyChunks(bytes, view, entry, header, cursor);
+        verifyChunks(bytes, view, entry, header);
       if (!isWhole) return at;
       entry += header.bytes;
     }

@@ -103,7 +103,7 @@ function reserveTooLittle({ replica }: Node): void {
 function forgetRecords(disk: SimDisk): void {
   const run = disk.run.bind(disk);
   disk.run = (job, token) => {
-    if (job.kind !== "plan_archive") return run(job, token);
+    if (job.kind !== "measure_source") return run(job, token);
     const floors = job.floors.map((value, i) => (i % 2 === 1 ? value + 3 : value));
     return run({ ...job, floors }, token);
   };

@@ -83,6 +83,8 @@ export const LINES_KEEP_ALIVE_MS = 4000;
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
 export const TAIL_PIECE_BYTES = 131_072;
+/** Up to this many partitions share a piece equally. Of more, those with the oldest records come first. */
+export const TAIL_SHARES_MAX = 8;
 /** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */
 export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
@@ -98,6 +100,10 @@ export const COLD_READ_MS_MAX = 10_000;
  * sent.
  */
 export const CONSUME_STEP_BYTES = 262_144;
+/** A page of records that has one ends once its reads have passed this many bytes of the log in vain. */
+export const PAGE_PASSED_BYTES = 16_777_216;
+/** Such a page, or the next of its reader, takes records of so many of the partitions that it has not reached, one by one. */
+export const PAGE_STRAGGLERS_MAX = 4;
 /** Milliseconds in which the client of a tail (streaming read) must accept a chunk. After that it is disconnected and can resume by offset. */
 export const TAIL_STALL_MS = 60_000;
 /** Milliseconds after which a client that reads nothing is disconnected, if other requests need the memory of its reply. */
@@ -167,8 +173,8 @@ export const QUERY_BODY_BYTES_MAX = 1_048_576;
 export const SQL_CHARS_MAX = 1_000_000;
 /** Bytes of record values that a query's child process gets at once: larger chunks do not fit into the buffer of a socket. */
 export const QUERY_CHUNK_BYTES = 131_072;
-/** A reply to a query process includes records of other partitions that the log read came across, until it has this many bytes. */
-export const QUERY_PASSED_BYTES = 524_288;
+/** A reply to a query process has records of all partitions that the query has room for, up to about this many bytes. */
+export const QUERY_REPLY_BYTES = 524_288;
 /** Most milliseconds between two checks of the memory usage of query processes. The checks get more frequent as memory runs out. */
 export const QUERY_LOOK_MS = 100;
 /** Milliseconds of running a query after which a query process gets a lower CPU priority than the node. */

@@ -55,6 +55,7 @@ export interface Config {
   readonly holdBytesMax: number;
   readonly compressesFiles: boolean;
   readonly compressAfterMs: number;
+  readonly sortsSegments: boolean;
   readonly disk: "auto" | "uring" | "worker";
   readonly writeTimeoutMs: number;
   /** Number of HTTP threads besides the main thread, which owns the log; 0: the main thread serves HTTP itself. */
@@ -281,6 +282,7 @@ const logFilesOf = (settings: Settings) => ({
   holdBytesMax: settings.RF_HOLD_BYTES,
   compressesFiles: settings.RF_COMPRESS_FILES,
   compressAfterMs: settings.RF_COMPRESS_AFTER_MS,
+  sortsSegments: settings.RF_SORT_SEGMENTS,
 });
 
 /** The limits of requests and records. @param values The settings that the operator has given. */

@@ -165,6 +165,10 @@ export const ConfigSchema = v.object({
     30 * 24 * 3_600_000,
     "How many milliseconds a full log segment stays uncompressed, so that readers that are a little behind need not decompress it. The time begins again at each start.",
   ),
+  RF_SORT_SEGMENTS: onOff(
+    true,
+    "Whether the node sorts full log segments with many small batches into archives, so that a read of old records passes no other partition's. Archives have no log entries, so a watch of keys can resume only within a day.",
+  ),
   RF_DISK: oneOf(
     "auto",
     ["auto", "uring", "worker"],

@@ -3,6 +3,7 @@
 import { putU64 } from "../lib/bytes.ts";
 import {
   BATCH_FIELD_BYTES,
+  BATCH_GUARD,
   CHUNK_BODY_BYTES,
   CHUNK_COMMAND_BYTES,
   COMMAND,
@@ -11,7 +12,7 @@ import {
 
 /**
  * Encodes a `chunk` command, which describes a record batch, at `at` of a buffer that has room for it. Returns its size.
- * @param batchBytes For a whole batch, the size of its opened records.
+ * @param batchBytes For a whole batch, the size of its opened records, with or without `BATCH_GUARD`.
  */
 export function putChunk(
   view: DataView,
@@ -31,7 +32,7 @@ export function putChunk(
   putU64(view, at + 12, baseOffset);
   view.setUint32(at + 20, count, true);
   view.setUint32(at + 24, dataBytes, true);
-  view.setUint32(at + 28, checksum, true);
+  view.setUint32(at + 28, batchBytes < BATCH_GUARD ? checksum : ~checksum, true);
   if (batchBytes > 0) view.setUint32(at + CHUNK_COMMAND_BYTES, batchBytes, true);
   return COMMAND_HEADER_BYTES + bodyBytes;
 }

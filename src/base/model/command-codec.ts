@@ -78,6 +78,8 @@ export const CHUNK_BODY_BYTES = 28;
 export const CHUNK_COMMAND_BYTES = COMMAND_HEADER_BYTES + CHUNK_BODY_BYTES;
 /** Size of the field that the `chunk` command of a whole batch adds: the bytes of its opened records. */
 export const BATCH_FIELD_BYTES = 4;
+/** Added to that field from feature level 6 on. The checksum is then inverted, so that older releases report the batch as damaged. */
+export const BATCH_GUARD = 2 ** 31;
 /** Size of the fields before the metadata in the body of a `groupPositioned` command. */
 export const POSITIONED_FIXED_BYTES = 22;
 /** Size of the fields before the idempotency key in the body of a `remembered` command. */
@@ -368,6 +370,10 @@ export class CommandCursor {
 
   /** The size of the opened records if the chunk is a whole batch, and otherwise 0. */
   get chunkBatchBytes(): number {
+    return this.#batchField & (BATCH_GUARD - 1);
+  }
+
+  get #batchField(): number {
     const at = this.bodyStart + CHUNK_BODY_BYTES;
     return at + BATCH_FIELD_BYTES > this.bodyEnd ? 0 : this.view.getUint32(at, true);
   }
@@ -378,7 +384,8 @@ export class CommandCursor {
   }
 
   get chunkChecksum(): number {
-    return this.view.getUint32(this.bodyStart + 24, true);
+    const stored = this.view.getUint32(this.bodyStart + 24, true);
+    return this.#batchField < BATCH_GUARD ? stored : ~stored >>> 0;
   }
 
   /** The consumer group's committed offset in the current command; -1 if the group has committed none. */

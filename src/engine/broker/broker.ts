@@ -11,7 +11,7 @@ import type { EncodedBatch, ProduceRequest } from "../../base/model/produce.ts";
 import { Shares } from "../../base/model/shares.ts";
 import type { Transaction, TransactionOutcome } from "../../base/model/transaction.ts";
 import type { MemberView } from "../../base/model/vitals.ts";
-import { type BackupOptions, partitionKey } from "../log/mod.ts";
+import { type BackupOptions, partitionKey, type ReadLimits } from "../log/mod.ts";
 import { type Members, type Replica, topicRecordsKey } from "../replica/mod.ts";
 import { NO_SETTINGS, type Topic, type TopicRequest } from "../topics/mod.ts";
 import { Backups } from "./backups.ts";
@@ -47,7 +47,7 @@ import { type BatchNote, BatchProducer } from "./produce-batch.ts";
 import { jobsKeptMs } from "./queues/jobs-kept.ts";
 import { type QueueApi, Queues } from "./queues/queues.ts";
 import { whyNotReady } from "./readiness.ts";
-import type { RecordBatch } from "./record-batch.ts";
+import type { RecordBatch, RecordSet } from "./record-batch.ts";
 import { type RecordRead, RecordReads } from "./record-reads.ts";
 import { RetentionPass } from "./retention-pass.ts";
 import { ROCKET_LIMITS, type RocketLimits } from "./rocket/ring.ts";
@@ -138,9 +138,9 @@ export class Broker {
     this.controls = new Controls(replica, limits);
     this.#topicChanges = new TopicChanges(replica, this.controls, limits, shares);
     this.wantedTopics = new WantedTopics(replica, this.#topicChanges);
-    const [controls, read, rules] = [this.controls, this.read.bind(this), this.#producer.rules];
+    const [controls, records, rules] = [this.controls, this.records, this.#producer.rules];
     const common = { replica, groupCommits, members, rules, shares };
-    const queues = new Queues({ ...common, controls, read }, tuning);
+    const queues = new Queues({ ...common, controls, records }, tuning);
     this.queues = queues;
     this.stalls = queues.stalls;
     this.hooks = new HookReceiver(replica, rules, shares, tuning);
@@ -491,6 +491,16 @@ export class Broker {
    */
   read(request: RecordRead): RecordBatch | Promise<RecordBatch> {
     return this.records.read(request);
+  }
+
+  /** Reads different partitions in one pass over the log. Each call gets on with one at least, but leaves out those in the bucket. */
+  readSet(requests: readonly RecordRead[], limits: ReadLimits): RecordSet | Promise<RecordSet> {
+    return this.records.readSet(requests, limits);
+  }
+
+  /** The average size of a partition's chunks near an offset. */
+  chunkBytes(topicId: number, partition: number, offset: number): number {
+    return this.replica.log.reader.chunkBytes(topicId, partition, offset);
   }
 
   /** Whether the record at an offset is only in the bucket. `RecordReads` documents this method and `localStart`. */

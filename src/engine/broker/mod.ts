@@ -3,7 +3,7 @@
 // `replica` module handles everything that concerns the log, consensus and time.
 
 export type { KeyEntry } from "../kv/mod.ts";
-export type { HeldFiles, PassedRecords } from "../log/mod.ts";
+export type { HeldFiles, ReadLimits } from "../log/mod.ts";
 export type { BackupStream, BucketClaim, BucketClaimed } from "./backups.ts";
 export { Broker, type TopicView } from "./broker.ts";
 export type { PackedFloors } from "./controls.ts";
@@ -25,7 +25,7 @@ export { NodeProbe } from "./probe.ts";
 export type { Job, Letters } from "./queues/job-search.ts";
 export type { NamedQueueStatus, QueueStatus } from "./queues/queues.ts";
 export type { Stall } from "./queues/stalls.ts";
-export type { RecordBatch } from "./record-batch.ts";
+export type { RecordBatch, RecordSet } from "./record-batch.ts";
 export type { ColdRead, ColdRecords, RecordRead } from "./record-reads.ts";
 export { hashState } from "./state-hash.ts";
 export {

@@ -1,5 +1,6 @@
-// The type of the records that a read of a partition returns.
+// The types of what reads of records return.
 
+import type { DamagedRecords } from "../../base/lib/fatal.ts";
 import type { RecordSlice } from "../../base/model/record.ts";
 
 /** The records that `Broker.read` returns. The bytes are valid only until the caller's next `await`: encode them at once. */
@@ -8,4 +9,12 @@ export interface RecordBatch {
   /** The partition's readable offset range at the time of the read. */
   readonly startOffset: number;
   readonly nextOffset: number;
+}
+
+/** The result of a read of several partitions, valid as long as a `RecordBatch`. */
+export interface RecordSet {
+  /** For each partition its records, their damage, or undefined if it must be asked for again. */
+  readonly batches: readonly (RecordBatch | DamagedRecords | undefined)[];
+  /** Bytes of the log that the read has looked at in vain. */
+  readonly passedBytes: number;
 }

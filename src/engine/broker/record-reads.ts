@@ -1,19 +1,13 @@
 // Reads the records of a partition from wherever they are: the memory of a rocket (in-memory) topic, the log, or packs in the bucket.
 
-import { opened } from "../../base/model/batches/open.ts";
+import { DamagedRecords, orDamage } from "../../base/lib/fatal.ts";
 import { ColdFailure, coldWait } from "../../base/model/cold-reads.ts";
-import { hideAborted, holeSlice } from "../../base/model/holes.ts";
+import { type AbortedOffsets, hideAborted, holeSlice } from "../../base/model/holes.ts";
 import { type RecordSlice, SLICE_OFFSETS_MAX } from "../../base/model/record.ts";
-import { type OpeningRead, type PassedRecords, partitionKey } from "../log/mod.ts";
+import { type OpeningRead, partitionKey, type ReadLimits, type ReadRange } from "../log/mod.ts";
 import type { Replica } from "../replica/mod.ts";
-import {
-  abortedCountOf,
-  recordCountOf,
-  releasedEndOf,
-  storedBytesOf,
-  type Topic,
-} from "../topics/mod.ts";
-import type { RecordBatch } from "./record-batch.ts";
+import { recordCountOf, releasedEndOf, storedBytesOf } from "../topics/mod.ts";
+import type { RecordBatch, RecordSet } from "./record-batch.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
 /** Which records are wanted. */
@@ -29,8 +23,6 @@ export interface ColdRead extends Pick<OpeningRead, "keepsBatch"> {
 
 /** A read of a partition. */
 export interface RecordRead extends ColdRead {
-  /** Receives records of other partitions that lie in the log entries being read, which saves reading them again. Only the log has such. */
-  readonly passed?: PassedRecords | undefined;
   /** Reads beyond the stable end, for a search by time. No client may get those records. */
   readonly includesOpen?: boolean | undefined;
 }
@@ -46,6 +38,30 @@ export interface ColdRecords {
     offset: number,
     timeMs: number,
   ): Promise<number | undefined>;
+}
+
+/** A read whose records are not at hand: what to ask of the log or the bucket, and what becomes of their answer. */
+interface Pending {
+  readonly range: ReadRange;
+  /** Undefined if the read must be repeated. */
+  readonly batchOf: (found: readonly RecordSlice[]) => RecordBatch | undefined;
+}
+
+/** Slices without their aborted and open records. Damage in a later one ends them, and the next read reports it. */
+function committedOf(
+  found: readonly RecordSlice[],
+  ranges: AbortedOffsets,
+  stableEnd: number,
+): RecordSlice[] {
+  const slices: RecordSlice[] = [];
+  for (const slice of found) {
+    if (slice.baseOffset >= stableEnd) break;
+    const shown = orDamage(() => hideAborted(slice, ranges, stableEnd));
+    if (!(shown instanceof DamagedRecords)) slices.push(shown);
+    else if (slices.length === 0) throw shown;
+    else break;
+  }
+  return slices;
 }
 
 const noBucket = (): Promise<never> =>
@@ -102,6 +118,61 @@ export class RecordReads {
   /** See `Broker.read`. */
   read(request: RecordRead): RecordBatch | Promise<RecordBatch> {
     const { topicId, partition, offset } = request;
+    const settle = (batch: RecordSet["batches"][number]): RecordBatch | Promise<RecordBatch> =>
+      batch instanceof DamagedRecords ? Promise.reject(batch) : (batch ?? this.read(request));
+    if (!this.isCold(topicId, partition, offset)) {
+      const set = this.readSet([request], request);
+      return set instanceof Promise
+        ? set.then(({ batches }) => settle(batches[0]))
+        : settle(set.batches[0]);
+    }
+    const begun = orDamage(() => this.#begin(request, true));
+    if (!("batchOf" in begun)) return settle(begun);
+    const slices = this.cold.read(request);
+    const end = (found: readonly RecordSlice[]) => settle(orDamage(() => begun.batchOf(found)));
+    if (!(slices instanceof Promise)) return end(slices);
+    return coldWait(slices).then(end, (error: unknown) => {
+      if (this.isCold(topicId, partition, offset)) throw error;
+      return end([]);
+    });
+  }
+
+  /** See `Broker.readSet`. */
+  readSet(requests: readonly RecordRead[], limits: ReadLimits): RecordSet | Promise<RecordSet> {
+    const batches: RecordSet["batches"][number][] = requests.map(() => undefined);
+    const pending: (readonly [number, Pending])[] = [];
+    let [isAtHand, left] = [false, limits.maxBytes];
+    for (const [i, request] of requests.entries()) {
+      if (left <= 0) break;
+      if (this.isCold(request.topicId, request.partition, request.offset)) continue;
+      const begun = orDamage(() => this.#begin(request, false));
+      if ("batchOf" in begun) pending.push([i, begun]);
+      else {
+        [batches[i], isAtHand] = [begun, true];
+        if ("slices" in begun) for (const { start, end } of begun.slices) left -= end - start;
+      }
+    }
+    // What is at hand would not outlast a wait for the disk.
+    if (isAtHand || pending.length === 0) return { batches, passedBytes: 0 };
+    const set = this.#replica.log.reader.readSet(
+      pending.map(([, { range }]) => range),
+      limits,
+    );
+    const end = ({ found, passedBytes }: Awaited<typeof set>): RecordSet => {
+      for (const [at, [i, { batchOf }]] of pending.entries()) {
+        const slices = found[at];
+        batches[i] =
+          slices === undefined || slices instanceof DamagedRecords
+            ? slices
+            : orDamage(() => batchOf(slices));
+      }
+      return { batches, passedBytes };
+    };
+    return set instanceof Promise ? set.then(end) : end(set);
+  }
+
+  #begin(request: RecordRead, isCold: boolean): RecordBatch | Pending {
+    const { topicId, partition, offset, maxRecords, maxBytes } = request;
     const topic = this.#replica.state.byId(topicId);
     if (topic?.mode === "rocket") {
       const { startOffset, nextOffset } = this.#rocket.range(topic, partition);
@@ -110,7 +181,6 @@ export class RecordReads {
     const startOffset = topic?.startOffset[partition] ?? 0;
     const ends = request.includesOpen === true ? topic?.writtenOffset : topic?.nextOffset;
     const nextOffset = ends?.[partition] ?? 0;
-    const isCold = this.isCold(topicId, partition, offset);
     // Packs have holes for aborted records, but not for those of a transaction that a repair has aborted later.
     const ranges = topic?.ranges.get(partition);
     const holeEnd = Math.min(nextOffset, offset + SLICE_OFFSETS_MAX);
@@ -120,71 +190,43 @@ export class RecordReads {
       return { slices: [holeSlice(offset, behind - offset, 0)], startOffset, nextOffset };
     const { transactions } = this.#replica.state;
     const { forgotten } = transactions;
-    const { reader } = this.#replica.log;
-    const { generation } = reader.opened;
+    const { opened } = this.#replica.log.reader;
+    const { generation } = opened;
     // What was opened from a local file may have aborted records, whose ranges are forgotten once they are packed.
     const place = isCold ? -partitionKey(topicId, partition) : partitionKey(topicId, partition);
-    const slices =
-      (offset < nextOffset ? reader.opened.find(place, request) : undefined) ??
-      (isCold
-        ? this.cold.read(request)
-        : reader.read({
-            ...request,
-            passed: request.passed && topic && this.#onlyVisible(topic, request.passed),
-            endOffset: nextOffset,
-            countsStored: request.keepsBatch !== undefined,
-            mayCutChunks: true,
-            mayHaveHoles: topic?.settings.mayHaveHoles,
-          }));
-    const visible = (found: readonly RecordSlice[]): readonly RecordSlice[] => {
-      const committed =
-        ranges === undefined
-          ? found
-          : found
-              .filter(({ baseOffset }) => baseOffset < nextOffset)
-              .map((slice) => hideAborted(slice, ranges, nextOffset));
-      return reader.opened.open(place, committed, request, generation);
+    const visible = (found: readonly RecordSlice[]): RecordBatch => {
+      const committed = ranges === undefined ? found : committedOf(found, ranges, nextOffset);
+      return {
+        slices: opened.open(place, committed, request, generation),
+        // It may have risen during the read.
+        startOffset: Math.max(startOffset, this.#startOf(topicId, partition)),
+        nextOffset,
+      };
     };
-    if (!(slices instanceof Promise)) return { slices: visible(slices), startOffset, nextOffset };
-    // The partition's start offset may have risen during the read, so return the current start offset.
-    const batchOf = (found: readonly RecordSlice[]): RecordBatch => ({
-      slices: visible(found),
-      startOffset: Math.max(startOffset, this.#startOf(topicId, partition)),
-      nextOffset,
-    });
-    if (!isCold)
-      return slices.then((found) => {
-        if (
-          transactions.forgotten > forgotten &&
-          topic !== undefined &&
-          offset < releasedEndOf(topic, partition)
-        )
-          return this.read(request);
-        // Aborted ranges are forgotten once their records are deleted or packed.
-        const isUnsure = ranges !== undefined && offset < this.localStart(topicId, partition);
-        if (found.length > 0 && !isUnsure) return batchOf(found);
-        // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
-        return this.isCold(topicId, partition, offset) ? this.read(request) : batchOf([]);
-      });
-    return coldWait(slices).then(batchOf, (error: unknown) => {
-      if (this.isCold(topicId, partition, offset)) throw error;
-      return batchOf([]);
-    });
-  }
-
-  /** Passes on only batches that every reader may see whole. Below the local start it is unknown which records are aborted. */
-  #onlyVisible(topic: Topic, passed: PassedRecords): PassedRecords {
-    const { transactions } = this.#replica.state;
-    const { forgotten } = transactions;
-    return {
-      wants: (partition, baseOffset, count) =>
-        passed.wants(partition, baseOffset, count) &&
-        transactions.forgotten === forgotten &&
-        baseOffset >= this.localStart(topic.id, partition) &&
-        baseOffset + count <= (topic.nextOffset[partition] ?? 0) &&
-        abortedCountOf(topic, partition, baseOffset, baseOffset + count) === 0,
-      take: (partition, slice) => passed.take(partition, opened(slice)),
+    const kept = offset < nextOffset ? opened.find(place, request) : undefined;
+    if (kept !== undefined) return visible(kept);
+    const batchOf: Pending["batchOf"] = (found) => {
+      if (isCold) return visible(found);
+      const isReleased = topic !== undefined && transactions.forgotten > forgotten;
+      if (isReleased && offset < releasedEndOf(topic, partition)) return undefined;
+      // Aborted ranges are forgotten once their records are deleted or packed.
+      const isUnsure = ranges !== undefined && offset < this.localStart(topicId, partition);
+      if (found.length > 0 && !isUnsure) return visible(found);
+      // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
+      return this.isCold(topicId, partition, offset) ? undefined : visible([]);
     };
+    const range = {
+      topicId,
+      partition,
+      offset,
+      endOffset: nextOffset,
+      maxRecords,
+      maxBytes,
+      countsStored: request.keepsBatch !== undefined,
+      mayCutChunks: true,
+      mayHaveHoles: topic?.settings.mayHaveHoles,
+    };
+    return { range, batchOf };
   }
 
   #startOf(topicId: number, partition: number): number {

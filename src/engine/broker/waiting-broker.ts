@@ -172,6 +172,8 @@ export const WAITING_BROKER = {
   collect: refused,
   compact: nothing,
   read: () => ({ slices: [], startOffset: 0, nextOffset: 0 }),
+  readSet: () => ({ batches: none(), passedBytes: 0 }),
+  chunkBytes: () => 0,
   isCold: () => false,
   localStart: () => 0,
   findTime: () => ({ isDone: true, offsets: none(), step: nothing }),

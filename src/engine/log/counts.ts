@@ -11,6 +11,7 @@ export function countsOf(segments: SegmentSet, upkeep: Upkeep) {
     archives: segments.sums.archives + Number(segments.all().at(-1)?.kind === "archive"),
     ...upkeep.reclaimer.probe,
     reclaimableBytes: upkeep.reclaimer.reclaimable.count,
+    sorting: upkeep.reclaimer.sorter.probe,
     keys: upkeep.keys.probe,
     reclaimRuns: probe.runs,
     reclaimedFiles: probe.files,

@@ -12,6 +12,8 @@ export interface Hold {
   readonly index: number;
   /** The member, for a follower or a transfer. */
   readonly nodeId?: string;
+  /** Set for a member that has been absent for too long. Only sorting still waits for it. */
+  readonly isExpired?: boolean;
 }
 
 /** A hold that counts, with the size of the log from its entry on. */
@@ -48,6 +50,7 @@ export class LogHolds {
     if (holdBytesMax === 0) return;
     for (const source of this.#sources)
       for (const hold of source()) {
+        if (hold.isExpired === true) continue;
         const index = hold.index || this.#oldestWithin(holdBytesMax);
         if (index <= segments.compacted.index) continue;
         const bytes = segments.bytesBehind(index - 1);
@@ -62,6 +65,16 @@ export class LogHolds {
     let first = Infinity;
     for (const { index } of this.all(isPatient)) first = Math.min(first, index);
     return first - 1;
+  }
+
+  /** The first entry that a reader lacks and can still get, without any limit of time or size; `Infinity` if there is none. */
+  lackedIndex(): number {
+    const oldest = this.#segments.compacted.index + 1;
+    let first = Infinity;
+    for (const source of this.#sources)
+      for (const { index } of source())
+        if (index === 0 || index >= oldest) first = Math.min(first, index || oldest);
+    return first;
   }
 
   /** Like `releasedIndex`, but the newest full segments stay too, for readers that have not said anything. */

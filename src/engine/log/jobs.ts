@@ -2,6 +2,7 @@
 // `run-job.ts` runs them.
 
 import type { SieveOrder } from "./compaction/sieve-order.ts";
+import type { ArchiveForm } from "./format/chunks.ts";
 import type { ChainEnd } from "./format/segment.ts";
 
 /** A background job that writes the offset index and the file of state changes (delta) of one sealed segment. */
@@ -43,14 +44,38 @@ export interface ArchiveSource {
   readonly lastIndex: number;
 }
 
-/** A job that finds the record batches to keep in a segment or archive that is being compacted. */
+/** A step of the making of an archive in memory (`reclaim/draft.ts`). `readBytes` is about what it reads. */
+export type DraftJob =
+  /** Frees the last draft. Without a form, it begins none. */
+  | { readonly kind: "begin_draft"; readonly form: ArchiveForm | undefined }
+  | (Pick<PlanArchiveJob, "source" | "floors"> & {
+      readonly kind: "measure_source";
+      /** Whether a batch in which a start offset lies loses its deleted records. Otherwise it is kept whole. */
+      readonly isExact: boolean;
+      readonly readBytes: number;
+    })
+  | { readonly kind: "close_draft"; readonly windowBytes: number }
+  | {
+      readonly kind: "fill_window";
+      readonly window: number;
+      /** The sources count from 0, in the order in which they were measured. */
+      readonly number: number;
+      readonly readBytes: number;
+    };
+
+/** The result of a `close_draft` job: the size of each window, and what is done to the records. */
+export interface Drafted {
+  readonly windows: readonly number[];
+  readonly isDropping: boolean;
+  readonly opensBatch: boolean;
+}
+
+/** A job that lists record batches of a segment or archive, for compaction by key. */
 export interface PlanArchiveJob {
   readonly kind: "plan_archive";
   readonly source: ArchiveSource;
   /** Pairs of partition key and start offset, for the partitions whose records compaction keeps. Records of all other partitions are dead. */
   readonly floors: Float64Array;
-  /** Whether a batch in which a start offset lies loses its deleted records. Otherwise it is kept whole. */
-  readonly isExact?: boolean;
   /** Where these partitions are in the file. If absent, the job reads all of it. */
   readonly stretches?: readonly Stretch[] | undefined;
 }
@@ -71,11 +96,11 @@ export interface ArchivePlan {
 export type Content = { readonly bytes: number } & (
   | { readonly name: string; readonly position: number }
   | {
-      /** Each batch is the index of its file in `sources`, followed by its fields. */
+      /** A part of the `ArchivePlan` that compaction by key has left of the file. */
       readonly chunks: Float64Array;
-      readonly sources: readonly ArchiveSource[];
-      /** For batches that compaction by key has sifted. */
-      readonly order?: SieveOrder | undefined;
+      readonly source: ArchiveSource;
+      readonly order: SieveOrder;
+      readonly form: ArchiveForm;
     }
 );
 
@@ -221,6 +246,7 @@ export type DiskJob =
   | CompressJob
   | DeriveJob
   | MergeJob
+  | DraftJob
   | PlanArchiveJob
   | KeyJob
   | SpillJob
@@ -238,6 +264,9 @@ export interface JobResult {
   readonly base?: { readonly bytes: number; readonly lastIndex: number };
   /** Result of the `plan_archive` job: the record batches that compaction keeps. */
   readonly plan?: ArchivePlan;
+  readonly drafted?: Drafted | undefined;
+  /** Result of the `derive_segment` job: whether the segment changes keys. */
+  readonly hasKeys?: boolean;
   /** Results of the jobs `map_keys` and `sift_chunks`. */
   readonly mapped?: MappedKeys;
   readonly sifted?: SiftedChunks;

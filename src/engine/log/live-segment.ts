@@ -31,6 +31,8 @@ export interface LiveSegment {
   /** Byte position of the next write in the segment; the segment's valid length once it is sealed. */
   position: number;
   isDerived: boolean;
+  /** See `SealedSegment`. */
+  hasKeys?: boolean | undefined;
   /** What the file occupies, if that may differ from `fileBytes`. All other sizes and positions are those of the plain file. */
   stored?: DiskBytes;
   isCompressed?: boolean;
@@ -147,6 +149,7 @@ export const sealedOf = (segment: LiveSegment): SealedSegment => ({
   terms: segment.terms,
   validBytes: segment.position,
   isDerived: segment.isDerived,
+  hasKeys: segment.hasKeys,
 });
 
 /** Name of the file that contains the segment or archive. */

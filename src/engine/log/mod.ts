@@ -73,7 +73,7 @@ export { PlainDisk } from "./read/plain-disk.ts";
 export { bytesBetween } from "./read/stored-bytes.ts";
 export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";
-export type { PassedRecords, StoredSlice } from "./read/walk.ts";
+export type { ReadLimits, ReadRange, StoredSlice } from "./read/walk.ts";
 export {
   canDropLog,
   dropLog,

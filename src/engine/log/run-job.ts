@@ -13,6 +13,7 @@ import { META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
 import { deriveArchive, planArchive, readContent } from "./reclaim/archive-jobs.ts";
+import { runDraft } from "./reclaim/draft.ts";
 import { deriveSegment } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
 import { verifyBase } from "./state/state-file.ts";
@@ -73,10 +74,14 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       files.keepRoom();
       return { freeBytes: files.freeBytes() };
     case "derive_segment":
-      deriveSegment(files, job);
-      return {};
+      return deriveSegment(files, job);
     case "merge_base":
       return { base: mergeBase(files, job) };
+    case "begin_draft":
+    case "measure_source":
+    case "close_draft":
+    case "fill_window":
+      return { drafted: runDraft(directory, files, job) };
     case "plan_archive":
       return { plan: planArchive(sources, job) };
     case "map_keys":

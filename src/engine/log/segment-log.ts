@@ -184,9 +184,9 @@ export class SegmentLog {
     this.onCompacted(this.segments.compacted.index);
   }
 
-  /** Advances the work that frees disk space, which throttles itself. @param mayCompress Whether the feature level allows that. */
-  reclaim(nowMs: number, floors: Floors, mayCompress = false): void {
-    this.rewriter.compresses = mayCompress && this.#limits.compresses === true;
+  /** Advances the work that frees disk space, which throttles itself. @param allowed What the feature level allows. */
+  reclaim(nowMs: number, floors: Floors, allowed = { compressed: false, sorted: false }): void {
+    this.#upkeep.allow(allowed);
     this.#upkeep.reclaim(nowMs, floors, this.probe.writtenBytes, this.reader.files.walkedBytes);
   }
 
@@ -495,7 +495,8 @@ export class SegmentLog {
   /** Begins to repair a damaged segment or archive by writing its live records, fetched from peers, to a new archive. */
   repairRecords(damaged: LiveSegment, floorOf: Floors["floorOf"]): ArchiveRepair {
     this.keys.forget();
-    return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf);
+    const form = this.rewriter.formFor([damaged]);
+    return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf, form);
   }
 
   /** Verifies the new archive file that a repair has written, and replaces the damaged file by it. */

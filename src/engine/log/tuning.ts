@@ -36,8 +36,17 @@ export interface LogTuning {
   /** The dead share from which a file is rewritten on a short disk, and on a full one. Otherwise it is half. */
   readonly shortDeadShareMin: number;
   readonly fullDeadShareMin: number;
-  /** Memory for the decompressed sources of a rewrite. A larger source is decompressed again for each partition. */
+  /** Most memory of a rewrite. Compaction by key keeps its source in it, and decompresses a larger one again for each partition. */
   readonly rewriteMemoryBytes: number;
+  /** Other rewrites build this much of their archive in each pass over the sources. */
+  readonly rewriteWindowBytes: number;
+  /** The size at which an entry of an archive ends. */
+  readonly archiveEntryBytes: number;
+  /** A segment is scattered if it has one chunk in so many bytes, besides those of its busiest partition. */
+  readonly scatteredChunkBytes: number;
+  /** Milliseconds between two searches for a segment to sort, and the age from which one with changes of keys is sorted. */
+  readonly sortLookMs: number;
+  readonly sortKeysAgeMs: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
@@ -137,6 +146,11 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   shortDeadShareMin: 1 / 8,
   fullDeadShareMin: 1 / 128,
   rewriteMemoryBytes: 128 << 20,
+  rewriteWindowBytes: 32 << 20,
+  archiveEntryBytes: 16 << 10,
+  scatteredChunkBytes: 8 << 10,
+  sortLookMs: 250,
+  sortKeysAgeMs: 24 * 3600 * 1000,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
   compressLookMs: 500,

@@ -9,7 +9,11 @@ import { ByteWriter } from "../../base/lib/bytes.ts";
 import { crc32 } from "../../base/lib/checksum.ts";
 import { batchBytesAt } from "../../base/model/batches/whole.ts";
 import { putChunk } from "../../base/model/chunk-codec.ts";
-import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../base/model/command-codec.ts";
+import {
+  BATCH_FIELD_BYTES,
+  BATCH_GUARD,
+  CHUNK_COMMAND_BYTES,
+} from "../../base/model/command-codec.ts";
 import type { ProduceRequest } from "../../base/model/produce.ts";
 import { putRecord, recordSize } from "../../base/model/record.ts";
 import {
@@ -53,6 +57,8 @@ interface OpenChunk {
 
 /** Batches requests into log entries, and entries into disk writes. The entry and write being filled are called open. */
 export class Batcher {
+  /** Whether the feature level allows `BATCH_GUARD`. */
+  guardsBatches = false;
   /** Completed batches of log entries that wait to be written to the disk. */
   readonly queue: SealedWrite[] = [];
   /** Number of requests accepted so far. A rising count shows that more requests are arriving. */
@@ -363,7 +369,9 @@ export class Batcher {
         chunk.count,
         chunk.bytes,
         checksum,
-        chunk.batchBytes,
+        chunk.batchBytes > 0 && this.guardsBatches
+          ? chunk.batchBytes + BATCH_GUARD
+          : chunk.batchBytes,
       );
       data += chunk.bytes;
     }

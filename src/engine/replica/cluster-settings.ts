@@ -63,6 +63,14 @@ export class ClusterSettings {
       : known;
   }
 
+  /** The forms that this node's files may have. One that catches up compresses early, because it may lack the room otherwise. */
+  get fileForms(): { readonly compressed: boolean; readonly sorted: boolean } {
+    return {
+      compressed: this.clusterLevel >= FEATURE.compressedFiles,
+      sorted: this.#state.featureLevel >= FEATURE.sortedArchives,
+    };
+  }
+
   /** On the leader: tells the followers that are behind what lies ahead of them. */
   tellOutlook(): void {
     const { log, raft, self } = this.#consensus;
@@ -114,6 +122,7 @@ export class ClusterSettings {
   /** Updates the format version in `meta.json` once the feature level means that older versions of Ayder can no longer read the log. */
   saveFormat(): void {
     this.savedLevel = this.#state.featureLevel;
+    this.#writes.batcher.guardsBatches = this.savedLevel >= FEATURE.sortedArchives;
     const format = dataFormat(this.savedLevel);
     if (format <= this.#format) return;
     this.#format = format;

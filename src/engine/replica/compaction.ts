@@ -60,6 +60,7 @@ export class Compaction {
     this.scan = new CleanScan(parts.consensus, parts.healing, randomId);
     parts.consensus.log.keys.rules = () => this.#rules();
     parts.consensus.log.rewriter.appliedIndex = () => parts.appliedIndex;
+    parts.consensus.log.reclaimer.sorter.logMs = () => parts.time.now();
   }
 
   /** Changes whenever a size that this node has measured as the leader may no longer be that of its files. */

@@ -2,7 +2,6 @@
 // leader sent. A message that fails verification is ignored, and the leader sends it again.
 
 import { isZero, viewOf } from "../../base/lib/bytes.ts";
-import { CommandCursor } from "../../base/model/command-codec.ts";
 import {
   type ChainEnd,
   chainOf,
@@ -18,7 +17,6 @@ import type { AppendMessage } from "../raft/mod.ts";
 /** Verifies the log entries in a leader's append messages, and passes on those that this node lacks. */
 export class Intake {
   readonly #header: EntryHeader = newEntryHeader();
-  readonly #commands = new CommandCursor();
 
   /** Whether `bytes` from `start` on are exactly the log entries that the AppendEntries message announces, each of them complete. */
   isWhole(message: AppendMessage, bytes: Uint8Array, start: number): boolean {
@@ -69,7 +67,7 @@ export class Intake {
   #holds(bytes: Uint8Array, view: DataView, at: number): boolean {
     const header = this.#header;
     if (!verifyEntry(bytes, at, header)) return false;
-    if (!verifyChunks(bytes, view, at, header, this.#commands)) return false;
+    if (!verifyChunks(bytes, view, at, header)) return false;
     const end = at + ENTRY_HEADER_BYTES + header.dataBytes + header.commandBytes;
     return isZero(bytes.subarray(end, at + header.bytes));
   }

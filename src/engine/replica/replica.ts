@@ -6,7 +6,6 @@ import type { Logger } from "../../base/lib/logger.ts";
 import type { KafkaAddresses, Membership } from "../../base/model/cluster.ts";
 import { isAlone, isMember } from "../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import type { ProduceSink } from "../../base/model/produce.ts";
 import type { RelayMessage } from "../../base/model/relayed.ts";
 import type { Vitals } from "../../base/model/vitals.ts";
@@ -488,7 +487,7 @@ export class Replica {
     this.turns.enter("reclaiming");
     this.#holds.tick(now);
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
-    this.log.reclaim(now, floors, this.settings.clusterLevel >= FEATURE.compressedFiles);
+    this.log.reclaim(now, floors, this.settings.fileForms);
     this.compaction.tick(now);
     this.turns.enter("keys");
     this.events.tick();

@@ -1,20 +1,17 @@
-// The records of one reply to Fetch: reads them, copies whole batches, converts the others, and keeps them within the limits.
+// The records of one reply to Fetch: chooses the order of its partitions, and keeps them within the limits. Those with small
+// chunks are read in one pass over the log. Those with large ones are read one by one, and may be shared with other readers.
 
 import { limits } from "../../base/config/mod.ts";
-import { DamagedRecords } from "../../base/lib/fatal.ts";
-import { AT } from "../../base/model/batches/layout.ts";
-import { factsOf, packedCodecOf } from "../../base/model/batches/whole.ts";
-import type { RecordSlice } from "../../base/model/record.ts";
-import { type ColdPartitions, type Held, Overtaken } from "../serving/mod.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
+import type { ColdPartitions, Held } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
-import { BatchWriter, type HoleForm } from "./batches/batch-writer.ts";
 import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
-import { CODE, codeOf } from "./codes.ts";
 import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, stampEpoch } from "./epochs.ts";
+import { Conversion, type Form, type Room } from "./fetch-conversion.ts";
 import { type Found, isFound, type Wanted } from "./fetch-wait.ts";
-import { scanRecords } from "./scan.ts";
+import { isSpent, type Scanned, type ScanPage, scanSet } from "./scan.ts";
 import type { Asked, Range } from "./shared-ranges.ts";
 import * as tuning from "./tuning.ts";
 import {
@@ -48,16 +45,6 @@ export type PartitionReply = Given<ValueOf<typeof PARTITION>> & {
   readonly holeEnd?: number | undefined;
 };
 
-/** What decides the bytes of batches besides their records. */
-interface Form {
-  readonly isAppendTime: boolean;
-  readonly codecs: readonly number[];
-  readonly epoch: number;
-  readonly holeForm: HoleForm;
-  /** A larger whole batch is opened, so that a part of it fits the reader's limits. */
-  readonly wholeBytesMax: number;
-}
-
 /** The conversion of one range. */
 interface Plan {
   readonly capacity: number;
@@ -75,13 +62,16 @@ const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =
   count === 0 ? 0 : count * (bytes / (nextOffset - startOffset) + RECORD_GROWTH_BYTES);
 
 /** The records of one reply, within its limit and the node's memory for replies. */
-class Page {
+class Page implements ScanPage {
   /** The partitions that have more whole batches than it has taken, from where it has left off. */
   readonly behind: Found[] = [];
   readonly #call: ConnectionCall;
   readonly #bytesMax: number;
   readonly #held: Held;
-  readonly #cold: ColdPartitions;
+  readonly cold: ColdPartitions;
+  passedBytes = 0;
+  /** The room of the conversions that run now. */
+  #room: Room = { left: 0, isEmpty: true };
   #bytes = 0;
   /** Its bytes before compression. */
   #plainBytes = 0;
@@ -90,7 +80,7 @@ class Page {
 
   constructor(call: ConnectionCall, bytesMax: number, cold: ColdPartitions) {
     this.#call = call;
-    this.#cold = cold;
+    this.cold = cold;
     const { replyMemory } = call.serving;
     const { scope } = call.grant;
     // Replies get smaller as memory gets scarce, so that a few clients that do not read cannot take all of it.
@@ -104,13 +94,57 @@ class Page {
     this.#held.release();
   }
 
+  room(): number {
+    const { left, isEmpty } = this.#room;
+    return isEmpty ? Math.max(1, left) : isSpent(this) ? 0 : left;
+  }
+
+  /** Whether a partition is read together with others. A small reply is filled in the order of the request, as Kafka fills it. */
+  isOfSet({ topic, index, offset }: Found): boolean {
+    return (
+      this.#bytesMax >= tuning.SET_ROOM_BYTES &&
+      !topic.isCold(index, offset) &&
+      topic.chunkBytes(index, offset) < tuning.SET_CHUNK_BYTES
+    );
+  }
+
+  /** Reads partitions in one pass over the log. The oldest records get the room. */
+  async readSet(set: readonly Found[]): Promise<PartitionReply[]> {
+    const room = this.#newRoom();
+    const reserved = Math.min(
+      room.left,
+      set.reduce((sum, wanted) => sum + capacityOf(wanted, wanted.maxBytes), 0),
+    );
+    this.#held.add(reserved);
+    const forms = new Map<number, Form>();
+    const conversions = set.map((wanted) => {
+      const { id } = wanted.topic;
+      const form = forms.getOrInsertComputed(id, () => this.#formOf(wanted, 0));
+      const wholeBytesMax = Math.min(wanted.maxBytes, room.left);
+      const capacity = capacityOf(wanted, Math.min(wanted.maxBytes, room.left / set.length));
+      return new Conversion(wanted, { ...form, wholeBytesMax }, room, Math.floor(capacity));
+    });
+    const before = room.left;
+    const scanned = await scanSet(this.#call, conversions, this);
+    // Buffers double as they grow.
+    this.#held.add(Math.max(0, 2 * (before - room.left) - reserved));
+    const replies: PartitionReply[] = [];
+    for (const [i, wanted] of set.entries()) {
+      const finished = this.#finish(conversions[i] as Conversion, scanned[i] as Scanned, Infinity);
+      const range = finished instanceof Promise ? await finished : finished;
+      this.#count(wanted.topic.id, range);
+      replies.push(replyOf(wanted, range.error, range.records, holeEndOf(range)));
+    }
+    return replies;
+  }
+
   /**
    * Reads a partition. The client's limits count compressed bytes, which are known only afterwards. So each round reads what
    * would fit uncompressed, and rounds follow until half of the room is used.
    * @param plainBytesMax No further round begins after this many bytes before compression.
    */
   async read(wanted: Found, plainBytesMax: number): Promise<PartitionReply> {
-    if (this.#cold.isWaiting(wanted.topic, wanted.index, wanted.offset))
+    if (this.cold.isWaiting(wanted.topic, wanted.index, wanted.offset))
       return withoutRecords(wanted);
     const enough = this.#bytes + Math.min(wanted.maxBytes, this.#bytesMax - this.#bytes) / 2;
     const plainEnough = this.#plainBytes + plainBytesMax;
@@ -127,7 +161,7 @@ class Page {
       rest = round.rest;
     }
     const records = parts.length === 1 ? first.records : Buffer.concat(parts);
-    return { ...withoutRecords(wanted), error: first.error, records, holeEnd: first.holeEnd };
+    return replyOf(wanted, first.error, records, first.holeEnd);
   }
 
   /** `rest` is what is still wanted, if compression has left room for it. */
@@ -143,10 +177,8 @@ class Page {
     const { error, records, next, plainBytes } = range;
     if (range.origin !== undefined) this.#held.taken(Math.max(0, capacity - records.length));
     this.#count(topic.id, range);
-    this.#plainBytes += plainBytes;
-    this.#bytes += records.length;
     this.#batchBytes = range.batchBytes;
-    if (range.count === 0 && records.length > 0) return { error, records, holeEnd: next };
+    if (holeEndOf(range) !== undefined) return { error, records, holeEnd: next };
     if (next === nextOffset) return { error, records };
     const rest = { ...wanted, offset: next, count: Math.min(wanted.count, nextOffset - next) };
     if (records.length < plainBytes)
@@ -166,19 +198,31 @@ class Page {
   /** How to convert a range, and how to ask for it if it may be kept. */
   #plan(wanted: Found, bytesMax: number, wholeBytesMax: number): Plan {
     const { broker, signal: reader } = this.#call;
-    const { topic, holeForm } = wanted;
-    const capacity = Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
-    const { isAppendTime, mayHaveHoles } = broker.topicSettings(topic.id);
-    const codecs = servedCodecs(this.#call, topic.id);
-    const epoch = leaderEpochOf(broker);
-    const form: Form = { isAppendTime, codecs, epoch, holeForm, wholeBytesMax };
+    const capacity = capacityOf(wanted, bytesMax);
+    const { mayHaveHoles } = broker.topicSettings(wanted.topic.id);
+    const form = this.#formOf(wanted, wholeBytesMax);
     const convert = (): Promise<Range> => this.#convert(wanted, form, bytesMax, capacity);
     // Compaction could remove a record from a range that is kept.
     if (mayHaveHoles || capacity < tuning.POOLED_BYTES_MIN) return { capacity, convert };
     return { capacity, convert, asked: { ...wanted, reader, bytesMax, form: keyOf(form) } };
   }
 
-  #count(topicId: number, { records, count, valueBytes, unpackedBytes, origin }: Range): void {
+  #formOf({ topic, holeForm }: Found, wholeBytesMax: number): Form {
+    const { broker } = this.#call;
+    const { isAppendTime } = broker.topicSettings(topic.id);
+    const codecs = servedCodecs(this.#call, topic.id);
+    return { isAppendTime, codecs, epoch: leaderEpochOf(broker), holeForm, wholeBytesMax };
+  }
+
+  #newRoom(left = this.#bytesMax - this.#bytes): Room {
+    this.#room = { left, isEmpty: this.#bytes === 0 };
+    return this.#room;
+  }
+
+  #count(topicId: number, range: Range): void {
+    const { records, count, valueBytes, plainBytes, unpackedBytes, origin } = range;
+    this.#plainBytes += plainBytes;
+    this.#bytes += records.length;
     const { serving, stats } = this.#call;
     const traffic = serving.traffic.of(topicId);
     traffic.recordsOut += count;
@@ -190,61 +234,22 @@ class Page {
   }
 
   async #convert(wanted: Found, form: Form, bytesMax: number, capacity: number): Promise<Range> {
-    const { topic, index, offset, nextOffset } = wanted;
-    const writer = new BatchWriter(form.isAppendTime, capacity, form.codecs);
-    // The first record of a reply is sent whatever its size, so that a client always gets on.
-    const isFirst = (): boolean => this.#bytes + writer.length === 0;
-    let error: number = CODE.none;
-    let [next, count, valueBytes, batchBytes, savedBytes] = [offset, 0, 0, 0, 0];
-    const addBatch = (batch: RecordSlice): boolean => {
-      batchBytes = batch.end - batch.start;
-      if (!writer.addBatch(batch, bytesMax)) return false;
-      const facts = factsOf(batch);
-      next = batch.baseOffset + batch.count;
-      count += batch.count;
-      valueBytes += facts.valueBytes;
-      savedBytes += AT.records + facts.unpackedBytes - batchBytes;
-      return true;
+    const conversion = new Conversion(wanted, form, this.#newRoom(bytesMax), capacity);
+    const [scanned] = await scanSet(this.#call, [conversion], this);
+    return this.#finish(conversion, scanned as Scanned, capacity);
+  }
+
+  /** @param capacity The memory that is counted for its buffer. */
+  #finish(conversion: Conversion, scanned: Scanned, capacity: number): Range | Promise<Range> {
+    const { hasCodecs, ...range } = conversion.finish(scanned);
+    const stamped = (records: Uint8Array): Range => {
+      stampEpoch(records, conversion.form.epoch);
+      return { ...range, records };
     };
-    try {
-      const reached = await scanRecords(this.#call, {
-        topic,
-        partition: index,
-        from: offset,
-        to: nextOffset,
-        cold: this.#cold,
-        visit: (cursor) => {
-          if (!writer.add(cursor, isFirst() ? Infinity : bytesMax)) return false;
-          next = cursor.offset + 1;
-          count += 1;
-          valueBytes += cursor.valueEnd - cursor.valueStart;
-          return true;
-        },
-        batches: { wants: (batch) => staysWhole(batch, form), visit: addBatch },
-        bytesWanted: () => {
-          const left = bytesMax - writer.length;
-          const isWorthIt = left > tuning.FETCH_SLACK_SHARE * bytesMax && left >= batchBytes;
-          return Math.max(isFirst() ? 1 : 0, isWorthIt ? left : 0);
-        },
-      });
-      // A later record moves a consumer past a hole too, but the scan may have stopped in the hole to wait for the bucket.
-      const isHeldUp = count === 0 && topic.isCold(index, reached);
-      if (reached > next && (reached === nextOffset || isHeldUp)) {
-        writer.passHole(next, reached, form.holeForm, isFirst() ? Infinity : bytesMax);
-        next = reached;
-      }
-    } catch (failure) {
-      if (!(failure instanceof DamagedRecords || failure instanceof Overtaken)) throw failure;
-      if (writer.length === 0)
-        error = failure instanceof Overtaken ? codeOf(failure.refusal) : CODE.storageError;
-    }
-    this.#held.add(Math.max(0, writer.length - capacity));
-    const plain = writer.finish();
-    const [plainBytes, { hasCodecs }] = [plain.length, writer];
-    const records = hasCodecs ? await this.#compress(plain, capacity) : plain;
-    stampEpoch(records, form.epoch);
-    const unpackedBytes = hasCodecs || savedBytes > 0 ? plainBytes + savedBytes : 0;
-    return { error, records, next, count, valueBytes, plainBytes, unpackedBytes, batchBytes };
+    const { records: plain } = range;
+    this.#held.add(Math.max(0, plain.length - capacity));
+    if (!hasCodecs) return stamped(plain);
+    return this.#compress(plain, Number.isFinite(capacity) ? capacity : 0).then(stamped);
   }
 
   /** Compresses batches, and counts the result in place of their buffer. */
@@ -264,7 +269,9 @@ class Page {
     );
     return (
       this.#bytes === 0 ||
-      (left > this.#batchBytes && this.#call.serving.replyMemory.hasRoom(this.#call.grant.scope))
+      (left > this.#batchBytes &&
+        !isSpent(this) &&
+        this.#call.serving.replyMemory.hasRoom(this.#call.grant.scope))
     );
   }
 }
@@ -273,9 +280,19 @@ class Page {
 const keyOf = ({ isAppendTime, codecs, epoch, holeForm }: Form): string =>
   `${isAppendTime} ${codecs} ${epoch} ${holeForm}`;
 
-/** Whether a reader would get the records of a batch in its codec, and can wait for room for all of it. */
-const staysWhole = (batch: RecordSlice, { codecs, wholeBytesMax }: Form): boolean =>
-  codecs[factsOf(batch).codec] === packedCodecOf(batch) && batch.end - batch.start <= wholeBytesMax;
+/** The buffer with which the batches of a partition begin. */
+const capacityOf = (wanted: Wanted, bytesMax: number): number =>
+  Math.max(0, Math.min(bytesMax, Math.ceil(1.1 * bytesAhead(wanted)) + 256));
+
+const holeEndOf = ({ count, records, next }: Range): number | undefined =>
+  count === 0 && records.length > 0 ? next : undefined;
+
+const replyOf = (
+  wanted: Wanted,
+  error: number,
+  records: Uint8Array,
+  holeEnd: number | undefined,
+): PartitionReply => ({ ...withoutRecords(wanted), error, records, holeEnd });
 
 const withoutRecords = ({
   index,
@@ -293,27 +310,28 @@ const withoutRecords = ({
 
 const hasRecords = (one: Wanted): one is Found => isFound(one) && one.offset < one.nextOffset;
 
-/** Reads the partitions of a reply, in their order, until it has `bytesMax`. */
+/** The partitions that a connection's last pages have not reached, the longest waiting first. */
+const unreached = new WeakMap<AbortSignal, ReadonlySet<number>>();
+
+const numberOf = ({ topic, index }: Found): number => topic.id * PARTITIONS_PER_TOPIC_MAX + index;
+
+/** Reads the partitions of a reply until it has `bytesMax`, or has used its budget. */
 export async function readPage(
   call: ConnectionCall,
   bytesMax: number,
   wanted: readonly Wanted[],
   cold: ColdPartitions,
 ): Promise<PartitionReply[]> {
-  const readable = wanted.filter(hasRecords).length;
-  if (readable === 0) return wanted.map(withoutRecords);
+  const readable = wanted.filter(hasRecords);
+  if (readable.length === 0) return wanted.map(withoutRecords);
   // Nothing may come between this check and the first reservation, or all who have waited would take the same room.
   const { replyMemory } = call.serving;
   const { scope } = call.grant;
   while (!replyMemory.hasRoom(scope) && !call.signal.aborted) await replyMemory.room(scope);
   const page = new Page(call, bytesMax, cold);
-  const replies: PartitionReply[] = [];
-  const share = limits.CONSUME_BYTES_MAX / readable / 2;
+  const replies = new Map<Wanted, PartitionReply>();
   try {
-    for (const one of wanted)
-      replies.push(
-        hasRecords(one) && page.hasRoom ? await page.read(one, share) : withoutRecords(one),
-      );
+    await fill(call, page, readable, replies);
   } finally {
     page.release();
   }
@@ -321,7 +339,46 @@ export async function readPage(
     call.afterReply(() => {
       readAhead(call, page.behind, cold).catch((error: unknown) => call.fail(error));
     });
-  return replies;
+  return wanted.map((one) => replies.get(one) ?? withoutRecords(one));
+}
+
+/**
+ * Reads partitions in their order, and all of the set in the place of its first. A set gives its room to the oldest records, and a
+ * budget ends the page. So that none starves, a few partitions that these rules have passed over last time come first.
+ */
+async function fill(
+  { signal }: ConnectionCall,
+  page: Page,
+  readable: readonly Found[],
+  replies: Map<Wanted, PartitionReply>,
+): Promise<void> {
+  const share = limits.CONSUME_BYTES_MAX / readable.length / 2;
+  const byNumber = new Map(readable.map((one) => [numberOf(one), one]));
+  const waiting = [...(unreached.get(signal) ?? [])].flatMap(
+    (number) => byNumber.get(number) ?? [],
+  );
+  for (const one of waiting.slice(0, limits.PAGE_STRAGGLERS_MAX)) {
+    const maxBytes = Math.min(one.maxBytes, tuning.SET_CHUNK_BYTES);
+    if (page.hasRoom) replies.set(one, await page.read({ ...one, maxBytes }, share));
+  }
+  // A partition that a request names twice is read twice, and never within one set.
+  const together = [...byNumber.values()].filter((one) => !replies.has(one) && page.isOfSet(one));
+  const set = new Set(together.length > 1 ? together : []);
+  for (const one of readable) {
+    if (replies.has(one) || !page.hasRoom) continue;
+    if (!set.has(one)) replies.set(one, await page.read(one, share));
+    else {
+      const some = [...set]
+        .filter((other) => !replies.has(other))
+        .slice(0, tuning.SET_PARTITIONS_MAX);
+      for (const [i, reply] of (await page.readSet(some)).entries())
+        replies.set(some[i] as Found, reply);
+    }
+  }
+  const isPassedOver = (one: Found): boolean =>
+    !replies.get(one)?.records?.length && (set.has(one) || (isSpent(page) && !replies.has(one)));
+  const again = waiting.slice(limits.PAGE_STRAGGLERS_MAX);
+  unreached.set(signal, new Set([...again, ...readable].filter(isPassedOver).map(numberOf)));
 }
 
 /** The shared ranges count what is read ahead, so this page is only a frame for the conversions. */

@@ -1,14 +1,21 @@
-// Walks over the records of a partition in steps, each of which waits for its turn to read.
+// Walks over the records of partitions in steps, each of which waits for its turn to read.
 
-import { assert } from "../../base/lib/assert.ts";
+import { limits } from "../../base/config/mod.ts";
+import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { isBatch } from "../../base/model/batches/whole.ts";
 import { RecordCursor, type RecordSlice } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
-import type { ColdPartitions, HeldTopic } from "../serving/mod.ts";
+import {
+  type ColdPartitions,
+  type HeldSet,
+  HeldTopic,
+  Overtaken,
+  type SetRead,
+} from "../serving/mod.ts";
 import type { Call } from "./api.ts";
 import { SCAN_STEP_BYTES } from "./tuning.ts";
 
-/** What to read, and who takes it. */
+/** What to read of one partition, and who takes it. */
 export interface Scan {
   readonly topic: HeldTopic;
   readonly partition: number;
@@ -22,57 +29,116 @@ export interface Scan {
   readonly batches?: Readonly<Record<"wants" | "visit", (batch: RecordSlice) => boolean>>;
   /** Called before each step: about how many more bytes are wanted. 0 ends the scan. */
   bytesWanted(): number;
-  /** If set, the scan ends where it would have to wait for the bucket. */
-  readonly cold?: ColdPartitions;
+}
+
+/** What the scans of one reply share. */
+export interface ScanPage {
+  /** A scan ends where it would have to wait for the bucket. */
+  readonly cold: ColdPartitions;
+  /** Bytes of the log that the scans have looked at in vain. */
+  passedBytes: number;
+  /** The bytes that the next step may read; 0 ends the scans. */
+  room(): number;
+}
+
+/** How far a scan has come: no record is left below `offset`. */
+export interface Scanned {
+  offset: number;
+  /** `DamagedRecords` or `Overtaken`, if that has ended it. */
+  error?: Error;
+}
+
+interface Running extends Scanned {
+  readonly scan: Scan;
+  isOver: boolean;
 }
 
 const cursor = new RecordCursor();
 
-/**
- * Reads records until `to`, until retention overtakes the scan, or until the client leaves. Resolves to an offset below which
- * no record is left. Rejects with `DamagedRecords` or `Overtaken`.
- */
+/** `scanSet` for one partition. Resolves to its offset, and rejects with its error. It waits for the bucket. */
 export async function scanRecords(call: Call, scan: Scan): Promise<number> {
-  const { topic, partition, to, includesOpen, batches } = scan;
+  const [{ offset, error }] = (await scanSet(call, [scan])) as [Scanned];
+  if (error !== undefined) throw error;
+  return offset;
+}
+
+/** Reads different partitions in one pass over the log: each until `to`, until retention overtakes it, or until the client leaves. */
+export async function scanSet(
+  call: Call,
+  scans: readonly Scan[],
+  page?: ScanPage,
+): Promise<readonly Scanned[]> {
   const { reading } = call.serving;
-  let offset = scan.from;
-  const visitRecords = (slice: RecordSlice): boolean => {
-    cursor.open(slice).skipTo(offset);
-    while (cursor.next()) if (cursor.offset >= to || !scan.visit(cursor)) return false;
-    assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
-    return true;
+  const all = scans.map((scan): Running => ({ scan, offset: scan.from, isOver: false }));
+  let open = all;
+  const step = (): undefined | Promise<undefined> => {
+    const maxBytes = Math.min(SCAN_STEP_BYTES, page?.room() ?? Infinity);
+    const reads: SetRead[] = [];
+    open = open.filter((one) => {
+      const read = maxBytes > 0 ? nextRead(one, page?.cold) : undefined;
+      return read !== undefined && reads.push(read) > 0;
+    });
+    if (open.length === 0) return undefined;
+    const take = ({ batches, passedBytes }: HeldSet): undefined => {
+      if (page !== undefined) page.passedBytes += passedBytes;
+      for (const [i, one] of open.entries()) {
+        const batch = batches[i];
+        if (batch instanceof Error) [one.error, one.isOver] = [batch, true];
+        else if (batch !== undefined) one.isOver = !visitBatch(one, batch);
+      }
+      open = open.filter(({ isOver, offset, scan }) => !isOver && offset < scan.to);
+    };
+    const most = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes };
+    const set = page?.cold.read(reads, most) ?? HeldTopic.readSet(reads, most);
+    if (!(set instanceof Promise)) return take(set);
+    return set.then((found) => reading.count(() => take(found)));
   };
-  /** Returns whether the scan goes on. */
-  const take = ({ slices, startOffset }: RecordBatch): boolean => {
-    const before = offset;
-    if (startOffset > offset) return false;
+  while (open.length > 0 && !call.signal.aborted) await reading.run(step);
+  for (const one of all) one.offset = Math.min(one.offset, one.scan.to);
+  return all;
+}
+
+/** Whether a page's reads have passed so much of the log that it ends, once it has a record. */
+export const isSpent = ({ passedBytes }: ScanPage): boolean =>
+  passedBytes >= limits.PAGE_PASSED_BYTES;
+
+/** Undefined if the scan is over. */
+function nextRead(one: Running, cold: ColdPartitions | undefined): SetRead | undefined {
+  const { offset, scan } = one;
+  const { topic, partition, to, includesOpen } = scan;
+  const maxBytes = Math.min(SCAN_STEP_BYTES, scan.bytesWanted());
+  try {
+    const { startOffset, nextOffset } = topic.partition(partition);
+    const end = includesOpen === true ? topic.writtenOffset(partition) : nextOffset;
+    if (maxBytes <= 0 || offset < startOffset || offset >= Math.min(end, to)) return undefined;
+  } catch (error) {
+    if (!(error instanceof Overtaken)) throw error;
+    one.error = error;
+    return undefined;
+  }
+  if (cold?.isWaiting(topic, partition, offset) === true) return undefined;
+  const [maxRecords, keepsBatch] = [to - offset, scan.batches?.wants];
+  return { topic, partition, offset, maxRecords, maxBytes, includesOpen, keepsBatch };
+}
+
+/** Returns whether the scan goes on. */
+function visitBatch(one: Running, { slices, startOffset }: RecordBatch): boolean {
+  const { offset: before, scan } = one;
+  const { to, batches } = scan;
+  if (startOffset > before) return false;
+  try {
     for (const slice of slices) {
       if (batches !== undefined && isBatch(slice)) {
         if (slice.baseOffset >= to || !batches.visit(slice)) return false;
-      } else if (!visitRecords(slice)) return false;
-      offset = Math.max(offset, slice.baseOffset + slice.count);
+      } else
+        for (cursor.open(slice).skipTo(one.offset); cursor.next(); )
+          if (cursor.offset >= to || !scan.visit(cursor)) return false;
+      one.offset = Math.max(one.offset, slice.baseOffset + slice.count);
     }
-    return offset > before;
-  };
-  const step = (): boolean | Promise<boolean> => {
-    const maxBytes = Math.min(SCAN_STEP_BYTES, scan.bytesWanted());
-    const { startOffset, nextOffset } = topic.partition(partition);
-    const end = includesOpen === true ? topic.writtenOffset(partition) : nextOffset;
-    if (maxBytes <= 0 || offset < startOffset || offset >= end) return false;
-    const request = {
-      partition,
-      offset,
-      maxRecords: to - offset,
-      maxBytes,
-      includesOpen,
-      keepsBatch: batches?.wants,
-    };
-    const batch = scan.cold === undefined ? topic.read(request) : scan.cold.read(topic, request);
-    if (batch === undefined) return false;
-    return batch instanceof Promise
-      ? batch.then((records) => reading.count(() => take(records)))
-      : take(batch);
-  };
-  while (offset < to && !call.signal.aborted && (await reading.run(step)));
-  return Math.min(offset, to);
+  } catch (error) {
+    if (!(error instanceof DamagedRecords)) throw error;
+    one.error = error;
+    return false;
+  }
+  return one.offset > before;
 }

@@ -12,6 +12,10 @@ export const TURN_BYTES = 2_097_152;
 export const SCAN_STEP_BYTES = 1_179_648;
 /** A batch that has shrunk by more than this factor is converted, which bounds how far opening can enlarge a file. */
 export const WHOLE_RATIO_MAX = 64;
+/** Partitions whose chunks are smaller on average are read together, at most so many, if the reply has at least so much room. */
+export const SET_CHUNK_BYTES = 32_768;
+export const SET_PARTITIONS_MAX = 2048;
+export const SET_ROOM_BYTES = 262_144;
 /** A partition's part of a reply ends with a stored batch if less than this share of its room is left. */
 export const FETCH_SLACK_SHARE = 1 / 8;
 /** Bytes that a waiting Fetch keeps: for itself, for each topic besides its name, and for each partition. */

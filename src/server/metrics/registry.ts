@@ -346,6 +346,16 @@ const logMetrics = ({ node }: MetricsSources) => [
     () => node().log().archives,
   ),
   gauge(
+    "ayder_log_scattered_bytes",
+    "Uncompressed bytes of full log files whose records wait to be sorted by partition.",
+    () => node().log().sorting.scatteredBytes,
+  ),
+  counter(
+    "ayder_sorted_segments_total",
+    "Log files whose records were sorted by partition since the start.",
+    () => node().log().sorting.segments,
+  ),
+  gauge(
     "ayder_log_live_bytes",
     "Uncompressed bytes of full log files and archives that are still needed.",
     () => node().log().liveBytes,

@@ -2,11 +2,11 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { isColdWait } from "../../base/model/cold-reads.ts";
-import type { RecordBatch } from "../../engine/broker/mod.ts";
-import type { HeldRead, HeldTopic } from "./held-topic.ts";
+import type { ReadLimits } from "../../engine/broker/mod.ts";
+import { type HeldRead, type HeldSet, HeldTopic, type SetRead, setOf } from "./held-topic.ts";
 
 /** The last read of a cold partition. `loaded`: its block has reached the cache. */
-type Progress = "read" | "waiting" | "loaded" | { readonly error: unknown };
+type Progress = "read" | "waiting" | "loaded" | { readonly failed: HeldSet | Promise<HeldSet> };
 
 /** The end of a partition, as a reader has seen it. */
 type End = Pick<HeldRead, "partition" | "offset"> & { readonly topic: HeldTopic };
@@ -41,31 +41,31 @@ export class ColdPartitions {
       : progress === "waiting";
   }
 
-  /** Like `HeldTopic.read`, but returns undefined instead of waiting for the bucket. The next read gives the records or the error. */
-  read(topic: HeldTopic, request: HeldRead): RecordBatch | Promise<RecordBatch> | undefined {
-    const { partition, offset } = request;
-    if (this.isWaiting(topic, partition, offset)) return undefined;
-    if (!topic.isCold(partition, offset)) return topic.read(request);
+  /** Like `HeldTopic.readSet`, but a first partition that would wait for the bucket gets no result. Its next read gives the outcome. */
+  read(reads: readonly SetRead[], most: ReadLimits): HeldSet | Promise<HeldSet> {
+    const { topic, partition, offset } = reads[0] as SetRead;
+    if (this.isWaiting(topic, partition, offset)) return setOf(undefined);
+    if (!topic.isCold(partition, offset)) return HeldTopic.readSet(reads, most);
     const name = nameOf(topic.id, partition);
     const progress = this.#partitions.get(name);
     if (typeof progress === "object") {
       this.#partitions.delete(name);
-      return Promise.reject(progress.error);
+      return progress.failed;
     }
     this.#partitions.set(name, "read");
-    const batch = topic.read(request);
+    const set = HeldTopic.readSet(reads, most);
     // If the cache has dropped the block again, the reader waits for it, so that it gets on however small the cache is.
-    if (progress === "loaded" || !isColdWait(batch)) return batch;
+    if (progress === "loaded" || !isColdWait(set)) return set;
     this.#partitions.set(name, "waiting");
     const end = (outcome: Progress): void => {
       if (this.#partitions.has(name)) this.#partitions.set(name, outcome);
       this.#wake?.();
     };
-    Promise.resolve(batch).then(
-      () => end("loaded"),
-      (error: unknown) => end({ error }),
+    Promise.resolve(set).then(
+      ({ batches: [batch] }) => end(batch instanceof Error ? { failed: setOf(batch) } : "loaded"),
+      () => end({ failed: set }),
     );
-    return undefined;
+    return setOf(undefined);
   }
 
   /** Calls `wake` once, asynchronously, when a wait for the bucket has ended. Returns a function that cancels the call. */

@@ -1,14 +1,14 @@
 // Reads a page of records from one or several partitions of a topic. Each partition with records gets an equal share of the
-// page, and unused space is shared out again. So a busy partition cannot starve the other partitions.
+// page, and unused space is shared out again. So a busy partition cannot starve the other partitions. A page ends early
+// when its reads have passed much of the log in vain.
 
 import { limits } from "../../base/config/mod.ts";
-import { assert } from "../../base/lib/assert.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import { ColdPartitions } from "./cold-partitions.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import type { HeldSet, HeldTopic } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 
 /** The read position in one of the partitions from which a page of records is built. */
@@ -36,6 +36,14 @@ export interface PageVisitor<T> {
   drop(): void;
 }
 
+/** What a partition may still add to the page in this round. */
+interface Share {
+  readonly part: PagePart;
+  records: number;
+  bytes: number;
+  isBegun: boolean;
+}
+
 const cursor = new RecordCursor();
 
 /** Reads one page of records. */
@@ -51,19 +59,15 @@ export class FairPage<T> {
   #bytes = 0;
   #valueBytes = 0;
   #isFull = false;
-  /** Partitions that have not contributed to the page of records yet in this round-robin cycle. */
-  #round: PagePart[] = [];
-  #recordsEach = 0;
-  #bytesEach = 0;
-  /** The partition being read into a consume reply, and the reply's record and byte counts at which this partition's share starts and ends. */
-  #part: PagePart | undefined;
-  #countBefore = 0;
-  #countEnd = 0;
-  #bytesEnd = 0;
+  /** The shares of this round that are not used up. */
+  #round: Share[] = [];
+  /** Bytes of the log that the reads have looked at in vain. */
+  #passedBytes = 0;
+  /** Set once that exceeds the page's budget: the partitions that still get a read of their own. */
+  #stragglers: Share[] | undefined;
   /** Partitions whose next records cannot be read, and that the page of records therefore skips. */
   readonly #stuck = new Set<PagePart>();
-  /** Set once the page meets records that are only in the bucket. */
-  #cold: ColdPartitions | undefined;
+  readonly #cold = new ColdPartitions();
   #damage: { readonly part: PagePart; readonly error: DamagedRecords } | undefined;
 
   constructor(
@@ -84,15 +88,15 @@ export class FairPage<T> {
   /** Reads the page, and returns what the visitor makes of it. Returns no promise when the page is small and its records are in memory. Rejects with `Overtaken`. */
   read(): T | Promise<T> {
     for (;;) {
-      const part = this.#part ?? this.#nextPart();
-      if (part === undefined) return this.#waitForBucket() ?? this.#finish();
-      const step = this.#services.reading.run(() => this.#readSome(part));
+      const shares = this.#nextShares();
+      if (shares.length === 0) return this.#waitForBucket() ?? this.#finish();
+      const step = this.#services.reading.run(() => this.#readSome(shares));
       if (step instanceof Promise)
         return step.then(
           () => this.read(),
           (error: unknown) => {
-            this.#failed(part, error);
-            return this.read();
+            this.#visitor.drop();
+            throw error;
           },
         );
     }
@@ -101,7 +105,7 @@ export class FairPage<T> {
   /** A page waits for the bucket only while it is empty, and only until any partition has records. */
   #waitForBucket(): Promise<T> | undefined {
     const topic = this.#topic;
-    if (this.#count > 0 || this.#isFull || this.#cold?.isExpecting !== true) return undefined;
+    if (this.#count > 0 || this.#isFull || !this.#cold.isExpecting) return undefined;
     // One passing failure answers for all: the partitions that wait behind it would each take as long.
     if (this.#damage?.error.isRepairing === true) return undefined;
     const ends = this.parts
@@ -113,103 +117,118 @@ export class FairPage<T> {
     });
   }
 
-  /** Selects the next partition to read and sets its share of the page of records; undefined when the page is complete. */
-  #nextPart(): PagePart | undefined {
-    const recordsLeft = this.#recordsMax - this.#count;
-    const bytesLeft = this.#bytesMax - this.#bytes;
-    if (this.#isFull || recordsLeft <= 0 || bytesLeft <= 0) return undefined;
-    if (this.#round.length === 0) {
-      const round = this.parts.filter(
-        (part) =>
-          this.#cold?.isWaiting(this.#topic, part.partition, part.nextOffset) !== true &&
-          part.nextOffset < part.endOffset &&
-          !this.#stuck.has(part),
-      );
-      // If the page has room for fewer records than there are partitions, start at a random partition, so that none starves.
-      const first = round.length > recordsLeft ? Math.floor(Math.random() * round.length) : 0;
-      this.#round = [...round.slice(first), ...round.slice(0, first)].reverse();
-      this.#recordsEach = Math.ceil(recordsLeft / round.length);
-      this.#bytesEach = Math.ceil(bytesLeft / round.length);
+  /** The partitions of the next read; none when the page is complete. */
+  #nextShares(): readonly Share[] {
+    if (this.#isFull || this.#count >= this.#recordsMax || this.#bytes >= this.#bytesMax) return [];
+    this.#round = this.#round.filter(
+      ({ part, records, bytes }) => records > 0 && bytes > 0 && this.#isReadable(part),
+    );
+    if (this.#count > 0 && this.#passedBytes >= limits.PAGE_PASSED_BYTES) {
+      // Reads begin with the oldest records, so they may never have reached the partitions that are ahead.
+      const unreached = this.#round.filter(({ isBegun }) => !isBegun);
+      this.#stragglers ??= fromAnywhere(unreached).slice(0, limits.PAGE_STRAGGLERS_MAX);
+      return this.#stragglers.splice(0, 1);
     }
-    const part = this.#round.pop();
-    if (part === undefined) return undefined;
-    this.#part = part;
-    this.#countBefore = this.#count;
-    this.#countEnd = Math.min(this.#count + this.#recordsEach, this.#recordsMax);
-    this.#bytesEnd = Math.min(this.#bytes + this.#bytesEach, this.#bytesMax);
-    this.#visitor.partition(part.partition);
-    return part;
+    if (this.#round.length === 0) this.#round = this.#shareOut();
+    return this.#round;
   }
 
-  /** Reads the next batch of a partition's records into the page. */
-  #readSome(part: PagePart): undefined | Promise<undefined> {
-    const { reading } = this.#services;
+  #isReadable(part: PagePart): boolean {
+    return (
+      !this.#cold.isWaiting(this.#topic, part.partition, part.nextOffset) &&
+      part.nextOffset < part.endOffset &&
+      !this.#stuck.has(part)
+    );
+  }
+
+  #shareOut(): Share[] {
+    const recordsLeft = this.#recordsMax - this.#count;
+    const all = this.parts.filter((part) => this.#isReadable(part));
+    const records = Math.ceil(recordsLeft / all.length);
+    const bytes = Math.ceil((this.#bytesMax - this.#bytes) / all.length);
+    const count = Math.ceil(recordsLeft / records);
+    // If the page has no room for a share of every partition, start at a random partition, so that none starves.
+    const parts = count < all.length ? fromAnywhere(all).slice(0, count) : all;
+    return parts.map((part) => ({ part, records, bytes, isBegun: false }));
+  }
+
+  /** Reads the next records of some partitions into the page. */
+  #readSome(shares: readonly Share[]): undefined | Promise<undefined> {
     const topic = this.#topic;
-    const before = part.nextOffset;
-    const take = (batch: RecordBatch): undefined => {
-      const isOver = this.#append(part, batch);
-      if (!this.#visitor.hasRoom()) this.#isFull = true;
-      // The partition's next record does not fit into the page, or its records were deleted.
-      if (isOver) this.#isFull ||= this.#count === this.#countBefore;
-      else if (part.nextOffset === before) this.#stuck.add(part);
-      const isUsedUp = this.#count === this.#countEnd || this.#bytes >= this.#bytesEnd;
-      const isAtEnd = part.nextOffset >= part.endOffset || part.nextOffset === before;
-      if (isOver || isUsedUp || isAtEnd || this.#isFull) this.#part = undefined;
-    };
-    if (topic.isCold(part.partition, before)) this.#cold ??= new ColdPartitions();
-    const request = {
+    const reads = shares.map(({ part, records, bytes }) => ({
+      topic,
       partition: part.partition,
-      offset: before,
-      maxRecords: this.#countEnd - this.#count,
-      maxBytes: Math.min(limits.CONSUME_STEP_BYTES, this.#bytesEnd - this.#bytes),
-    };
-    const batch = this.#cold === undefined ? topic.read(request) : this.#cold.read(topic, request);
-    if (batch === undefined) {
-      this.#part = undefined;
+      offset: part.nextOffset,
+      maxRecords: records,
+      maxBytes: Math.min(limits.CONSUME_STEP_BYTES, bytes),
+    }));
+    const take = ({ batches, passedBytes }: HeldSet): undefined | Promise<undefined> => {
+      this.#passedBytes += passedBytes;
+      for (const [i, share] of shares.entries()) {
+        const batch = batches[i];
+        if (batch === undefined || this.#isFull) continue;
+        if (batch instanceof DamagedRecords) this.#failed(share.part, batch);
+        else if (batch instanceof Error) return Promise.reject(batch);
+        else this.#take(share, batch);
+      }
       return undefined;
+    };
+    const step = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes: limits.CONSUME_STEP_BYTES };
+    const set = this.#cold.read(reads, step);
+    return set instanceof Promise
+      ? set.then((found) => this.#services.reading.count(() => take(found)))
+      : take(set);
+  }
+
+  #take(share: Share, batch: RecordBatch): void {
+    const { part } = share;
+    const before = part.nextOffset;
+    this.#visitor.partition(part.partition);
+    try {
+      // The partition's next record does not fit into its share or into the page, or its records were deleted.
+      if (this.#append(share, batch)) {
+        this.#isFull ||= !share.isBegun;
+        share.records = 0;
+      } else if (part.nextOffset === before) this.#stuck.add(part);
+    } catch (error) {
+      if (!(error instanceof DamagedRecords)) throw error;
+      this.#failed(part, error);
     }
-    return batch instanceof Promise
-      ? batch.then((records) => reading.count(() => take(records)))
-      : take(batch);
+    if (!this.#visitor.hasRoom()) this.#isFull = true;
   }
 
   /** Writes a batch of records to the page. Returns true when the next record does not fit into the partition's share of the page. */
-  #append(part: PagePart, batch: RecordBatch): boolean {
+  #append(share: Share, batch: RecordBatch): boolean {
+    const { part } = share;
     part.endOffset = batch.nextOffset;
     // Skip records that retention has deleted since the previous read.
     part.nextOffset = Math.max(part.nextOffset, batch.startOffset);
     for (const slice of batch.slices) {
       cursor.open(slice).skipTo(part.nextOffset);
       while (cursor.next()) {
-        const bytes = this.#bytes + replyBytesOf(cursor);
-        // In a consume reply, each partition's first record may exceed the partition's share of the bytes, and the very
-        // first may exceed the total limit.
-        const bytesEnd = this.#count === this.#countBefore ? this.#bytesMax : this.#bytesEnd;
-        if (this.#count === this.#countEnd || (this.#count > 0 && bytes > bytesEnd)) return true;
+        const bytes = replyBytesOf(cursor);
+        // Each partition's first record may exceed its share of the bytes, and the very first may exceed the total limit.
+        const room = Math.min(this.#bytesMax - this.#bytes, share.isBegun ? share.bytes : Infinity);
+        const isUsedUp = share.records === 0 || this.#count === this.#recordsMax;
+        if (isUsedUp || (this.#count > 0 && bytes > room)) return true;
         this.#visitor.record(cursor, this.#count);
         this.#count += 1;
-        this.#bytes = bytes;
+        this.#bytes += bytes;
         this.#valueBytes += cursor.valueEnd - cursor.valueStart;
+        share.isBegun = true;
+        share.records -= 1;
+        share.bytes -= bytes;
         part.nextOffset = cursor.offset + 1;
       }
-      assert(
-        !cursor.isBroken,
-        `Records at ${slice.baseOffset} of ${this.#topic.name} must be readable`,
-      );
       part.nextOffset = Math.max(part.nextOffset, slice.baseOffset + slice.count);
     }
     return false;
   }
 
-  /** Handles a failed read: the page skips a damaged partition, and the damage is reported only when there are no other records to return. */
-  #failed(part: PagePart, error: unknown): void {
-    if (!(error instanceof DamagedRecords)) {
-      this.#visitor.drop();
-      throw error;
-    }
+  /** The page skips a damaged partition, and reports the damage only when there are no other records to return. */
+  #failed(part: PagePart, error: DamagedRecords): void {
     this.#damage ??= { part, error };
     this.#stuck.add(part);
-    this.#part = undefined;
   }
 
   #finish(): T {
@@ -220,4 +239,10 @@ export class FairPage<T> {
     traffic.bytesOut += this.#valueBytes;
     return this.#visitor.finish(this.#count);
   }
+}
+
+/** A list that begins at a random one of its items, and wraps around. */
+function fromAnywhere<Item>(items: readonly Item[]): Item[] {
+  const first = Math.floor(Math.random() * items.length);
+  return [...items.slice(first), ...items.slice(0, first)];
 }

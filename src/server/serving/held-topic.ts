@@ -1,9 +1,17 @@
 // The one owner of "is this still my topic, and my log?". While a request waits, a re-sync can replace the broker, and the topic
 // can be deleted and created again. Both make the topic look empty, so listeners read only through a handle that fails instead.
 
+import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import type { BrokerApi, RecordBatch, RecordRead, TopicView } from "../../engine/broker/mod.ts";
+import type {
+  BrokerApi,
+  ReadLimits,
+  RecordBatch,
+  RecordRead,
+  RecordSet,
+  TopicView,
+} from "../../engine/broker/mod.ts";
 import type { ServingParts } from "./parts.ts";
 
 /** What a handle needs of its node. `broker` is the node's broker at each moment. */
@@ -11,6 +19,20 @@ export type Holder = Pick<ServingParts, "broker" | "reading">;
 
 /** A read of one of the held topic's partitions. */
 export type HeldRead = Omit<RecordRead, "topicId">;
+
+/** A partition of a read of several. */
+export type SetRead = HeldRead & { readonly topic: HeldTopic };
+
+/** Like `RecordSet`. A partition can also have the end of its topic. */
+export interface HeldSet extends Omit<RecordSet, "batches"> {
+  readonly batches: readonly (RecordSet["batches"][number] | Overtaken)[];
+}
+
+/** The result of a read that has come to the first of its partitions only. */
+export const setOf = (first: HeldSet["batches"][number]): HeldSet => ({
+  batches: [first],
+  passedBytes: 0,
+});
 
 /** Ends a request whose topic or log was replaced while it waited. */
 export class Overtaken extends Error {
@@ -91,7 +113,6 @@ export class HeldTopic implements TopicView {
     offset,
     maxRecords,
     maxBytes,
-    passed,
     includesOpen,
     keepsBatch,
   }: HeldRead): RecordBatch | Promise<RecordBatch> {
@@ -103,11 +124,59 @@ export class HeldTopic implements TopicView {
       offset,
       maxRecords,
       maxBytes,
-      passed,
       includesOpen,
       keepsBatch,
     });
     return batch instanceof Promise ? this.#after(batch) : batch;
+  }
+
+  /**
+   * Like `Broker.readSet`, for at least one partition. If the first is in the bucket, it is read alone, as by `read`. Never
+   * rejects with `Overtaken` or `DamagedRecords`.
+   */
+  static readSet(reads: readonly SetRead[], limits: ReadLimits): HeldSet | Promise<HeldSet> {
+    const first = reads[0] as SetRead;
+    if (first.topic.isCold(first.partition, first.offset)) {
+      const batch = first.topic.read(first);
+      if (!(batch instanceof Promise)) return setOf(batch);
+      return batch.then(setOf, (error: unknown) => {
+        if (error instanceof DamagedRecords || error instanceof Overtaken) return setOf(error);
+        throw error;
+      });
+    }
+    const topics = [...new Set(reads.map(({ topic }) => topic))];
+    const checked = (set: RecordSet): HeldSet => {
+      const ended = topics.filter(({ refusal }) => refusal !== undefined);
+      if (ended.length === 0) return set;
+      const batches = reads.map(({ topic }, i) =>
+        ended.includes(topic) ? new Overtaken(topic.refusal as Refusal) : set.batches[i],
+      );
+      return { ...set, batches };
+    };
+    if (topics.some(({ refusal }) => refusal !== undefined))
+      return checked({ batches: [], passedBytes: 0 });
+    const requests = reads.map(
+      ({ topic, partition, offset, maxRecords, maxBytes, includesOpen, keepsBatch }) => ({
+        topicId: topic.id,
+        partition,
+        offset,
+        maxRecords,
+        maxBytes,
+        includesOpen,
+        keepsBatch,
+      }),
+    );
+    const set = (topics[0] as HeldTopic).#broker.readSet(requests, limits);
+    if (!(set instanceof Promise)) return checked(set);
+    return set.then(checked, (error: unknown) => {
+      if (!(error instanceof DamagedRecords)) throw error;
+      return checked({ batches: reads.map(() => error), passedBytes: 0 });
+    });
+  }
+
+  /** See `Broker.chunkBytes`. */
+  chunkBytes(partition: number, offset: number): number {
+    return this.#broker.chunkBytes(this.id, partition, offset);
   }
 
   /** The first offset in each partition whose record was appended at or after a time, or else the end offset. Rejects as `read` does. */

@@ -10,7 +10,7 @@ import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts
 import { RecordCursor } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
-import { type HeldTopic, outcomeOf } from "./held-topic.ts";
+import { type HeldSet, HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
 import { holdTopic } from "./topic-access.ts";
@@ -106,60 +106,79 @@ async function visit<T>(
   messages: readonly LeasedMessage[],
   visitor: LeaseVisitor<T>,
 ): Promise<readonly LeasedMessage[]> {
-  let left = messages;
-  let bytes = 0;
-  let valueBytes = 0;
-  let isEmpty = true;
+  let left = runsOf(messages);
+  let [bytes, valueBytes, count, passedBytes] = [0, 0, 0, 0];
   const cold: LeasedMessage[] = [];
-  while (left.length > 0 && bytes < limits.CONSUME_BYTES_DEFAULT) {
-    const { partition, offset } = left[0] as LeasedMessage;
-    const run = left.slice(0, runOf(left));
-    const maxBytes = limits.CONSUME_STEP_BYTES;
-    const batch = topic.read({ partition, offset, maxRecords: run.length, maxBytes });
-    const hasLocal = (): boolean => left.some((one) => !topic.isCold(one.partition, one.offset));
-    if (isColdWait(batch) && (!isEmpty || hasLocal())) {
-      Promise.resolve(batch).catch(() => undefined);
-      cold.push(...run);
-      left = left.slice(run.length);
-      continue;
-    }
-    const take = ({ slices }: RecordBatch): number => {
-      let taken = 0;
-      for (const slice of slices) {
-        cursor.open(slice);
-        // A slice can go on for a whole batch after the last leased record.
-        while (taken < run.length && bytes < limits.CONSUME_BYTES_DEFAULT && cursor.next()) {
-          const message = run[taken];
-          if (message?.offset !== cursor.offset) continue;
-          visitor.message(message, cursor);
-          bytes += replyBytesOf(cursor);
-          valueBytes += cursor.valueEnd - cursor.valueStart;
-          taken += 1;
-        }
+  /** Takes the messages off a run that a batch has. */
+  const take = (run: Run, { slices }: RecordBatch): void => {
+    let taken = 0;
+    for (const slice of slices) {
+      cursor.open(slice);
+      // A slice can go on for a whole batch after the last leased record.
+      while (taken < run.length && bytes < limits.CONSUME_BYTES_DEFAULT && cursor.next()) {
+        const message = run[taken];
+        if (message?.offset !== cursor.offset) continue;
+        visitor.message(message, cursor);
+        bytes += replyBytesOf(cursor);
+        valueBytes += cursor.valueEnd - cursor.valueStart;
+        taken += 1;
       }
-      return taken;
-    };
-    // Encode the records at once: the bytes of a read are valid only until the next `await`.
-    const taken = batch instanceof Promise ? await batch.then(take) : take(batch);
+    }
     // If no message was added to the reply, the first message's record was deleted: skip that message.
-    left = left.slice(Math.max(taken, 1));
+    run.splice(0, bytes < limits.CONSUME_BYTES_DEFAULT ? Math.max(taken, 1) : taken);
     traffic.of(topic.id).recordsOut += taken;
-    isEmpty &&= taken === 0;
+    count += taken;
+  };
+  const isCold = ([first]: Run): boolean => topic.isCold(first.partition, first.offset);
+  const readOf = ([{ partition, offset }, ...more]: Run) => {
+    const maxBytes = limits.CONSUME_STEP_BYTES;
+    return { topic, partition, offset, maxRecords: 1 + more.length, maxBytes };
+  };
+  const hasRoom = (): boolean =>
+    bytes < limits.CONSUME_BYTES_DEFAULT && (count === 0 || passedBytes < limits.PAGE_PASSED_BYTES);
+  // Records are encoded at once: the bytes of a read are valid only until the next `await`.
+  for (let [first] = left; first !== undefined && hasRoom(); [first] = left) {
+    const runs = ofDifferentPartitions(left);
+    const end = (set: HeldSet): void => {
+      passedBytes += set.passedBytes;
+      for (const [i, batch] of set.batches.entries()) {
+        if (batch instanceof Error) throw batch;
+        if (batch !== undefined) take(runs[i] as Run, batch);
+      }
+    };
+    const most = { maxRecords: messages.length, maxBytes: limits.CONSUME_STEP_BYTES };
+    const set = HeldTopic.readSet(runs.map(readOf), most);
+    if (!(set instanceof Promise)) end(set);
+    else if (!isColdWait(set) || (count === 0 && left.every(isCold))) await set.then(end);
+    else {
+      set.catch(() => undefined);
+      cold.push(...first.splice(0));
+    }
+    left = left.filter((one) => one.length > 0);
   }
   if (valueBytes > 0) traffic.of(topic.id).bytesOut += valueBytes;
-  return cold.length === 0 ? left : [...cold, ...left];
+  return [...cold, ...left.flat()];
 }
 
-/** Number of leased messages at the start of the list that have consecutive offsets. */
-function runOf(messages: readonly LeasedMessage[]): number {
-  const [first] = messages;
-  let end = 1;
-  while (
-    messages[end]?.partition === first?.partition &&
-    messages[end]?.offset === (first?.offset ?? 0) + end
-  )
-    end += 1;
-  return end;
+/** Leased messages with consecutive offsets. */
+type Run = [LeasedMessage, ...LeasedMessage[]];
+
+function runsOf(messages: readonly LeasedMessage[]): Run[] {
+  const runs: Run[] = [];
+  for (const message of messages) {
+    const last = runs.at(-1)?.at(-1);
+    const isNext = last?.partition === message.partition && last.offset + 1 === message.offset;
+    if (isNext) runs.at(-1)?.push(message);
+    else runs.push([message]);
+  }
+  return runs;
+}
+
+/** The first runs, up to the second one of a partition. */
+function ofDifferentPartitions(runs: readonly Run[]): Run[] {
+  const partitions = new Set<number>();
+  const end = runs.findIndex(([first], i) => partitions.add(first.partition).size === i);
+  return runs.slice(0, end < 0 ? runs.length : end);
 }
 
 /** Releases the leases of work queue messages that do not fit into the reply to a lease request. */

@@ -30,7 +30,7 @@ export {
   topicRefusal,
   waitMsOf,
 } from "./grant.ts";
-export { HeldTopic, Overtaken, outcomeOf } from "./held-topic.ts";
+export { type HeldSet, HeldTopic, Overtaken, outcomeOf, type SetRead } from "./held-topic.ts";
 export { tokenRights } from "./holders.ts";
 export { type HookFault, Hooks } from "./hooks.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";

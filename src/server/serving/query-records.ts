@@ -2,9 +2,8 @@
 
 import { limits } from "../../base/config/mod.ts";
 import type { ByteWriter } from "../../base/lib/bytes.ts";
-import type { PassedRecords, RecordBatch } from "../../engine/broker/mod.ts";
 import type { putSlice, WantedRecords } from "../../query/runner/mod.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import { type HeldSet, HeldTopic, type SetRead } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 
 /** A chunk for a query process, and how records are put into it. */
@@ -13,45 +12,45 @@ interface Chunk {
   readonly put: typeof putSlice;
 }
 
-/** Writes the records that a query process asked for into a chunk. Writes nothing when there are none. Rejects with `Overtaken`. */
+/**
+ * Writes the records that a query process asked for into a chunk, and those of its other partitions that the same reads find.
+ * Writes none of its partition only when that has none. Rejects with `DamagedRecords` or `Overtaken`.
+ */
 export async function readChunk(
   { reading }: ServingParts,
   topic: HeldTopic,
   { partition, offset, bytes = limits.QUERY_CHUNK_BYTES, others }: WantedRecords,
   { into, put }: Chunk,
 ): Promise<void> {
-  const passed = passedInto({ into, put }, new Map(others));
-  const take = ({ slices }: RecordBatch): undefined => {
-    for (const slice of slices) put(into, partition, slice);
+  const maxRecords = Number.MAX_SAFE_INTEGER;
+  const readOf = (of: number, from: number): SetRead => {
+    const first = Math.max(from, topic.partition(of).startOffset);
+    return { topic, partition: of, offset: first, maxRecords, maxBytes: bytes };
   };
-  const read = (): undefined | Promise<undefined> => {
-    const from = Math.max(offset, topic.partition(partition).startOffset);
-    const batch = topic.read({
-      partition,
-      offset: from,
-      maxRecords: Number.MAX_SAFE_INTEGER,
-      maxBytes: bytes,
-      passed,
-    });
-    if (!(batch instanceof Promise)) return take(batch);
-    return batch.then((records) => {
-      if (records.slices.length > 0) return reading.count(() => take(records));
-      // An empty chunk ends the partition for the query, but a deletion during the read may have left later records.
-      return records.startOffset > from ? reading.count(read) : undefined;
-    });
+  let rest = others;
+  /** Returns whether the partition has its answer. */
+  const take = (own: SetRead, { batches: [batch, ...more] }: HeldSet): boolean => {
+    if (batch instanceof Error) throw batch;
+    for (const slice of batch?.slices ?? []) put(into, partition, slice);
+    for (const [i, [other]] of rest.entries()) {
+      const found = more[i];
+      if (found === undefined || found instanceof Error) continue;
+      for (const slice of found.slices) put(into, other, slice);
+    }
+    const hasRoom = into.length < limits.QUERY_REPLY_BYTES;
+    rest = rest.filter((_, i) => hasRoom && more[i] === undefined);
+    if (batch === undefined) return false;
+    // An empty chunk ends the partition for the query, but a deletion during the read may have left later records.
+    return batch.slices.length > 0 || batch.startOffset <= own.offset;
   };
-  await reading.run(read);
+  const step = (): boolean | Promise<boolean> => {
+    const own = readOf(partition, offset);
+    rest = rest.filter(([other, from]) => from >= topic.localStart(other));
+    const reads = [own, ...rest.map(([other, from]) => readOf(other, from))];
+    const set = HeldTopic.readSet(reads, { maxRecords, maxBytes: limits.QUERY_REPLY_BYTES });
+    return set instanceof Promise
+      ? set.then((found) => reading.count(() => take(own, found)))
+      : take(own, set);
+  };
+  while (!(await reading.run(step)));
 }
-
-/** Collects records of other partitions that a log read comes across, if the query needs them next. @param nexts The next offsets by partition. */
-const passedInto = ({ into, put }: Chunk, nexts: Map<number, number>): PassedRecords => ({
-  wants: (partition, baseOffset, count) => {
-    const next = nexts.get(partition);
-    const isNext = next !== undefined && baseOffset <= next && next < baseOffset + count;
-    return isNext && into.length < limits.QUERY_PASSED_BYTES;
-  },
-  take: (partition, slice) => {
-    nexts.set(partition, slice.baseOffset + slice.count);
-    put(into, partition, slice);
-  },
-});

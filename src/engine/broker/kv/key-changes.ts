@@ -70,9 +70,10 @@ export class KeyChanges {
     this.#ranges.add(isRemoved ? REMOVALS : namespaceId, index);
   }
 
-  /** Returns a page of the applied key changes from log index `from` on, and the index at which to continue. */
-  read(namespace: string, from: number): KeyChangesFound | Promise<KeyChangesFound> {
+  /** Returns a page of the applied key changes from a log index on, and the index at which to continue. */
+  read(namespace: string, asked: number): KeyChangesFound | Promise<KeyChangesFound> {
     const { appliedIndex, clock, log } = this.#replica;
+    const from = log.rewriter.afterKeyless(asked);
     // A position that the log lacks would hide those of the namespace's other watches.
     const position = from < log.firstIndex ? appliedIndex + 1 : from;
     this.#watches.note(namespace, position, clock.monotonicMs());

@@ -154,7 +154,7 @@ export class HandOut {
     for (const partition of this.#inTurn(queue, topic)) {
       const offset = this.#unseenOffset(queue, topic, partition);
       if (offset >= (topic.nextOffset[partition] ?? 0)) continue;
-      const record = this.#unseen.at(queue, partition, offset);
+      const record = this.#unseen.at(queue, partition, offset, () => this.#allUnseen(queue, topic));
       if (record instanceof Promise && !isColdWait(record)) return record;
       count += this.#unseen.countFrom(queue, partition, offset);
       if (count >= limit) break;
@@ -170,6 +170,13 @@ export class HandOut {
   *#inTurn(queue: Queue, { partitions }: Topic): Generator<number> {
     const first = this.#turns.get(queue) ?? 0;
     for (let i = 0; i < partitions; i++) yield (first + i) % partitions;
+  }
+
+  *#allUnseen(queue: Queue, topic: Topic): Generator<readonly [partition: number, offset: number]> {
+    for (let partition = 0; partition < topic.partitions; partition++) {
+      const offset = this.#unseenOffset(queue, topic, partition);
+      if (offset < (topic.nextOffset[partition] ?? 0)) yield [partition, offset];
+    }
   }
 
   /** The first record of a partition that the queue has not seen, and that is not deleted. */
@@ -225,7 +232,7 @@ export class HandOut {
       // A request starts one disk read, whatever the number of partitions.
       const record =
         plan.reading === undefined
-          ? this.#unseen.at(queue, partition, offset)
+          ? this.#unseen.at(queue, partition, offset, () => this.#allUnseen(queue, topic))
           : this.#unseen.known(queue, partition, offset);
       if (record instanceof Promise && isColdWait(record)) plan.cold ??= record;
       else if (record instanceof Promise) plan.reading = record;

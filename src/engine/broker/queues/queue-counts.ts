@@ -2,7 +2,6 @@
 // only reads them.
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
-import { isColdWait } from "../../../base/model/cold-reads.ts";
 import type { HeldMessage } from "../../../base/model/queue.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -14,10 +13,11 @@ import {
   type Topic,
 } from "../../topics/mod.ts";
 import { partsByName } from "../owned.ts";
-import type { RecordBatch } from "../record-batch.ts";
+import type { RecordBatch, RecordSet } from "../record-batch.ts";
+import type { RecordRead, RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Foreseen } from "./foreseen.ts";
-import { describeAll, type ReadRecords } from "./unseen.ts";
+import { describeAll } from "./unseen.ts";
 
 /** The unsettled messages of a work queue by state. */
 export interface MessageCounts {
@@ -33,7 +33,7 @@ export interface MessageCounts {
 /** Counts the messages of all work queues. */
 export class QueueCounts {
   readonly #replica: Replica;
-  readonly #read: ReadRecords;
+  readonly #records: RecordReads;
   readonly #tuning: BrokerTuning;
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
@@ -48,9 +48,9 @@ export class QueueCounts {
   /** Called with a queue that was deleted. */
   onDeleted: (queue: Queue) => void = () => undefined;
 
-  constructor(replica: Replica, read: ReadRecords, tuning: BrokerTuning, shares: Shares) {
+  constructor(replica: Replica, records: RecordReads, tuning: BrokerTuning, shares: Shares) {
     this.#replica = replica;
-    this.#read = read;
+    this.#records = records;
     this.#tuning = tuning;
     this.#table = new MessageTable(replica.state.tuning);
     this.#shares = shares;
@@ -160,69 +160,66 @@ export class QueueCounts {
       foreseen.forgetPassed(topic, max),
     );
     budget.left -= done + 1;
-    let hasMore = done >= max;
+    budget.left -= topic.partitions >> 3;
+    if (nowMs < foreseen.restsUntilMs) return done >= max;
+    const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
+    const requests: RecordRead[] = [];
     for (let partition = 0; partition < topic.partitions; partition++) {
       const offset = foreseen.unreadOffset(topic, partition);
-      if (offset >= (topic.nextOffset[partition] ?? 0)) continue;
-      if (!this.#limit.fits(this.#shares.ownerOfName(topic.name)) || nowMs < foreseen.restsUntilMs)
-        break;
-      const reading = this.#reading ?? this.#readAhead(foreseen, partition, offset, budget);
-      if (reading !== undefined) return reading;
-      hasMore = true;
-      if (budget.left <= 0) break;
+      if (offset < (topic.nextOffset[partition] ?? 0))
+        requests.push({ topicId: topic.id, partition, offset, maxRecords, maxBytes });
     }
-    budget.left -= topic.partitions >> 3;
-    return hasMore;
+    if (requests.length === 0 || !this.#limit.fits(this.#shares.ownerOfName(topic.name)))
+      return done >= max;
+    return this.#reading ?? this.#readAhead(foreseen, requests, budget) ?? true;
   }
 
   #readAhead(
     foreseen: Foreseen,
-    partition: number,
-    offset: number,
+    requests: readonly RecordRead[],
     budget: Looks,
   ): Promise<void> | undefined {
     const { queue } = foreseen;
-    const { queueReadAheadMax, queueReadAheadBytes, queuePostponedMs } = this.#tuning;
+    const { queueReadAheadMax, queuePostponedMs } = this.#tuning;
     const rest = (): void => {
       foreseen.restsUntilMs = this.#replica.writes.entryMs + queuePostponedMs;
     };
-    const take = (batch: RecordBatch): void => {
+    const take = (batches: RecordSet["batches"]): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
       if (this.#foreseen.get(queue.id) !== foreseen) return;
-      const stretch = orDamage(() => describeAll(queue, partition, offset, batch));
-      if (stretch instanceof DamagedRecords) {
-        rest();
-        return;
+      let [records, hasMoved] = [0, false];
+      for (const [i, { partition, offset }] of requests.entries()) {
+        const batch = batches[i];
+        // A worker that reaches damaged records gets the error. Until then they are only not counted.
+        if (batch === undefined || batch instanceof DamagedRecords) continue;
+        const stretch = orDamage(() => describeAll(queue, partition, offset, batch));
+        if (stretch instanceof DamagedRecords) continue;
+        foreseen.add(partition, stretch, this.#replica.writes.entryMs);
+        records += stretch.records.length;
+        hasMoved ||= stretch.to > offset;
       }
-      if (stretch.to === offset) rest();
-      foreseen.add(partition, stretch, this.#replica.writes.entryMs);
-      budget.left -= Math.max(stretch.records.length, queueReadAheadMax >> 1);
+      if (!hasMoved) rest();
+      budget.left -= Math.max(records, queueReadAheadMax >> 1);
     };
-    const batch = this.#read({
-      topicId: queue.topicId,
-      partition,
-      offset,
-      maxRecords: queueReadAheadMax,
-      maxBytes: queueReadAheadBytes,
-    });
-    if (!(batch instanceof Promise)) {
-      take(batch);
-      return undefined;
-    }
-    // A wait for the bucket pauses the counts of this queue only.
-    if (isColdWait(batch)) {
+    const first = requests[0] as RecordRead;
+    if (this.#records.isCold(first.topicId, first.partition, first.offset)) {
+      const batch = this.#records.read(first);
+      if (!(batch instanceof Promise)) return void take([batch]);
+      // A wait for the bucket pauses the counts of this queue only.
       foreseen.restsUntilMs = Infinity;
       const resume = (found: RecordBatch): void => {
         foreseen.restsUntilMs = 0;
-        take(found);
+        take([found]);
       };
-      void batch.then(resume, rest);
-      return undefined;
+      return void batch.then(resume, rest);
     }
-    // A worker that reaches damaged records gets the error. Until then they are only not counted.
-    this.#reading = batch.then(take, rest).finally(() => {
-      this.#reading = undefined;
-    });
+    const set = this.#records.readSet(requests, first);
+    if (!(set instanceof Promise)) return void take(set.batches);
+    this.#reading = set
+      .then(({ batches }) => take(batches), rest)
+      .finally(() => {
+        this.#reading = undefined;
+      });
     return this.#reading;
   }
 

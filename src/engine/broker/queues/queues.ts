@@ -30,6 +30,7 @@ import type { Controls } from "../controls.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
 import type { GroupMembers } from "../groups/group-members.ts";
 import { partsByName } from "../owned.ts";
+import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -123,7 +124,7 @@ interface QueueParts {
   readonly controls: Pick<Controls, "submit">;
   readonly groupCommits: GroupCommits;
   readonly members: GroupMembers;
-  readonly read: ReadRecords;
+  readonly records: RecordReads;
   readonly rules: RecordRules;
   readonly shares: Shares;
 }
@@ -149,7 +150,7 @@ export class Queues {
   readonly #limit: SharedLimit;
 
   constructor(
-    { replica, controls, groupCommits, members, read, rules, shares }: QueueParts,
+    { replica, controls, groupCommits, members, records, rules, shares }: QueueParts,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
@@ -169,8 +170,9 @@ export class Queues {
       ),
     });
     this.#changes = new QueueChanges(replica, shares, tuning.queueMessagesMax);
-    this.#unseen = new UnseenRecords(read, tuning);
-    this.#counts = new QueueCounts(replica, read, tuning, shares);
+    const read: ReadRecords = (request) => records.read(request);
+    this.#unseen = new UnseenRecords(records, tuning);
+    this.#counts = new QueueCounts(replica, records, tuning, shares);
     this.#counts.onDeleted = ({ id }) => {
       for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++)
         this.#unseen.forget(id, partition);

@@ -3,10 +3,12 @@
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { hash32 } from "../../../base/lib/checksum.ts";
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../../base/model/queue.ts";
 import { numberHeader, type RecordCursor } from "../../../base/model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
-import type { RecordBatch } from "../record-batch.ts";
+import type { RecordBatch, RecordSet } from "../record-batch.ts";
+import type { RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { indexIn, type Stretch, stretchOf } from "./batch-records.ts";
 import { groupOfCopy } from "./letter-headers.ts";
@@ -32,14 +34,19 @@ export type ReadRecords = (request: {
   readonly maxBytes: number;
 }) => RecordBatch | Promise<RecordBatch>;
 
+/** The first unseen offset of each partition that has such records. */
+type Unseen = () => Iterable<readonly [partition: number, offset: number]>;
+
 /** The leader's cache of records that were read ahead for work queues, by queue and partition. */
 export class UnseenRecords {
-  readonly #read: ReadRecords;
+  readonly #records: RecordReads;
   readonly #tuning: BrokerTuning;
   readonly #stretches = new Map<string, Stretch<UnseenRecord> | Promise<void>>();
+  /** Resolves when the disk read of a queue has ended, which may bring the records of all its partitions. */
+  readonly #reading = new WeakMap<Queue, Promise<void>>();
 
-  constructor(read: ReadRecords, tuning: BrokerTuning) {
-    this.#read = read;
+  constructor(records: RecordReads, tuning: BrokerTuning) {
+    this.#records = records;
     this.#tuning = tuning;
   }
 
@@ -60,48 +67,116 @@ export class UnseenRecords {
   /**
    * Returns the delivery properties of a work queue's record, whose offset must be readable. Returns a promise when the
    * record must be read from the disk first: ask again when it resolves. The promise rejects when the record is damaged.
+   * @param others The same pass over the log reads ahead in them too.
    */
-  at(queue: Queue, partition: number, offset: number): UnseenRecord | Promise<void> {
+  at(
+    queue: Queue,
+    partition: number,
+    offset: number,
+    others: Unseen,
+  ): UnseenRecord | Promise<void> {
     const name = `${queue.id} ${partition}`;
-    const known = this.#stretches.get(name);
-    if (known instanceof Promise) return known;
-    const record = recordIn(known, offset);
-    if (record !== undefined) return record;
-    const batch = this.#read({
+    for (;;) {
+      const known = this.#stretches.get(name);
+      if (known instanceof Promise) return known;
+      const record = recordIn(known, offset);
+      if (record !== undefined) return record;
+      const isCold = this.#records.isCold(queue.topicId, partition, offset);
+      const running = isCold ? undefined : this.#reading.get(queue);
+      if (running !== undefined) return running;
+      const wanted = [
+        { partition, offset },
+        ...(isCold ? [] : this.#toExtend(queue, partition, others)),
+      ];
+      const set = this.#read(queue, wanted, isCold);
+      if (set instanceof Promise) return this.#await(queue, wanted, set, isCold);
+      const outcome = this.#take(queue, wanted, set);
+      if (outcome instanceof DamagedRecords) return rejected(outcome);
+      // No record was read if it has just been deleted. The work queue detects that when it delivers the message.
+      if (outcome === "read") return this.known(queue, partition, offset) ?? PLAIN;
+    }
+  }
+
+  #read(queue: Queue, wanted: readonly Place[], isCold: boolean): RecordSet | Promise<RecordSet> {
+    const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
+    const requests = wanted.map((place) => ({
       topicId: queue.topicId,
-      partition,
-      offset,
-      maxRecords: this.#tuning.queueReadAheadMax,
-      maxBytes: this.#tuning.queueReadAheadBytes,
-    });
-    if (!(batch instanceof Promise)) return this.#take(name, queue, partition, offset, batch);
-    const reading = batch.then(
+      ...place,
+      maxRecords,
+      maxBytes,
+    }));
+    if (!isCold) return this.#records.readSet(requests, { maxRecords: 4 * maxRecords, maxBytes });
+    const setOf = (batch: RecordBatch): RecordSet => ({ batches: [batch], passedBytes: 0 });
+    const batch = this.#records.read(requests[0] as (typeof requests)[number]);
+    return batch instanceof Promise ? batch.then(setOf) : setOf(batch);
+  }
+
+  /** Where the other partitions go on that have little read ahead. */
+  #toExtend(queue: Queue, own: number, others: Unseen): Place[] {
+    const places: Place[] = [];
+    for (const [partition, unseen] of others()) {
+      const known = this.#stretches.get(`${queue.id} ${partition}`);
+      if (partition === own || known instanceof Promise) continue;
+      const hasSome = recordIn(known, unseen) !== undefined;
+      const offset = hasSome ? (known?.to ?? 0) : unseen;
+      const count = hasSome ? this.countFrom(queue, partition, unseen) : 0;
+      const isWanted =
+        2 * count < this.#tuning.queueReadAheadMax &&
+        offset < this.#records.range(queue.topicId, partition).nextOffset;
+      if (isWanted) places.push({ partition, offset, keptFrom: unseen });
+    }
+    return places;
+  }
+
+  #await(
+    queue: Queue,
+    wanted: readonly Place[],
+    set: Promise<RecordSet>,
+    isCold: boolean,
+  ): Promise<void> {
+    const name = `${queue.id} ${wanted[0]?.partition}`;
+    const isWanted = (): boolean => {
+      if (!isCold) this.#reading.delete(queue);
+      return this.#stretches.get(name) === reading && this.#stretches.delete(name);
+    };
+    const reading: Promise<void> = set.then(
       (found) => {
-        if (this.#stretches.get(name) === reading)
-          this.#take(name, queue, partition, offset, found);
+        const outcome = isWanted() ? this.#take(queue, wanted, found) : undefined;
+        if (outcome instanceof DamagedRecords) throw outcome;
       },
       (error: unknown) => {
-        if (this.#stretches.get(name) === reading) this.#stretches.delete(name);
+        isWanted();
         throw error;
       },
     );
     // Nobody waits for the read if other partitions have messages.
-    reading.catch(() => undefined);
+    const ended = reading.catch(() => undefined);
+    if (!isCold) this.#reading.set(queue, ended);
     this.#stretches.set(name, reading);
     return reading;
   }
 
+  /** Keeps what a read has found. Returns what it has found of the first partition. */
   #take(
-    name: string,
     queue: Queue,
-    partition: number,
-    from: number,
-    batch: RecordBatch,
-  ): UnseenRecord {
-    const stretch = describeAll(queue, partition, from, batch);
-    this.#stretches.set(name, stretch);
-    // No record was read if it has just been deleted. Return default properties: the work queue detects the deletion when it delivers the message.
-    return recordIn(stretch, from) ?? PLAIN;
+    wanted: readonly Place[],
+    { batches }: RecordSet,
+  ): "read" | DamagedRecords | undefined {
+    let outcome: "read" | DamagedRecords | undefined;
+    for (const [i, { partition, offset, keptFrom = offset }] of wanted.entries()) {
+      const name = `${queue.id} ${partition}`;
+      const [batch, known] = [batches[i], this.#stretches.get(name)];
+      if (batch === undefined || known instanceof Promise) continue;
+      const more =
+        batch instanceof DamagedRecords
+          ? batch
+          : orDamage(() => describeAll(queue, partition, offset, batch));
+      if (i === 0) outcome = more instanceof DamagedRecords ? more : "read";
+      if (more instanceof DamagedRecords) continue;
+      if (keptFrom === offset) this.#stretches.set(name, more);
+      else if (known?.to === offset) this.#stretches.set(name, extended(known, keptFrom, more));
+    }
+    return outcome;
   }
 
   /** Drops what was read ahead in a partition, because the queue has passed it or was deleted. */
@@ -113,6 +188,28 @@ export class UnseenRecords {
   clear(): void {
     this.#stretches.clear();
   }
+}
+
+/** Where a read of a partition begins, and from where the records before that are kept. */
+interface Place {
+  readonly partition: number;
+  readonly offset: number;
+  readonly keptFrom?: number;
+}
+
+/** Nobody may wait for it. */
+function rejected(error: DamagedRecords): Promise<void> {
+  const promise = Promise.reject(error);
+  promise.catch(() => undefined);
+  return promise;
+}
+
+/** A stretch from an offset on, with the one that follows it. */
+function extended<T>(known: Stretch<T>, from: number, more: Stretch<T>): Stretch<T> {
+  const at = indexIn(known, from);
+  const offsets = [...known.offsets.slice(at), ...more.offsets];
+  const records = [...known.records.slice(at), ...more.records];
+  return { from: Math.max(from, known.from), to: more.to, offsets, records };
 }
 
 const DELAY = encodeText(DELAY_HEADER);

@@ -194,7 +194,6 @@ export function* controlsIn(
   kinds: readonly number[],
 ): Generator<readonly [PlacedEntry, ControlCommand], void> {
   const view = viewOf(bytes);
-  const commands = new CommandCursor();
   for (const entry of entries) {
     const start = entry.at + ENTRY_HEADER_BYTES + entry.dataBytes;
     commands.reset(bytes, view, start, start + entry.commandBytes);
@@ -217,7 +216,7 @@ function verified(key: string, name: LogName, bytes: Uint8Array): LogObject {
       readEntryHeader(view, at, header) &&
       at + header.bytes <= bytes.length &&
       verifyEntry(bytes, at, header) &&
-      verifyChunks(bytes, view, at, header, commands);
+      verifyChunks(bytes, view, at, header);
     const follows =
       header.previousChecksum === (entries.at(-1)?.checksum ?? header.previousChecksum);
     if (!isWhole || !follows || header.index !== index)

@@ -84,7 +84,9 @@ export class Gathered {
   }
 
   /** Takes a record batch of an applied entry, if it is the next of its partition. */
-  readonly visit: ChunkVisitor = (key, base, count, timestampMs, bytes, start, end, entry, sum) => {
+  readonly visit: ChunkVisitor = (found, bytes, start) => {
+    const { key, baseOffset: base, count, timestampMs, checksum: sum } = found;
+    const end = start + found.bytes;
     const baseOffset = this.floorOf(key);
     if (baseOffset < base || baseOffset >= base + count || !this.wants(key)) return true;
     const topic = this.#topicOf(key) as Topic;
@@ -115,8 +117,8 @@ export class Gathered {
       count: base + count - baseOffset,
       bytes: records.length,
       checksum,
-      raftIndex: entry.index,
-      term: entry.term,
+      raftIndex: found.raftIndex,
+      term: found.term,
       timestampMs,
     });
     run.nextOffset = base + count;

@@ -1,17 +1,16 @@
 // The background jobs of compaction by key. Each reads a few chunks of one file, and changes no file.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, RecordCursor } from "../../../base/model/record.ts";
-import { damaged, type ReadableFiles } from "../disk.ts";
-import { fileName } from "../format/files.ts";
+import type { ReadableFiles } from "../disk.ts";
 import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
 import {
   CHUNK_FIELDS,
   chunkAt,
   type PlannedChunk,
   pushChunk,
+  readingFile,
   recordsOf,
   walkOf,
 } from "../reclaim/archive-jobs.ts";
@@ -20,18 +19,11 @@ import { Sieve } from "./sieve.ts";
 
 /** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
 export const mapKeys = (files: ReadableFiles, job: KeyJob): MappedKeys =>
-  namingFile(job, () => mapped(files, job));
+  readingFile(job.source, () => mapped(files, job));
 
 /** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
 export const siftChunks = (files: ReadableFiles, job: KeyJob): SiftedChunks =>
-  namingFile(job, () => sifted(files, job));
-
-/** Of the errors of a job, only a `FileError` lets the node go on. */
-function namingFile<T>({ source }: KeyJob, run: () => T): T {
-  const result = orDamage(run);
-  if (!(result instanceof DamagedRecords)) return result;
-  throw damaged(`Cannot read ${fileName(source.sequence, source.kind)}: ${result.message}`);
-}
+  readingFile(job.source, () => sifted(files, job));
 
 function mapped(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
   const map = new KeyMap(order.map);

@@ -5,6 +5,7 @@
 
 import { assert } from "../../../base/lib/assert.ts";
 import { DiskBytes } from "../disk-bytes.ts";
+import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type {
   ArchivePlan,
@@ -23,7 +24,7 @@ import {
   sourceOf,
   WALK_BYTES,
 } from "../reclaim/archive-jobs.ts";
-import { shareOf } from "../reclaim/live-share.ts";
+import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { KeyMap } from "./key-map.ts";
@@ -86,8 +87,9 @@ export interface PassOptions {
   readonly spillPieceBytes: number;
   /** The disk space that can be taken before the disk is short. */
   readonly spare: () => DiskBytes;
-  /** Whether new archives are compressed. */
+  /** Whether new archives are compressed, and whether their entries have many chunks. */
   readonly compresses: () => boolean;
+  readonly isSorted: () => boolean;
   /** How often the last pass has sifted its files. */
   readonly rounds: number;
   /** The share of a file that its rewrite must free. */
@@ -302,8 +304,12 @@ export class KeyPass {
       isForced ||= sifted.isForced;
     }
     const own = { chunks: joined([...parts, hole]) };
-    const others = shareOf(file, (key) => (partitions.has(key) ? Infinity : floorOf(key)));
-    if (!isForced && !this.#isWorthIt(file, own.chunks, others.keptBytes)) return;
+    const others = shareOf(
+      file,
+      (key) => (partitions.has(key) ? Infinity : floorOf(key)),
+      this.#options.isSorted(),
+    );
+    if (!isForced && !this.#isWorthIt(file, own.chunks, others)) return;
     const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
     this.copiedBytes += others.keptBytes;
     yield { kind: "rewrite", file, plan, order: this.#orderFor(plan.chunks), removed };
@@ -311,11 +317,13 @@ export class KeyPass {
   }
 
   /** Whether enough of a file is dead. Whole batches count as their records, so that they are compacted as early as those. */
-  #isWorthIt(file: LiveSegment, chunks: Float64Array, othersBytes: number): boolean {
+  #isWorthIt(file: LiveSegment, chunks: Float64Array, others: LiveShare): boolean {
     const { compresses, partitions, rounds, shareMin, spare } = this.#options;
     // A segment that was sealed early counts with its whole size, so that it becomes an archive, which can be merged.
     const freed =
-      file.fileBytes - Math.max(SEGMENT_DATA_START, othersBytes) - planBytes([{ chunks }]);
+      file.fileBytes -
+      Math.max(SEGMENT_DATA_START, others.keptBytes) -
+      planBytes(chunks, others.chunkBytes);
     if (freed < 0 && !compresses() && spare().isBelow(new DiskBytes(-freed))) return false;
     let [saved, stillSaved] = [0, 0];
     for (const { key, bytes, stored } of file.index.ranges())
@@ -331,7 +339,7 @@ export class KeyPass {
   #job(kind: KeyJob["kind"], file: LiveSegment, chunks: Float64Array): KeyStep {
     const source = sourceOf(file, this.#options.clusterId);
     const job = { kind, source, chunks, order: this.#orderFor(chunks) };
-    return { kind: "job", job, file, readBytes: planBytes([{ chunks }]) };
+    return { kind: "job", job, file, readBytes: planBytes(chunks, KEPT_OVERHEAD_BYTES) };
   }
 
   #orderFor(chunks: Float64Array): SieveOrder {

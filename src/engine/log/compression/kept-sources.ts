@@ -1,10 +1,11 @@
-// The sources of a rewrite, on the thread of the jobs. A rewrite reads partition by partition, so it returns to every block
-// of a file many times. Each block of a compressed source is therefore decompressed once, and kept until the rewrite ends.
+// What the jobs of a rewrite read from memory. Compaction by key reads partition by partition, so it returns to every block of a
+// file many times. Each block of a compressed source is therefore decompressed once, and kept until the rewrite ends.
 
 import { free } from "../../../base/lib/bytes.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { blockAt, blockCount, plainStart } from "../format/compressed.ts";
 import type { BlockLayout } from "../jobs.ts";
+import { WINDOW, windowOf } from "../reclaim/draft.ts";
 import { PlainFiles } from "./plain-files.ts";
 
 interface Kept extends BlockLayout {
@@ -25,10 +26,15 @@ export function keepSources(directory: Files, sources: ReadonlyMap<string, Block
   keptByDirectory.set(directory, kept);
 }
 
-/** The plain view of a directory, which reads kept files from memory. */
+/** The plain view of a directory, which reads kept files and the window of a draft from memory. */
 export function sourcesIn(directory: Files): ReadableFiles {
   const files = PlainFiles.of(directory);
   const read = (name: string, position: number, into: Uint8Array): number => {
+    const window = name === WINDOW ? windowOf(directory) : undefined;
+    if (window !== undefined) {
+      into.set(window.subarray(position, position + into.length));
+      return into.length;
+    }
     const kept = keptByDirectory.get(directory)?.get(name);
     if (kept === undefined) return files.read(name, position, into);
     const end = Math.min(position + into.length, kept.plainBytes);

@@ -28,17 +28,22 @@ export function* estimate(layout: BlockLayout, samples: readonly Content[]): Ste
 /**
  * Writes the blocks of the file `name`. Returns its size, and the job that completes it.
  * @param head The bytes before those of `contents`.
+ * @param contents Jobs among them are run in their turn.
  */
 export function* writeBlocks(
   target: BlockLayout & { readonly name: string },
   head: Uint8Array,
-  contents: Iterable<Content>,
+  contents: Iterable<Content | DiskJob>,
   room: Room | undefined,
 ): Steps<{ readonly size: DiskBytes; readonly finish: DiskJob & { kind: "finish_blocks" } }> {
   const rows: BlockRow[] = [];
   let [position, rest] = [tableBytes(target), head];
   const size = (): DiskBytes => new DiskBytes(position + tableBytes(target));
   for (const content of contents) {
+    if ("kind" in content) {
+      yield content;
+      continue;
+    }
     const from = rows.length;
     const result = yield { kind: "compress_blocks", ...target, from, position, rest, content };
     rest = result?.rest ?? rest;

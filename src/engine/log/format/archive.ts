@@ -1,22 +1,18 @@
-// Archives: live records that were moved out of segments, so that the segments can be removed. Chunks (record batches) of
-// one partition are adjacent, in the order of their offsets. Each chunk has its own entry with checksums, so the same code
-// reads archives and segments. An archive contains no other commands, and is not replayed at start.
+// Archives: live records that were moved out of segments. Chunks (record batches) of one partition are adjacent, in the order
+// of their offsets. They are in entries, so the same code reads archives and segments. An archive contains no other commands,
+// and is not replayed at start. Packs and the records that peers send for a repair have one chunk in each entry.
 
 import { isZero, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { batchBytesAt, isBatch } from "../../../base/model/batches/whole.ts";
 import { putChunk } from "../../../base/model/chunk-codec.ts";
-import {
-  BATCH_FIELD_BYTES,
-  CHUNK_COMMAND_BYTES,
-  COMMAND,
-  CommandCursor,
-} from "../../../base/model/command-codec.ts";
+import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { damaged, type FileError, type Files, type ReadableFiles } from "../disk.ts";
 import type { StoredSlice } from "../read/walk.ts";
+import { type Chunk, ChunkCursor } from "./chunks.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
-import { GrowingIndex, partitionKey } from "./offset-index.ts";
+import { GrowingIndex } from "./offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND,
@@ -34,7 +30,10 @@ const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an archive file's 
 const MAGIC_HIGH = 0x48_43_52_41; // "ARCH": the second half of an archive file's magic number "AYDEARCH".
 const HEADER_BYTES = 56;
 
-/** Overhead in bytes of one record batch in an archive file, assuming maximum padding. */
+/** Bytes of an archive between two points of a partition in its index. A read begins at one, and so passes little. */
+const POINT_SPACING_BYTES = 16 << 10;
+
+/** Overhead in bytes of a record batch that has an entry of its own, assuming maximum padding. */
 export const KEPT_OVERHEAD_BYTES = ENTRY_HEADER_BYTES + CHUNK_COMMAND_BYTES + 7;
 
 /**
@@ -60,7 +59,18 @@ export function encodeArchiveHeader(
   return header;
 }
 
-/** Size in bytes that a record batch with `dataBytes` bytes of records takes in an archive file. @param isWhole Whether it is a whole batch. */
+/**
+ * The empty entry with which sorted entries begin. `export --data` of the releases up to 0.5.0 ignores a file in which it finds no
+ * valid entry. After this one, it reports the others as damage.
+ */
+export function encodeLead(firstIndex: number): Uint8Array {
+  const bytes = new Uint8Array(ENTRY_HEADER_BYTES);
+  const header = { ...newEntryHeader(), kind: ENTRY_KIND.noOp, term: 1, index: firstIndex };
+  sealEntry(bytes, viewOf(bytes), 0, header);
+  return bytes;
+}
+
+/** Size in bytes of the entry of one record batch with `dataBytes` bytes of records. @param isWhole Whether it is a whole batch. */
 export const keptBytes = (dataBytes: number, isWhole = false): number =>
   entryBytes(dataBytes, CHUNK_COMMAND_BYTES + (isWhole ? BATCH_FIELD_BYTES : 0));
 
@@ -83,24 +93,25 @@ export function scanArchive(
   // The archive header's sequence number is not compared: a copy of the archive, for example from another node, has a different number.
   if (count < head.length || !isSameHeader(head, wanted)) throw at(0, "no valid header");
   const header = newEntryHeader();
-  const commands = new CommandCursor();
+  const chunk = new ChunkCursor();
   const walk = new SourceWalk(files, name, Math.min(SCAN_BYTES, validBytes));
   let lastKey = -1;
   let nextOffset = 0;
   for (let position = SEGMENT_DATA_START; position < validBytes; position += header.bytes) {
     walk.need(position, ENTRY_HEADER_BYTES);
-    if (!readEntryHeader(walk.view, walk.at, header) || header.kind !== ENTRY_KIND.kept)
+    if (!readEntryHeader(walk.view, walk.at, header) || !isOfArchive(header, position))
       throw at(position, "no valid chunk");
     if (position + header.bytes > validBytes) throw at(position, "a chunk that ends past the file");
     walk.need(position, header.bytes);
     const { bytes, view, at: start } = walk;
-    if (!isKeptChunk(bytes, view, start, header, commands))
+    if (!isIntact(bytes, view, start, header))
       throw at(position, "a chunk whose checksum does not match");
-    const key = partitionKey(commands.topicId, commands.partition);
-    if (key < lastKey || (key === lastKey && commands.chunkBaseOffset !== nextOffset))
-      throw at(position, "a chunk that does not follow the one before it");
-    lastKey = key;
-    nextOffset = commands.chunkBaseOffset + commands.chunkCount;
+    for (chunk.open(bytes, view, start, header); chunk.next(); ) {
+      if (chunk.key < lastKey || (chunk.key === lastKey && chunk.baseOffset !== nextOffset))
+        throw at(position, "a chunk that does not follow the one before it");
+      lastKey = chunk.key;
+      nextOffset = chunk.baseOffset + chunk.count;
+    }
     visit(bytes, view, start, header, position);
   }
 }
@@ -114,21 +125,19 @@ function isSameHeader(found: Uint8Array, wanted: Uint8Array): boolean {
   return isSame(0, 16) && isSame(24, 52) && isSame(HEADER_BYTES, SEGMENT_DATA_START);
 }
 
-/** Whether the archive entry at `at` holds exactly one valid record batch. If so, `commands` points to the batch's command. */
-function isKeptChunk(
-  bytes: Uint8Array,
-  view: DataView,
-  at: number,
-  header: EntryHeader,
-  commands: CommandCursor,
-): boolean {
+const isOfArchive = ({ kind, bytes, commandCount }: EntryHeader, position: number): boolean =>
+  kind === ENTRY_KIND.sorted ||
+  (kind === ENTRY_KIND.kept && commandCount === 1) ||
+  (kind === ENTRY_KIND.noOp && position === SEGMENT_DATA_START && bytes === ENTRY_HEADER_BYTES);
+
+/** Whether every byte of the entry at `at` is as it was written. */
+function isIntact(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): boolean {
   const end = at + ENTRY_HEADER_BYTES + header.dataBytes + header.commandBytes;
-  if (header.commandCount !== 1) return false;
-  if (!verifyEntry(bytes, at, header) || !isZero(bytes.subarray(end, at + header.bytes)))
-    return false;
-  if (!verifyChunks(bytes, view, at, header, commands)) return false;
-  commands.reset(bytes, view, end - header.commandBytes, end);
-  return commands.next() && commands.kind === COMMAND.chunk && commands.bodyEnd === end;
+  return (
+    verifyEntry(bytes, at, header) &&
+    isZero(bytes.subarray(end, at + header.bytes)) &&
+    verifyChunks(bytes, view, at, header)
+  );
 }
 
 /** A read buffer for a file. It reads ahead while the reads are sequential, and only the requested bytes when they jump. */
@@ -168,25 +177,13 @@ export class SourceWalk {
   }
 }
 
-/** A record batch (chunk) that compaction keeps and writes to an archive file. */
-export interface KeptChunk {
-  readonly key: number;
-  readonly baseOffset: number;
-  readonly count: number;
-  readonly bytes: number;
-  readonly checksum: number;
-  readonly raftIndex: number;
-  readonly term: number;
-  readonly timestampMs: number;
-}
-
 /** Encodes an archive entry around a record batch whose bytes are already in the buffer. Returns the entry's length. */
 export function putKept(
   into: Uint8Array,
   view: DataView,
   at: number,
   header: EntryHeader,
-  chunk: KeptChunk,
+  chunk: Omit<Chunk, "batchBytes">,
 ): number {
   header.commandBytes = putChunk(
     view,
@@ -236,16 +233,16 @@ export function encodeKept(key: number, slices: readonly StoredSlice[]): Uint8Ar
 export function slicesOfKept(bytes: Uint8Array, key: number): StoredSlice[] | undefined {
   const view = viewOf(bytes);
   const header = newEntryHeader();
-  const commands = new CommandCursor();
+  const chunk = new ChunkCursor();
   const slices: StoredSlice[] = [];
   let next = 0;
   for (let at = 0; at < bytes.length; at += header.bytes) {
     if (!readEntryHeader(view, at, header) || header.kind !== ENTRY_KIND.kept) return undefined;
-    if (at + header.bytes > bytes.length || !isKeptChunk(bytes, view, at, header, commands))
+    if (at + header.bytes > bytes.length || !isIntact(bytes, view, at, header)) return undefined;
+    const isOne = chunk.open(bytes, view, at, header).next() && chunk.bytes === header.dataBytes;
+    const { baseOffset, count } = chunk;
+    if (!isOne || chunk.key !== key || count === 0 || (at > 0 && baseOffset !== next))
       return undefined;
-    const { chunkBaseOffset: baseOffset, chunkCount: count } = commands;
-    const isOfKey = partitionKey(commands.topicId, commands.partition) === key;
-    if (!isOfKey || count === 0 || (at > 0 && baseOffset !== next)) return undefined;
     next = baseOffset + count;
     const { timestampMs, index: raftIndex, term } = header;
     const start = at + ENTRY_HEADER_BYTES;
@@ -274,7 +271,7 @@ export function indexArchive(
   files: Files,
   archive: { readonly sequence: number; readonly clusterId: string; readonly validBytes: number },
 ): GrowingIndex {
-  const index = new GrowingIndex();
+  const index = new GrowingIndex(POINT_SPACING_BYTES);
   scanArchive(files, archive, (bytes, view, at, header, position) =>
     index.addEntry(bytes, view, at, header, position),
   );

@@ -23,6 +23,8 @@ export interface SealedSegment {
   readonly validBytes: number;
   /** Whether the segment's offset index file and its file of state changes (delta) exist. */
   readonly isDerived: boolean;
+  /** Whether it changes keys or their namespaces; absent if that is not known. */
+  readonly hasKeys?: boolean | undefined;
 }
 
 /** Sorts segments by the log entries that they contain. An empty segment comes before its successor, which begins with the same index. */
@@ -84,6 +86,8 @@ export interface Manifest {
   readonly clean?: CleanOffsets | undefined;
   /** The applied index when records last left the files. An earlier state may have had them. */
   readonly reclaimedAt?: number | undefined;
+  /** The first and the last of the newest entries that are gone and have changed no key. A watch may skip them. */
+  readonly keyless?: readonly [first: number, last: number] | undefined;
   /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
   readonly incompressible?: readonly number[];
 }

@@ -11,15 +11,15 @@
 // point: base offset u64 | position u64 | timestamp u64 | plain bytes of the partition before it in this segment u64
 // stored sizes, if the file has whole batches: the same bytes as they are stored, u64 for each directory entry and each point
 
-import { assert } from "../../../base/lib/assert.ts";
+import { assert, InvariantError } from "../../../base/lib/assert.ts";
 import { getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { LOG_TUNING } from "../tuning.ts";
+import { type Chunk, ChunkCursor } from "./chunks.ts";
 import { FORMAT_VERSION } from "./files.ts";
-import { ENTRY_HEADER_BYTES, type EntryHeader } from "./segment.ts";
+import type { EntryHeader } from "./segment.ts";
 
 const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an index file's magic number "AYDEINDX".
 const MAGIC_HIGH = 0x58_44_4e_49; // "INDX": the second half of an index file's magic number "AYDEINDX".
@@ -87,7 +87,7 @@ export interface SegmentIndex {
 /** The in-memory offset index of a segment, built while the segment is written or scanned. */
 export class GrowingIndex implements SegmentIndex {
   readonly #ranges = new Map<number, GrowingRange>();
-  readonly #cursor = new CommandCursor();
+  readonly #cursor = new ChunkCursor();
   /** Byte positions in the segment of the last damage of any kind, and of the last unreadable log entry; -1 if there is none. */
   #damagedAt = -1;
   #unreadableAt = -1;
@@ -108,34 +108,26 @@ export class GrowingIndex implements SegmentIndex {
     header: EntryHeader,
     position: number,
   ): void {
-    const commandsStart = at + ENTRY_HEADER_BYTES + header.dataBytes;
-    const cursor = this.#cursor.reset(
-      bytes,
-      view,
-      commandsStart,
-      commandsStart + header.commandBytes,
-    );
-    while (cursor.next())
-      if (cursor.kind === COMMAND.chunk) this.#addChunk(cursor, position, header.timestampMs);
+    const chunk = this.#cursor.open(bytes, view, at, header);
+    while (chunk.next()) this.#addChunk(chunk, position);
   }
 
-  #addChunk(chunk: CommandCursor, position: number, timestampMs: number): void {
-    const key = partitionKey(chunk.topicId, chunk.partition);
-    const baseOffset = chunk.chunkBaseOffset;
+  #addChunk(chunk: Chunk, position: number): void {
+    const { key, baseOffset, timestampMs } = chunk;
     const range = this.#rangeOf(key, baseOffset, timestampMs);
     const last = range.points.at(-1);
     const isBehindDamage = last !== undefined && last.position <= this.#damagedAt;
     if (isBehindDamage && baseOffset > range.nextOffset)
       this.addLost(key, range.nextOffset, baseOffset, this.#unreadableAt, timestampMs);
-    assert(
-      range.nextOffset === baseOffset,
-      `Partition ${key} continues at ${baseOffset}, not at ${range.nextOffset}`,
-    );
+    if (range.nextOffset !== baseOffset)
+      throw new InvariantError(
+        `Partition ${key} continues at ${baseOffset}, not at ${range.nextOffset}`,
+      );
     if (isBehindDamage || last === undefined || position - last.position >= this.spacingBytes)
       addPoint(range, position, timestampMs);
-    range.nextOffset = baseOffset + chunk.chunkCount;
-    range.bytes += chunk.chunkPlainBytes;
-    range.stored = new DiskBytes(range.stored.count + chunk.chunkDataBytes);
+    range.nextOffset = baseOffset + chunk.count;
+    range.bytes += chunk.batchBytes || chunk.bytes;
+    range.stored = new DiskBytes(range.stored.count + chunk.bytes);
     range.chunks += 1;
     range.lastTimestampMs = timestampMs;
   }
@@ -188,16 +180,13 @@ export class GrowingIndex implements SegmentIndex {
    * Timestamps are not corrected: if a partition's records seem newer than they are, retention only keeps them longer.
    */
   removeEntry(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
-    const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
-    const cursor = this.#cursor.reset(bytes, view, start, start + header.commandBytes);
-    while (cursor.next()) {
-      if (cursor.kind !== COMMAND.chunk) continue;
-      const key = partitionKey(cursor.topicId, cursor.partition);
+    for (const chunk = this.#cursor.open(bytes, view, at, header); chunk.next(); ) {
+      const { key } = chunk;
       const range = this.#ranges.get(key);
       if (range === undefined) continue;
-      range.nextOffset = Math.min(range.nextOffset, cursor.chunkBaseOffset);
-      range.bytes -= cursor.chunkPlainBytes;
-      range.stored = new DiskBytes(range.stored.count - cursor.chunkDataBytes);
+      range.nextOffset = Math.min(range.nextOffset, chunk.baseOffset);
+      range.bytes -= chunk.batchBytes || chunk.bytes;
+      range.stored = new DiskBytes(range.stored.count - chunk.bytes);
       range.chunks -= 1;
       while ((range.points.at(-1)?.baseOffset ?? -1) >= range.nextOffset) range.points.pop();
       if (range.points.length === 0) this.#ranges.delete(key);

@@ -5,9 +5,9 @@ import { assert } from "../../../base/lib/assert.ts";
 import { isZero, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { damaged, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import type { DeriveJob } from "../jobs.ts";
+import { ChunkCursor } from "./chunks.ts";
 import { fileName } from "./files.ts";
 import {
   type ChainEnd,
@@ -112,7 +112,6 @@ export function scanSegment(
   const window = new Window(files, name, pieceBytes(options.end - options.from));
   const frame = newFrame();
   const header = newEntryHeader();
-  const commands = new CommandCursor();
   let { index, term, checksum, timestampMs } = options.chain;
   let position = options.from;
   let lastFrame = position;
@@ -161,7 +160,7 @@ export function scanSegment(
       if (!verifyEntry(window.bytes, at, header))
         return done("an entry whose checksum does not match");
       const isLookedAt = options.skipsRecords !== true;
-      if (isLookedAt && !verifyChunks(window.bytes, window.view, at, header, commands))
+      if (isLookedAt && !verifyChunks(window.bytes, window.view, at, header))
         return done("records whose checksum does not match");
       visit(window.bytes, window.view, at, header, position);
       ({ index, term, checksum, timestampMs } = header);
@@ -212,24 +211,20 @@ export function visitEntries(
   }
 }
 
+const chunk = new ChunkCursor();
+
 /** Whether the checksums of all record batches in a verified log entry match, and the batches exactly fill the entry's data section. */
 export function verifyChunks(
   bytes: Uint8Array,
   view: DataView,
   at: number,
   header: EntryHeader,
-  cursor: CommandCursor,
 ): boolean {
-  let data = at + ENTRY_HEADER_BYTES;
-  const dataEnd = data + header.dataBytes;
-  cursor.reset(bytes, view, dataEnd, dataEnd + header.commandBytes);
-  while (cursor.next()) {
-    if (cursor.kind !== COMMAND.chunk) continue;
-    const end = data + cursor.chunkDataBytes;
-    if (end > dataEnd || crc32(bytes.subarray(data, end)) !== cursor.chunkChecksum) return false;
-    data = end;
+  for (chunk.open(bytes, view, at, header); chunk.next(); ) {
+    const start = at + chunk.start;
+    if (crc32(bytes.subarray(start, start + chunk.bytes)) !== chunk.checksum) return false;
   }
-  return !cursor.isBroken && data === dataEnd;
+  return chunk.isComplete;
 }
 
 /**

@@ -159,8 +159,11 @@ export const newFrame = (): WriteFrame => ({
 
 /** Size in bytes of a log entry's fixed header. */
 export const ENTRY_HEADER_BYTES = 56;
-/** Kinds of log entry. Archives, the files that compaction writes, consist of `kept` entries: each has one surviving record batch. */
-export const ENTRY_KIND = { commands: 1, noOp: 2, kept: 3 } as const;
+/**
+ * Kinds of entry. In archives and packs, a `kept` entry has one chunk. A `sorted` entry of an archive has many (`chunks.ts`). Its
+ * term is 0, so that releases which cannot read it take it for damage.
+ */
+export const ENTRY_KIND = { commands: 1, noOp: 2, kept: 3, sorted: 4 } as const;
 /** Maximum size of a log entry, whatever its length field says: enough for a request of 16 MiB and the commands that describe it. */
 export const ENTRY_BYTES_MAX = 1 << 26;
 
@@ -262,7 +265,7 @@ export function readEntryHeader(view: DataView, at: number, into: EntryHeader): 
     into.bytes >= ENTRY_HEADER_BYTES &&
     into.bytes <= ENTRY_BYTES_MAX &&
     into.bytes === entryBytes(into.dataBytes, into.commandBytes) &&
-    into.term > 0 &&
+    (into.term > 0 || into.kind === ENTRY_KIND.sorted) &&
     into.index > 0 &&
     into.timestampMs >= 0
   );

@@ -1,10 +1,14 @@
 // Repairs a damaged archive, or a damaged segment whose entries no peer has any more: writes a new archive with the records
 // that a peer still has. The damaged file is no longer used once the manifest lists the new one.
 
+import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
+import { batchBytesAt } from "../../../base/model/batches/whole.ts";
 import { clipSlice, recordsIn } from "../../../base/model/holes.ts";
 import { FileError } from "../disk.ts";
-import { encodeArchiveHeader, encodeKept, endOfKept, slicesOfKept } from "../format/archive.ts";
+import { encodeArchiveHeader, encodeLead, endOfKept, slicesOfKept } from "../format/archive.ts";
+import { layOut } from "../format/archive-layout.ts";
+import type { ArchiveForm } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
@@ -31,6 +35,7 @@ export class ArchiveRepair {
   readonly wanted: WantedRecords[] = [];
   readonly #host: FileSetHost;
   readonly #clusterId: string;
+  readonly #form: ArchiveForm;
   #position = SEGMENT_DATA_START;
 
   constructor(
@@ -38,7 +43,9 @@ export class ArchiveRepair {
     host: FileSetHost,
     clusterId: string,
     floorOf: (key: number) => number,
+    form: ArchiveForm,
   ) {
+    this.#form = form;
     this.damaged = damaged;
     damaged.isRepairing = true;
     this.#host = host;
@@ -79,7 +86,7 @@ export class ArchiveRepair {
     const slices = slicesOfKept(sent, first.key) ?? [];
     const fitted = orDamage(() => slices.map((slice) => this.#fitted(slice, offset, end)));
     if (fitted instanceof DamagedRecords) return false;
-    const kept = encodeKept(
+    const kept = this.#encode(
       first.key,
       fitted.filter(({ count }) => count > 0),
     );
@@ -90,6 +97,21 @@ export class ArchiveRepair {
     const piece = { name: this.#name, position, bytes: kept, isNew: false };
     this.#host.run({ kind: "write_piece", ...piece }, done);
     return true;
+  }
+
+  #encode(key: number, slices: readonly StoredSlice[]): Uint8Array {
+    const chunks = slices.map((slice) => {
+      const data = slice.bytes.subarray(slice.start, slice.end);
+      const facts = {
+        bytes: data.length,
+        checksum: crc32(data),
+        batchBytes: batchBytesAt(data, 0),
+      };
+      return { ...slice, key, data, ...facts };
+    });
+    const entries = layOut(this.#form, chunks, (chunk) => chunk);
+    const needsLead = this.#form.isSorted && this.isEmpty && entries.length > 0;
+    return needsLead ? Buffer.concat([encodeLead(this.#form.firstIndex), entries]) : entries;
   }
 
   /**

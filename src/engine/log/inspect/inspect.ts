@@ -3,11 +3,11 @@
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { recordsIn } from "../../../base/model/holes.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { scanArchive } from "../format/archive.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import { endOf, type Manifest, manifestOf, missingFiles } from "../format/manifest.ts";
@@ -24,7 +24,6 @@ import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
-  ENTRY_HEADER_BYTES,
   type EntryHeader,
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
@@ -299,8 +298,9 @@ function archivesOf(
     let records = 0;
     let fault: string | undefined;
     try {
+      const chunk = new ChunkCursor();
       scanArchive(files, { sequence, validBytes, clusterId }, (bytes, view, at, header) => {
-        chunks += 1;
+        for (chunk.open(bytes, view, at, header); chunk.next(); ) chunks += 1;
         const read = recordsOfEntry(bytes, view, at, header);
         if (read instanceof DamagedRecords) fault ??= read.message;
         else records += read;
@@ -321,22 +321,12 @@ function recordsOfEntry(
   at: number,
   header: EntryHeader,
 ): number | DamagedRecords {
-  if (header.dataBytes === 0) return 0;
-  const { timestampMs, dataBytes, commandBytes } = header;
-  let end = at + ENTRY_HEADER_BYTES;
-  const commands = new CommandCursor().reset(
-    bytes,
-    view,
-    end + dataBytes,
-    end + dataBytes + commandBytes,
-  );
+  const chunk = new ChunkCursor().open(bytes, view, at, header);
   return orDamage(() => {
     let records = 0;
-    while (commands.next()) {
-      if (commands.kind !== COMMAND.chunk) continue;
-      const { chunkBaseOffset: baseOffset, chunkCount: count } = commands;
-      const start = end;
-      end += commands.chunkDataBytes;
+    while (chunk.next()) {
+      const { baseOffset, count, timestampMs } = chunk;
+      const [start, end] = [at + chunk.start, at + chunk.start + chunk.bytes];
       records += recordsIn(verified({ bytes, start, end, baseOffset, count, timestampMs }));
     }
     return records;
@@ -369,4 +359,4 @@ const shareIn = (
   validBytes: number,
   floorOf: (key: number) => number,
 ): LiveShare =>
-  shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf);
+  shareOf(openArchive({ sequence, firstIndex: 1, lastIndex: 1, validBytes }, index), floorOf, true);

@@ -2,11 +2,8 @@
 
 import { assert } from "../../../base/lib/assert.ts";
 import { viewOf } from "../../../base/lib/bytes.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
-import { partitionKey } from "../format/offset-index.ts";
+import { type Chunk, ChunkCursor } from "../format/chunks.ts";
 import {
-  ENTRY_HEADER_BYTES,
-  type EntryHeader,
   FRAME_BYTES,
   isFrameAt,
   newEntryHeader,
@@ -19,23 +16,11 @@ import type { SegmentFiles } from "./segment-files.ts";
 import type { TailBuffer } from "./tail-buffer.ts";
 
 /**
- * Callback for each record batch of a log scan: records of one partition (`key`) in `bytes[start, end)`, valid during the
- * call. Returns false to stop. It must stop after the newest committed batch at the latest, because later parts of the log
- * may still be being written. The scan does not compare the records with their `checksum`.
- * @param batchBytes If they are a whole batch, the size of its opened records; otherwise 0.
+ * Callback for each record batch of a log scan, whose data begins at `start` and is valid during the call. Returns false to stop.
+ * It must stop after the newest committed batch at the latest, because later parts of the log may still be being written. The
+ * scan does not compare the records with their `checksum`.
  */
-export type ChunkVisitor = (
-  key: number,
-  baseOffset: number,
-  count: number,
-  timestampMs: number,
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  entry: EntryHeader,
-  checksum: number,
-  batchBytes: number,
-) => boolean;
+export type ChunkVisitor = (chunk: Chunk, bytes: Uint8Array, start: number) => boolean;
 
 /** Visits the record batches of the log, from memory or from the disk. */
 export class ChunkScan {
@@ -43,7 +28,7 @@ export class ChunkScan {
   readonly #tail: TailBuffer;
   readonly #tuning: LogTuning;
   readonly #header = newEntryHeader();
-  readonly #commands = new CommandCursor();
+  readonly #chunk = new ChunkCursor();
 
   constructor(files: SegmentFiles, tail: TailBuffer, tuning: LogTuning) {
     this.#files = files;
@@ -133,7 +118,7 @@ export class ChunkScan {
   ): number {
     const { segment, bytes, view, start, end, stop, from } = stretch;
     const header = this.#header;
-    const commands = this.#commands;
+    const chunk = this.#chunk;
     let at = start;
     let isWanted = true;
     while (at < stop && isWanted) {
@@ -151,19 +136,8 @@ export class ChunkScan {
           from + at,
           `entry ${header.index} has a checksum that does not match`,
         );
-      let data = at + ENTRY_HEADER_BYTES;
-      const commandsStart = data + header.dataBytes;
-      commands.reset(bytes, view, commandsStart, commandsStart + header.commandBytes);
-      while (commands.next()) {
-        if (commands.kind !== COMMAND.chunk) continue;
-        const chunkStart = data;
-        data += commands.chunkDataBytes;
-        const key = partitionKey(commands.topicId, commands.partition);
-        const { chunkBaseOffset: base, chunkCount: count, chunkChecksum: sum } = commands;
-        const { timestampMs: ms } = header;
-        const { chunkBatchBytes: batch } = commands;
-        isWanted = visit(key, base, count, ms, bytes, chunkStart, data, header, sum, batch);
-      }
+      for (chunk.open(bytes, view, at, header); chunk.next(); )
+        isWanted = visit(chunk, bytes, at + chunk.start);
       at += header.bytes;
     }
     return at;

@@ -1,12 +1,12 @@
-// Finds the record batches of one partition in log entries that are in memory, and adds them to a read's result. Bytes that
+// Finds the record batches of a read's partitions in log entries that are in memory, and adds them to its result. Bytes that
 // came from the disk are verified first.
 
 import { crc32 } from "../../../base/lib/checksum.ts";
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { isBatch, plainBytesOf } from "../../../base/model/batches/whole.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { recordsIn } from "../../../base/model/holes.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import {
-  ENTRY_HEADER_BYTES,
   type EntryHeader,
   FRAME_BYTES,
   isFrameAt,
@@ -22,7 +22,7 @@ import {
   holdsOffset,
   KnownBlocks,
 } from "./chunk-blocks.ts";
-import { type Damaged, hasEnough, passOn, type Walk } from "./walk.ts";
+import { behind, type Damaged, hasEnough, type Part, type StoredSlice, type Walk } from "./walk.ts";
 
 /** Bytes of a segment in memory: `bytes[start, end)`. */
 export interface Stretch {
@@ -39,7 +39,7 @@ export class Collector {
   readonly #tuning: LogTuning;
   readonly #damaged: Damaged;
   readonly #header = newEntryHeader();
-  readonly #commands = new CommandCursor();
+  readonly #chunk = new ChunkCursor();
 
   constructor(tuning: LogTuning, damaged: Damaged) {
     this.#tuning = tuning;
@@ -57,7 +57,7 @@ export class Collector {
     const header = this.#header;
     const stop = Math.min(end, start + walk.strideBytes);
     let at = start;
-    while (at < stop && !hasEnough(walk) && at + FRAME_BYTES <= end) {
+    while (at < stop && walk.wanting > 0 && !walk.isFull && at + FRAME_BYTES <= end) {
       let length = FRAME_BYTES;
       if (!isFrameAt(view, at)) {
         if (!readEntryHeader(view, at, header))
@@ -65,9 +65,8 @@ export class Collector {
         length = header.bytes;
         if (at + length > end) break;
         if (isFromDisk && !verifyEntry(bytes, at, header)) this.badEntry(walk, header);
-        const from = at + ENTRY_HEADER_BYTES + header.dataBytes;
-        const commands = this.#commands.reset(bytes, view, from, from + header.commandBytes);
-        if (!this.chunks(walk, header, commands, stretch, at)) break;
+        const chunk = this.#chunk.open(bytes, view, at, header);
+        if (!this.chunks(walk, header, chunk, stretch, at)) break;
       }
       at += length;
       walk.position += length;
@@ -88,124 +87,125 @@ export class Collector {
   chunks(
     walk: Walk,
     header: EntryHeader,
-    commands: CommandCursor,
+    chunk: ChunkCursor,
     stretch: Stretch,
     entryStart: number,
   ): boolean {
-    const { bytes, isFromDisk } = stretch;
-    const { timestampMs } = header;
-    let end = entryStart + ENTRY_HEADER_BYTES;
-    while (commands.next()) {
-      if (commands.kind !== COMMAND.chunk) continue;
-      const start = end;
-      end += commands.chunkDataBytes;
-      if (commands.topicId !== walk.topicId) continue;
-      const baseOffset = commands.chunkBaseOffset;
-      const count = commands.chunkCount;
-      const isHere = start >= stretch.start && end <= stretch.end;
-      if (commands.partition !== walk.partition) {
-        if (!isHere || walk.passed === undefined) continue;
-        const slice = { bytes, start, end, baseOffset, count, timestampMs };
-        const checksum = isFromDisk ? commands.chunkChecksum : undefined;
-        passOn(walk.passed, commands.partition, slice, checksum);
-        continue;
-      }
-      if (baseOffset + count <= walk.offset) continue;
-      if (baseOffset > walk.offset) {
-        // Retention has deleted the records before this record batch. The result of a read must have no gaps, so stop here.
-        walk.endOffset = walk.offset;
-        return true;
-      }
-      // An entry has a chunk for each whole batch. The next read must begin at this entry if it has one more.
-      walk.isCut = hasEnough(walk);
-      if (walk.isCut || !isHere) return false;
-      this.#chunk(walk, header, commands, stretch, entryStart, start);
-      if (walk.isCut) return false;
+    while (chunk.next()) {
+      const part = walk.parts.get(chunk.key);
+      if (part === undefined || chunk.baseOffset + chunk.count <= part.offset) continue;
+      const start = entryStart + chunk.start;
+      // An entry can have several chunks of a partition, so its next read begins here.
+      if (hasEnough(part)) walk.leave(part);
+      // Retention has deleted the records before this record batch. The result of a read must have no gaps.
+      else if (chunk.baseOffset > part.offset) walk.leave(part, "gone");
+      else if (walk.isFull || start < stretch.start || start + chunk.bytes > stretch.end)
+        return false;
+      else this.#take(walk, part, header, chunk, stretch, entryStart);
+      if (walk.parts.size === 0) return false;
     }
     return true;
   }
 
-  /** Adds the record batch at which `commands` stands, or the wanted blocks of a large one. */
-  #chunk(
+  /** Adds the record batch at which the cursor stands, or the wanted blocks of a large one. */
+  #take(
     walk: Walk,
+    part: Part,
     header: EntryHeader,
-    commands: CommandCursor,
+    chunk: ChunkCursor,
     { bytes, isFromDisk }: Stretch,
     entryStart: number,
-    start: number,
   ): void {
-    const { segment, position, key } = walk;
-    const { timestampMs, term, index: raftIndex } = header;
-    const { chunkBaseOffset: baseOffset, chunkCount: count } = commands;
-    const end = start + commands.chunkDataBytes;
+    const { segment, position } = walk;
+    const { key, baseOffset, count, timestampMs, raftIndex, term } = chunk;
+    const start = entryStart + chunk.start;
+    const end = start + chunk.bytes;
     const { chunkBlockBytes } = this.#tuning;
     const isAllWanted =
-      walk.offset === baseOffset && count <= walk.records && end - start <= walk.bytes;
-    const isDivisible = walk.mayCutChunks && commands.chunkBatchBytes === 0;
-    const isLarge = isDivisible && !isAllWanted && end - start > 2 * chunkBlockBytes;
+      part.offset === baseOffset && count <= part.records && chunk.bytes <= part.bytes;
+    const isDivisible = part.range.mayCutChunks === true && chunk.batchBytes === 0;
+    const isLarge = isDivisible && !isAllWanted && chunk.bytes > 2 * chunkBlockBytes;
     const known = isLarge ? this.blocks.find(segment.sequence, position, key) : undefined;
     const isKnown = known !== undefined && known.offsets[0] === baseOffset;
-    if (isFromDisk && !isKnown && crc32(bytes.subarray(start, end)) !== commands.chunkChecksum)
-      this.#badRecords(walk, baseOffset);
-    if (!isLarge) {
-      add(walk, { bytes, start, end, baseOffset, count, timestampMs, raftIndex, term });
-      return;
+    if (isFromDisk && !isKnown && crc32(bytes.subarray(start, end)) !== chunk.checksum)
+      this.#fail(walk, part, mismatch(baseOffset));
+    else if (!isLarge)
+      add(walk, part, { bytes, start, end, baseOffset, count, timestampMs, raftIndex, term });
+    else {
+      const entryBytes = header.dataBytes === chunk.bytes ? header.bytes : 0;
+      const facts = { entryBytes, timestampMs, raftIndex, term };
+      const whole = { ...facts, bytes, entryStart, start, end, baseOffset };
+      const blocks = isKnown ? known : orDamage(() => divideChunk(whole, chunkBlockBytes));
+      if (blocks instanceof DamagedRecords) {
+        walk.leave(part, blocks);
+        return;
+      }
+      if (!isKnown) this.blocks.add(segment.sequence, position, key, blocks);
+      this.takeBlocks(walk, part, blocks, bytes, entryStart, isFromDisk && isKnown);
     }
-    const entryBytes = header.recordCount === count ? header.bytes : 0;
-    const facts = { entryBytes, timestampMs, raftIndex, term };
-    const chunk = { ...facts, bytes, entryStart, start, end, baseOffset };
-    const blocks = isKnown ? known : divideChunk(chunk, chunkBlockBytes);
-    if (!isKnown) this.blocks.add(segment.sequence, position, key, blocks);
-    this.takeBlocks(walk, blocks, bytes, entryStart, isFromDisk && isKnown);
   }
 
-  /** The cached block positions of the large record batch that has the read's next record, in the entry at the read's position. */
-  knownBlocks({ mayCutChunks, segment, position, key, offset }: Walk): ChunkBlocks | undefined {
-    const blocks = mayCutChunks ? this.blocks.find(segment.sequence, position, key) : undefined;
+  /** The cached block positions of the large record batch that has a partition's next record, in the entry at the read's position. */
+  knownBlocks({ segment, position }: Walk, { range, key, offset }: Part): ChunkBlocks | undefined {
+    if (range.mayCutChunks !== true) return undefined;
+    const blocks = this.blocks.find(segment.sequence, position, key);
     return blocks !== undefined && holdsOffset(blocks, offset) ? blocks : undefined;
   }
 
-  /** Adds blocks of a large record batch to the result of a read, until the read has enough records. */
+  /** Adds the wanted blocks of a large record batch to a partition's result. Returns whether it has reached the batch's end. */
   takeBlocks(
     walk: Walk,
+    part: Part,
     blocks: ChunkBlocks,
     bytes: Uint8Array,
     entryStart: number,
     isFromDisk: boolean,
-  ): void {
+  ): boolean {
     const { offsets, starts, checksums, timestampMs, raftIndex, term } = blocks;
-    const { first, end: behind } = blocksFor(blocks, walk.offset, walk.records, walk.bytes);
+    const { first, end: after } = blocksFor(blocks, part.offset, part.records, part.bytes);
     const at = (block: number): number => entryStart + (starts[block] ?? 0);
-    for (let i = first; isFromDisk && i < behind; i++)
-      if (crc32(bytes.subarray(at(i), at(i + 1))) !== checksums[i])
-        this.#badRecords(walk, offsets[i] ?? 0);
+    for (let i = first; isFromDisk && i < after; i++)
+      if (crc32(bytes.subarray(at(i), at(i + 1))) !== checksums[i]) {
+        this.#fail(walk, part, mismatch(offsets[i] ?? 0));
+        return false;
+      }
     const baseOffset = offsets[first] ?? 0;
-    const count = (offsets[behind] ?? 0) - baseOffset;
-    const [start, end] = [at(first), at(behind)];
-    add(walk, { bytes, start, end, baseOffset, count, timestampMs, raftIndex, term });
-    walk.isCut = behind < offsets.length - 1;
+    const count = (offsets[after] ?? 0) - baseOffset;
+    const [start, end] = [at(first), at(after)];
+    add(walk, part, { bytes, start, end, baseOffset, count, timestampMs, raftIndex, term });
     // The rest of the record batch is left for the next read.
-    if (walk.isCut) walk.bytes = 0;
+    if (after < offsets.length - 1) walk.leave(part);
+    return after === offsets.length - 1;
   }
 
-  #badRecords({ segment, position }: Walk, offset: number): never {
-    const what = `records from offset ${offset} have a checksum that does not match`;
-    return this.#damaged(segment, position, what);
+  /** Reports damage that concerns one partition. The read goes on with the others. */
+  #fail(walk: Walk, part: Part, what: string): void {
+    const error = orDamage(() => this.#damaged(walk.segment, walk.position, what));
+    walk.leave(part, new DamagedRecords(error.message, error.isRepairing, behind(part)));
   }
 }
 
-function add(walk: Walk, slice: Walk["slices"][number]): void {
+const mismatch = (offset: number): string =>
+  `records from offset ${offset} have a checksum that does not match`;
+
+function add(walk: Walk, part: Part, slice: StoredSlice): void {
+  const { countsStored, mayHaveHoles } = part.range;
   const nextOffset = slice.baseOffset + slice.count;
-  walk.slices.push(slice);
-  // Remember the segment of the last records returned: the read may end in a later segment.
-  walk.lastSegment = walk.segment;
-  walk.lastPosition = walk.position;
-  walk.lastOffset = slice.baseOffset;
-  const records = walk.mayHaveHoles ? recordsIn(slice, walk.offset) : nextOffset - walk.offset;
-  walk.records -= records;
-  const bytes = walk.countsStored ? slice.end - slice.start : plainBytesOf(slice);
-  if (records > 0) walk.bytes -= bytes;
+  const records = mayHaveHoles === true ? recordsIn(slice, part.offset) : nextOffset - part.offset;
+  const [stored, plain] = [slice.end - slice.start, plainBytesOf(slice)];
+  const bytes = countsStored === true ? stored : plain;
+  walk.found += 1;
+  walk.last = slice;
+  walk.passedBytes -= stored;
+  walk.records -= Math.min(records, part.records);
+  if (records > 0) walk.bytes -= Math.min(bytes, part.bytes);
+  part.slices.push(slice);
+  part.lastSegment = walk.segment;
+  part.lastPosition = walk.position;
+  part.offset = nextOffset;
+  part.records -= records;
+  if (records > 0) part.bytes -= bytes;
   // The next batch is likely as large, and would be read in vain.
-  if (walk.countsStored && walk.bytes < bytes && isBatch(slice)) walk.bytes = 0;
-  walk.offset = nextOffset;
+  if (countsStored === true && part.bytes < bytes && isBatch(slice)) part.bytes = 0;
+  if (hasEnough(part)) walk.wanting -= 1;
 }

@@ -1,9 +1,9 @@
-// The disk reads of one partition read. It loads a piece of a segment at a time, and keeps only the pieces that have wanted
+// The disk reads of one read. It loads a piece of a segment at a time, and keeps only the pieces that have wanted
 // records. Of a large entry it loads the commands, and then only the wanted record batches.
 
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import {
   ENTRY_HEADER_BYTES,
   type EntryHeader,
@@ -18,7 +18,7 @@ import { blocksFor, type ChunkBlocks } from "./chunk-blocks.ts";
 import type { Collector, Stretch } from "./collector.ts";
 import type { OpenFile } from "./open-files.ts";
 import type { SegmentFiles } from "./segment-files.ts";
-import { passed, SECTOR_BYTES, type Walk } from "./walk.ts";
+import { hasEnough, type Part, SECTOR_BYTES, type Walk } from "./walk.ts";
 
 /** An entry of which a piece had the header, but not the end. */
 interface BegunEntry {
@@ -30,7 +30,10 @@ interface BegunEntry {
 
 const UNREADABLE = "the disk cannot read it";
 
-/** Continues one partition read from the disk, step by step. The caller must `close` it. */
+const NO_BYTES = new Uint8Array(0);
+const NOTHING = { bytes: NO_BYTES, view: viewOf(NO_BYTES), start: 0, end: 0, isFromDisk: true };
+
+/** Continues one read from the disk, step by step. The caller must `close` it. */
 export class DiskWalk {
   readonly #walk: Walk;
   readonly #files: SegmentFiles;
@@ -69,18 +72,19 @@ export class DiskWalk {
   /** Reads at the read's position, and collects the wanted records there. Rejects with `DamagedRecords`. */
   async step(): Promise<void> {
     const walk = this.#walk;
-    const found = walk.slices.length;
-    const blocks = this.#collector.knownBlocks(walk);
+    const { found } = walk;
+    const [only] = walk.parts.size === 1 ? walk.parts.values() : [];
+    const blocks = only && this.#collector.knownBlocks(walk, only);
     const isBegun = this.#begun?.segment === walk.segment && this.#begun.position === walk.position;
     const begun = isBegun ? this.#begun : undefined;
     try {
-      if (blocks !== undefined) await this.#readBlocks(blocks);
+      if (only !== undefined && blocks !== undefined) await this.#readBlocks(only, blocks);
       else if (begun !== undefined && begun.header.bytes > walk.wholeBytesMax)
         await this.#readParts(begun);
       else await this.#readPiece(begun?.header.bytes ?? 0);
     } finally {
       for (const piece of this.#loaded.splice(0)) {
-        const isWanted = walk.slices.length > found && walk.slices.at(-1)?.bytes === piece;
+        const isWanted = walk.found > found && walk.last?.bytes === piece;
         if (isWanted) {
           this.#kept.push(piece);
           walk.spentBytes += piece.length;
@@ -104,6 +108,7 @@ export class DiskWalk {
     }
     const bytes = this.#files.buffers.take(length);
     this.#loaded.push(bytes);
+    this.#walk.passedBytes += length;
     const end = await this.#files.read(this.#open.file, position, bytes, length);
     const view = viewOf(bytes.subarray(0, Math.max(0, end)));
     return end < 0 ? undefined : { bytes, view, start: 0, end, isFromDisk: true };
@@ -125,14 +130,14 @@ export class DiskWalk {
       this.#unreadableBytes = length;
       return;
     }
-    const found = walk.slices.length;
+    const { found, wanting } = walk;
     const walked = this.#collector.entries(walk, piece);
     this.#files.walkedBytes += walked;
-    passed(walk, walk.slices.length > found ? 0 : length, this.#tuning);
+    walk.passed(walk.found > found ? 0 : length);
     if (walked > 0) this.#unreadableBytes = Number.POSITIVE_INFINITY;
     this.#begun = this.#entryAt(piece, walked);
-    const isStuck = walked === 0 && !walk.isCut && (this.#begun === undefined || neededBytes > 0);
-    if (isStuck) this.#damaged("no valid entry");
+    const isStill = walked === 0 && walk.found === found && walk.wanting === wanting;
+    if (isStill && (this.#begun === undefined || neededBytes > 0)) this.#damaged("no valid entry");
   }
 
   /** The entry at the read's position, if the piece has its header at `at` and the segment has room for it. */
@@ -167,33 +172,37 @@ export class DiskWalk {
       this.#collector.badEntry(walk, header);
     walk.spentBytes += list.end;
     this.#files.walkedBytes += list.end;
-    const commands = (): CommandCursor =>
-      new CommandCursor().reset(list.bytes, list.view, 0, list.end);
-    const span = wantedSpan(walk, commands(), this.#tuning.readPieceBytes);
-    if (span !== undefined) {
+    const chunks = (): ChunkCursor => new ChunkCursor().reset(list.bytes, list.view, 0, header);
+    const span = wantedSpan(walk, chunks(), this.#tuning.readPieceBytes);
+    if (span === undefined) {
+      // A partition that has enough may have another chunk here, and must not be taken past it.
+      if (!this.#collector.chunks(walk, header, chunks(), NOTHING, 0)) return;
+    } else {
+      const blocks = this.#collector.knownBlocks(walk, span.part);
+      if (blocks !== undefined) return this.#readBlocks(span.part, blocks);
       const data = await this.#load(position + span.start, span.end - span.start);
       if (this.isStale) return;
       if (data?.end !== span.end - span.start) this.#damaged(UNREADABLE);
-      if (!this.#collector.chunks(walk, header, commands(), data, -span.start)) return;
+      if (!this.#collector.chunks(walk, header, chunks(), data, -span.start)) return;
     }
     walk.position += header.bytes;
   }
 
   /** Reads the wanted blocks of a large record batch that an earlier read has divided. */
-  async #readBlocks(blocks: ChunkBlocks): Promise<void> {
+  async #readBlocks(part: Part, blocks: ChunkBlocks): Promise<void> {
     const walk = this.#walk;
-    const { first, end } = blocksFor(blocks, walk.offset, walk.records, walk.bytes);
+    const { first, end } = blocksFor(blocks, part.offset, part.records, part.bytes);
     const from = blocks.starts[first] ?? 0;
     const piece = await this.#load(walk.position + from, (blocks.starts[end] ?? 0) - from);
     if (this.isStale) return;
     if (piece === undefined) {
       if (end - first < 2) this.#damaged(UNREADABLE);
       // Retry with only the first block, which may be readable.
-      walk.bytes = 1;
+      part.bytes = 1;
       return;
     }
-    this.#collector.takeBlocks(walk, blocks, piece.bytes, -from, true);
-    if (!walk.isCut) walk.position += blocks.entryBytes;
+    if (this.#collector.takeBlocks(walk, part, blocks, piece.bytes, -from, true))
+      walk.position += blocks.entryBytes;
   }
 
   #damaged(what: string): never {
@@ -201,35 +210,24 @@ export class DiskWalk {
   }
 }
 
-/** A range of bytes, counted from the start of a log entry. */
+/** A range of bytes, counted from the start of a log entry, and the partition whose chunk it begins with. */
 interface Span {
-  start: number;
+  readonly part: Part;
+  readonly start: number;
   end: number;
 }
 
-/**
- * The part of an entry to load: the read's next record batch, and as many of its own and of the wanted batches of other
- * partitions around it as fit into `bytesMax`. Undefined if the entry has nothing for the read.
- */
-function wantedSpan(walk: Walk, commands: CommandCursor, bytesMax: number): Span | undefined {
-  const wanted: Span[] = [];
-  let own: Span | undefined;
-  for (let end = ENTRY_HEADER_BYTES; commands.next(); ) {
-    if (commands.kind !== COMMAND.chunk) continue;
-    const start = end;
-    end += commands.chunkDataBytes;
-    if (commands.topicId !== walk.topicId) continue;
-    const { partition, chunkBaseOffset: baseOffset, chunkCount: count } = commands;
-    const isOwn = partition === walk.partition;
-    const isWanted = isOwn
-      ? baseOffset + count > walk.offset && baseOffset < walk.endOffset
-      : walk.passed?.wants(partition, baseOffset, count) === true;
-    if (isWanted) wanted.push({ start, end });
-    if (isWanted && isOwn) own ??= { start, end };
+/** The part of an entry to load: its first wanted chunk, and as many of the next as fit into `bytesMax`. Undefined if it has none. */
+function wantedSpan(walk: Walk, chunk: ChunkCursor, bytesMax: number): Span | undefined {
+  let span: Span | undefined;
+  while (chunk.next()) {
+    const part = walk.parts.get(chunk.key);
+    if (part === undefined || hasEnough(part)) continue;
+    const { baseOffset, start } = chunk;
+    if (baseOffset + chunk.count <= part.offset || baseOffset >= part.range.endOffset) continue;
+    const end = start + chunk.bytes;
+    span ??= { part, start, end };
+    if (end - span.start <= bytesMax) span.end = end;
   }
-  if (own === undefined) return undefined;
-  for (const { end } of wanted) if (end > own.end && end - own.start <= bytesMax) own.end = end;
-  const { end } = own;
-  const first = wanted.find(({ start }) => end - start <= bytesMax);
-  return { start: Math.min(own.start, first?.start ?? end), end };
+  return span;
 }

@@ -3,7 +3,6 @@
 
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
-import { CommandCursor } from "../../../base/model/command-codec.ts";
 import { type Disk, isUnreadable } from "../disk.ts";
 import {
   ENTRY_HEADER_BYTES,
@@ -51,7 +50,6 @@ export class EntryReader {
   readonly #tail: TailBuffer;
   readonly #tuning: LogTuning;
   readonly #header = newEntryHeader();
-  readonly #commands = new CommandCursor();
   readonly #files: OpenFiles;
   readonly #pieces: Uint8Array[] = [];
   /** A counter that changes whenever the cached file positions of log entries become invalid. */
@@ -274,10 +272,7 @@ export class EntryReader {
       const view = viewOf(bytes);
       for (let at = start; at < end; at += header.bytes) {
         readEntryHeader(view, at, header);
-        if (
-          !verifyEntry(bytes, at, header) ||
-          !verifyChunks(bytes, view, at, header, this.#commands)
-        )
+        if (!verifyEntry(bytes, at, header) || !verifyChunks(bytes, view, at, header))
           this.#damaged(segment, at, `entry ${header.index} has a checksum that does not match`);
       }
     }

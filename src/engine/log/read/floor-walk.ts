@@ -193,22 +193,12 @@ export class FloorWalk {
     }
   }
 
-  readonly #visit: ChunkVisitor = (
-    key,
-    baseOffset,
-    count,
-    ms,
-    bytes,
-    start,
-    end,
-    _,
-    sum,
-    batch,
-  ) => {
-    const place = this.#places.get(key);
-    if (place !== undefined && baseOffset >= place.from) {
-      const slice = { bytes, start, end, baseOffset, count, timestampMs: ms };
-      this.#take(place, slice, batch || end - start, sum);
+  readonly #visit: ChunkVisitor = (chunk, bytes, start) => {
+    const place = this.#places.get(chunk.key);
+    if (place !== undefined && chunk.baseOffset >= place.from) {
+      const { baseOffset, count, timestampMs } = chunk;
+      const slice = { bytes, start, end: start + chunk.bytes, baseOffset, count, timestampMs };
+      this.#take(place, slice, chunk.batchBytes || chunk.bytes, chunk.checksum);
     }
     return this.#places.size > 0;
   };

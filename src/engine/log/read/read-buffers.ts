@@ -14,7 +14,7 @@ interface Pool {
   free: Uint8Array[];
 }
 
-/** Pools of buffers in three sizes for disk reads. A still larger read gets its own allocation. */
+/** Pools of buffers in four sizes for disk reads. A still larger read gets its own allocation. */
 export class ReadBuffers {
   readonly #disk: Disk;
   readonly #pools: readonly Pool[];
@@ -45,7 +45,9 @@ export class ReadBuffers {
       free: [],
     });
     this.#pools = [
-      pool(tuning.sparsePieceBytes, tuning.sparseBuffersKept),
+      pool(tuning.sparsePieceBytes, tuning.sparseBuffersKept / 2),
+      // An entry of an archive fits, and so does the second piece of a sparse partition.
+      pool(4 * tuning.sparsePieceBytes, tuning.sparseBuffersKept / 8),
       // Reads of large record batches are rounded to whole blocks at both ends, so leave space for two more blocks.
       pool(tuning.readPieceBytes + 2 * tuning.chunkBlockBytes, tuning.readBuffersKept),
       // The first read of a batch that fills an entry loads all of it, for its checksum. Results hold their buffers for a turn more.

@@ -1,11 +1,11 @@
-// Reads records of one partition: from the in-memory tail of the log if they are still there, else from segments and
-// archives on disk. The offset index lets a read skip the records of other partitions, so its cost follows what it returns.
+// Reads records of a set of partitions: from the in-memory tail of the log if they are still there, else from segments and
+// archives on disk. The offset index lets a read skip long stretches without them. In a segment it passes the other partitions'
+// records between them, and in an archive it passes none.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { DamagedRecords, LogReplaced } from "../../../base/lib/fatal.ts";
 import type { Disk } from "../disk.ts";
 import { partitionKey } from "../format/offset-index.ts";
-import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import { ChunkScan } from "./chunk-scan.ts";
@@ -18,16 +18,30 @@ import { SegmentFiles } from "./segment-files.ts";
 import type { TailBuffer } from "./tail-buffer.ts";
 import {
   behind,
-  hasEnough,
-  passed,
-  type ReadEnd,
+  type Part,
+  type Place,
+  type ReadLimits,
   type ReadRange,
   type StoredSlice,
-  skipAhead,
-  type Walk,
+  Walk,
 } from "./walk.ts";
 
-/** Reads a partition's records from the log. The caller limits each read to committed records with `endOffset`. */
+/** What a read has found of each range: its records, their damage, or undefined if it has not come so far. */
+export interface FoundSet {
+  readonly found: readonly (readonly StoredSlice[] | DamagedRecords | undefined)[];
+  /** Bytes of the log that it has looked at and not returned. */
+  readonly passedBytes: number;
+}
+
+/** Where the last read of a partition has ended, and where its last slice was. */
+interface ReadEnd extends Place, Pick<Part, "lastSegment" | "lastPosition"> {
+  readonly lastOffset: number;
+}
+
+/** The partitions whose last read is remembered. */
+const ENDS_MAX = 16_384;
+
+/** Reads records from the log. The caller limits each read to committed records with `endOffset`. */
 export class SegmentReader {
   readonly tuning: LogTuning;
   readonly files: SegmentFiles;
@@ -73,55 +87,66 @@ export class SegmentReader {
     this.opened.shrink();
   }
 
-  /**
-   * Reads an offset range of a partition, or its beginning; the caller asks again for the rest. The returned slices have
-   * no gaps, can be whole batches, and the first contains the requested offset. An empty result means that the requested records are below the
-   * start offset by now, and gone. Slices are valid until the caller's turn of the event loop ends. Returns directly if
-   * the records are in memory; otherwise a promise, which rejects with `DamagedRecords` if the first requested record is
-   * damaged.
-   */
-  read(range: ReadRange): readonly StoredSlice[] | Promise<readonly StoredSlice[]> {
-    const walk = this.#begin(range);
-    if (walk === undefined) return [];
-    return this.#walkMemory(walk) || walk.slices.length > 0
-      ? this.#end(walk)
-      : this.#walkDisk(walk);
+  /** The average size of a partition's chunks in the file that has an offset; 0 if there is none. */
+  chunkBytes(topicId: number, partition: number, offset: number): number {
+    const key = partitionKey(topicId, partition);
+    const range = this.#segments.holding(key, offset)?.index.range(key);
+    return range === undefined ? 0 : range.stored.count / range.chunks;
   }
 
-  #begin(range: ReadRange): Walk | undefined {
+  /** `readSet` for one range. Its promise rejects with `DamagedRecords` if the first requested record is damaged. */
+  read(range: ReadRange): readonly StoredSlice[] | Promise<readonly StoredSlice[]> {
+    const slicesOf = ({ found: [found = []] }: FoundSet): readonly StoredSlice[] => {
+      if (found instanceof DamagedRecords) throw found;
+      return found;
+    };
+    const set = this.readSet([range], range);
+    return set instanceof Promise ? set.then(slicesOf) : slicesOf(set);
+  }
+
+  /**
+   * Reads ranges of different partitions, or their beginnings, in the order of the log; the caller asks again for the rest. At
+   * least one range gets a result. Its slices have no gaps, can be whole batches, and the first contains the requested offset.
+   * No slices means that the requested records are below the start offset by now, and gone. Slices are valid until the caller's
+   * turn of the event loop ends. Returns directly if the records are in memory; otherwise a promise.
+   */
+  readSet(ranges: readonly ReadRange[], limits: ReadLimits): FoundSet | Promise<FoundSet> {
+    const parts = ranges.map((range) => this.#partOf(range));
+    const open = parts.filter((part) => part !== undefined);
+    if (open.length === 0) return { found: parts.map(() => []), passedBytes: 0 };
+    const walk = new Walk(this.#segments, this.tuning, open, limits);
+    const { generation } = this.#segments;
+    const end = (): FoundSet => {
+      walk.end();
+      if (generation === this.#segments.generation) this.#remember(open);
+      return { found: parts.map(resultOf), passedBytes: Math.max(0, walk.passedBytes) };
+    };
+    return this.#walkMemory(walk) || walk.found > 0 ? end() : this.#walkDisk(walk, end);
+  }
+
+  #partOf(range: ReadRange): Part | undefined {
+    const { offset, maxRecords: records, maxBytes: bytes } = range;
     const key = partitionKey(range.topicId, range.partition);
-    const start = this.#startOf(key, range.offset);
-    if (start === undefined || range.offset >= range.endOffset) return undefined;
+    const start = this.#startOf(key, offset);
+    if (start === undefined || offset >= range.endOffset || records <= 0 || bytes <= 0)
+      return undefined;
+    const { segment, position } = start;
     return {
       key,
-      topicId: range.topicId,
-      partition: range.partition,
-      endOffset: range.endOffset,
-      generation: this.#segments.generation,
-      segment: start.segment,
-      position: start.position,
-      offset: range.offset,
-      records: range.maxRecords,
-      bytes: range.maxBytes,
-      lastSegment: start.segment,
-      lastPosition: start.position,
-      lastOffset: range.offset,
+      range,
+      segment,
+      position,
+      offset,
+      records,
+      bytes,
       slices: [],
-      countsStored: range.countsStored ?? false,
-      mayCutChunks: range.mayCutChunks ?? false,
-      mayHaveHoles: range.mayHaveHoles ?? false,
-      passed: range.passed,
-      isCut: false,
-      strideBytes: 0,
-      wholeBytesMax: 0,
-      spentBytes: 0,
+      lastSegment: segment,
+      lastPosition: position,
+      fault: undefined,
     };
   }
 
-  #startOf(
-    key: number,
-    offset: number,
-  ): { readonly segment: LiveSegment; readonly position: number } | undefined {
+  #startOf(key: number, offset: number): Omit<Place, "offset"> | undefined {
     const end = this.#ends.get(key);
     if (end !== undefined && offset === end.offset) return end;
     if (end !== undefined && offset >= end.lastOffset && offset < end.offset) {
@@ -131,20 +156,22 @@ export class SegmentReader {
     return found && { segment: found.segment, position: found.point.position };
   }
 
-  #end(walk: Walk): readonly StoredSlice[] {
-    if (walk.slices.length > 0 && walk.generation === this.#segments.generation) {
-      if (this.#ends.size > 4096) this.#ends.clear();
-      const { segment, lastSegment, lastOffset, lastPosition, offset, position } = walk;
-      const last = { lastSegment, lastOffset, lastPosition };
-      this.#ends.set(walk.key, { segment, ...last, offset, position });
+  /** Also for a partition without records: the read may have passed much of the log for it. */
+  #remember(parts: readonly Part[]): void {
+    if (this.#ends.size > ENDS_MAX) this.#ends.clear();
+    for (const part of parts) {
+      const { key, segment, position, offset, slices, lastSegment, lastPosition } = part;
+      const hasMoved = slices.length > 0 || position !== lastPosition;
+      if (!hasMoved || part.fault !== undefined) continue;
+      const lastOffset = slices.at(-1)?.baseOffset ?? offset;
+      this.#ends.set(key, { segment, position, offset, lastSegment, lastPosition, lastOffset });
     }
-    return walk.slices;
   }
 
-  /** Continues a partition read from the in-memory tail of the log. Returns whether the read is complete. */
+  /** Continues a read from the in-memory tail of the log. Returns whether the read is complete. */
   #walkMemory(walk: Walk): boolean {
     for (;;) {
-      if (this.#isDone(walk)) return true;
+      if (!walk.advance()) return true;
       if (!this.#tail.find(walk.segment.sequence, walk.position)) return false;
       const slab = this.#tail.foundSlab;
       assert(slab !== undefined, "A successful find must return a slab");
@@ -157,53 +184,51 @@ export class SegmentReader {
       // Passing a large entry in memory costs only its commands.
       const looked = Math.min(walked, strideBytes);
       this.files.walkedBytes += looked;
-      passed(walk, looked, this.tuning);
+      walk.passedBytes += looked;
+      walk.passed(looked);
     }
   }
 
-  /** Whether a partition read has enough records, has used its budget, or has none left to read. If not, moves it to where it looks next. */
-  #isDone(walk: Walk): boolean {
-    if (hasEnough(walk)) return true;
-    if (walk.slices.length > 0 && walk.spentBytes >= this.tuning.readBudgetBytes) return true;
-    for (;;) {
-      skipAhead(walk, this.tuning);
-      if (walk.position < walk.segment.position) return false;
-      const next = this.#segments.afterOf(walk.key, walk.segment, walk.offset);
-      // If compaction has removed the read's segment, the file that it names may end before the offset.
-      if (next === undefined || next === walk.segment) return true;
-      walk.segment = next;
-      walk.position = 0;
-    }
-  }
-
-  async #walkDisk(walk: Walk): Promise<readonly StoredSlice[]> {
+  async #walkDisk(walk: Walk, end: () => FoundSet): Promise<FoundSet> {
     const disk = new DiskWalk(walk, this.files, this.#collector, this.tuning);
     const admission = this.buffers.enter();
     if (admission !== undefined) await admission;
     try {
       for (;;) {
         if (disk.isStale) {
-          // The segment may have been repaired or compacted meanwhile: look up the offset's file position again.
-          const start = this.#startOf(walk.key, walk.offset);
-          if (start === undefined) break;
-          walk.segment = start.segment;
-          walk.position = start.position;
+          this.#findAgain(walk);
           disk.resume();
         }
-        const onDisk = walk.slices.length;
+        const onDisk = walk.found;
         // The in-memory tail of the log may be overwritten while the read waits for the disk: return the records found in memory now.
-        if (this.#walkMemory(walk) || walk.slices.length > onDisk) break;
-        await disk.step();
+        if (this.#walkMemory(walk) || walk.found > onDisk) break;
+        try {
+          await disk.step();
+        } catch (error) {
+          if (!(error instanceof DamagedRecords) || error instanceof LogReplaced) throw error;
+          for (const part of walk.blocked())
+            walk.leave(part, new DamagedRecords(error.message, error.isRepairing, behind(part)));
+        }
       }
-    } catch (error) {
-      if (!(error instanceof DamagedRecords) || error instanceof LogReplaced) throw error;
-      // Records before the damage are intact: return them. The next read reports the damage.
-      if (walk.slices.length === 0)
-        throw new DamagedRecords(error.message, error.isRepairing, behind(walk));
     } finally {
       disk.close();
       this.buffers.leave();
     }
-    return this.#end(walk);
+    return end();
   }
+
+  /** A segment may have been repaired or compacted during a wait: looks up the file positions again. */
+  #findAgain(walk: Walk): void {
+    for (const part of walk.pause()) {
+      const start = this.#startOf(part.key, part.offset);
+      if (start === undefined) part.fault = "gone";
+      else walk.resume(Object.assign(part, { segment: start.segment, position: start.position }));
+    }
+  }
+}
+
+/** Records before damage are intact, and returned. The next read reports the damage. */
+function resultOf(part: Part | undefined): FoundSet["found"][number] {
+  if (part === undefined) return [];
+  return part.slices.length > 0 || part.fault === "gone" ? part.slices : part.fault;
 }

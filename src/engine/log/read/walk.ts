@@ -1,95 +1,231 @@
-// The state of one read of a partition, and where the index lets it continue.
+// The state of one read of a set of partitions, and where the indexes let it continue. It passes the files oldest first, each
+// once for all partitions that have their next records there.
 
-import { crc32 } from "../../../base/lib/checksum.ts";
+import type { DamagedRecords } from "../../../base/lib/fatal.ts";
 import type { RecordSlice } from "../../../base/model/record.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 
-/** Consecutive records in their stored encoding, with the Raft index and term of their log entry. */
+/** Consecutive records in their stored encoding, with the Raft index and term of their entry. */
 export interface StoredSlice extends RecordSlice {
   readonly raftIndex: number;
   readonly term: number;
 }
 
-/** Receives the records of the topic's other partitions that a partition read comes across, so that they need not be read again. */
-export interface PassedRecords {
-  /** Whether the receiver wants a record batch that a read of one partition has come across, and that belongs to another partition. */
-  wants(partition: number, baseOffset: number, count: number): boolean;
-  /** Receives a record batch of another partition, which a read has come across. Its bytes are valid only during the call. */
-  take(partition: number, slice: RecordSlice): void;
+/** About how much a read returns at most. It may exceed that by a record batch. */
+export interface ReadLimits {
+  readonly maxRecords: number;
+  readonly maxBytes: number;
 }
 
-/** Passes on a record batch that a read of another partition came across, if the receiver wants it. @param checksum Undefined: skip verification. */
-export function passOn(
-  passed: PassedRecords | undefined,
-  partition: number,
-  slice: RecordSlice,
-  checksum: number | undefined,
-): void {
-  if (passed?.wants(partition, slice.baseOffset, slice.count) !== true) return;
-  // A damaged record batch of another partition is skipped. A read of that partition reports the damage.
-  const isIntact =
-    checksum === undefined || crc32(slice.bytes.subarray(slice.start, slice.end)) === checksum;
-  if (isIntact) passed.take(partition, slice);
-}
-
-/** The records that a read asks for: offsets `[offset, endOffset)`, up to about `maxRecords` and `maxBytes`. */
-export interface ReadRange {
+/** The records of a partition that a read asks for: offsets `[offset, endOffset)`, up to its limits. */
+export interface ReadRange extends ReadLimits {
   readonly topicId: number;
   readonly partition: number;
   readonly offset: number;
   readonly endOffset: number;
-  readonly maxRecords: number;
-  readonly maxBytes: number;
   /** Whether `maxBytes` counts whole batches as they are stored, and not as their opened records. */
   readonly countsStored?: boolean;
   /** Whether the read may return part of a record batch. Set for consumers, so that they get no more than they asked for. */
   readonly mayCutChunks?: boolean;
   /** Set for a topic that is or was compacted by key. The read then counts its records, so that holes do not use up its limits. */
   readonly mayHaveHoles?: boolean | undefined;
-  readonly passed?: PassedRecords | undefined;
 }
 
-/** The state of a partition read in progress: its position in the log, and the records found so far. */
-export interface Walk {
-  readonly key: number;
-  readonly topicId: number;
-  readonly partition: number;
-  /** The partition read ends before this offset, or earlier if it reaches deleted records. */
-  endOffset: number;
-  /**
-   * The value, when the read began, of the counter that changes whenever records move to another file. If it has changed since,
-   * the read's end position is not cached.
-   */
-  readonly generation: number;
+/** A position in a file, before which a partition has no record from `offset` on. */
+export interface Place {
   segment: LiveSegment;
   position: number;
-  /** The next offset of the partition that the read must return. */
   offset: number;
-  records: number;
-  bytes: number;
-  /** Location of the log entry from which the last records were read. If a read ends inside that entry, the next read continues there. */
-  lastSegment: LiveSegment;
-  lastPosition: number;
-  lastOffset: number;
-  readonly slices: StoredSlice[];
-  readonly countsStored: boolean;
-  readonly mayCutChunks: boolean;
-  readonly mayHaveHoles: boolean;
-  readonly passed: PassedRecords | undefined;
-  /** Whether the read ended inside the partition's records of an entry. If so, `position` is that of the entry. */
-  isCut: boolean;
-  /** Bytes of the log that the read looks at next, before it asks the index again; 0: it has not asked yet. */
-  strideBytes: number;
-  /** Log entries larger than this are read in parts: their commands, and then only the wanted records. */
-  wholeBytesMax: number;
-  /** Bytes of the log that the read has passed, or whose buffers it holds. */
-  spentBytes: number;
 }
 
-/** Whether a read has all the records that it may return. */
-export const hasEnough = (walk: Walk): boolean =>
-  walk.offset >= walk.endOffset || walk.records <= 0 || walk.bytes <= 0;
+/** One partition of a read. Its place is that of the next record that the read must return. */
+export interface Part extends Place {
+  readonly key: number;
+  readonly range: ReadRange;
+  /** What it still wants. */
+  records: number;
+  bytes: number;
+  readonly slices: StoredSlice[];
+  /** The entry of the last slice. A reader that has used only a part of that continues there. */
+  lastSegment: LiveSegment;
+  lastPosition: number;
+  /** Why its next record cannot be read: it is deleted, or damaged. */
+  fault: "gone" | DamagedRecords | undefined;
+}
+
+/** Whether a partition has all the records that the read may return of it. */
+export const hasEnough = (part: Part): boolean =>
+  part.offset >= part.range.endOffset || part.records <= 0 || part.bytes <= 0;
+
+/** A read in progress. */
+export class Walk {
+  segment: LiveSegment;
+  position = 0;
+  /** The partitions that may have wanted records in this file from this position on. */
+  readonly parts = new Map<number, Part>();
+  /** How many of them have not enough yet. */
+  wanting = 0;
+  /** What the read still wants in all. */
+  records: number;
+  bytes: number;
+  /** The number of its slices, and the last one. */
+  found = 0;
+  last: StoredSlice | undefined;
+  /** Bytes of the log that the read looks at next, before it asks the index again. */
+  strideBytes = 0;
+  /** Log entries larger than this are read in parts: their commands, and then only the wanted records. */
+  wholeBytesMax = 0;
+  /** Bytes of the log that the read has passed, or whose buffers it holds. */
+  spentBytes = 0;
+  /** Bytes of the log that it has looked at and not returned. */
+  passedBytes = 0;
+  readonly #segments: SegmentSet;
+  readonly #tuning: LogTuning;
+  /** The partitions of the other files. */
+  readonly #waiting = new Map<LiveSegment, Part[]>();
+
+  /** @param parts At least one. */
+  constructor(segments: SegmentSet, tuning: LogTuning, parts: readonly Part[], limits: ReadLimits) {
+    this.#segments = segments;
+    this.#tuning = tuning;
+    this.records = limits.maxRecords;
+    this.bytes = limits.maxBytes;
+    this.segment = (parts[0] as Part).segment;
+    for (const part of parts) this.#wait(part);
+  }
+
+  /** Whether it has all the records that it may return. */
+  get isFull(): boolean {
+    return this.records <= 0 || this.bytes <= 0;
+  }
+
+  /** Moves to where the read looks next. Returns false if it has enough, has used its budget, or has nothing left to read. */
+  advance(): boolean {
+    if (this.found > 0 && (this.isFull || this.spentBytes >= this.#tuning.readBudgetBytes))
+      return false;
+    do {
+      const lead = this.#lead();
+      if (lead === undefined) continue;
+      if (lead.position > this.position || this.strideBytes === 0) this.#chooseStride(lead);
+      this.position = lead.position;
+      return true;
+    } while (this.#enter());
+    return false;
+  }
+
+  /** Counts bytes of the log that the read has looked at in vain. Unless it can jump, it looks at more next time. */
+  passed(bytes: number): void {
+    this.spentBytes += bytes;
+    this.strideBytes = Math.min(4 * this.strideBytes, this.#tuning.readPieceBytes);
+  }
+
+  /** Ends the read of a partition, which continues at the present entry. */
+  leave(part: Part, fault?: Part["fault"]): void {
+    this.parts.delete(part.key);
+    if (!hasEnough(part)) this.wanting -= 1;
+    part.position = Math.max(part.position, this.position);
+    part.fault = fault;
+  }
+
+  /** The partitions that cannot get past the present position by their indexes. */
+  blocked(): Part[] {
+    const here = [...this.parts.values()].filter((part) => !hasEnough(part));
+    return here.filter((part) => this.#nearest(part) <= this.position);
+  }
+
+  /** Takes out the partitions that are not complete, each with its place. The read goes on with those that `resume` gets. */
+  pause(): Part[] {
+    const open = [...this.parts.values()];
+    for (const part of open) this.leave(part);
+    const all = [...open, ...[...this.#waiting.values()].flat()];
+    this.#waiting.clear();
+    return all.filter((part) => !hasEnough(part));
+  }
+
+  resume(part: Part): void {
+    this.#wait(part);
+  }
+
+  /** Notes in each partition how far the read has come. */
+  end(): void {
+    for (const part of this.parts.values()) part.position = Math.max(part.position, this.position);
+  }
+
+  /** The partition whose next record may come first in this file. */
+  #lead(): Part | undefined {
+    let lead: Part | undefined;
+    for (const part of this.parts.values()) {
+      if (hasEnough(part)) {
+        this.leave(part);
+        continue;
+      }
+      if (part.position <= this.position) part.position = this.#nearest(part);
+      if (part.position >= this.segment.position) this.#moveOn(part);
+      else if (lead === undefined || part.position < lead.position) lead = part;
+      if (lead?.position === this.position) break;
+    }
+    return lead;
+  }
+
+  #nearest({ key, offset, position }: Part): number {
+    return Math.max(position, this.position, nearestPosition(this.segment, key, offset));
+  }
+
+  #moveOn(part: Part): void {
+    const next = this.#segments.afterOf(part.key, this.segment, part.offset);
+    // If compaction has removed the read's segment, the file that it names may end before the offset.
+    const isGone = next === undefined || next === this.segment;
+    this.leave(part, isGone ? "gone" : undefined);
+    if (isGone) return;
+    [part.segment, part.position] = [next, 0];
+    this.#wait(part);
+  }
+
+  #wait(part: Part): void {
+    const others = this.#waiting.get(part.segment);
+    if (others === undefined) this.#waiting.set(part.segment, [part]);
+    else others.push(part);
+  }
+
+  /** Goes on in the oldest file that a partition waits for, so that those behind catch up and are then read with the others. */
+  #enter(): boolean {
+    let oldest: LiveSegment | undefined;
+    for (const file of this.#waiting.keys())
+      if (oldest === undefined || file.firstIndex < oldest.firstIndex) oldest = file;
+    if (oldest === undefined) return false;
+    this.segment = oldest;
+    this.position = 0;
+    this.strideBytes = 0;
+    for (const part of this.#waiting.get(oldest) ?? []) {
+      part.position = this.#nearest(part);
+      this.parts.set(part.key, part);
+      if (!hasEnough(part)) this.wanting += 1;
+    }
+    this.#waiting.delete(oldest);
+    return true;
+  }
+
+  /** A partition with few records has an index point for each of them, so the read looks only at a little of the log after a jump. */
+  #chooseStride({ key, records, bytes: wantedBytes }: Part): void {
+    const { archiveEntryBytes, readPieceBytes, sparsePieceBytes, sparseShare } = this.#tuning;
+    const { index, kind, position } = this.segment;
+    const { stored, chunks = 0, firstOffset = 0, nextOffset = 1 } = index.range(key) ?? {};
+    const bytes = stored?.count ?? 0;
+    // Of batches that are larger than a piece, the first read can use only the header of an entry.
+    const isLarge = bytes > chunks * readPieceBytes;
+    if (kind === "archive" && !isLarge) {
+      const own = Math.min(bytes, wantedBytes, (records * bytes) / (nextOffset - firstOffset));
+      this.strideBytes = Math.min(Math.ceil(1.25 * (own + archiveEntryBytes)), readPieceBytes);
+      this.wholeBytesMax = Math.min(this.strideBytes + 2 * archiveEntryBytes, readPieceBytes);
+      return;
+    }
+    const isSparse = isLarge || bytes * this.wanting * sparseShare < position;
+    this.strideBytes = isSparse ? Math.min(sparsePieceBytes, readPieceBytes) : readPieceBytes;
+    this.wholeBytesMax = this.strideBytes;
+  }
+}
 
 /** Reports damage at a position of a segment, and throws `DamagedRecords`. */
 export type Damaged = (segment: LiveSegment, position: number, what: string) => never;
@@ -100,42 +236,6 @@ export function nearestPosition(segment: LiveSegment, key: number, offset: numbe
   return isOver ? segment.position : (segment.index.find(key, offset)?.position ?? 0);
 }
 
-/**
- * Moves a read past the log that holds none of its records, and chooses how far it looks next. A partition with few records
- * has an index point for each of them, so the read looks only at a little of the log after a jump.
- */
-export function skipAhead(walk: Walk, tuning: LogTuning): void {
-  const { segment, key, offset } = walk;
-  const position = nearestPosition(segment, key, offset);
-  if (position <= walk.position && walk.strideBytes > 0) return;
-  walk.position = Math.max(walk.position, position);
-  const { readPieceBytes, sparsePieceBytes, sparseShare } = tuning;
-  const range = segment.index.range(key);
-  const [bytes, chunks] = [range?.stored.count ?? 0, range?.chunks ?? 0];
-  // Of batches that are larger than a piece, too, the first read can use only the header of an entry.
-  const isSparse = bytes * sparseShare < segment.position || bytes > chunks * readPieceBytes;
-  walk.strideBytes = isSparse ? Math.min(sparsePieceBytes, readPieceBytes) : readPieceBytes;
-  walk.wholeBytesMax = walk.strideBytes;
-}
-
-/** Counts bytes of the log that a read has looked at. Unless it can jump, it looks at more next time. */
-export function passed(walk: Walk, bytes: number, { readPieceBytes }: LogTuning): void {
-  walk.spentBytes += bytes;
-  walk.strideBytes = Math.min(4 * walk.strideBytes, readPieceBytes);
-}
-
-/** The position where a read of a partition ended. */
-export interface ReadEnd {
-  readonly segment: LiveSegment;
-  /** The segment, first offset and file position of the last record batch that the read returned. */
-  readonly lastSegment: LiveSegment;
-  readonly lastOffset: number;
-  readonly lastPosition: number;
-  /** The partition's next offset to read, and the file position from which to look for it. */
-  readonly offset: number;
-  readonly position: number;
-}
-
 /** The unit in which disk reads fail: one sector. Some disks have smaller sectors. */
 export const SECTOR_BYTES = 4096;
 
@@ -143,7 +243,7 @@ export const SECTOR_BYTES = 4096;
  * The next offset after a damaged part of a segment at which the partition can be read again. The sparse index knows only
  * some positions, so this may skip intact records too.
  */
-export function behind({ segment, key, offset }: Walk): number {
+export function behind({ segment, key, offset }: Part): number {
   const next = segment.index.findAfter(key, offset)?.baseOffset;
   return next ?? segment.index.range(key)?.nextOffset ?? offset + 1;
 }

@@ -1,23 +1,17 @@
-// The background jobs of compaction: find the live records in a source file, write them to an archive file in steps, and
-// write the archive's index. Source files do not change, and nothing refers to an archive before it is complete.
+// Background jobs on the sources of an archive and on the archive: list the chunks of a file for compaction by key, encode what
+// that leaves of them, and write the archive's index. Sources do not change, and nothing refers to an archive before it is complete.
 
 import { assert } from "../../../base/lib/assert.ts";
-import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { openedBytes } from "../../../base/model/batches/open.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
-import { RecordCursor } from "../../../base/model/record.ts";
 import { Sieve } from "../compaction/sieve.ts";
 import { damaged, type Files, type ReadableFiles } from "../disk.ts";
-import { indexArchive, keptBytes, putKept, SourceWalk, scanArchive } from "../format/archive.ts";
+import { indexArchive, SourceWalk, scanArchive } from "../format/archive.ts";
+import { layOut } from "../format/archive-layout.ts";
+import { type Chunk, ChunkCursor } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
-import { partitionKey } from "../format/offset-index.ts";
-import {
-  ENTRY_HEADER_BYTES,
-  type EntryHeader,
-  newEntryHeader,
-  SEGMENT_DATA_START,
-} from "../format/segment.ts";
+import { type EntryHeader, SEGMENT_DATA_START } from "../format/segment.ts";
 import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
 import type {
   ArchivePlan,
@@ -55,7 +49,7 @@ export const CHUNK = {
   timestampMs: 8,
   /** Number of offsets before `baseOffset` that join the chunk as a hole. */
   lead: 9,
-  /** Size of the records that compaction by key or an exact cut leaves; 0 if they are copied as they are. */
+  /** Size of the records that compaction by key leaves; 0 if they are copied as they are. */
   siftedBytes: 10,
   /** If the source is a whole batch, the size of its opened records; otherwise 0. */
   batchBytes: 11,
@@ -87,22 +81,41 @@ export function pushChunk(plan: number[], chunk: PlannedChunk): void {
   for (const name of CHUNK_NAMES) plan.push(chunk[name]);
 }
 
-/** Bytes that the record batch at `at` in a plan will take in the new archive. */
-export function plannedBytes(chunks: Float64Array, at: number): number {
-  const siftedBytes = chunks[at + CHUNK.siftedBytes] ?? 0;
-  if (siftedBytes > 0) return keptBytes(siftedBytes);
-  return keptBytes(chunks[at + CHUNK.bytes] ?? 0, chunks[at + CHUNK.batchBytes] !== 0);
+/** A chunk of a plan as the new archive will have it, but for the checksum of sifted records. */
+type KeptChunk = Chunk & { readonly planned: PlannedChunk };
+
+/** The chunks of a plan as the new archive will have them. */
+export function* keptChunksOf(chunks: Float64Array): Generator<KeptChunk> {
+  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
+    const planned = chunkAt(chunks, at);
+    const { key, checksum, timestampMs, raftIndex, term, lead, siftedBytes } = planned;
+    const [baseOffset, count] = [planned.baseOffset - lead, planned.count + lead];
+    const bytes = siftedBytes || planned.bytes;
+    const batchBytes = siftedBytes === 0 ? planned.batchBytes : 0;
+    yield {
+      key,
+      baseOffset,
+      count,
+      bytes,
+      checksum,
+      batchBytes,
+      timestampMs,
+      raftIndex,
+      term,
+      planned,
+    };
+  }
 }
 
 /** The size as records of the source of the record batch at `at` in a plan. */
 export const sourceBytes = (chunks: Float64Array, at: number): number =>
   chunks[at + CHUNK.batchBytes] || (chunks[at + CHUNK.bytes] ?? 0);
 
-/** Bytes that all record batches of these plans will take in the new archive. */
-export function planBytes(plans: readonly ArchivePlan[]): number {
+/** About the bytes that the chunks of a plan will take in the new archive. @param chunkBytes What each takes besides its data. */
+export function planBytes(chunks: Float64Array, chunkBytes: number): number {
   let bytes = 0;
-  for (const { chunks } of plans)
-    for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) bytes += plannedBytes(chunks, at);
+  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS)
+    bytes += chunkBytes + (chunks[at + CHUNK.siftedBytes] || (chunks[at + CHUNK.bytes] ?? 0));
   return bytes;
 }
 
@@ -121,6 +134,13 @@ export const walkOf = (files: ReadableFiles, source: ArchiveSource): SourceWalk 
 export const recordsOf = (walk: SourceWalk, chunk: PlannedChunk): Uint8Array =>
   openedBytes(dataOf(walk, chunk));
 
+/** Runs a job that decodes records of a file. Of its errors, only a `FileError` lets the node go on. */
+export function readingFile<T>({ sequence, kind }: ArchiveSource, run: () => T): T {
+  const result = orDamage(run);
+  if (!(result instanceof DamagedRecords)) return result;
+  throw damaged(`Cannot read ${fileName(sequence, kind)}: ${result.message}`);
+}
+
 function dataOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
   const { position, bytes, checksum } = chunk;
   if (bytes === 0) return new Uint8Array(0);
@@ -133,55 +153,45 @@ function dataOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
 /** Bytes that compaction reads ahead when the record batches to copy are consecutive in their file. */
 export const WALK_BYTES = 64 << 10;
 
-/** Runs a `plan_archive` job: lists the record batches that compaction keeps from one file. Throws `FileError` if the file is damaged. */
-export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchivePlan {
+/** The start offsets of a job, by partition key. */
+export function floorsFrom(pairs: Float64Array): ReadonlyMap<number, number> {
   const floors = new Map<number, number>();
-  for (let i = 0; i < job.floors.length; i += 2)
-    floors.set(job.floors[i] ?? 0, job.floors[i + 1] ?? 0);
+  for (let i = 0; i < pairs.length; i += 2) floors.set(pairs[i] ?? 0, pairs[i + 1] ?? 0);
+  return floors;
+}
+
+/** Runs a `plan_archive` job: lists the live record batches of some partitions in one file. Throws `FileError` if it is damaged. */
+export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchivePlan {
+  const floors = floorsFrom(job.floors);
   const kept = new Map<number, number[]>();
-  const cursor = new CommandCursor();
+  const chunk = new ChunkCursor();
   const reached = new Map<number, number>();
-  const take = (header: EntryHeader, position: number): void => {
-    let data = ENTRY_HEADER_BYTES;
-    while (cursor.next()) {
-      if (cursor.kind !== COMMAND.chunk) continue;
-      const start = data;
-      data += cursor.chunkDataBytes;
-      const key = partitionKey(cursor.topicId, cursor.partition);
+  const take = (position: number): void => {
+    while (chunk.next()) {
+      const { key, baseOffset, count } = chunk;
       const floor = floors.get(key);
-      const { chunkBaseOffset, chunkCount } = cursor;
       if (floor === undefined) continue;
-      reached.set(key, chunkBaseOffset + chunkCount);
-      if (chunkBaseOffset + chunkCount <= floor) continue;
-      let list = kept.get(key);
-      if (list === undefined) {
-        list = [];
-        kept.set(key, list);
-      }
-      list.push(key, chunkBaseOffset, chunkCount, position + start, cursor.chunkDataBytes);
-      list.push(cursor.chunkChecksum, header.index, header.term, header.timestampMs, 0, 0);
-      list.push(cursor.chunkBatchBytes);
+      reached.set(key, baseOffset + count);
+      if (baseOffset + count <= floor) continue;
+      const list = kept.getOrInsertComputed(key, () => []);
+      list.push(key, baseOffset, count, position + chunk.start, chunk.bytes, chunk.checksum);
+      list.push(chunk.raftIndex, chunk.term, chunk.timestampMs, 0, 0, chunk.batchBytes);
     }
   };
   const { source, stretches } = job;
   if (stretches === undefined)
     visitSource(files, source, (bytes, view, at, header, position) => {
-      const commands = at + ENTRY_HEADER_BYTES + header.dataBytes;
-      cursor.reset(bytes, view, commands, commands + header.commandBytes);
-      take(header, position);
+      chunk.open(bytes, view, at, header);
+      take(position);
     });
   else {
     const walk = walkOf(files, source);
     const visit = (header: EntryHeader, position: number): void => {
-      cursor.reset(walk.bytes, walk.view, walk.at, walk.at + header.commandBytes);
-      take(header, position);
+      chunk.reset(walk.bytes, walk.view, walk.at, header);
+      take(position);
     };
     const where = { stretches, validBytes: source.validBytes };
     visitStretches(walk, where, visit, (key) => reached.get(key) ?? 0);
-  }
-  if (job.isExact === true) {
-    const walk = walkOf(files, source);
-    for (const [key, list] of kept) cutFirst(walk, list, floors.get(key) ?? 0);
   }
   const lists = [...kept].sort(([left], [right]) => left - right).map(([, list]) => list);
   const chunks = new Float64Array(lists.reduce((sum, list) => sum + list.length, 0));
@@ -193,28 +203,12 @@ export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchiveP
   return { chunks };
 }
 
-/** Takes the records below `floor` out of the first batch of a partition's plan. A hole that reaches over `floor` stays whole. */
-function cutFirst(walk: SourceWalk, list: number[], floor: number): void {
-  const chunk = chunkAt(Float64Array.from(list.slice(0, CHUNK_FIELDS)), 0);
-  if (chunk.baseOffset >= floor) return;
-  const records = recordsOf(walk, chunk);
-  const cursor = new RecordCursor().reset(records, 0, records.length, chunk.baseOffset);
-  let [start, baseOffset] = [0, chunk.baseOffset];
-  while (cursor.next() && cursor.offset < floor)
-    [start, baseOffset] = [cursor.position, cursor.offset + 1];
-  list[CHUNK.baseOffset] = baseOffset;
-  list[CHUNK.count] = chunk.baseOffset + chunk.count - baseOffset;
-  if (chunk.batchBytes > 0) {
-    list[CHUNK.siftedBytes] = records.length - start;
-    return;
-  }
-  list[CHUNK.position] = chunk.position + start;
-  list[CHUNK.bytes] = chunk.bytes - start;
-  list[CHUNK.checksum] = crc32(records.subarray(start));
-}
-
 /** Reads a whole sealed segment or archive. Throws `FileError` if it is damaged. */
-function visitSource(files: ReadableFiles, source: ArchiveSource, visit: EntryVisitor): void {
+export function visitSource(
+  files: ReadableFiles,
+  source: ArchiveSource,
+  visit: EntryVisitor,
+): void {
   if (source.kind === "archive") {
     scanArchive(files, source, visit);
     return;
@@ -237,42 +231,26 @@ export function readContent(
   const bytes = new Uint8Array(rest.length + content.bytes);
   bytes.set(rest);
   const piece = bytes.subarray(rest.length);
-  if ("chunks" in content) putChunks(files, content, piece);
+  if ("chunks" in content)
+    piece.set(readingFile(content.source, () => siftedEntries(files, content)));
   else if (files.read(content.name, content.position, piece) < piece.length)
     throw damaged(`Cannot read ${content.name} at ${content.position}: it ends early`);
   return bytes;
 }
 
-function putChunks(
+function siftedEntries(
   files: ReadableFiles,
-  job: Extract<Content, { chunks: unknown }>,
-  piece: Uint8Array,
-): void {
-  const stride = CHUNK_FIELDS + 1;
-  const view = viewOf(piece);
-  const header = newEntryHeader();
-  const walks = job.sources.map((source) => walkOf(files, source));
-  const sieve = job.order && new Sieve(job.order, files);
-  let at = 0;
-  for (let i = 0; i < job.chunks.length; i += stride) {
-    const chunk = chunkAt(job.chunks, i + 1);
-    const walk = walks[job.chunks[i] ?? 0];
-    assert(walk !== undefined, "A chunk must have a source");
-    const dataStart = at + ENTRY_HEADER_BYTES;
-    if (chunk.siftedBytes === 0) piece.set(dataOf(walk, chunk), dataStart);
-    else {
-      const records = recordsOf(walk, chunk);
-      const sifted = piece.subarray(dataStart, dataStart + chunk.siftedBytes);
-      // Without a sieve, this is a whole batch whose first records are deleted.
-      if (sieve === undefined) sifted.set(records.subarray(-sifted.length));
-      chunk.bytes = sieve?.sift(chunk, records, sifted) ?? sifted.length;
-      assert(chunk.bytes === sifted.length, "A chunk must be sifted as it was planned");
-      chunk.checksum = crc32(sifted);
-      chunk.baseOffset -= chunk.lead;
-      chunk.count += chunk.lead;
-    }
-    at += putKept(piece, view, at, header, chunk);
-  }
+  { chunks, source, order, form }: Extract<Content, { chunks: unknown }>,
+): Uint8Array {
+  const walk = walkOf(files, source);
+  const sieve = new Sieve(order, files);
+  return layOut(form, [...keptChunksOf(chunks)], ({ planned, checksum }) => {
+    if (planned.siftedBytes === 0) return { data: dataOf(walk, planned), checksum };
+    const data = new Uint8Array(planned.siftedBytes);
+    const bytes = sieve.sift(planned, recordsOf(walk, planned), data);
+    assert(bytes === data.length, "A chunk must be sifted as it was planned");
+    return { data, checksum: crc32(data) };
+  });
 }
 
 /** Runs a `derive_archive` job: verifies a new archive file and writes its index. Throws `FileError` if the archive is damaged. */

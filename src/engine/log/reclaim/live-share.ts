@@ -23,13 +23,21 @@ export interface LiveShare {
   readonly liveBytes: number;
   /** Bytes that the file's live records would take if compaction moved them to a new archive file. May be slightly too low. */
   readonly keptBytes: number;
+  /** What each chunk counts towards that, besides its data. */
+  readonly chunkBytes: number;
+  /** The live chunks besides those of the partition that has most. */
+  readonly strayChunks: number;
 }
 
-/** Computes the size of the live (not deleted) records in one segment or archive. */
-export function shareOf(segment: LiveSegment, floorOf: Floors["floorOf"]): LiveShare {
+/** Computes the size of the live records in one segment or archive. @param isSorted Whether a new archive has sorted entries. */
+export function shareOf(
+  segment: LiveSegment,
+  floorOf: Floors["floorOf"],
+  isSorted: boolean,
+): LiveShare {
   const sum = newSum();
   for (const range of segment.index.ranges()) addRange(sum, segment, range, floorOf);
-  return shareFrom(sum);
+  return shareFrom(sum, segment, isSorted);
 }
 
 /** The dead share from which a file is rewritten. The shorter the disk, the less a rewrite must free. */
@@ -41,9 +49,13 @@ export function deadShareMin({ isFull, isShort }: DiskSpace, tuning: LogTuning):
 interface Sum {
   liveBytes: number;
   chunks: number;
+  chunksMax: number;
+  /** With the dead ones. */
+  allBytes: number;
+  allChunks: number;
 }
 
-const newSum = (): Sum => ({ liveBytes: 0, chunks: 0 });
+const newSum = (): Sum => ({ liveBytes: 0, chunks: 0, chunksMax: 0, allBytes: 0, allChunks: 0 });
 
 function addRange(
   sum: Sum,
@@ -51,22 +63,34 @@ function addRange(
   range: PartitionRange,
   floorOf: Floors["floorOf"],
 ): void {
+  const all = range.stored.count;
+  sum.allBytes += all;
+  sum.allChunks += range.chunks;
   const floor = floorOf(range.key);
   if (floor >= range.nextOffset) return;
   const before =
     floor <= range.firstOffset
       ? 0
       : (segment.index.find(range.key, floor)?.storedBefore.count ?? 0);
-  const all = range.stored.count;
   const live = all - before;
   sum.liveBytes += live;
-  sum.chunks += all === 0 ? range.chunks : Math.ceil((range.chunks * live) / all);
+  const chunks = all === 0 ? range.chunks : Math.ceil((range.chunks * live) / all);
+  sum.chunks += chunks;
+  sum.chunksMax = Math.max(sum.chunksMax, chunks);
 }
 
-const shareFrom = ({ liveBytes, chunks }: Sum): LiveShare => ({
-  liveBytes,
-  keptBytes: chunks === 0 ? 0 : SEGMENT_DATA_START + liveBytes + chunks * KEPT_OVERHEAD_BYTES,
-});
+/**
+ * In a sorted entry a chunk takes less than anywhere else. It still counts as in its present file, so that only deleted records
+ * and other commands make a file worth a rewrite that costs others their entries.
+ */
+function shareFrom(sum: Sum, { position }: LiveSegment, isSorted: boolean): LiveShare {
+  const { liveBytes, chunks, allBytes, allChunks } = sum;
+  const present = (position - SEGMENT_DATA_START - allBytes) / Math.max(1, allChunks);
+  const chunkBytes = Math.min(KEPT_OVERHEAD_BYTES, isSorted ? present : Infinity);
+  const keptBytes =
+    chunks === 0 ? 0 : SEGMENT_DATA_START + liveBytes + Math.round(chunks * chunkBytes);
+  return { liveBytes, keptBytes, chunkBytes, strayChunks: chunks - sum.chunksMax };
+}
 
 /** Computes and caches the size of the live (not deleted) records in each sealed segment and archive. */
 export class LiveShares {
@@ -92,7 +116,7 @@ export class LiveShares {
    * Continues computing the live size of each segment. Returns true if all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.
    */
-  step(segments: readonly LiveSegment[], seen: string, floors: Floors): boolean {
+  step(segments: readonly LiveSegment[], seen: string, floors: Floors, isSorted: boolean): boolean {
     if (this.#pending.length === 0) {
       if (this.#seen === seen) return true;
       this.#seen = seen;
@@ -105,7 +129,7 @@ export class LiveShares {
       this.#ranges ??= segment.index.ranges()[Symbol.iterator]();
       const next = this.#ranges.next();
       if (next.done === true) {
-        this.#known.set(segment, shareFrom(this.#sum));
+        this.#known.set(segment, shareFrom(this.#sum, segment, isSorted));
         this.#sum = newSum();
         this.#ranges = undefined;
         this.#pending.shift();
@@ -119,7 +143,8 @@ export class LiveShares {
 
   /** The last computed live size of a segment. Until a segment has been checked, all of it counts as live. */
   of(segment: LiveSegment): LiveShare {
-    const all = { liveBytes: segment.position, keptBytes: segment.position };
+    const { position } = segment;
+    const all = { liveBytes: position, keptBytes: position, chunkBytes: 0, strayChunks: 0 };
     return this.#known.get(segment) ?? all;
   }
 }

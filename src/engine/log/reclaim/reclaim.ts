@@ -1,21 +1,20 @@
 // Says what can be freed, and chooses the files and records for the rewriter. Files without live records are removed, and files
-// with few are rewritten. There is one task at a time, in small steps, so that a sync of the log waits for one step at most.
+// with few are rewritten. In idle times it sorts. There is one task at a time, in small steps, so that a sync of the log waits for one step at most.
 // Only files that the full state snapshot covers are touched, and none that the register of holds keeps.
 
-import { assert } from "../../../base/lib/assert.ts";
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
 import { SPILL_FILE } from "../compaction/key-spill.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
-import type { ArchivePlan, JobResult } from "../jobs.ts";
+import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
-import { sourceOf } from "./archive-jobs.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import type { LogParts, Rewriter } from "./rewriter.ts";
+import type { LogParts, Purpose, Rewriter } from "./rewriter.ts";
+import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogParts {
   readonly keys: KeyCompactor;
@@ -38,6 +37,7 @@ export class Reclaimer {
   /** Whether it wants a newer full state snapshot: it can only reclaim segments that the snapshot covers. */
   wantsBase = false;
   readonly purge: Purge;
+  readonly sorter: Sorter;
   readonly lane: Lane;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
@@ -62,6 +62,7 @@ export class Reclaimer {
       () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
     );
     this.#shares = new LiveShares(tuning.rangesPerStepMax);
+    this.sorter = new Sorter(options, this.#shares);
   }
 
   /** Turns off the throttle until there is no more disk space to reclaim. */
@@ -80,7 +81,7 @@ export class Reclaimer {
 
   /** The sizes that reclaiming will leave of a file that nobody holds, with these start offsets. */
   resting(file: LiveSegment, floorOf: Floors["floorOf"]): Sizes {
-    const { keptBytes } = shareOf(file, floorOf);
+    const { keptBytes } = shareOf(file, floorOf, this.#options.rewriter.isSorted);
     const plainBytes = this.#isWorthIt(file, keptBytes) ? keptBytes : file.position;
     return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
   }
@@ -121,10 +122,13 @@ export class Reclaimer {
     const dirty = this.purge.next(floors, this.#baseIndex);
     if (dirty === "base") this.wantsBase = true;
     else if (dirty !== undefined && rewriter.mayRewrite(dirty, nowMs))
-      lane.begin(this.#rewrite([dirty], floors, this.purge.noting()));
-    if (lane.isBusy || nowMs < this.#passMs) return;
-    this.#pass ??= keys.due(floors.floorOf);
+      lane.begin(this.#rewrite([dirty], floors, "purge"));
+    if (lane.isBusy) return;
+    if (nowMs >= this.#passMs) this.#pass ??= keys.due(floors.floorOf);
     if (this.#pass !== undefined) lane.begin(this.#turnOf(this.#pass));
+    const scattered = lane.isBusy ? undefined : this.sorter.next(nowMs);
+    if (scattered === "base") this.wantsBase = true;
+    else if (scattered !== undefined) lane.begin(this.#rewrite([scattered], floors, "sort"));
   }
 
   get #baseIndex(): number {
@@ -133,10 +137,10 @@ export class Reclaimer {
 
   /** Begins to reclaim files, if some are worth it. */
   #look(floors: Floors, rival: DiskBytes): void {
-    const { holds, manifest, segments, space, tuning } = this.#options;
+    const { holds, manifest, rewriter, segments, space, tuning } = this.#options;
     const sealed = segments.all().filter((file) => file.isDerived);
-    const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version}`;
-    if (!this.#shares.step(sealed, files, floors)) return;
+    const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version} ${rewriter.isSorted}`;
+    if (!this.#shares.step(sealed, files, floors, rewriter.isSorted)) return;
     const unneededIndex = holds.releasedIndex(true);
     const spareIndex = Math.max(holds.spareIndex(), space.isFull ? unneededIndex : 0);
     const free = sealed.filter(
@@ -183,7 +187,8 @@ export class Reclaimer {
     // The cached size may be stale. Start offsets never decrease, so a fresh result of zero stays true.
     const dead = waiting.filter(
       (file) =>
-        this.#shares.of(file).keptBytes === 0 && shareOf(file, floors.floorOf).keptBytes === 0,
+        this.#shares.of(file).keptBytes === 0 &&
+        shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
     const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
@@ -205,26 +210,22 @@ export class Reclaimer {
           2 * Math.max(...run.map(({ position }) => position)) <= plainBytesOf(run),
       );
     }
-    return olds && this.#rewrite(olds, floors);
+    return olds && this.#rewrite(olds, floors, "reclaim");
   }
 
   /** For each of these files, it and those after it that can become one archive. */
   *#runsOf(files: readonly LiveSegment[], countMax: number): Generator<LiveSegment[], undefined> {
-    const { rewriter, segments, segmentBytes, tuning } = this.#options;
+    const { rewriter, segments, segmentBytes } = this.#options;
     const all = segments.all();
     let at = 0;
     for (const [from, first] of files.entries()) {
       at = all.indexOf(first, at);
       const run: LiveSegment[] = [];
-      let [keptBytes, memoryBytes] = [0, 0];
+      let keptBytes = 0;
       for (let file = files[from]; file !== undefined; file = files[from + run.length]) {
         keptBytes += this.#shares.of(file).keptBytes;
-        if (file.isCompressed) memoryBytes += file.position;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
-        const fits =
-          run.length < countMax &&
-          keptBytes <= segmentBytes &&
-          memoryBytes <= Math.min(segmentBytes, tuning.rewriteMemoryBytes);
+        const fits = run.length < countMax && keptBytes <= segmentBytes;
         if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
         run.push(file);
       }
@@ -236,39 +237,18 @@ export class Reclaimer {
     yield (then) => this.#options.rewriter.replace(dead, undefined, then);
   }
 
-  /** Moves the live records of adjacent files to an archive. @param onPurged Set for a step of a purge. It gets the archive. */
-  *#rewrite(
-    olds: readonly LiveSegment[],
-    { floorOf }: Floors,
-    onPurged?: (archive: LiveSegment) => void,
-  ): Task {
-    const { meta, rewriter } = this.#options;
-    rewriter.keep(olds);
+  /** Moves the live records of adjacent files to an archive. */
+  *#rewrite(olds: readonly LiveSegment[], { floorOf }: Floors, purpose: Purpose): Task {
+    const { rewriter } = this.#options;
+    const onPurged = this.purge.noting();
     try {
-      const plans: ArchivePlan[] = [];
-      for (const old of olds) {
-        const live = [...old.index.ranges()].filter(
-          ({ key, nextOffset }) => floorOf(key) < nextOffset,
-        );
-        const floors = Float64Array.from(live.flatMap(({ key }) => [key, floorOf(key)]));
-        const source = sourceOf(old, meta.clusterId);
-        const result = yield {
-          kind: "plan_archive",
-          source,
-          floors,
-          isExact: onPurged !== undefined,
-        };
-        assert(result?.plan !== undefined, "A plan_archive job must return a plan");
-        plans.push(result.plan);
-        this.lane.allowance -= old.position * READ_COST;
-      }
-      const archive = yield* rewriter.rewrite({ olds, plans });
+      const archive = yield* rewriter.keepLive(olds, floorOf, purpose);
       this.lane.allowance -= (archive?.position ?? 0) * READ_COST;
-      if (archive !== undefined) onPurged?.(archive);
+      if (purpose === "purge" && archive !== undefined) onPurged(archive);
+      if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
       rewriter.failed(error, olds, this.#nowMs);
     }
-    rewriter.keep([]);
   }
 
   /** Runs a pass of compaction by key until it pauses. If a step fails, the pass is given up. */
@@ -311,7 +291,7 @@ export class Reclaimer {
     const { keys, rewriter } = this.#options;
     if (!rewriter.wouldFree(file)) return;
     try {
-      const archive = yield* rewriter.rewrite({ olds: [file], plans: [plan], order });
+      const archive = yield* rewriter.keepSifted(file, plan, order);
       keys.version += 1;
       keys.probe.records += removed;
       keys.probe.bytes += Math.max(0, file.position - (archive?.position ?? 0));

@@ -1,4 +1,4 @@
-// The one writer of files that replace others. Reclaiming, merging, purges and compaction by key choose records, and this writes
+// The one writer of files that replace others. Reclaiming, sorting, purges and compaction by key choose records, and this writes
 // them to an archive, compressed at once where that pays. Then it updates the manifest, and removes the old files.
 
 import type { SieveOrder } from "../compaction/sieve-order.ts";
@@ -12,7 +12,8 @@ import {
 } from "../compression/steps.ts";
 import { FileError, type Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
-import { encodeArchiveHeader } from "../format/archive.ts";
+import { encodeArchiveHeader, encodeLead } from "../format/archive.ts";
+import type { ArchiveForm } from "../format/chunks.ts";
 import { compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
 import { COMPRESSED_FORMAT, fileName } from "../format/files.ts";
@@ -20,7 +21,7 @@ import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { CHAIN_START, SEGMENT_DATA_START } from "../format/segment.ts";
-import type { ArchivePlan, BlockLayout, Content } from "../jobs.ts";
+import type { ArchivePlan, BlockLayout } from "../jobs.ts";
 import {
   archiveOf,
   diskBytesOf,
@@ -36,8 +37,9 @@ import { isSurvived, type Task } from "../upkeep/lane.ts";
 import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
 import { verifyJobOf } from "../upkeep/scrubber.ts";
 import type { DiskSpace, Room } from "../upkeep/space.ts";
-import { opensBatch, planBytes, sourceOf } from "./archive-jobs.ts";
-import { pieceBytes, piecesOf, samplesOf } from "./pieces.ts";
+import { sourceOf } from "./archive-jobs.ts";
+import { type Contents, liveContents, siftedContents } from "./contents.ts";
+import type { Floors } from "./live-share.ts";
 
 /** The parts of a log that its background work shares. */
 export interface LogParts {
@@ -55,12 +57,14 @@ export interface LogParts {
   readonly onCompressed: (file: LiveSegment) => void;
 }
 
-/** The records that remain of adjacent files: a plan for each. */
+/** Why live records move. A purge also cuts the deleted records out of a chunk. */
+export type Purpose = "reclaim" | "sort" | "purge";
+
+/** The records that remain of adjacent files. */
 interface Choice {
   readonly olds: readonly LiveSegment[];
-  readonly plans: readonly ArchivePlan[];
-  /** For records that compaction by key has sifted. */
-  readonly order?: SieveOrder;
+  readonly form: ArchiveForm;
+  readonly contents: Contents;
 }
 
 /** Rewrites the files of one log. */
@@ -71,7 +75,9 @@ export class Rewriter {
   onFailed: (message: string) => void = () => undefined;
   /** Whether plain files may become compressed ones. */
   compresses = false;
-  /** Memory of the sources that are kept decompressed. */
+  /** Whether new archives have sorted entries. */
+  isSorted = false;
+  /** Memory of the window of a new archive, or of the sources that are kept decompressed. */
   memoryBytes = 0;
   /** The last entry that can have influenced the choice of records. */
   appliedIndex: () => number = () => 0;
@@ -100,6 +106,12 @@ export class Rewriter {
     const bytes = encodeChecked(this.stamped(this.#parts.meta));
     yield { kind: "replace_file", name: META_FILE, bytes };
     this.#isFormatSaved = true;
+  }
+
+  /** Where a reader of the changes of keys can go on from an index: after the entries that are gone without having had any. */
+  afterKeyless(index: number): number {
+    const [first = 0, last = -1] = this.#parts.manifest.current.keyless ?? [];
+    return first <= index && index <= last ? last + 1 : index;
   }
 
   /** Whether a rewrite of a file may begin. */
@@ -189,21 +201,66 @@ export class Rewriter {
     this.#assertUnchanged([file]);
   }
 
-  /** Replaces files by an archive of the chosen records. Returns it; undefined if no record remains. Throws `FileError`. */
-  *rewrite(choice: Choice): Task<LiveSegment | undefined> {
+  /** The form of an archive that replaces adjacent files. */
+  formFor([first]: readonly LiveSegment[]): ArchiveForm {
+    const { archiveEntryBytes: entryBytes } = this.#parts.tuning;
+    return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
+  }
+
+  /** Replaces adjacent files by an archive of their live records. Returns it; undefined if there are none. Throws `FileError`. */
+  *keepLive(
+    olds: readonly LiveSegment[],
+    floorOf: Floors["floorOf"],
+    purpose: Purpose,
+  ): Task<LiveSegment | undefined> {
+    const { jobs, meta, tuning } = this.#parts;
+    const sources = olds.map((old) => {
+      const live = [...old.index.ranges()].filter(
+        ({ key, nextOffset }) => floorOf(key) < nextOffset,
+      );
+      const floors = Float64Array.from(live.flatMap(({ key }) => [key, floorOf(key)]));
+      return { source: sourceOf(old, meta.clusterId), floors };
+    });
+    const form = this.formFor(olds);
+    try {
+      const contents = yield* liveContents(sources, form, tuning, purpose === "purge");
+      this.memoryBytes = contents.memoryBytes;
+      return yield* this.#rewrite({ olds, form, contents }, purpose !== "sort");
+    } finally {
+      this.memoryBytes = 0;
+      jobs.run({ kind: "begin_draft", form: undefined }, () => undefined);
+    }
+  }
+
+  /** The same for what compaction by key has left of a file. */
+  keepSifted(
+    file: LiveSegment,
+    plan: ArchivePlan,
+    order: SieveOrder,
+  ): Task<LiveSegment | undefined> {
+    const { meta, tuning } = this.#parts;
+    const [source, form] = [sourceOf(file, meta.clusterId), this.formFor([file])];
+    const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
+    const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
+    const contents = siftedContents({ source, plan, order, blockBytes }, form, tuning);
+    return this.#rewrite({ olds: [file], form, contents }, true);
+  }
+
+  *#rewrite(choice: Choice, isCounted: boolean): Task<LiveSegment | undefined> {
     const { manifest, space } = this.#parts;
-    const { olds, plans } = choice;
+    const { olds, contents } = choice;
     const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
     const sequence = manifest.allocate();
     let archive: LiveSegment | undefined;
     try {
-      if (planBytes(plans) > 0) archive = yield* this.#archive(choice, sequence, room);
+      if (contents.bytes > 0) archive = yield* this.#archive(choice, sequence, room);
       this.#assertUnchanged(olds);
     } catch (error) {
       this.#remove([{ sequence, kind: "archive" }], room);
       throw error;
     }
-    yield (then) => this.replace(olds, archive, then, room);
+    yield (then) =>
+      this.replace(olds, archive, then, { room, isDropping: contents.isDropping, isCounted });
     return archive;
   }
 
@@ -212,42 +269,28 @@ export class Rewriter {
     return DiskBytes.sum(sizes.map((size = 0) => new DiskBytes(size)));
   }
 
-  *#archive({ olds, plans, order }: Choice, sequence: number, room: Room): Task<LiveSegment> {
+  *#archive(choice: Choice, sequence: number, room: Room): Task<LiveSegment> {
     const {
       files,
       manifest,
       meta: { clusterId },
-      tuning,
     } = this.#parts;
-    const validBytes = SEGMENT_DATA_START + planBytes(plans);
+    const { olds, form, contents } = choice;
+    const lead = form.isSorted ? encodeLead(form.firstIndex) : new Uint8Array(0);
+    const validBytes = SEGMENT_DATA_START + lead.length + contents.bytes;
     const layout = this.#layoutOf(validBytes);
-    const sources = olds.map((old) => sourceOf(old, clusterId));
-    const contentOf = (chunks: Float64Array): Content => ({
-      chunks,
-      sources,
-      order,
-      bytes: pieceBytes(chunks),
-    });
-    const compressed = yield* this.#compressedSize({ olds, plans }, layout, () =>
-      samplesOf(plans, layout.blockBytes).map(contentOf),
-    );
+    const compressed = yield* this.#compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
     room.take((compressed ?? stored).plus(this.#indexesOf(olds)));
     yield (then) =>
       manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
-    const isDecompressing = this.memoryBytes === 0 && olds.some(({ isCompressed }) => isCompressed);
-    const pieces = piecesOf(
-      plans,
-      tuning.reclaimPieceBytes,
-      isDecompressing ? layout.blockBytes : 0,
-    );
     const name = fileName(sequence, "archive");
-    const head = encodeArchiveHeader(sequence, validBytes, clusterId);
-    if (compressed === undefined) yield* writePlain(name, head, pieces.map(contentOf), room);
+    const head = Buffer.concat([encodeArchiveHeader(sequence, validBytes, clusterId), lead]);
+    if (compressed === undefined) yield* writePlain(name, head, contents.pieces, room);
     else {
       yield* this.formatSteps();
       const target = { ...layout, name: compressedName(name) };
-      const { size, finish } = yield* writeBlocks(target, head, pieces.map(contentOf), room);
+      const { size, finish } = yield* writeBlocks(target, head, contents.pieces, room);
       yield finish;
       stored = size;
     }
@@ -262,15 +305,11 @@ export class Rewriter {
   }
 
   /** The expected size of an archive that should be compressed; undefined if it should be plain. */
-  *#compressedSize(
-    { olds, plans }: Choice,
-    layout: BlockLayout,
-    samples: () => readonly Content[],
-  ): Steps<DiskBytes | undefined> {
+  *#compressedSize({ olds, contents }: Choice, layout: BlockLayout): Steps<DiskBytes | undefined> {
     const { compressShareMax } = this.#parts.tuning;
     const plain = new DiskBytes(layout.plainBytes);
     const wasCompressed = olds.every(({ isCompressed }) => isCompressed);
-    if (wasCompressed && !plans.some(opensBatch)) {
+    if (wasCompressed && !contents.opensBatch) {
       const blocks = olds.map((old) =>
         diskBytesOf(old).minus(sizeAt(this.#layoutOf(old.position), 0)),
       );
@@ -280,7 +319,7 @@ export class Rewriter {
       return size.isBelow(plain.times(Math.max(1, compressShareMax))) ? size : undefined;
     }
     if (!this.compresses && !wasCompressed) return undefined;
-    const size = yield* estimate(layout, samples());
+    const size = yield* estimate(layout, contents.samples());
     return plain.times(compressShareMax).isBelow(size) ? undefined : size;
   }
 
@@ -289,19 +328,27 @@ export class Rewriter {
     olds: readonly LiveSegment[],
     archive: LiveSegment | undefined,
     then: () => void,
-    room: Room = this.#parts.space.room(DiskBytes.NONE),
+    { room = this.#parts.space.room(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
   ): void {
     const { manifest, segments, onReclaimed } = this.#parts;
-    manifest.note((newest) => ({
-      ...replacing(newest, olds, archive),
-      reclaimedAt: Math.max(newest.reclaimedAt ?? 0, this.appliedIndex()),
-    }));
+    manifest.note((newest) => {
+      const changed = replacing(newest, olds, archive);
+      // Without a value, a log that has lost entries counts as one of a release that kept no note.
+      const before = newest.reclaimedAt ?? (newest.compacted === null ? 0 : undefined);
+      const reclaimedAt = isDropping ? Math.max(before ?? 0, this.appliedIndex()) : before;
+      return { ...changed, reclaimedAt, keyless: keylessOf(newest, changed.compacted?.index ?? 0) };
+    });
     const compacted = manifest.current.compacted ?? CHAIN_START;
     manifest.save(() => {
       const freed = DiskBytes.sum(olds.map(diskBytesOf));
-      this.probe.runs += 1;
-      this.probe.files += olds.length;
-      this.probe.bytes += Math.max(0, (archive ? freed.minus(diskBytesOf(archive)) : freed).count);
+      if (isCounted) {
+        this.probe.runs += 1;
+        this.probe.files += olds.length;
+        this.probe.bytes += Math.max(
+          0,
+          (archive ? freed.minus(diskBytesOf(archive)) : freed).count,
+        );
+      }
       if (archive !== undefined) segments.reclaim(olds, archive, compacted);
       else for (const old of olds) segments.reclaim([old], undefined, compacted);
       onReclaimed(olds);
@@ -329,11 +376,15 @@ export class Rewriter {
 function* writePlain(
   name: string,
   head: Uint8Array,
-  contents: Iterable<Content>,
+  contents: Contents["pieces"],
   room: Room,
 ): Steps {
   let [position, rest] = [0, head];
   for (const content of contents) {
+    if ("kind" in content) {
+      yield content;
+      continue;
+    }
     yield { kind: "write_archive", name, position, rest, content };
     position += rest.length + content.bytes;
     rest = new Uint8Array(0);
@@ -361,4 +412,17 @@ function replacing(
     compacted,
     incoming: [...manifest.incoming.filter((noted) => noted !== archive?.sequence), ...gone],
   };
+}
+
+/** The manifest's `keyless` once the entries up to `lastIndex` are gone. */
+function keylessOf(
+  { segments, compacted, keyless }: Manifest,
+  lastIndex: number,
+): Manifest["keyless"] {
+  const before = compacted?.index ?? 0;
+  let first = keyless?.[1] === before ? keyless[0] : before + 1;
+  for (const segment of segments)
+    if (segment.lastIndex > before && segment.lastIndex <= lastIndex && segment.hasKeys !== false)
+      first = segment.lastIndex + 1;
+  return first > lastIndex ? undefined : [first, lastIndex];
 }

@@ -85,6 +85,7 @@ export function openSealed(
     chain: endOf(segment),
     position: segment.validBytes,
     isDerived: segment.isDerived,
+    hasKeys: segment.hasKeys,
     isDamaged: false,
     isRepairing: false,
     deltaBytes: 0,

@@ -3,13 +3,13 @@
 
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import { manifestOf } from "../format/manifest.ts";
 import { readWhole } from "../format/metadata.ts";
-import { IndexFile, partitionKey, type SegmentIndex } from "../format/offset-index.ts";
+import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   type EntryHeader,
@@ -144,7 +144,7 @@ class PartialEntry implements FoundEntry {
   readonly #files: ReadableFiles;
   readonly #file: IndexedFile;
   readonly #window: Window;
-  readonly #commands = new CommandCursor();
+  readonly #chunk = new ChunkCursor();
 
   constructor(files: ReadableFiles, file: IndexedFile, topicIds: ReadonlySet<number>) {
     this.#files = files;
@@ -172,20 +172,10 @@ class PartialEntry implements FoundEntry {
     const start = ENTRY_HEADER_BYTES + header.dataBytes;
     if (!this.#copy(position, start, header.bytes - start)) return undefined;
     if (!verifyEntry(this.bytes, 0, header)) return undefined;
-    const commands = this.#commands.reset(
-      this.bytes,
-      this.view,
-      start,
-      start + header.commandBytes,
-    );
-    for (let data = ENTRY_HEADER_BYTES; commands.next(); ) {
-      if (commands.kind !== COMMAND.chunk) continue;
-      const { topicId, partition, chunkBaseOffset, chunkCount, chunkDataBytes } = commands;
-      if (this.topicIds.has(topicId)) {
-        if (!this.#copy(position, data, chunkDataBytes)) return undefined;
-        this.reached.set(partitionKey(topicId, partition), chunkBaseOffset + chunkCount);
-      }
-      data += chunkDataBytes;
+    for (const chunk = this.#chunk.open(this.bytes, this.view, 0, header); chunk.next(); ) {
+      if (!this.topicIds.has(chunk.topicId)) continue;
+      if (!this.#copy(position, chunk.start, chunk.bytes)) return undefined;
+      this.reached.set(chunk.key, chunk.baseOffset + chunk.count);
     }
     return position + header.bytes;
   }

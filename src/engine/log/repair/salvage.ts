@@ -15,6 +15,7 @@ import {
   type ReadableFiles,
   UNREADABLE_BYTE,
 } from "../disk.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import { lastIndexOf, segmentFiles } from "../format/extents.ts";
 import { parseFileName } from "../format/files.ts";
 import { type Manifest, manifestOf } from "../format/manifest.ts";
@@ -22,7 +23,6 @@ import { partitionKey } from "../format/offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND,
-  type EntryHeader,
   FRAME_BYTES,
   isFrameAt,
   newEntryHeader,
@@ -164,22 +164,18 @@ export class Salvage {
 
   /** Yields all intact records, in offset order within each partition, with holes for those of open and aborted transactions. Scans each file twice. Throws `FileError`. */
   *records(): Generator<SalvagedRecords> {
-    const commands = new CommandCursor();
+    const chunk = new ChunkCursor();
     this.look();
     const wanted = this.#topicIds();
     for (const file of this.#logFiles ?? [])
       for (const { bytes, view, at, header, topicIds } of this.#entriesOf(file, wanted)) {
-        let data = at + ENTRY_HEADER_BYTES;
-        const commandsStart = data + header.dataBytes;
-        commands.reset(bytes, view, commandsStart, commandsStart + header.commandBytes);
-        while (commands.next()) {
-          if (commands.kind !== COMMAND.chunk) continue;
-          const start = data;
-          data += commands.chunkDataBytes;
-          if (topicIds?.has(commands.topicId) === false) continue;
-          const records = this.#take(commands, header, bytes, start, data);
+        for (chunk.open(bytes, view, at, header); chunk.next(); ) {
+          if (topicIds?.has(chunk.topicId) === false) continue;
+          const start = at + chunk.start;
+          const records = this.#take(chunk, bytes, start, start + chunk.bytes);
           if (records !== undefined) yield records;
         }
+        if (!chunk.isComplete) this.damagedPlaces += 1;
       }
     for (const [key, end] of this.#expectedEnds) this.#miss(key, end);
   }
@@ -194,17 +190,15 @@ export class Salvage {
   }
 
   #take(
-    commands: CommandCursor,
-    { timestampMs }: EntryHeader,
+    chunk: ChunkCursor,
     bytes: Uint8Array,
     start: number,
     end: number,
   ): SalvagedRecords | undefined {
-    const { topicId, partition, chunkBaseOffset: baseOffset, chunkCount: count } = commands;
-    const key = partitionKey(topicId, partition);
+    const { key, topicId, partition, baseOffset, count, timestampMs } = chunk;
     const firstOffset = Math.max(this.#ends.get(key) ?? 0, this.#floors.get(key) ?? 0, baseOffset);
     if (this.#isDeleted(topicId) || baseOffset + count <= firstOffset) return undefined;
-    if (end > bytes.length || crc32(bytes.subarray(start, end)) !== commands.chunkChecksum) {
+    if (end > bytes.length || crc32(bytes.subarray(start, end)) !== chunk.checksum) {
       this.damagedPlaces += 1;
       return undefined;
     }

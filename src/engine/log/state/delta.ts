@@ -19,6 +19,8 @@ import { compareItems, copyItem, isWindowItem, replaces, StateFileWriter } from 
 
 /** Builds a segment's file of state changes (delta) by collecting the last change of each topic, group, key and so on. */
 export class DeltaBuilder {
+  /** Whether a command concerns a watch of keys. */
+  hasKeys = false;
   readonly #keyed = new Map<string, Uint8Array>();
   readonly #keys = new KeyItems(kvKeyOf);
   readonly #keyedValues = new KeyItems(keyedIdentityOf);
@@ -33,6 +35,7 @@ export class DeltaBuilder {
     const cursor = this.#cursor.reset(bytes, view, start, end);
     while (cursor.next()) {
       if (cursor.kind === COMMAND.chunk) continue;
+      this.hasKeys ||= isKey(cursor.kind) || isOfNamespace(cursor.kind);
       if (cursor.kind === COMMAND.topicCreated || cursor.kind === COMMAND.queueSet)
         this.#topicIdMax = Math.max(this.#topicIdMax, cursor.topicId);
       if (isWindowItem(cursor.kind)) this.#window.raw(bytes.subarray(cursor.start, cursor.bodyEnd));
@@ -99,6 +102,9 @@ export class DeltaBuilder {
 }
 
 const isKey = (kind: number): boolean => kind === COMMAND.kvPut || kind === COMMAND.kvDeleted;
+
+const isOfNamespace = (kind: number): boolean =>
+  kind === COMMAND.namespaceCreated || kind === COMMAND.namespaceRemoved;
 
 /** A map key for the object (topic, group, ...) that a command changes. Keys are equal exactly when `compareItems` is 0. */
 function keyText(item: CommandCursor): string {

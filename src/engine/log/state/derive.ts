@@ -6,11 +6,11 @@ import { GrowingIndex } from "../format/offset-index.ts";
 import { type ChainEnd, ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import { verifySegment } from "../format/segment-scan.ts";
 
-import type { DeriveJob } from "../jobs.ts";
+import type { DeriveJob, JobResult } from "../jobs.ts";
 import { DeltaBuilder } from "./delta.ts";
 
 /** Runs the job that writes a sealed segment's offset index and its file of state changes. Throws `FileError` if the segment is damaged. */
-export function deriveSegment(files: Files, job: DeriveJob): void {
+export function deriveSegment(files: Files, job: DeriveJob): JobResult {
   const index = new GrowingIndex(job.pointSpacingBytes);
   const delta = new DeltaBuilder();
   const end = verifySegment(files, job, (bytes, view, at, header, position) => {
@@ -19,6 +19,7 @@ export function deriveSegment(files: Files, job: DeriveJob): void {
     delta.addCommands(bytes, view, start, start + header.commandBytes);
   });
   writeTables(files, job, index, delta, end);
+  return { hasKeys: delta.hasKeys };
 }
 
 /** Writes the index and the file of state changes of a segment that ends at `end`. Replaces files that an interrupted job has left. */

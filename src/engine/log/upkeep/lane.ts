@@ -72,6 +72,7 @@ export class Lane {
 /** Steps without a cost are taken at once, so what a task has just checked still holds for them. */
 function costOf(job: DiskJob): number {
   if ("content" in job) return job.content.bytes;
+  if ("readBytes" in job) return job.readBytes * READ_COST;
   if ("samples" in job) return job.samples.length * job.blockBytes * READ_COST;
   return Number("source" in job || "map" in job);
 }

@@ -51,6 +51,8 @@ export interface LogLimits extends Partial<LogTuning> {
   readonly tailBytes: number;
   /** Whether sealed files are compressed, once the feature level allows it. Compressed files are read in any case. */
   readonly compresses?: boolean;
+  /** Whether scattered segments become archives, once the feature level allows it. */
+  readonly sorts?: boolean;
 }
 
 /** Schedules the background work of one log: preallocation, indexes, state snapshots, compaction and scrubbing. */
@@ -234,6 +236,13 @@ export class Upkeep {
       clean,
       reclaimedAt,
     };
+  }
+
+  /** Tells which forms of files the feature level allows. */
+  allow({ compressed, sorted }: { readonly compressed: boolean; readonly sorted: boolean }): void {
+    this.rewriter.compresses = compressed && this.#limits.compresses === true;
+    this.rewriter.isSorted = sorted;
+    this.reclaimer.sorter.isOn = sorted && this.#limits.sorts === true;
   }
 
   /** Takes the next steps that free disk space. On a short disk one task runs at a time, the one that frees most. */
@@ -440,7 +449,7 @@ export class Upkeep {
       chain: previous,
       lastIndex: chain.index,
     };
-    this.jobs.run(job, (error) => {
+    this.jobs.run(job, (error, result) => {
       // A repair has replaced the segment meanwhile.
       if (this.#deriving !== segment) return undefined;
       if (error?.kind === "no_space") {
@@ -450,6 +459,7 @@ export class Upkeep {
       }
       if (error !== undefined) return this.#jobFailed(error, segment);
       segment.isDerived = true;
+      segment.hasKeys = result?.hasKeys;
       segment.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
       this.manifest.change(this.#listing(segment, segment), () => {
         const bytes = this.#files.map(fileName(sequence, "index"));

@@ -1,7 +1,6 @@
 // Implements a tail: streams the records of one or all partitions of a topic as Server-Sent Events or as lines.
 
 import { limits } from "../../../base/config/mod.ts";
-import { assert } from "../../../base/lib/assert.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { ErrorCode, Refusal } from "../../../base/model/errors.ts";
@@ -10,6 +9,7 @@ import type { Scope } from "../../../base/model/scopes.ts";
 import type { RecordBatch } from "../../../engine/broker/mod.ts";
 import {
   ColdPartitions,
+  type HeldSet,
   type HeldTopic,
   holdTopic,
   outcomeOf,
@@ -69,8 +69,11 @@ export class TailSource implements StreamSource {
   #topic: HeldTopic | undefined;
   /** The next offset to stream from each partition. */
   #offsets: number[];
-  /** Index in `#offsets` of the next partition to read, in round-robin order. */
+  /** Index in `#offsets` of the partition that the next piece begins with. */
   #turn = 0;
+  /** The partitions that have had records to stream, and no turn, since the last one was read alone; and the reads since then. */
+  #unreached = new Set<number>();
+  #reads = 0;
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
   #isPastEnd = false;
@@ -128,29 +131,32 @@ export class TailSource implements StreamSource {
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
     // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
-    const next = topic && (await this.#services.reading.run(() => this.#nextPart(topic)));
+    const next = topic && (await this.#services.reading.run(() => this.#readable(topic)));
     // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
     if (next === "removed") return this.end("offset_out_of_range");
-    if (topic === undefined || next === undefined) return undefined;
+    if (topic === undefined || !next?.length) return undefined;
     await this.#services.replyMemory.room(this.#request.scope);
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece) : (piece ?? "look again");
   }
 
-  /** The next partition that has records to stream, as an index in `#offsets`. `removed`: the partition's next record was deleted. */
-  #nextPart(topic: HeldTopic): number | undefined | "removed" {
+  /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */
+  #readable(topic: HeldTopic): readonly number[] | "removed" {
     const { length } = this.#offsets;
-    // A partition that has left the packs makes room for one that was passed over, so there is a second round.
-    const looks = this.#cold.isEmpty ? length : 2 * length;
-    for (let i = 0; i < looks; i++) {
+    const parts: number[] = [];
+    for (let i = 0; i < length; i++) {
       const part = (this.#turn + i) % length;
       const offset = this.#offsets[part] as number;
       const range = topic.partition(this.#partitionOf(part));
       if (offset < range.startOffset) return "removed";
-      if (this.#cold.isWaiting(topic, this.#partitionOf(part), offset)) continue;
-      if (offset < range.nextOffset) return part;
+      // A partition that has left the packs makes room for another, so all are asked before any is passed over.
+      this.#cold.isWaiting(topic, this.#partitionOf(part), offset);
+      if (offset < range.nextOffset) parts.push(part);
     }
-    return undefined;
+    return parts.filter(
+      (part) =>
+        !this.#cold.isWaiting(topic, this.#partitionOf(part), this.#offsets[part] as number),
+    );
   }
 
   #partitionOf(part: number): number {
@@ -158,9 +164,12 @@ export class TailSource implements StreamSource {
   }
 
   /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
-  async #read(topic: HeldTopic, part: number): Promise<Uint8Array | undefined | ErrorCode> {
+  async #read(
+    topic: HeldTopic,
+    parts: readonly number[],
+  ): Promise<Uint8Array | undefined | ErrorCode> {
     try {
-      return await this.#services.reading.run(() => this.#piece(topic, part));
+      return await this.#services.reading.run(() => this.#piece(topic, parts));
     } catch (error) {
       if (!(error instanceof DamagedRecords)) throw error;
       if (error instanceof ColdFailure) return error.refusal.code;
@@ -212,67 +221,68 @@ export class TailSource implements StreamSource {
     };
   }
 
-  /** Builds the next chunk of a record stream, starting with the partition at index `part`; undefined when there are no records. */
-  #piece(topic: HeldTopic, part: number): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
-    return this.#fill(topic, writer, part);
-  }
-
-  /** Fills a chunk of the stream with records, one partition after the other. */
-  #fill(
+  /** Builds the next chunk of a record stream from one read; undefined when that gives no records. */
+  #piece(
     topic: HeldTopic,
-    writer: RecordWriter,
-    first: number,
+    readable: readonly number[],
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-    for (let part = first; ; ) {
-      const partition = this.#partitionOf(part);
-      const before = this.#offsets[part] as number;
-      const batch = this.#cold.read(topic, {
-        partition,
-        offset: before,
-        maxRecords: limits.TAIL_RECORDS_MAX,
-        maxBytes: limits.TAIL_PIECE_BYTES,
-      });
-      if (batch === undefined) return this.#finish(writer);
-      writer.ofPartition(partition);
-      if (batch instanceof Promise) {
-        return batch.then(
-          (records) =>
-            this.#services.reading.count(() => {
-              const next = this.#append(topic, writer, records, part);
-              return next === undefined ? this.#finish(writer) : this.#fill(topic, writer, next);
-            }),
-          (error: unknown) => {
-            // Send the records before the damaged record first. The stream's next chunk starts at the damaged record.
-            if (error instanceof DamagedRecords && writer.length > 0) return this.#finish(writer);
-            throw error;
-          },
-        );
+    const parts = this.#chosen(readable);
+    const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, TAIL_SHARES_MAX } = limits;
+    // What exceeds the piece would be read again, and records grow on their way into it.
+    const most =
+      parts.length === 1
+        ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: TAIL_PIECE_BYTES }
+        : { maxRecords: TAIL_PIECE_BYTES / 256, maxBytes: TAIL_PIECE_BYTES / 2 };
+    const shares = Math.min(parts.length, TAIL_SHARES_MAX);
+    const reads = parts.map((part) => ({
+      topic,
+      partition: this.#partitionOf(part),
+      offset: this.#offsets[part] as number,
+      maxRecords: Math.ceil(most.maxRecords / shares),
+      maxBytes: Math.ceil(most.maxBytes / shares),
+    }));
+    const take = ({ batches }: HeldSet): Uint8Array | undefined => {
+      const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
+      this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
+      try {
+        for (const [i, part] of parts.entries()) {
+          const batch = batches[i];
+          if (batch instanceof Error) throw batch;
+          if (batch !== undefined) this.#append(topic, writer, batch, part);
+        }
+      } catch (error) {
+        // Send the records before the damaged record first. The stream's next chunk comes to it again.
+        if (!(error instanceof DamagedRecords) || writer.length === 0) throw error;
       }
-      const next = this.#append(topic, writer, batch, part);
-      if (next === undefined) return this.#finish(writer);
-      part = next;
-    }
+      return this.#finish(writer);
+    };
+    const set = this.#cold.read(reads, most);
+    return set instanceof Promise
+      ? set.then((found) => this.#services.reading.count(() => take(found)))
+      : take(set);
   }
 
-  /** Writes a partition's records into the stream's chunk. Returns the partition to continue with; undefined when the chunk is complete. */
-  #append(
-    topic: HeldTopic,
-    writer: RecordWriter,
-    batch: RecordBatch,
-    part: number,
-  ): number | undefined {
+  /** Reads begin with the oldest records. So that none starves, every few reads are for one partition that they have not reached. */
+  #chosen(readable: readonly number[]): readonly number[] {
+    if (readable.length === 1 || ++this.#reads % limits.TAIL_SHARES_MAX !== 0) return readable;
+    const straggler = readable.find((part) => this.#unreached.has(part));
+    this.#unreached = new Set(readable);
+    return straggler === undefined ? readable : [straggler];
+  }
+
+  /** Writes a partition's records into the stream's chunk, as far as that has room. */
+  #append(topic: HeldTopic, writer: RecordWriter, batch: RecordBatch, part: number): void {
     const before = this.#offsets[part] as number;
-    // Partitions are read round robin: the next batch of records starts with the following partition.
-    this.#turn = (part + 1) % this.#offsets.length;
+    writer.ofPartition(this.#partitionOf(part));
     // Records were deleted before the client read them. Send nothing: the next call detects the gap and ends the stream instead of skipping them.
-    if (before < batch.startOffset) return undefined;
+    if (before < batch.startOffset) return;
     const { form } = this.#request;
     const traffic = this.#services.traffic.of(topic.id);
     for (const slice of batch.slices) {
       cursor.open(slice).skipTo(this.#offsets[part] as number);
       while (cursor.next()) {
-        if (writer.length >= limits.TAIL_PIECE_BYTES) return undefined;
+        if (writer.length >= limits.TAIL_PIECE_BYTES) return;
+        this.#unreached.delete(part);
         const { offset, timestampMs } = cursor;
         this.#offsets[part] = offset + 1;
         if (form === "raw") writer.rawLine(cursor);
@@ -281,14 +291,8 @@ export class TailSource implements StreamSource {
         traffic.recordsOut += 1;
         traffic.bytesOut += cursor.valueEnd - cursor.valueStart;
       }
-      assert(!cursor.isBroken, `Records at ${slice.baseOffset} of ${topic.name} must be readable`);
       this.#offsets[part] = Math.max(this.#offsets[part] as number, slice.baseOffset + slice.count);
     }
-    const next = this.#offsets[part] as number;
-    if (writer.length >= limits.TAIL_PIECE_BYTES || next === before) return undefined;
-    if (next < batch.nextOffset) return part;
-    const following = this.#nextPart(topic);
-    return following === "removed" ? undefined : following;
   }
 
   /**

@@ -1,0 +1,133 @@
+// The two ways in which a rewrite gets the entries of its archive: all live chunks of some files, or those of a plan that
+// compaction by key has made.
+
+import { assert } from "../../../base/lib/assert.ts";
+import type { SieveOrder } from "../compaction/sieve-order.ts";
+import { SAMPLED, type Steps } from "../compression/steps.ts";
+import { laidOutBytes } from "../format/archive-layout.ts";
+import type { ArchiveForm } from "../format/chunks.ts";
+import type { ArchivePlan, ArchiveSource, Content, DiskJob } from "../jobs.ts";
+import type { LogTuning } from "../tuning.ts";
+import { READ_COST } from "../upkeep/lane.ts";
+import { CHUNK, CHUNK_FIELDS, keptChunksOf, opensBatch, sourceBytes } from "./archive-jobs.ts";
+import { WINDOW } from "./draft.ts";
+
+/** The entries of a new archive. */
+export interface Contents {
+  readonly bytes: number;
+  /** Whether records of the sources are left out. */
+  readonly isDropping: boolean;
+  /** Whether it stores records of a whole batch, which shrink by another ratio than their source. */
+  readonly opensBatch: boolean;
+  /** Parts by which to judge how well it compresses. */
+  readonly samples: () => readonly Content[];
+  /** All parts in order, and before them the jobs that they need. */
+  readonly pieces: Iterable<Content | DiskJob>;
+}
+
+/** A file, and pairs of partition key and start offset for the partitions that have live records in it. */
+export interface LiveSource {
+  readonly source: ArchiveSource;
+  readonly floors: Float64Array;
+}
+
+/** The live chunks of adjacent files. @param isExact Whether a chunk in which a start offset lies loses its deleted records. */
+export function* liveContents(
+  sources: readonly LiveSource[],
+  form: ArchiveForm,
+  tuning: LogTuning,
+  isExact: boolean,
+): Steps<Contents & { readonly memoryBytes: number }> {
+  const { compressBlockBytes, reclaimPieceBytes } = tuning;
+  yield { kind: "begin_draft", form };
+  for (const { source, floors } of sources)
+    yield { kind: "measure_source", source, floors, isExact, readBytes: source.validBytes };
+  const windowBytes = Math.min(tuning.rewriteWindowBytes, tuning.rewriteMemoryBytes);
+  const drafted = (yield { kind: "close_draft", windowBytes })?.drafted;
+  assert(drafted !== undefined, "A close_draft job must return the windows");
+  const { windows } = drafted;
+  const fills = (window: number): DiskJob[] =>
+    sources.map(({ source }, number) => {
+      const readBytes = source.validBytes / windows.length;
+      return { kind: "fill_window", window, number, readBytes };
+    });
+  const part = (window: number, position: number, bytes: number): Content => ({
+    name: WINDOW,
+    position,
+    bytes: Math.min(bytes, (windows[window] ?? 0) - position),
+  });
+  function* pieces(): Generator<Content | DiskJob> {
+    for (const [window, bytes] of windows.entries()) {
+      if (window > 0) yield* fills(window);
+      for (let at = 0; at < bytes; at += reclaimPieceBytes)
+        yield part(window, at, reclaimPieceBytes);
+    }
+  }
+  if (windows.length > 0) for (const fill of fills(0)) yield fill;
+  return {
+    ...drafted,
+    bytes: windows.reduce((sum, bytes) => sum + bytes, 0),
+    memoryBytes: windows.reduce((most, bytes) => Math.max(most, bytes), 0),
+    samples: () =>
+      SAMPLED.map((at) => part(0, Math.floor(at * (windows[0] ?? 0)), compressBlockBytes)),
+    pieces: pieces(),
+  };
+}
+
+/** What compaction by key has left of a file. */
+export interface SiftedSource {
+  readonly source: ArchiveSource;
+  readonly plan: ArchivePlan;
+  readonly order: SieveOrder;
+  /** What a read decompresses, however small its chunk is. 0 for a file that is plain or kept in memory. */
+  readonly blockBytes: number;
+}
+
+/** The chunks of a plan. */
+export function siftedContents(
+  { source, plan, order, blockBytes }: SiftedSource,
+  form: ArchiveForm,
+  { compressBlockBytes, reclaimPieceBytes }: LogTuning,
+): Contents {
+  const contentOf = (chunks: Float64Array): Content => {
+    const bytes = laidOutBytes(form, keptChunksOf(chunks));
+    return { chunks, source, order, form, bytes };
+  };
+  const piecesFrom = (at: number, bytes: number): Generator<Float64Array, undefined> =>
+    piecesOf(plan.chunks.subarray(at * CHUNK_FIELDS), bytes, blockBytes);
+  const pieces = piecesFrom(0, reclaimPieceBytes).map(contentOf).toArray();
+  const count = plan.chunks.length / CHUNK_FIELDS;
+  return {
+    bytes: pieces.reduce((sum, { bytes }) => sum + bytes, 0),
+    isDropping: true,
+    opensBatch: opensBatch(plan),
+    samples: () =>
+      SAMPLED.flatMap((at) =>
+        piecesFrom(Math.floor(at * count), compressBlockBytes)
+          .take(1)
+          .map(contentOf)
+          .toArray(),
+      ),
+    pieces,
+  };
+}
+
+/** Divides a plan into parts that each take about as long as writing `pieceBytes`. */
+function* piecesOf(
+  chunks: Float64Array,
+  pieceBytes: number,
+  blockBytes: number,
+): Generator<Float64Array, undefined> {
+  let [from, bytes] = [0, 0];
+  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
+    // A sifted batch is read whole, however little of it remains.
+    const isSifted = chunks[at + CHUNK.siftedBytes] !== 0;
+    const read = isSifted ? sourceBytes(chunks, at) : (chunks[at + CHUNK.bytes] ?? 0);
+    const position = chunks[at + CHUNK.position] ?? 0;
+    const jump = Math.abs(position - (chunks[at - CHUNK_FIELDS + CHUNK.position] ?? 0));
+    bytes += Math.max(read + 8 * CHUNK_FIELDS, Math.min(jump, blockBytes) * READ_COST);
+    if (bytes < pieceBytes && at + CHUNK_FIELDS < chunks.length) continue;
+    yield chunks.slice(from, at + CHUNK_FIELDS);
+    [from, bytes] = [at + CHUNK_FIELDS, 0];
+  }
+}

@@ -1,0 +1,75 @@
+// Chooses the scattered segments that become archives, in which each partition's records are together (ADR 27). That frees
+// nothing, so it waits for everybody who may still want their entries.
+
+import type { LogHolds } from "../holds.ts";
+import type { LiveSegment } from "../live-segment.ts";
+import type { LiveShares } from "./live-share.ts";
+import type { LogParts, Rewriter } from "./rewriter.ts";
+
+interface SorterOptions extends LogParts {
+  readonly holds: LogHolds;
+  readonly rewriter: Rewriter;
+}
+
+/** The sorting of one log. The reclaimer runs it when it has nothing else to do. */
+export class Sorter {
+  /** The segments that were sorted since startup, and the plain bytes of the scattered ones as of the last look. */
+  readonly probe = { segments: 0, scatteredBytes: 0 };
+  /** Whether the settings and the feature level allow it. */
+  isOn = false;
+  /** The time of the log's clock. */
+  logMs: () => number = () => 0;
+  readonly #options: SorterOptions;
+  readonly #shares: LiveShares;
+  #lookMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: SorterOptions, shares: LiveShares) {
+    this.#options = options;
+    this.#shares = shares;
+  }
+
+  /** The segment to sort now, or `base` if the full state snapshot must cover it first. */
+  next(nowMs: number): LiveSegment | "base" | undefined {
+    const { manifest, rewriter, segments, space, tuning } = this.#options;
+    if (nowMs < this.#lookMs) return undefined;
+    const scattered = segments.all().filter((file) => this.#isScattered(file));
+    this.probe.scatteredBytes = scattered.reduce((sum, { position }) => sum + position, 0);
+    const index = this.isOn && !space.isShort && scattered.length > 0 ? this.#freeIndex() : 0;
+    const due = scattered.filter(
+      (file) => file.chain.index <= index && rewriter.mayRewrite(file, nowMs),
+    );
+    const { lastIndex: baseIndex = 0, bytes: baseBytes = 0 } = manifest.current.base ?? {};
+    const [oldest] = due;
+    if (oldest !== undefined && oldest.chain.index <= baseIndex) return oldest;
+    this.#lookMs = nowMs + tuning.sortLookMs;
+    return due.reduce((sum, { position }) => sum + position, 0) > baseBytes ? "base" : undefined;
+  }
+
+  #isScattered(file: LiveSegment): boolean {
+    const { strayChunks } = this.#shares.of(file);
+    return (
+      file.kind === "log" &&
+      strayChunks > 0 &&
+      strayChunks * this.#options.tuning.scatteredChunkBytes >= file.position
+    );
+  }
+
+  /** The last entry that nobody can want. The entries of all earlier segments go with those of a sorted one. */
+  #freeIndex(): number {
+    const { holds, segments, tuning } = this.#options;
+    const youngMs = this.logMs() - tuning.sortKeysAgeMs;
+    const watched = segments
+      .all()
+      .find(
+        ({ hasKeys, chain }) =>
+          hasKeys !== false &&
+          chain.index > segments.compacted.index &&
+          chain.timestampMs > youngMs,
+      );
+    return Math.min(
+      holds.spareIndex(),
+      holds.lackedIndex() - 1,
+      (watched?.firstIndex ?? Infinity) - 1,
+    );
+  }
+}

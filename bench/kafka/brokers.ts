@@ -1,4 +1,4 @@
-// Starts the three brokers of the comparison, one node each, and reads what they use of the machine.
+// Starts the brokers of the comparison, one node each, and reads what they use of the machine.
 
 import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -7,11 +7,13 @@ import { jarsOf } from "../../test/support/java.ts";
 import { familyOf, megabytesOf } from "../load/own-node.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 
-export const BROKERS = ["ayder", "kafka", "kafka-fsync"] as const;
-export type BrokerName = (typeof BROKERS)[number];
+/** `before` is another binary of Ayder. */
+export type BrokerName = "ayder" | "before" | "kafka" | "kafka-fsync";
 
 const ROOT = join(import.meta.dir, "../..");
 const KAFKA_READY_MS_MAX = 120_000;
+/** Lets a broker run the timers that became due during its pause. */
+const WAKE_MS = 100;
 /** The heap and collector that Kafka's start scripts choose. */
 const JVM = ["-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"];
 
@@ -27,6 +29,41 @@ export interface Broker extends AsyncDisposable {
 /** A running node, with the address of its HTTP API. */
 export interface AyderBroker extends Broker {
   readonly url: string;
+  readonly storage: Storage;
+}
+
+/** The settings that decide when a node rewrites its log. */
+export interface Storage {
+  readonly segmentBytes: number;
+  readonly compressAfterMs: number;
+}
+
+/** A node's defaults. */
+export const DEFAULT_STORAGE: Storage = { segmentBytes: 64 << 20, compressAfterMs: 30_000 };
+
+export const isAyder = (broker: Broker): broker is AyderBroker => "url" in broker;
+
+interface RequestOptions {
+  readonly body?: object | undefined;
+  readonly signal?: AbortSignal;
+  readonly accept?: string;
+}
+
+/** Sends a request to a node's HTTP API. A body that is no bytes is sent as JSON. Throws unless it succeeds. */
+export async function request(
+  node: AyderBroker,
+  method: string,
+  path: string,
+  { body, signal, accept = "*/*" }: RequestOptions = {},
+): Promise<Response> {
+  const reply = await fetch(node.url + path, {
+    method,
+    headers: { authorization: "Bearer dev", accept },
+    signal: signal ?? null,
+    ...(body !== undefined && { body: body instanceof Buffer ? body : JSON.stringify(body) }),
+  });
+  if (!reply.ok) throw new Error(`${method} ${path}: ${reply.status} ${await reply.text()}`);
+  return reply;
 }
 
 /** The command of the node. Without a given binary it builds one, so that the commit in a summary is that of the binary. */
@@ -39,13 +76,15 @@ async function programOf({ binary, profile }: AyderOptions): Promise<string[]> {
 }
 
 interface AyderOptions {
+  readonly name?: "before";
   readonly binary?: string;
+  readonly storage?: Storage;
   /** A directory, to which the node writes a CPU profile of its main thread when it stops. */
   readonly profile?: string;
 }
 
 export async function startAyderBroker(options: AyderOptions): Promise<AyderBroker> {
-  const { profile } = options;
+  const { name = "ayder", profile, storage = DEFAULT_STORAGE } = options;
   const program = await programOf(options);
   const directory = scratchDirectory("ayder");
   const [port, address, data] = [freePort(), `127.0.0.1:${freePort()}`, join(directory, "data")];
@@ -55,6 +94,12 @@ export async function startAyderBroker(options: AyderOptions): Promise<AyderBrok
     directory,
     environment: {
       RF_KAFKA_COMPRESSION: "producer",
+      RF_COMPRESS_AFTER_MS: `${storage.compressAfterMs}`,
+      ...(storage.segmentBytes !== DEFAULT_STORAGE.segmentBytes && {
+        RF_SEGMENT_BYTES: `${storage.segmentBytes}`,
+        // A request must fit into a segment.
+        RF_BODY_BYTES_MAX: `${storage.segmentBytes / 2}`,
+      }),
       ...(profile !== undefined && {
         BUN_OPTIONS: `--cpu-prof --cpu-prof-md --cpu-prof-dir=${resolve(profile)}`,
       }),
@@ -62,11 +107,11 @@ export async function startAyderBroker(options: AyderOptions): Promise<AyderBrok
     isReady: async () => (await fetch(`${url}/ready`)).ok,
   });
   const version = (await Bun.$`${program} --version`.text()).trim();
-  return { ...running, name: "ayder", version, address, data, url };
+  return { ...running, name, version, address, data, url, storage };
 }
 
 /** Takes the jars from the directory `KAFKA_LIBS`, or else from Maven. */
-export async function startKafka(name: Exclude<BrokerName, "ayder">): Promise<Broker> {
+export async function startKafka(name: "kafka" | "kafka-fsync"): Promise<Broker> {
   const { KAFKA_LIBS } = process.env;
   const jars = KAFKA_LIBS ? join(KAFKA_LIBS, "*") : await jarsOf("kafka");
   const directory = scratchDirectory(name);
@@ -100,7 +145,7 @@ export async function startKafka(name: Exclude<BrokerName, "ayder">): Promise<Br
 }
 
 /** Stops or continues all processes of a broker. */
-export function signal({ pid }: Broker, name: "SIGSTOP" | "SIGCONT"): void {
+function signal({ pid }: Broker, name: "SIGSTOP" | "SIGCONT"): void {
   for (const member of familyOf(pid))
     try {
       process.kill(member, name);
@@ -110,11 +155,46 @@ export function signal({ pid }: Broker, name: "SIGSTOP" | "SIGCONT"): void {
     }
 }
 
+/** Continues a paused broker for the time of `work`. */
+export async function awake<Result>(broker: Broker, work: () => Promise<Result>): Promise<Result> {
+  signal(broker, "SIGCONT");
+  await Bun.sleep(WAKE_MS);
+  const result = await work();
+  signal(broker, "SIGSTOP");
+  // Otherwise the kernel would write this broker's pages during the next run.
+  await Bun.$`sync -f ${broker.data}`;
+  return result;
+}
+
+/** Pauses a broker that has just started, and leaves its end to `stack`. */
+export function adopt<Own extends Broker>(stack: AsyncDisposableStack, broker: Own): Own {
+  console.error(`${broker.name}: pid ${broker.pid}`);
+  stack.use(broker);
+  stack.defer(() => signal(broker, "SIGCONT"));
+  signal(broker, "SIGSTOP");
+  return broker;
+}
+
+/** The brokers in the order of a round, which rotates. */
+export const inTurn = <Own>(brokers: readonly Own[], round: number): Own[] =>
+  brokers.map((_, turn) => brokers[(round + turn) % brokers.length]!);
+
 const total = ({ pid }: Broker, of: (pid: number) => number): number =>
   familyOf(pid).reduce((sum, member) => sum + of(member), 0);
 
-/** The CPU time that a broker has used so far, and the bytes that it has written to the disk or its cache. */
-export function usageOf(broker: Broker): { cpuMicroseconds: number; writtenBytes: number } {
+/** The CPU time that a broker has used, and the bytes that it has written to the disk or its cache. */
+export type Usage = Readonly<Record<"cpuMicroseconds" | "writtenBytes", number>>;
+
+export const NO_USAGE: Usage = { cpuMicroseconds: 0, writtenBytes: 0 };
+
+/** Adds `other` to `usage`, or with a `factor` of -1 subtracts it. */
+export const plus = (usage: Usage, other: Usage, factor = 1): Usage => ({
+  cpuMicroseconds: usage.cpuMicroseconds + factor * other.cpuMicroseconds,
+  writtenBytes: usage.writtenBytes + factor * other.writtenBytes,
+});
+
+/** A broker's usage since its start. */
+export function usageOf(broker: Broker): Usage {
   const { user, system } = readProcessesCpu(familyOf(broker.pid));
   const written = (pid: number): number =>
     Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, "utf8"))?.[1]);

@@ -7,7 +7,13 @@ const PROGRAM = join(import.meta.dir, "../../dist/kafka-bench-client");
 const RUN_MS_MAX = 180_000;
 
 /** What the client has seen in one run. The percentiles are in milliseconds. */
-export type Seen = Readonly<Record<"seconds" | "records" | "fetchedBytes" | "p50" | "p99", number>>;
+export interface Seen
+  extends Readonly<
+    Record<"seconds" | "records" | "batches" | "fetchedBytes" | "p50" | "p99", number>
+  > {
+  /** Whether a reader has given up at its time limit. */
+  readonly hasStopped: boolean;
+}
 
 /** Builds the program. @returns the name and version of its library. */
 export async function buildClient(): Promise<string> {

@@ -6,6 +6,7 @@ export const FIGURES = {
   cpu: "CPU µs per record",
   written: "bytes written to disk per byte of a value",
   fetched: "bytes fetched per record",
+  peak: "MiB at the peak so far",
   p50: "p50 ms",
   p99: "p99 ms",
 } as const;
@@ -13,12 +14,19 @@ export type FigureName = keyof typeof FIGURES;
 
 /** The arguments of `client/main.go`. */
 export interface ClientWork {
-  readonly kind: "write" | "read" | "singles" | "follow";
+  readonly kind: "write" | "bursts" | "read" | "singles" | "follow";
   readonly bytes: number;
   readonly records?: number;
   readonly seconds?: number;
   readonly clients?: number;
-  readonly zstd?: boolean;
+  readonly codec?: "gzip" | "zstd";
+  readonly topics?: number;
+  /** Of each topic. */
+  readonly partitions?: number;
+  /** Records that a producer of `bursts` sends at once. */
+  readonly burst?: number;
+  /** Seconds after which a reader gives up. */
+  readonly limit?: number;
 }
 
 /** A load, with its name for `--only` and its title on the pages. */
@@ -27,8 +35,13 @@ export interface Load {
   readonly title: string;
   /** Name of the load whose topic it reads. */
   readonly reads?: string;
+  /**
+   * All rounds of a wide load write to the same topics, which are read once they are old. Its `records` are those of one
+   * round, also for a reader. Kafka with fsync is left out: it would sync a file for nearly every record.
+   */
+  readonly isWide?: boolean;
   readonly work: ClientWork;
-  /** Replaces `work` in the round that warms up. Such a load runs only when `--only` names it, and after all others. */
+  /** Replaces `work` in the round that warms up. Such a load runs only when `--only` names it. */
   readonly warmUp?: ClientWork;
   /** The README shows the first. */
   readonly figures: readonly FigureName[];
@@ -36,8 +49,20 @@ export interface Load {
 
 const SMALL = { bytes: 100, records: 1_500_000 };
 const LARGE = { bytes: 1000, records: 300_000 };
-const PACKED = { bytes: 1000, records: 150_000, zstd: true };
+const PACKED = { bytes: 1000, records: 150_000, codec: "zstd" } as const;
 
+/** Writes to 1,000 partitions. A burst reaches about 400 of them, so most batches have one record. */
+export const WIDE = {
+  kind: "bursts",
+  bytes: 100,
+  records: 150_000,
+  topics: 10,
+  partitions: 100,
+  clients: 4,
+  burst: 500,
+} as const satisfies ClientWork;
+
+/** In the order in which they run. */
 export const LOADS: readonly Load[] = [
   {
     name: "write-100",
@@ -97,14 +122,42 @@ export const LOADS: readonly Load[] = [
     warmUp: { kind: "follow", bytes: 100, records: 60_000, seconds: 60 },
     figures: ["p99", "p50", "cpu"],
   },
+  {
+    name: "write-wide",
+    title: "write small batches to 1,000 partitions",
+    isWide: true,
+    work: WIDE,
+    figures: ["rate", "cpu", "written", "peak"],
+  },
+  {
+    name: "read-tenth",
+    title: "read an old backlog in 100 of them",
+    reads: "write-wide",
+    isWide: true,
+    work: { kind: "read", bytes: WIDE.bytes, records: WIDE.records / WIDE.topics },
+    figures: ["rate", "cpu"],
+  },
+  {
+    name: "read-wide",
+    title: "read an old backlog in all 1,000",
+    reads: "write-wide",
+    isWide: true,
+    work: { kind: "read", bytes: WIDE.bytes, records: WIDE.records, topics: WIDE.topics },
+    figures: ["rate", "cpu", "peak"],
+  },
 ];
 
-/** The loads with these names, and those that write what they read. Throws for an unknown name. */
-export function chooseLoads(names: readonly string[]): Load[] {
-  const wanted = names.flatMap((name) => {
-    const load = LOADS.find((it) => it.name === name);
-    if (load !== undefined) return [name, load.reads];
-    throw new Error(`--only takes ${LOADS.map((it) => it.name).join(", ")}, not "${name}"`);
-  });
-  return LOADS.filter(({ name }) => wanted.includes(name));
+const SETS: Readonly<Record<string, (load: Load) => boolean>> = {
+  reads: (load) => load.reads !== undefined,
+  writes: (load) => load.reads === undefined && load.work.kind !== "follow",
+  wide: (load) => load.isWide === true,
+};
+
+/** The loads with these names, or in the sets with these names; by default all without a long warm-up. Throws for an unknown name. */
+export function chooseLoads(names: readonly string[] | undefined): Load[] {
+  if (names === undefined) return LOADS.filter((load) => load.warmUp === undefined);
+  const known = [...LOADS.map((load) => load.name), ...Object.keys(SETS)];
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`--only takes ${known.join(", ")}, not "${unknown}"`);
+  return LOADS.filter((load) => names.some((name) => name === load.name || SETS[name]?.(load)));
 }

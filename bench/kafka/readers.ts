@@ -1,147 +1,235 @@
-// Compares two binaries in how fast HTTP consume, leases and SQL read the records that a Kafka producer has written in
-// batches. They read from files, not from the tail in memory. The nodes are interleaved, and the other one is paused. Needs Go.
-// Usage: bun bench/kafka/readers.ts --before BINARY [--binary FILE] [--rounds 3]
-// Without --binary it builds one.
+// Compares two binaries in how fast consume, tails, leases and SQL read the records of a Kafka producer: in large batches, in an
+// old backlog among 1,000 partitions, and in small batches, whose disk space it also shows. They read from files, not from the
+// tail in memory. The nodes are interleaved, and the other one is paused. Needs Go. Without --binary it builds one.
+// Usage: bun bench/kafka/readers.ts --before BINARY [--binary FILE] [--only large,wide,small] [--rounds 3] [--scale 1]
+//        [--readers consume,tail,lease-1,lease-100,sql] [--limit 10]     a read of more than --limit seconds "stops"
 
 import { parseArgs } from "node:util";
 import { median, printTable } from "../load/report.ts";
-import { type AyderBroker, signal, startAyderBroker, usageOf } from "./brokers.ts";
+import { rounded } from "../pages/kafka.ts";
+import { age, displace, filesOf, settle } from "./background.ts";
+import {
+  type AyderBroker,
+  adopt,
+  awake,
+  DEFAULT_STORAGE,
+  inTurn,
+  type Storage,
+  startAyderBroker,
+  usageOf,
+} from "./brokers.ts";
 import { buildClient, connectClient } from "./client.ts";
+import { READERS, type ReaderName } from "./http-readers.ts";
+import { type ClientWork, WIDE } from "./loads.ts";
+
+interface Topic {
+  readonly name: string;
+  readonly title: string;
+  /** If it writes several topics, the first is read. */
+  readonly work: ClientWork & { readonly records: number };
+}
+
+/** A log, and its readers. Each gets new nodes. */
+interface Case {
+  readonly storage: Storage;
+  readonly topics: readonly Topic[];
+  readonly readers: readonly ReaderName[];
+  /** Whether the records are read when they are old, and whether their disk space is shown. */
+  readonly isOld?: boolean;
+  readonly showsDisk?: boolean;
+}
+
+/** The values are large enough for gzip to shrink a single one. Otherwise the client would send it uncompressed. */
+const smallBatches = (burst: number, codec?: "gzip"): Topic => ({
+  name: `${codec ?? "plain"}${burst}`,
+  title: `400 B, ${codec ?? "uncompressed"}, ${burst} per batch`,
+  work: {
+    kind: "bursts",
+    bytes: 400,
+    records: 20_000,
+    partitions: 1,
+    clients: 16,
+    burst,
+    ...(codec && { codec }),
+  },
+});
+
+const CASES: Readonly<Record<string, Case>> = {
+  large: {
+    // Compression would begin in the middle of the rounds.
+    storage: { ...DEFAULT_STORAGE, compressAfterMs: 3_600_000 },
+    topics: [
+      { name: "plain", title: "100 B", work: { kind: "write", bytes: 100, records: 200_000 } },
+      {
+        name: "packed",
+        title: "1 KB, zstd",
+        work: { kind: "write", bytes: 1000, records: 40_000, codec: "zstd" },
+      },
+    ],
+    readers: ["consume", "tail", "lease-1", "lease-100", "sql"],
+  },
+  wide: {
+    storage: { ...DEFAULT_STORAGE, compressAfterMs: 0 },
+    topics: [
+      { name: "wide", title: "100 of 1,000 partitions", work: { ...WIDE, records: 500_000 } },
+    ],
+    readers: ["lease-100", "lease-1", "consume", "tail", "sql"],
+    isOld: true,
+  },
+  small: {
+    // Each topic gets segments of its own, and small ones fill quickly.
+    storage: { segmentBytes: 4 << 20, compressAfterMs: 0 },
+    topics: [smallBatches(1), smallBatches(10), smallBatches(1, "gzip"), smallBatches(10, "gzip")],
+    readers: ["consume", "sql"],
+    isOld: true,
+    showsDisk: true,
+  },
+};
+/** Zeros that displace all other records from the tail in memory. */
+const FILLER_BYTES = 48 << 20;
+/** CPU time has a resolution of 10 ms, so a reader passes a topic again and again for this long. */
+const RUN_MS_MIN = 500;
+const RUN_MS_MAX = 1500;
 
 const { values } = parseArgs({
   options: {
     before: { type: "string" },
     binary: { type: "string" },
+    only: { type: "string", default: Object.keys(CASES).join() },
+    readers: { type: "string", default: Object.keys(READERS).join() },
     rounds: { type: "string", default: "3" },
+    scale: { type: "string", default: "1" },
+    limit: { type: "string", default: "10" },
   },
 });
-const rounds = Number(values.rounds);
-if (values.before === undefined) throw new Error("--before must name the binary to compare with");
-if (!(rounds >= 1)) throw new Error("--rounds must be a positive number");
-/** Lets a node run the timers that became due during its pause. */
-const WAKE_MS = 50;
-const LEASING_MS = 500;
+const { before } = values;
+const [rounds, scale, limitMs] = [
+  Number(values.rounds),
+  Number(values.scale),
+  1000 * Number(values.limit),
+];
+if (before === undefined) throw new Error("--before must name the binary to compare with");
+if (!(rounds >= 1 && scale > 0 && limitMs > 0))
+  throw new Error("--rounds, --scale and --limit must be positive numbers");
 
-const TOPICS = [
-  { name: "plain", title: "100 B", work: { bytes: 100, records: 200_000 } },
-  { name: "packed", title: "1 KB, zstd", work: { bytes: 1000, records: 40_000, zstd: true } },
-] as const;
-/** Is written last, and displaces the others from the tail, however small they are stored. */
-const FILLER = { name: "filler", work: { bytes: 1000, records: 50_000 } };
-type Topic = (typeof TOPICS)[number];
-
-/** Prepares a run with a new group. The function that it returns is timed, and returns how many records it has read. */
-type Reader = (node: AyderBroker, topic: Topic, group: string) => Promise<() => Promise<number>>;
-
-interface Page {
-  readonly count: number;
-  readonly messages: readonly { readonly lease: string }[];
-  readonly next_offsets: Readonly<Record<string, number>>;
+function chosen(option: "only" | "readers", all: object): string[] {
+  const [names, known] = [values[option].split(","), Object.keys(all)];
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new Error(`--${option} takes ${known.join(", ")}, not "${unknown}"`);
+  return names;
 }
+const [cases, readers] = [chosen("only", CASES), chosen("readers", READERS)];
 
-async function call<Reply>(node: AyderBroker, method: string, path: string, body?: object) {
-  const reply = await fetch(node.url + path, {
-    method,
-    headers: { authorization: "Bearer dev" },
-    ...(body !== undefined && { body: JSON.stringify(body) }),
-  });
-  if (!reply.ok) throw new Error(`${method} ${path}: ${reply.status} ${await reply.text()}`);
-  return (await reply.json()) as Reply;
-}
+/** The records that a topic gets, without the empty one that each producer writes first. */
+const recordsOf = ({ work }: Topic): number =>
+  Math.ceil((work.records * scale) / (work.topics ?? 1));
 
-/** Throws unless a reader has seen the whole topic, which includes the producer's first, empty record. */
-function demandAll({ name, work }: Topic, count: number): number {
-  if (count !== work.records + 1) throw new Error(`Read ${count} records of ${name}`);
-  return count;
-}
-
-const consume: Reader = async (node, topic, group) => async () => {
-  const next: Record<string, number> = {};
-  for (let count = 0; ; ) {
-    const offsets = Object.entries(next).map((pair) => pair.join(":"));
-    const path = `/broker/consume/${topic.name}/${group}?limit=1000&offsets=${offsets}`;
-    const page = await call<Page>(node, "GET", path);
-    if (page.count === 0) return demandAll(topic, count);
-    count += page.count;
-    Object.assign(next, page.next_offsets);
+/** Writes the log of a case. @returns the bytes by which each record of each topic has made the full files larger. */
+async function fill(node: AyderBroker, { topics, isOld }: Case): Promise<number[]> {
+  const sizes: number[] = [];
+  for (const topic of topics) {
+    const { sealedBytes } = filesOf(node);
+    const records = recordsOf(topic) * (topic.work.topics ?? 1);
+    await (await connectClient(node.address, topic.name, { ...topic.work, records }))();
+    if (isOld) await age(node);
+    sizes.push((filesOf(node).sealedBytes - sealedBytes) / records);
   }
-};
+  await displace(node, FILLER_BYTES);
+  await settle(node, isOld ? performance.now() : undefined);
+  console.error(`${node.name}: quiet, with ${filesOf(node).archives} archives`);
+  return sizes;
+}
 
-/** One worker leases from the oldest records on, and acknowledges each page with its next request. */
-const leasing =
-  (limit: number): Reader =>
-  async (node, { name: topic }, group) => {
-    await call(node, "PUT", `/broker/groups/${topic}/${group}`, { mode: "queue" });
-    return async () => {
-      let count = 0;
-      let ack: string[] = [];
-      for (const endMs = performance.now() + LEASING_MS; performance.now() < endMs; ) {
-        const page = await call<Page>(node, "POST", "/broker/lease", { topic, group, limit, ack });
-        if (page.count === 0) break;
-        count += page.count;
-        ack = page.messages.map(({ lease }) => lease);
-      }
-      if (count === 0) throw new Error(`Leased no record of ${topic}`);
-      return count;
-    };
-  };
-
-const scan: Reader = async (node, topic) => async () => {
-  const sql = `select count(*), sum(length(value)) from ${topic.name}`;
-  const { rows } = await call<{ rows: [[number]] }>(node, "POST", "/broker/sql", { sql });
-  return demandAll(topic, rows[0][0]);
-};
-
-const READERS: Readonly<Record<string, Reader>> = {
-  consume,
-  "lease 1": leasing(1),
-  "lease 100": leasing(100),
-  "SQL scan": scan,
-};
-
+type Run = Readonly<Record<"rate" | "cpu", number>>;
 let groups = 0;
 
-async function measure(node: AyderBroker, reader: Reader, topic: Topic) {
-  signal(node, "SIGCONT");
-  await Bun.sleep(WAKE_MS);
-  const run = await reader(node, topic, `g${groups++}`);
-  const [before, startedMs] = [usageOf(node), performance.now()];
-  const records = await run();
-  const rate = (1000 * records) / (performance.now() - startedMs);
-  const cpu = (usageOf(node).cpuMicroseconds - before.cpuMicroseconds) / records;
-  signal(node, "SIGSTOP");
-  return { rate, cpu };
+/** @returns undefined if the reader stops. */
+async function measure(
+  node: AyderBroker,
+  reader: ReaderName,
+  topic: Topic,
+): Promise<Run | undefined> {
+  const [used, startedMs, signal] = [
+    usageOf(node),
+    performance.now(),
+    AbortSignal.timeout(limitMs),
+  ];
+  const records = recordsOf(topic) + (topic.work.clients ?? 1);
+  const pass = { node, topic: topic.name, records, endMs: startedMs + RUN_MS_MAX, signal };
+  let count = 0;
+  try {
+    while (performance.now() - startedMs < RUN_MS_MIN)
+      count += await READERS[reader]({ ...pass, group: `g${groups++}` });
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    // The node may still be working for this reader.
+    await settle(node);
+    return undefined;
+  }
+  const rate = (1000 * count) / (performance.now() - startedMs);
+  return { rate, cpu: (usageOf(node).cpuMicroseconds - used.cpuMicroseconds) / count };
+}
+
+/** A row with the figures of both nodes. */
+const rowOf = (
+  title: string,
+  unit: string,
+  [old, now]: readonly (number | undefined)[],
+): string[] => [
+  ...[title, unit],
+  ...[old, now].map((figure) => (figure === undefined ? "stops" : rounded(figure))),
+  old && now ? (now / old).toFixed(2) : "",
+];
+
+async function race(
+  nodes: readonly AyderBroker[],
+  reader: ReaderName,
+  topic: Topic,
+): Promise<string[][]> {
+  const runs = new Map(nodes.map((node) => [node, [] as Run[]]));
+  // Round 0 only warms up the compilers.
+  for (let round = 0; round <= rounds; round++)
+    for (const node of inTurn([...runs.keys()], round)) {
+      const run = await awake(node, () => measure(node, reader, topic));
+      if (run === undefined) runs.delete(node);
+      else if (round > 0) runs.get(node)?.push(run);
+    }
+  const medians = (figure: keyof Run) =>
+    nodes.map((node) => runs.get(node)).map((own) => own && median(own.map((run) => run[figure])));
+  const title = `${topic.title}: ${reader}`;
+  console.error(title);
+  return [
+    rowOf(title, "records/s", medians("rate")),
+    rowOf(title, "CPU µs per record", medians("cpu")),
+  ];
+}
+
+async function compare(log: Case, binary: string): Promise<string[][]> {
+  await using stack = new AsyncDisposableStack();
+  const nodes: AyderBroker[] = [];
+  const sizes: number[][] = [];
+  for (const options of [{ name: "before", binary } as const, values]) {
+    const node = adopt(stack, await startAyderBroker({ ...options, storage: log.storage }));
+    sizes.push(await awake(node, () => fill(node, log)));
+    nodes.push(node);
+  }
+  const rows: string[][] = [];
+  for (const [place, topic] of log.topics.entries()) {
+    for (const reader of log.readers.filter((name) => readers.includes(name)))
+      rows.push(...(await race(nodes, reader, topic)));
+    if (log.showsDisk)
+      rows.push(
+        rowOf(
+          `${topic.title}: disk`,
+          "bytes per record",
+          sizes.map((own) => own[place]),
+        ),
+      );
+  }
+  return rows;
 }
 
 await buildClient();
-await using stack = new AsyncDisposableStack();
-const nodes: AyderBroker[] = [];
-for (const options of [{ binary: values.before }, values]) {
-  const node = stack.use(await startAyderBroker(options));
-  stack.defer(() => signal(node, "SIGCONT"));
-  for (const { name, work } of [...TOPICS, FILLER])
-    await (await connectClient(node.address, name, { kind: "write", ...work }))();
-  signal(node, "SIGSTOP");
-  nodes.push(node);
-}
-
-const rows: string[][] = [];
-for (const topic of TOPICS)
-  for (const [name, reader] of Object.entries(READERS)) {
-    const runs = nodes.map(() => [] as Awaited<ReturnType<typeof measure>>[]);
-    // Round 0 only warms up the compilers.
-    for (let round = 0; round <= rounds; round++)
-      for (const side of [round % 2, 1 - (round % 2)]) {
-        const run = await measure(nodes[side]!, reader, topic);
-        if (round > 0) runs[side]!.push(run);
-      }
-    const [rates, cpus] = (["rate", "cpu"] as const).map((figure) =>
-      runs.map((own) => median(own.map((run) => run[figure]))),
-    ) as [[number, number], [number, number]];
-    rows.push([
-      `${topic.title}: ${name}`,
-      ...rates.map((rate) => rate.toFixed(0)),
-      ...[rates[1] / rates[0], ...cpus].map((figure) => figure.toFixed(2)),
-    ]);
-  }
-printTable(["", "records/s before", "now", "ratio", "CPU µs per record before", "now"], rows);
+for (const name of cases)
+  printTable([name, "", "before", "now", "÷ before"], await compare(CASES[name]!, before));

@@ -1,7 +1,7 @@
 // Renders the comparison with Kafka, for the benchmarks page.
 
 import type { BrokerName } from "../kafka/brokers.ts";
-import { FIGURES } from "../kafka/loads.ts";
+import { FIGURES, WIDE } from "../kafka/loads.ts";
 import { counted, figure, type Part, partOf, type Rows, table } from "./summary.ts";
 import { type Measured, TIE_RULE, type Verdict, verdictOf } from "./verdict.ts";
 
@@ -14,12 +14,18 @@ export interface KafkaRow {
   readonly values: ByBroker;
   readonly lowest?: ByBroker;
   readonly highest?: ByBroker;
+  /** The part of each figure that a broker has spent after the runs. */
+  readonly background?: ByBroker;
+  /** The brokers that have no figure, because a read has exceeded its time limit. */
+  readonly stopped?: readonly BrokerName[];
 }
 
 /** The figures of `bench/kafka/run.ts`, and the versions of the client and of Kafka. */
 export interface Compared {
   readonly client: string;
   readonly kafka: string;
+  /** A summary without it has neither background work nor wide loads. */
+  readonly method?: Readonly<Record<"compressAfterMs" | "limitSeconds", number>>;
   readonly rows: readonly KafkaRow[];
 }
 
@@ -29,7 +35,9 @@ export const KAFKAS = { kafka: "Kafka", "kafka-fsync": "Kafka with fsync" } as c
 /** One of the two Kafkas. */
 export type KafkaName = keyof typeof KAFKAS;
 
-const OTHERS: readonly KafkaName[] = ["kafka", "kafka-fsync"];
+const TITLES = { ...KAFKAS, before: "other binary" } as const;
+type OtherName = keyof typeof TITLES;
+const OTHERS: readonly OtherName[] = ["kafka", "kafka-fsync", "before"];
 
 /** Formats a figure with three significant digits. */
 export const rounded = (value: number | undefined): string =>
@@ -42,38 +50,66 @@ export const measuredOf = ({ values, lowest, highest }: KafkaRow, name: BrokerNa
   highest: highest?.[name],
 });
 
-const verdictBeside = (row: KafkaRow, name: KafkaName): Verdict =>
-  verdictOf(measuredOf(row, "ayder"), measuredOf(row, name), row.unit === FIGURES.rate);
+const stops = (row: KafkaRow, name: BrokerName): boolean => row.stopped?.includes(name) ?? false;
 
-/** The table with all figures, and Ayder's ratio to each Kafka. */
-export const kafkaRows = (rows: readonly KafkaRow[]): Rows => ({
-  header: [
-    ...["", "", "Ayder"],
-    ...OTHERS.map((name) => KAFKAS[name]),
-    ...OTHERS.map((name) => `÷ ${KAFKAS[name]}`),
-  ],
-  rows: rows.map((row) => {
-    const { ayder = 0 } = row.values;
-    const ratios = OTHERS.map((name) => {
-      const other = row.values[name];
-      return other ? `${(ayder / other).toFixed(2)} ${verdictBeside(row, name)}` : "";
-    });
-    const figures = [ayder, ...OTHERS.map((name) => row.values[name])];
-    return [row.load, row.unit, ...figures.map(rounded), ...ratios];
-  }),
-});
+const hasRun = (row: KafkaRow, name: BrokerName): boolean =>
+  row.values[name] !== undefined || stops(row, name);
+
+function verdictBeside(row: KafkaRow, name: OtherName): Verdict | undefined {
+  if (!hasRun(row, name)) return undefined;
+  if (stops(row, "ayder")) return stops(row, name) ? "tie" : "loss";
+  if (stops(row, name)) return "win";
+  return verdictOf(measuredOf(row, "ayder"), measuredOf(row, name), row.unit === FIGURES.rate);
+}
+
+function figureCell(row: KafkaRow, name: BrokerName): string {
+  if (stops(row, name)) return "stops";
+  const [value, background = 0] = [row.values[name], row.background?.[name]];
+  // Less than a hundredth is noise.
+  return rounded(value) + (100 * background > Number(value) ? ` (${rounded(background)})` : "");
+}
+
+function ratioCell(row: KafkaRow, name: OtherName): string {
+  const ratio = Number(row.values.ayder) / Number(row.values[name]);
+  const verdict = verdictBeside(row, name) ?? "";
+  return Number.isFinite(ratio) ? `${ratio.toFixed(2)} ${verdict}` : verdict;
+}
+
+/** The table with all figures, and Ayder's ratio to each other broker that was measured. */
+export function kafkaRows(rows: readonly KafkaRow[]): Rows {
+  const others = OTHERS.filter((name) => rows.some((row) => hasRun(row, name)));
+  const titles = others.map((name) => TITLES[name]);
+  return {
+    header: ["", "", "Ayder", ...titles, ...titles.map((title) => `÷ ${title}`)],
+    rows: rows.map((row) => [
+      ...[row.load, row.unit, figureCell(row, "ayder")],
+      ...others.map((name) => figureCell(row, name)),
+      ...others.map((name) => ratioCell(row, name)),
+    ]),
+  };
+}
 
 /** Counts the figures that Ayder loses, as a clause. */
 export function losses(rows: readonly KafkaRow[]): string {
-  const [plain, synced] = OTHERS.map(
-    (name) => rows.filter((row) => verdictBeside(row, name) === "loss").length,
-  );
-  return `Ayder loses ${plain} of ${rows.length} figures to Kafka, and ${synced} to Kafka with fsync`;
+  const lost = (name: KafkaName): number =>
+    rows.filter((row) => verdictBeside(row, name) === "loss").length;
+  const synced = rows.filter((row) => hasRun(row, "kafka-fsync")).length;
+  const ofSynced = synced === rows.length ? "" : ` of ${synced}`;
+  return `Ayder loses ${lost("kafka")} of ${rows.length} figures to Kafka, and ${lost("kafka-fsync")}${ofSynced} to Kafka with fsync`;
 }
 
-const speed = partOf<Compared>("kafka", ({ settings, client, kafka, rows }) => [
-  `${kafka} and ${client}; medians of ${counted(settings["rounds"], "round")}, after one that warms up. ${losses(rows)}. ${TIE_RULE}`,
-  table(kafkaRows(rows)),
+const methodOf = ({ method }: Compared, rounds: number): string[] =>
+  method === undefined
+    ? []
+    : [
+        `CPU time and bytes written include the background work that a load causes, such as Ayder's compression and sorting of full log files. The part that came after the runs is in parentheses. To shorten the wait for it, Ayder compresses a file after ${figure(method.compressAfterMs / 1000)} s instead of 30.`,
+        `The 1,000 partitions belong to ${WIDE.topics} topics. Their records have ${WIDE.bytes} bytes and random keys, and most batches have one record. The old backlog is all ${figure(WIDE.records * (rounds + 1))} of them, once they are older than Ayder's two newest full log files and its background work has ended. A read that takes more than ${method.limitSeconds} s "stops". Kafka with fsync is left out there, since it would sync a file for nearly every record.`,
+      ];
+
+const speed = partOf<Compared>("kafka", ({ settings, ...compared }) => [
+  `${compared.kafka} and ${compared.client}; medians of ${counted(settings["rounds"], "round")}, after one that warms up. ${losses(compared.rows)}. ${TIE_RULE}`,
+  table(kafkaRows(compared.rows)),
+  ...methodOf(compared, Number(settings["rounds"])),
 ]);
 
 const disk = partOf<Record<"ayder" | "kafka", number>>("kafka-disk", ({ settings, ...bytes }) => [

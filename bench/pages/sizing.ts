@@ -18,8 +18,11 @@ export const sizing: Part = (results) => {
   const [kafka, peers] = [results<Compared>("kafka"), results<Peers>("peers")];
   const disk = results<{ readonly ayder: number }>("kafka-disk");
   if (kafka === undefined || peers === undefined || disk === undefined) return NOT_MEASURED;
-  const batched = (unit: string): number =>
-    Number(kafka.rows.find((row) => row.load === "write 1 KB" && row.unit === unit)?.values.ayder);
+  // What compression writes replaces what the load has written, so it takes no more space.
+  const batched = (unit: string): number => {
+    const row = kafka.rows.find((it) => it.load === "write 1 KB" && it.unit === unit);
+    return Number(row?.values.ayder) - (row?.background?.ayder ?? 0);
+  };
   const singlesMax = Number(standingOf(peers, "cluster", AYDER)?.recordsPerSecond);
   const shrunk = disk.ayder / (Number(disk.settings["mb"]) * 1e6);
   const row = (rate: number, how: string, rateMax: number): string[] => {

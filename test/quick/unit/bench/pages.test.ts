@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
+import { chooseLoads } from "../../../../bench/kafka/loads.ts";
 import { renderFiles, renderPage } from "../../../../bench/pages/files.ts";
 import { NOT_MEASURED, type Results, savedResults } from "../../../../bench/pages/summary.ts";
 import { choose } from "../../../../bench/plan.ts";
@@ -66,6 +67,34 @@ test("a difference within the range of the rounds is a tie, in the full table an
       "| reads 100 B, records/s | 5,000 | Kafka: 4,000 | win |",
     ].join("\n"),
   );
+});
+
+test("the table shows background work, a read that stops, and a load without Kafka with fsync", () => {
+  const rows = [
+    {
+      load: "a",
+      unit: "µs",
+      values: { ayder: 3, kafka: 4, "kafka-fsync": 6 },
+      background: { ayder: 1, kafka: 0 },
+    },
+    { load: "b", unit: "records/s", values: { kafka: 5 }, stopped: ["ayder"] },
+  ];
+  const summary = {
+    settings: { rounds: 3 },
+    method: { compressAfterMs: 5000, limitSeconds: 20 },
+    rows,
+  };
+  const page = renderPage(marked("kafka", ""), (() => summary) as Results);
+  expect(page).toContain("loses 1 of 2 figures to Kafka, and 0 of 1 to Kafka with fsync");
+  expect(page).toContain("| a | µs | 3 (1) | 4 | 6 | 0.75 win | 0.50 win |");
+  expect(page).toContain("| b | records/s | stops | 5 |  | loss |  |");
+  expect(page).toContain('more than 20 s "stops"');
+});
+
+test("the comparison with Kafka chooses loads by name and by set, and refuses an unknown name", () => {
+  const names = chooseLoads(["wide", "singles"]).map(({ name }) => name);
+  expect(names).toEqual(["singles", "write-wide", "read-tenth", "read-wide"]);
+  expect(() => chooseLoads(["read"])).toThrow('not "read"');
 });
 
 test("a part without a summary says so", () => {

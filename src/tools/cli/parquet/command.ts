@@ -3,7 +3,6 @@
 
 import { DURATION_RULE, durationMs } from "../../../base/lib/duration.ts";
 import { EXIT_CODES, FatalError } from "../../../base/lib/fatal.ts";
-import type { WireMessage } from "../../../client/client/mod.ts";
 import { needed } from "../client/plan.ts";
 import { Connection } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
@@ -11,19 +10,7 @@ import { readAuthorities } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import type { Voice } from "../terminal.ts";
 import { type Destination, destinationOf } from "./destination.ts";
-import { ParquetFile } from "./file.ts";
-
-interface Page {
-  readonly messages: readonly WireMessage[];
-  readonly next_offset: number;
-  readonly committed_offset: number | null;
-  readonly truncated: boolean;
-}
-
-interface Partition {
-  readonly start_offset: number;
-  readonly next_offset: number;
-}
+import { type Draft, type Partition, TopicReader } from "./reader.ts";
 
 const NAME = /^\d{16}\.parquet$/;
 const nameOf = (position: number): string => `${String(position).padStart(16, "0")}.parquet`;
@@ -109,7 +96,7 @@ class Export {
     this.#decoding = decoding;
   }
 
-  /** Exports at least the records that the topic has now, a partition at a time. */
+  /** Exports at least the records that the topic has now. */
   async catchUp(voice: Voice): Promise<Progress> {
     const partitions = await this.#lookUp();
     if (this.#decoding === undefined) this.#version ??= await this.#adopt(partitions.length);
@@ -119,19 +106,23 @@ class Export {
       await this.#markDecoded(partitions.length);
     }
     const done = { records: 0, files: 0, passedOver: 0 };
-    for (const [partition, known] of partitions.entries()) {
-      do {
-        const { records, passedOver } = await this.#writeFile(partition, known);
+    const reader = new TopicReader({
+      ask: this.#connection.asking(`export ${this.#topic}`),
+      topic: this.#topic,
+      group: this.#group,
+      decoding: this.#decoding,
+      store: async (draft) => {
+        const { records, passedOver } = await this.#writeFile(draft);
         if (passedOver > 0)
           voice.complain(
-            `Passed over ${passedOver} offsets of partition ${partition}: the topic deleted them before the export read them`,
+            `Passed over ${passedOver} offsets of partition ${draft.known.partition}: the topic deleted them before the export read them`,
           );
         done.passedOver += passedOver;
-        if (records === 0) break;
         done.records += records;
-        done.files += 1;
-      } while ((this.#positions.get(partition) ?? 0) < known.next_offset);
-    }
+        if (records > 0) done.files += 1;
+      },
+    });
+    await reader.readAll(partitions);
     return done;
   }
 
@@ -204,22 +195,14 @@ class Export {
   }
 
   /** Writes and commits the next file of a partition. */
-  async #writeFile(partition: number, known: Partition): Promise<Omit<Progress, "files">> {
-    const file = new ParquetFile(this.#decoding !== undefined);
-    let page = await this.#read(partition, "consistency=linearizable");
-    const position = (page.committed_offset ?? -1) + 1;
-    for (;;) {
-      const decoded = await this.#decoding?.decode(page.messages);
-      for (const one of decoded ?? page.messages.map((message) => ({ message }))) file.add(one);
-      if (!page.truncated || file.isFull) break;
-      page = await this.#read(partition, `offset=${page.next_offset}`);
-    }
+  async #writeFile({ known, file, position, nextOffset }: Draft): Promise<Omit<Progress, "files">> {
+    const { partition } = known;
     const { records } = file;
     const { start_offset: startOffset } =
       (records > 0 && (await this.#lookUp())[partition]) || known;
     // Gaps at or after the start offset are those of compaction and transactions.
     const from = Math.max(position, this.#reported.get(partition) ?? 0);
-    const end = Math.max(from, records > 0 ? Math.min(startOffset, page.next_offset) : startOffset);
+    const end = Math.max(from, records > 0 ? Math.min(startOffset, nextOffset) : startOffset);
     const passedOver = end - from - (file.recordsBelow(end) - file.recordsBelow(from));
     this.#reported.set(partition, end);
     if (records === 0) return { records, passedOver };
@@ -232,16 +215,10 @@ class Export {
     await this.#connection.asking(`commit the group ${this.#group}`)("/broker/commit", {
       topic: this.#topic,
       group: this.#group,
-      offsets: { [partition]: page.next_offset - 1 },
+      offsets: { [partition]: nextOffset - 1 },
     });
-    this.#positions.set(partition, page.next_offset);
+    this.#positions.set(partition, nextOffset);
     return { records, passedOver };
-  }
-
-  async #read(partition: number, query: string): Promise<Page> {
-    const names = `${encodeURIComponent(this.#topic)}/${encodeURIComponent(this.#group)}`;
-    const path = `/broker/consume/${names}/${partition}?encoding=b64&limit=1000&${query}`;
-    return (await this.#connection.asking(`export ${this.#topic}`)(path)) as unknown as Page;
   }
 
   /** Refuses to write among files that are ahead of the group, or of another topic: their records would be there twice, or be replaced. */

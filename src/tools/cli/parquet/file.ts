@@ -7,7 +7,7 @@ import { DecodedColumns } from "./decoded-columns.ts";
 /** A file is full when its records take this much memory. Encoding needs about as much again. */
 const FILE_BYTES = 64 << 20;
 /** What a record takes in memory besides its bytes. */
-const RECORD_BYTES = 160;
+export const RECORD_BYTES = 160;
 
 const bytesOf = (base64: string | null | undefined): Uint8Array | null =>
   typeof base64 === "string" ? Uint8Array.fromBase64(base64) : null;
@@ -31,6 +31,11 @@ export class ParquetFile {
 
   get records(): number {
     return this.#offsets.length;
+  }
+
+  /** What its records take in memory. */
+  get bytes(): number {
+    return this.#bytes;
   }
 
   get isFull(): boolean {

@@ -21,8 +21,16 @@ const { values } = parseArgs({
 
 /** Each reader gets all records of a topic. Returns how many it got. */
 const READERS: Record<string, (node: OwnNode, topic: string, round: number) => Promise<number>> = {
-  consume: async ({ call }, topic) =>
-    JSON.parse(await call("GET", `/broker/consume/${topic}/g`)).count,
+  consume: async ({ call }, topic) => {
+    const next: Record<string, number> = {};
+    for (let count = 0; ; ) {
+      const offsets = Object.entries(next).map((pair) => pair.join(":"));
+      const page = JSON.parse(await call("GET", `/broker/consume/${topic}/g?offsets=${offsets}`));
+      count += page.count;
+      if (!page.truncated) return count;
+      Object.assign(next, page.next_offsets);
+    }
+  },
   lease: async ({ call }, topic, round) => {
     const queue = { topic, group: `w${round}`, limit: RECORDS, lease_ms: 43_200_000 };
     await call("PUT", `/broker/groups/${topic}/${queue.group}`, { mode: "queue" });

@@ -103,7 +103,9 @@ export function consumeWork(target: WorkTarget, limit: number): Work {
     recordsPerReply: 0,
     readReply: (ending) => {
       const records = numberAfter(ending, '"count":');
-      return { records, next: from(records < limit ? 0 : numberAfter(ending, '"next_offset":')) };
+      // A page can be shorter than its limit before the partition's end.
+      const hasMore = ending.startsWith("true", ending.lastIndexOf(TRUNCATED) + TRUNCATED.length);
+      return { records, next: from(hasMore ? numberAfter(ending, '"next_offset":') : 0) };
     },
   };
 }
@@ -121,6 +123,8 @@ export function tailWork(target: WorkTarget, encoding: "raw" | "text", offset = 
     countLines: true,
   };
 }
+
+const TRUNCATED = '"truncated":';
 
 const authorization = (target: WorkTarget): Record<string, string> => ({
   authorization: `Bearer ${target.token}`,

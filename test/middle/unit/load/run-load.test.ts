@@ -83,21 +83,21 @@ for (const protocol of ["http1", "http2"] as const) {
     await using server = serve((request) => {
       const offset = Number(new URL(request.url).searchParams.get("offset"));
       offsets.add(String(offset));
-      const count = offset < 200 ? 100 : 50;
+      const count = offset === 0 ? 60 : 100;
       const messages = [{ value_b64: "x".repeat(1000), note: '"count":7' }];
       return Response.json({
         messages,
         count,
         next_offset: offset + count,
         committed_offset: null,
-        truncated: false,
+        truncated: offset < 160,
       });
     });
 
     const isEnough = ({ replies }: LoadResult): boolean => offsets.size === 3 && replies > 2;
     const result = await load(server.url, consumeWork(target, 100), { protocol }, isEnough);
 
-    expect([...offsets].sort()).toEqual(["0", "100", "200"]);
+    expect([...offsets].sort()).toEqual(["0", "160", "60"]);
     expect(result.records).toBeGreaterThan(result.replies * 50);
     expect(result.errors).toBe(0);
   });

@@ -86,7 +86,6 @@ export class Backups {
     const { epoch } = replica.membership;
     const createdMs = Math.floor(replica.clock.wallMs());
     const moment = {
-      format: dataFormat(replica.state.featureLevel),
       createdMs,
       nodeId,
       clusterId,
@@ -100,7 +99,8 @@ export class Backups {
     try {
       const files = replica.log.filesUpTo(applied.index);
       const tables = skipsDamage ? tablesOf(replica.disk.files, files.offer) : [];
-      const head = restOn({ ...moment, ...files, tables }, held);
+      const format = Math.max(dataFormat(replica.state.featureLevel), files.offer.format ?? 0);
+      const head = restOn({ format, ...moment, ...files, tables }, held);
       check = new BackupCheck(replica.log, head);
       if (check.hasKnownDamage && !skipsDamage && replica.healing.canRepair) {
         check.close();

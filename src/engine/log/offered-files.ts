@@ -33,6 +33,8 @@ export interface OfferedFiles {
   } | null;
   readonly clean?: CleanOffsets | undefined;
   readonly reclaimedAt?: number | undefined;
+  /** The format version that a directory with these files needs. Absent below `SORTED_FORMAT`. */
+  readonly format?: number;
   /** By file, if they travel as they are stored: the size of its compressed form, or 0, and that of its index and delta. */
   readonly stored?: readonly (readonly [compressedBytes: number, tableBytes: number])[];
 }

@@ -443,7 +443,7 @@ function isOffer(value: unknown): value is OfferedFiles {
       isCount(archive.lastIndex) &&
       isCount(archive.validBytes),
   );
-  if (!isCount(offer.reclaimedAt ?? 0)) return false;
+  if (!isCount(offer.reclaimedAt ?? 0) || !isCount(offer.format ?? 0)) return false;
   if (!areArchives || !Object.values(offer.clean ?? {}).every(isCount)) return false;
   if (base === undefined || (base !== null && !(isCount(base.bytes) && isCount(base.lastIndex))))
     return false;

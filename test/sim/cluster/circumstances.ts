@@ -12,14 +12,14 @@ import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
 
 const KIB = 1024;
-/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3 and 4. */
+/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4 and 5. */
 const UPGRADES = [
   { from: 0, to: FEATURE_LEVEL },
   { from: 2, to: 3 },
   { from: 2, to: FEATURE_LEVEL },
   { from: 3, to: FEATURE_LEVEL },
   { from: 4, to: FEATURE_LEVEL },
-  { from: 4, to: FEATURE_LEVEL },
+  { from: 5, to: FEATURE_LEVEL },
 ];
 
 /** Draws the complete plan of a seed. */

@@ -4,7 +4,7 @@
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import type { PackSeries } from "../../../base/model/pack-commands.ts";
-import type { ChainEnd } from "../../log/mod.ts";
+import { type ChainEnd, dataFormat, SORTED_FORMAT } from "../../log/mod.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
   type CheckpointName,
@@ -15,6 +15,7 @@ import {
 } from "../layout.ts";
 import { type Bucket, BucketError, isMissing, listAll, listLevel } from "../port.ts";
 
+/** The format of descriptions below feature level 6. */
 const FORMAT = 1;
 const CHECKSUM_DIGITS = 8;
 const TOPIC_NAMES_MAX = 20;
@@ -59,6 +60,8 @@ export interface Portrait {
 
 /** The description of a complete checkpoint. Version 0.3.0 wrote no portrait. */
 export interface Done extends NamedPacks, Partial<Portrait> {
+  /** Absent below feature level 6. Older programs refuse a folder that has such a description, and so also its log objects. */
+  readonly format?: number;
   /** Its last entry. */
   readonly applied: ChainEnd;
   /** The time of the log when it began. On an idle cluster this is much later than its last entry. */
@@ -75,6 +78,12 @@ export interface Done extends NamedPacks, Partial<Portrait> {
   readonly erased?: Erased | undefined;
   /** See `Claims.lineage`. */
   readonly lineage?: string | undefined;
+}
+
+/** The `format` of a description of this state. */
+export function formatOf({ featureLevel }: Replica["state"]): Pick<Done, "format"> {
+  const format = dataFormat(featureLevel);
+  return format >= SORTED_FORMAT ? { format } : {};
 }
 
 /** The packs that a state names now. */
@@ -152,13 +161,13 @@ async function getDone(
     const text = bytes.subarray(CHECKSUM_DIGITS);
     if (text.length === 0 || decodeText(bytes.subarray(0, CHECKSUM_DIGITS)) !== checksumOf(text))
       continue;
-    const { format, ...done } = JSON.parse(decodeText(text)) as Done & { readonly format: number };
-    if (format !== FORMAT)
+    const { format, ...done } = JSON.parse(decodeText(text)) as Done;
+    if (format !== FORMAT && format !== SORTED_FORMAT)
       throw new BucketError(
         "denied",
         `Cannot use ${key}: it has format ${format}, which this version of the program does not know`,
       );
-    if (done.applied.index === name.index) return done;
+    if (done.applied.index === name.index) return format === FORMAT ? done : { format, ...done };
   }
   return "damaged";
 }

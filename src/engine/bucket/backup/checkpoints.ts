@@ -3,7 +3,7 @@
 import type { BackupStream } from "../../broker/mod.ts";
 import { DiskBytes } from "../../log/mod.ts";
 import { type CheckpointName, checkpointKey } from "../layout.ts";
-import { type Done, encodeDone, packsOf, portraitOf } from "./catalog.ts";
+import { type Done, encodeDone, formatOf, packsOf, portraitOf } from "./catalog.ts";
 import type { Found } from "./chain.ts";
 import { claimsOf } from "./claims.ts";
 import { Erasure } from "./erasure.ts";
@@ -16,7 +16,7 @@ export class Checkpoints {
   readonly #lead: Loops;
   readonly #guard: Guard;
   readonly #shipper: Shipper;
-  #newest: Pick<Done, "applied" | "bytes"> | undefined;
+  #newest: Pick<Done, "applied" | "bytes" | "format"> | undefined;
   /** The time of the log since which a checkpoint is due. */
   #dueMs = Infinity;
   /** The disk space that the node had reclaimed at the newest checkpoint, or when this term began. */
@@ -73,6 +73,8 @@ export class Checkpoints {
     const newest = this.#newest;
     if (newest === undefined || this.#isUrgent()) return true;
     if (replica.appliedIndex <= newest.applied.index) return false;
+    // Log objects have no format number, so a checkpoint must tell older programs that they cannot read them.
+    if ((newest.format ?? 0) < (formatOf(replica.state).format ?? 0)) return true;
     const logBytes = this.#shipper.bytes;
     if (logBytes > Math.max(newest.bytes, tuning.checkpointLogBytes)) return true;
     // A restore writes the checkpoint and the log after it, also the records that the node has packed or reclaimed since.
@@ -110,6 +112,7 @@ export class Checkpoints {
       shipped,
       gap: flaw?.gap ?? null,
       lineage: claimsOf(replica).lineage,
+      ...formatOf(replica.state),
       ...packsOf(replica.state),
       ...portraitOf(replica),
     };

@@ -3,6 +3,7 @@
 import { COMMAND } from "../../../base/model/command-codec.ts";
 import { KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
 import { decodeSeries } from "../../../base/model/pack-commands.ts";
+import { checkLevel } from "../../log/mod.ts";
 import { logFolder, logKey, type PackName, packKey } from "../layout.ts";
 import { isBlock, parseBlock, parseHead, parseTable } from "../packs/format.ts";
 import { readPack } from "../packs/versions.ts";
@@ -29,7 +30,7 @@ export interface Verified {
 /** The packs that a restore may need, by key. */
 type NeededPacks = Map<string, PackName>;
 
-/** Verifies a backup. Rejects only if the bucket does not answer. */
+/** Verifies a backup. Rejects only if the bucket does not answer, or has an unknown format or feature level. */
 export async function verifyBucket(place: BackupPlace, contents: Contents): Promise<Verified> {
   const { bucket, clusterId } = place;
   const problems = [...contents.problems, ...gapsIn(clusterId, contents)];
@@ -106,7 +107,8 @@ function verifyLog(
         key,
         `entry ${index} differs from other objects: a copy of the cluster wrote here`,
       );
-  for (const [{ index }, command] of controlsIn(read, [COMMAND.keyedSet])) {
+  for (const [{ index }, command] of controlsIn(read, [COMMAND.keyedSet, COMMAND.featureLevel])) {
+    if (command.kind === "featureLevel") checkLevel(command.level);
     if (index <= known.from) continue;
     if (command.kind !== "keyedSet" || command.table !== KEYED_TABLE.packStored) continue;
     const { last, writer, clusterId } = decodeSeries(command.key, command.value);

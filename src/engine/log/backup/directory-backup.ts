@@ -18,6 +18,7 @@ import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segmen
 import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
 import { checkSizes, findUnsealed, type UnsealedSegments } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
+import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { readAround } from "../repair/salvage.ts";
 import { cutAfter, type LeftOut } from "./cut.ts";
 import {
@@ -70,6 +71,7 @@ const readPlainly: typeof readAround = (files, name, position, into) =>
   files.read(name, position, into);
 
 function headOf(files: Files): BackupHead {
+  refuseUnknownFormat(files);
   const metaBytes = readWhole(files, META_FILE);
   const meta = metaBytes && (decodeChecked(metaBytes) as Meta | undefined);
   const stateBytes = readWhole(files, STATE_FILE);

@@ -127,7 +127,7 @@ export class BackupWriter {
     view.setUint32(0, MAGIC_LOW, true);
     view.setUint32(4, MAGIC_HIGH, true);
     const isPlain = head.earlier.length === 0 && head.tables.length === 0;
-    view.setUint32(8, isPlain ? head.format : EXTENDED_FORMAT, true);
+    view.setUint32(8, isPlain ? head.format : Math.max(head.format, EXTENDED_FORMAT), true);
     view.setUint32(12, text.length, true);
     view.setUint32(16, crc32(text), true);
     this.#checksum = crc32(bytes.subarray(0, 20));

@@ -6,13 +6,19 @@ import { assert } from "../../../base/lib/assert.ts";
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { aloneAs } from "../../../base/model/cluster.ts";
-import { COMMAND } from "../../../base/model/command-codec.ts";
 import { FEATURE } from "../../../base/model/features.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import { compressFile } from "../compression/steps.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { encodeArchiveHeader } from "../format/archive.ts";
-import { COMPRESSED_FORMAT, fileName, parseFileName } from "../format/files.ts";
+import {
+  COMPRESSED_FORMAT,
+  dataFormat,
+  fileName,
+  parseFileName,
+  SORTED_FORMAT,
+} from "../format/files.ts";
+import { checkLevel, levelIn } from "../format/level.ts";
 import {
   EMPTY_MANIFEST,
   encodeManifest,
@@ -133,16 +139,20 @@ export class Restore implements BackupVisitor {
     if (step.value !== undefined) this.#compressed.add(name);
   }
 
-  /** Whether the restored log has a feature level with compressed files. A backup tells that only in its state files. */
-  #mayStayCompressed(): boolean {
+  /** The feature level of the restored log: the first item of the state files that have it. Throws `FatalError` for an unknown one. */
+  #level(): number {
+    let level = 0;
     for (const name of this.#files.list().filter((one) => /\.(base|delta)$/.test(one))) {
-      const reader = new StateFileReader(this.#files, name);
-      while (reader.next()) {
-        const item = reader.item.kind === COMMAND.featureLevel ? reader.item.control() : undefined;
-        if (item?.kind === "featureLevel" && item.level >= FEATURE.compressedFiles) return true;
+      try {
+        const reader = new StateFileReader(this.#files, name);
+        if (reader.next()) level = Math.max(level, levelIn(reader.item));
+      } catch (error) {
+        // The delta of a damaged segment may be damaged too. A start decides whether it needs that.
+        if (!isUnreadable(error)) throw error;
       }
     }
-    return false;
+    checkLevel(level);
+    return level;
   }
 
   /** Restores the index or state-change file of a segment or compacted file, under that file's new sequence number. Skips it if it is damaged. */
@@ -224,7 +234,10 @@ export class Restore implements BackupVisitor {
       segments: all,
     };
     replaceFile(this.#files, MANIFEST_FILE, encodeManifest(manifest));
-    const isCompressed = this.#compressed.size > 0 && this.#mayStayCompressed();
+    const level = this.#level();
+    // The entries after a backup may have raised the level, and a backup that ends early may have files of a later level.
+    const format = Math.max(dataFormat(level), head.format);
+    const isCompressed = this.#compressed.size > 0 && level >= FEATURE.compressedFiles;
     // A sync through this view makes a file plain again.
     if (!isCompressed) for (const name of this.#compressed) PlainFiles.of(this.#files).sync(name);
     const { nodeId, randomId } = this.#options;
@@ -234,6 +247,7 @@ export class Restore implements BackupVisitor {
       clusterId: this.#clusterId,
       incarnation,
       ...(isCompressed && { format: COMPRESSED_FORMAT }),
+      ...(format >= SORTED_FORMAT && { format }),
       hardState: {
         term,
         vote: "",

@@ -1,5 +1,7 @@
 // Names of the files in a data directory, and the version of their format.
 
+import { FEATURE } from "../../../base/model/features.ts";
+
 /** Version of the format of all files in the data directory. The program refuses other versions with a message. */
 export const FORMAT_VERSION = 3;
 /**
@@ -11,14 +13,21 @@ const LEVELED_FORMAT = 4;
 export const EXTENDED_FORMAT = 5;
 /** The format version of a data directory that may have compressed files. Its backups have none, and keep their version. */
 export const COMPRESSED_FORMAT = 6;
+/**
+ * The format version of data directories and of all backups whose log has feature level 6. Such a directory may have
+ * compressed files. The offline tools up to Ayder 0.5.0 do not look at the level, so this number makes them refuse.
+ */
+export const SORTED_FORMAT = 7;
 
 /** Returns the format version to write into a data directory or a backup, given the feature level of its log. */
-export const dataFormat = (featureLevel: number): number =>
-  featureLevel === 0 ? FORMAT_VERSION : LEVELED_FORMAT;
+export function dataFormat(featureLevel: number): number {
+  if (featureLevel >= FEATURE.sortedArchives) return SORTED_FORMAT;
+  return featureLevel === 0 ? FORMAT_VERSION : LEVELED_FORMAT;
+}
 
 /** Whether this program can open backups with the given format version. */
 export const isKnownFormat = (format: number): boolean =>
-  format === FORMAT_VERSION || format === LEVELED_FORMAT;
+  format === FORMAT_VERSION || format === LEVELED_FORMAT || format === SORTED_FORMAT;
 
 /** The format version of a backup of a data directory with this version. */
 export const backupFormat = (format: number): number =>

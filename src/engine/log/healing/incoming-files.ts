@@ -13,6 +13,7 @@ import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 import { beforeIn, type OfferedFile, type OfferedFiles, sentFilesOf } from "../offered-files.ts";
 import { withoutGap } from "../recovery/files.ts";
+import { raiseFormat } from "../recovery/identity.ts";
 import { replaceFile } from "../run-job.ts";
 import type { LogTuning } from "../tuning.ts";
 
@@ -238,6 +239,7 @@ export class IncomingFiles {
       base:
         base === null ? null : { ...base, sequence: sequenceOf(segments.length + archives.length) },
     });
+    if (this.offer.format !== undefined) raiseFormat(files, this.offer.format);
     replaceFile(files, MANIFEST_FILE, encodeManifest(installed));
     for (const name of old) if (parseFileName(name) !== undefined) files.remove(name);
     files.syncDirectory();

@@ -30,6 +30,7 @@ import {
 import { findMarks, isZeroFrom, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
+import { refuseUnknownFormat } from "../recovery/identity.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
 import { withFiller } from "../repair/salvage.ts";
 import { verifyBase } from "../state/state-file.ts";
@@ -101,9 +102,10 @@ export const isOfNode = (files: Files): boolean =>
         parseFileName(name) !== undefined,
     );
 
-/** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. */
+/** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. Throws `FatalError` for an unknown format or feature level. */
 export function inspectLog(directory: Files): DirectoryReport {
   const files = PlainFiles.of(directory);
+  refuseUnknownFormat(files);
   const problems: string[] = [];
   const checked = (name: string): unknown => {
     const bytes = readWhole(files, name);

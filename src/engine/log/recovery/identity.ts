@@ -77,13 +77,30 @@ export function readMeta(files: ReadableFiles): Meta | undefined {
   if (bytes === undefined) return undefined;
   const meta = decodeChecked(bytes) as Meta | undefined;
   if (meta === undefined) throw unusable(`Cannot read ${META_FILE}: its checksum does not match`);
-  if (!isKnownFormat(backupFormat(meta.format))) {
+  checkFormat(meta);
+  return meta;
+}
+
+/** Throws `FatalError` if an intact `meta.json` names an unknown format. For readers that can do without that file. */
+export function refuseUnknownFormat(files: ReadableFiles): void {
+  const bytes = readWhole(files, META_FILE);
+  const meta = bytes && (decodeChecked(bytes) as Meta | undefined);
+  if (meta !== undefined) checkFormat(meta);
+}
+
+function checkFormat(meta: Meta): void {
+  if (!isKnownFormat(backupFormat(meta.format)))
     throw new FatalError(
       "data_format",
       `Cannot open a data directory of format ${meta.format}: this version of the program does not know it`,
     );
-  }
-  return meta;
+}
+
+/** Gives a closed directory at least this format version. One that is being restored has no `meta.json` yet, and gets none. */
+export function raiseFormat(files: Files, format: number): void {
+  const meta = readMeta(files);
+  if (meta !== undefined && meta.format < format)
+    replaceFile(files, META_FILE, encodeChecked({ ...meta, format }));
 }
 
 /** Reads the saved term and vote. Throws `FatalError` if they are unreadable: the node could otherwise vote twice in a term. */

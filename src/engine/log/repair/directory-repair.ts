@@ -10,7 +10,7 @@ import { encodeArchiveHeader, indexArchive } from "../format/archive.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { headerOf, saltOf, writtenEnd } from "../format/damaged-segment.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
-import { COMPRESSED_FORMAT, fileName, parseFileName } from "../format/files.ts";
+import { COMPRESSED_FORMAT, dataFormat, fileName, parseFileName } from "../format/files.ts";
 import {
   type ArchiveFile,
   type BaseFile,
@@ -104,7 +104,8 @@ class Repair {
     this.#randomSalt = randomSalt;
     const read = readMetadata(files, this.#notes.problems);
     const hasCompressed = files.list().some((name) => files.compressedBytes(name) !== undefined);
-    this.#meta = hasCompressed ? { ...read.meta, format: COMPRESSED_FORMAT } : read.meta;
+    const format = Math.max(read.meta.format, hasCompressed ? COMPRESSED_FORMAT : 0);
+    this.#meta = { ...read.meta, format };
     this.#manifest = read.manifest;
     this.#isMetaLost = read.isMetaLost;
     this.#isManifestLost = read.isManifestLost;
@@ -382,7 +383,8 @@ class Repair {
       const header = encodeArchiveHeader(sequence, validBytes, clusterId);
       if (isMade) this.#make(fileName(sequence, "archive"), header, validBytes);
     }
-    if (this.#isMetaLost) replaceFile(files, META_FILE, encodeChecked(this.#meta));
+    const format = Math.max(this.#meta.format, dataFormat(this.#notes.featureLevel));
+    if (this.#isMetaLost) replaceFile(files, META_FILE, encodeChecked({ ...this.#meta, format }));
     const old = this.#manifest.base;
     if (old !== null && old.sequence !== base?.sequence)
       this.#hopeless.push(fileName(old.sequence, "base"));

@@ -11,6 +11,7 @@ import {
 import { hourOf } from "../../../base/model/group-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import type { PartitionPlace } from "../../../base/model/transaction-commands.ts";
+import { checkLevel, levelIn } from "../format/level.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import type { DeltaBuilder } from "../state/delta.ts";
 import { PositionTally } from "./position-tally.ts";
@@ -35,6 +36,8 @@ export interface Gap {
 
 /** Collects what a repair finds in a damaged data directory. The log's commands must be added in log order. */
 export class RepairNotes {
+  /** The highest feature level in the intact commands. */
+  featureLevel = 0;
   readonly outline = new StateOutline();
   readonly transactions = new TransactionTally((topicId) => !this.outline.topics.has(topicId));
   /** The end of the base, once it is taken whole. Older entries are read only to index them. */
@@ -62,6 +65,8 @@ export class RepairNotes {
   /** Adds an intact command of the damaged log to the repair's findings. @param index That of its entry or state file. */
   take(item: CommandCursor, index: number): void {
     const { kind } = item;
+    this.featureLevel = Math.max(this.featureLevel, levelIn(item));
+    checkLevel(this.featureLevel);
     if (kind === COMMAND.chunk || kind === COMMAND.progressed)
       this.#lostBefore.set(partitionKey(item.topicId, item.partition), this.lostBytes);
     if (index > this.baseIndex) {

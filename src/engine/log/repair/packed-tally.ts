@@ -4,6 +4,7 @@ import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { KEYED_TABLE, keyedTableOf, keyedValueOf } from "../../../base/model/keyed-commands.ts";
 import { decodePackedEnd, type PackedEnd } from "../../../base/model/pack-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import { checkLevel, levelIn } from "../format/level.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import { ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { EntryVisitor } from "../format/segment-scan.ts";
@@ -27,8 +28,10 @@ export class PackedTally {
   readonly #deleted = new Set<number>();
   readonly #cursor = new CommandCursor();
 
+  /** Throws `FatalError` for an unknown feature level. Salvage, inspect and verify pass every command that they read here. */
   take(item: CommandCursor): void {
     const { kind } = item;
+    checkLevel(levelIn(item));
     if (kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.packedUpTo) {
       const key = partitionKey(item.topicId, item.partition);
       const end = decodePackedEnd(keyedValueOf(item));

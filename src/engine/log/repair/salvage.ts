@@ -32,6 +32,7 @@ import {
 } from "../format/segment.ts";
 import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
+import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { StateFileReader } from "../state/state-file.ts";
 import {
   type FoundEntry,
@@ -128,9 +129,13 @@ export class Salvage {
     this.#onCommand = options.onCommand ?? (() => undefined);
   }
 
-  /** Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet. */
+  /**
+   * Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet.
+   * Throws `FatalError` for an unknown format or feature level.
+   */
   look(): void {
     if (this.#logFiles !== undefined) return;
+    refuseUnknownFormat(this.#files);
     const commands = new CommandCursor();
     this.#readStateFiles(commands);
     this.#logFiles = this.#look(commands, this.#indexedFiles());

@@ -8,9 +8,9 @@ import { PlainFiles } from "../compression/plain-files.ts";
 import type { Disk, FileError, Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
-import { fileName } from "../format/files.ts";
+import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
-import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
+import type { Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
@@ -33,6 +33,7 @@ import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
 import { DiskJobs } from "./disk-jobs.ts";
+import { FormatOwner } from "./format-owner.ts";
 import { isSurvived } from "./lane.ts";
 import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
@@ -74,6 +75,7 @@ export class Upkeep {
   readonly jobs: DiskJobs;
   readonly space: DiskSpace;
   readonly manifest: ManifestOwner;
+  readonly format: FormatOwner;
   readonly savedState: SavedState;
   readonly scrubber: Scrubber;
   readonly #files: Files;
@@ -141,6 +143,7 @@ export class Upkeep {
     };
     const rewriter = new Rewriter(parts);
     this.rewriter = rewriter;
+    this.format = new FormatOwner(recovered.meta, jobs, (meta) => rewriter.stamped(meta));
     this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt: options.randomSalt });
     this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
@@ -235,6 +238,7 @@ export class Upkeep {
       base,
       clean,
       reclaimedAt,
+      ...(this.format.saved >= SORTED_FORMAT && { format: this.format.saved }),
     };
   }
 
@@ -367,6 +371,7 @@ export class Upkeep {
     this.space.ask(() => {
       if (!this.space.isFull) this.space.isOut = false;
       this.savedState.retry();
+      if (this.space.has(DiskBytes.NONE)) this.format.retry();
     });
   }
 
@@ -564,20 +569,9 @@ export class Upkeep {
     });
   }
 
-  /** Writes `meta.json` again, in the background. */
+  /** Raises the version in `meta.json`, in the background. */
   saveMeta(meta: Meta): void {
-    this.jobs.run(
-      {
-        kind: "replace_file",
-        name: META_FILE,
-        bytes: encodeChecked(this.rewriter.stamped(meta)),
-      },
-      (error) => {
-        // On a full disk the old `meta.json` stays. The node writes the new one at its next start.
-        if (error === undefined || error.kind === "no_space") return undefined;
-        return this.#jobFailed(error);
-      },
-    );
+    this.format.save(meta);
   }
 
   /**

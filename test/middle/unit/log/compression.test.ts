@@ -106,7 +106,7 @@ describe("compression", () => {
     const off = pass(node.crashed({ limits: PLAIN }));
     expect(off.texts(topicId)).toEqual(EVENTS);
     expect(off.replica.log.counts.savedBytes).toBe(log.counts.savedBytes);
-    expect(readMeta(off.disk.files)?.format).toBe(6);
+    expect(readMeta(off.disk.files)?.format).toBe(7);
   });
 
   test("waits for feature level 4", () => {
@@ -121,8 +121,10 @@ describe("compression", () => {
     (end) => {
       let steps = 0;
       for (let isDone = false; !isDone; ) {
-        const { plain, topicId } = filled();
-        const node = plain.restarted({ limits });
+        // From level 6 on, the directory has its format before the first compression.
+        const options = { limits, featureLevelMax: 5 };
+        const { plain, topicId } = filled(EVENTS, options);
+        const node = plain.restarted(options);
         node.rest();
         node.disk.crashAfterPrimitives(++steps);
         try {
@@ -131,7 +133,7 @@ describe("compression", () => {
         } catch (error) {
           if (!(error instanceof SimCrash)) throw error;
         }
-        const next = node[end]({ limits });
+        const next = node[end](options);
         expect(next.disk.files.list()).not.toContain(COMPRESS_FILE);
         if (compressedIn(next).length > 0) expect(readMeta(next.disk.files)?.format).toBe(6);
         expect(next.texts(topicId)).toEqual(EVENTS);

@@ -66,7 +66,7 @@ test("the data directory records that older versions cannot read its log", () =>
   const again = node.restarted();
   again.rest();
 
-  expect(again.restarted().replica.consensus.identity.meta.format).toBe(4);
+  expect(again.restarted().replica.consensus.identity.meta.format).toBe(7);
 });
 
 test("a lone voter does not raise the feature level above that of its learner", () => {

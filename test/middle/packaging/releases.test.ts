@@ -209,6 +209,35 @@ for (const release of RELEASES)
       await expectWhole(dataDir);
     });
 
+    // Earlier releases have other commands and messages.
+    test.if(
+      release.featureLevel >= FEATURE.compressedFiles &&
+        release.featureLevel < FEATURE.sortedArchives,
+    )("its commands refuse a directory and the backups of format 7", async () => {
+      const [dataDir, full, later, target] = ["newer", "full", "later", "target"].map((name) =>
+        join(folder, name),
+      ) as [string, string, string, string];
+      const expectRefused = async (...words: string[]): Promise<void> => {
+        const { code, out, err } = await runCommand(words, release);
+        expect(out + err, words.join(" ")).toContain("format 7");
+        expect(code, words.join(" ")).not.toBe(0);
+      };
+      await using node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+      await writeData(node.url);
+      expect((await runCommand(["backup", node.url, full])).code).toBe(0);
+      expect((await runCommand(["backup", node.url, later, "--since", full])).code).toBe(0);
+      await expectRefused("backup", node.url, target);
+      for (const backup of [full, later]) {
+        await expectRefused("verify", backup);
+        await expectRefused("restore", backup, target);
+        await expectRefused("restore", backup, node.url, "--topic", "events", "--as", "again");
+      }
+      await node.kill("SIGTERM");
+      await expectRefused("backup", dataDir, target);
+      await expectRefused("inspect", dataDir);
+      await expectRefused("repair", dataDir);
+    });
+
     // That release commits both acknowledgements, and then cannot apply them.
     test.if(release.version === "0.2.0")(
       "a directory opens in which a transaction has acknowledged a job twice",

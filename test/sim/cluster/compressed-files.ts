@@ -58,7 +58,7 @@ export class CompressedFiles {
           ledger.featureLevel >= FEATURE.compressedFiles || isDue,
           `${node.id} compresses too early`,
         );
-        const isRefused = node.hasRot || readMeta(disk.files)?.format === COMPRESSED_FORMAT;
+        const isRefused = node.hasRot || (readMeta(disk.files)?.format ?? 0) >= COMPRESSED_FORMAT;
         claim(isRefused || node.isLossy, `An old version would open the files of ${node.id}`);
       }
       const [chance = 0, primitives = 0] = DEATHS[job.kind] ?? [];

@@ -1,6 +1,8 @@
 // Re-syncs and repairs on a disk that has room for the compressed log once, or not even that.
 
 import { expect, test } from "bun:test";
+import { manifestOf } from "../../../../src/engine/log/format/manifest.ts";
+import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
@@ -211,4 +213,14 @@ test("a member that meets its leader before the others raises no alarm about a c
   cluster.network.unblock(other.id, late.id);
   expectWhole();
   expect(late.hasSaid("disk_too_small")).toBe(false);
+});
+
+test("a wiped node has format 7 before it uses the leader's files of level 6", () => {
+  const { cluster, late, leaveBehind } = filled();
+  leaveBehind();
+  late.wipe();
+  late.start();
+  const { files } = late.disk;
+  cluster.until(() => files.size("manifest") !== undefined && manifestOf(files).base !== null);
+  expect(readMeta(files)?.format).toBe(7);
 });

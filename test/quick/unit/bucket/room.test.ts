@@ -24,11 +24,13 @@ test("records move to the bucket when full followers stop the writes", () => {
 });
 
 test.each([
-  [800, 2],
-  [80_000, 1],
+  [800, 1],
+  [80_000, 0],
 ])("with %d KiB free, records that pass through lead to %d checkpoints", (free, checkpoints) => {
   const world = new BucketCluster({ limits, settings: { intervalMs: 100 } });
   const { cluster } = world;
+  cluster.pass(2000);
+  const before = countOf(world, "checkpoint_stored");
   const prng = new Prng(1);
   const noise = Uint8Array.from({ length: 20_000 }, () => prng.below(256));
   const topic = cluster.topic("t");
@@ -37,5 +39,5 @@ test.each([
   disk.files.freeBytesLimit = (free - 450) * KIB;
   cluster.good(broker.deleteTopic({ name: "t", id: topic }));
   cluster.pass(5000);
-  expect(countOf(world, "checkpoint_stored")).toBe(checkpoints);
+  expect(countOf(world, "checkpoint_stored") - before).toBe(checkpoints);
 });

@@ -136,7 +136,7 @@ export class Faults {
     if (this.hasRot || node?.isSettled !== true) return;
     const names = disk.files
       .list()
-      .filter((name) => /\.(log|archive|delta|base|index|zst)$/.test(name));
+      .filter((name) => /\.(log|archive|delta|base|copy|index|zst)$/.test(name));
     const name = names.sort()[this.#prng.below(names.length)] ?? "";
     const end = name.endsWith(".log") ? this.#coveredEnd(node, name) : disk.files.size(name);
     if (end === undefined || end < 1) return;

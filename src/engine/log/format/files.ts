@@ -34,8 +34,8 @@ export const backupFormat = (format: number): number =>
   format === COMPRESSED_FORMAT ? LEVELED_FORMAT : format;
 
 /** Kinds of data files, which are also their name extensions. */
-export const FILE_KINDS = ["log", "archive", "index", "delta", "base"] as const;
-/** A kind of file in the data directory: segment (`log`), archive, index, state delta or state snapshot (`base`). */
+export const FILE_KINDS = ["log", "archive", "index", "delta", "base", "copy"] as const;
+/** A kind of file in the data directory: segment (`log`), archive, index, state delta, state snapshot (`base`) or its second `copy`. */
 export type FileKind = (typeof FILE_KINDS)[number];
 
 /** Name of a data file: its sequence number in twelve digits, and its kind. */
@@ -46,6 +46,6 @@ export const fileName = (sequence: number, kind: FileKind): string =>
 export function parseFileName(
   name: string,
 ): { readonly sequence: number; readonly kind: string } | undefined {
-  const match = /^(\d{12})\.(log|index|delta|base|archive)$/.exec(name);
+  const match = /^(\d{12})\.(log|index|delta|base|copy|archive)$/.exec(name);
   return match === null ? undefined : { sequence: Number(match[1]), kind: match[2] ?? "" };
 }

@@ -8,6 +8,7 @@ import { corrupt } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
 import {
   type ArchiveFile,
+  type BaseFile,
   endOf,
   type Manifest,
   type SealedSegment,
@@ -24,7 +25,7 @@ import {
 import { type FrameSearch, readSegmentHeader } from "../format/segment-scan.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
 import { runJob } from "../run-job.ts";
-import { StateFileReader, verifyBase } from "../state/state-file.ts";
+import { isWhole, StateFileReader } from "../state/state-file.ts";
 
 /** Callback that writes a step of recovery to the node's log output: the name of an event and its fields. */
 export type Report = (event: string, fields: Readonly<Record<string, unknown>>) => void;
@@ -119,20 +120,9 @@ export function recoverArchive(
   }
 }
 
-/** Whether all items in a segment's file of state changes (delta) have valid checksums. */
-export function isWhole(files: Files, name: string): boolean {
-  try {
-    verifyBase(files, name);
-    return true;
-  } catch (error) {
-    if (isUnreadable(error)) return false;
-    throw error;
-  }
-}
-
 /**
- * Loads the full state snapshot. Returns undefined if there is no snapshot, or if it is damaged but not needed:
- * as long as no entry was compacted, the log contains everything that the snapshot does.
+ * Loads the full state snapshot, from its copy if it is damaged. Returns undefined if there is no snapshot, or if it is
+ * damaged but not needed: as long as no entry was compacted, the log contains everything that the snapshot does.
  */
 export function foldBase(
   files: Files,
@@ -146,7 +136,7 @@ export function foldBase(
     readonly startOver: () => void;
     readonly report: Report;
   },
-): ReturnType<typeof foldFile> | undefined {
+): (ReturnType<typeof foldFile> & { readonly isFromCopy?: boolean }) | undefined {
   if (base === null) return undefined;
   const name = fileName(base.sequence, "base");
   try {
@@ -154,11 +144,21 @@ export function foldBase(
   } catch (error) {
     const isDamaged =
       isUnreadable(error) || (error instanceof FatalError && error.reason === "log_corrupt");
-    if (!isDamaged || compacted !== null || segments[0]?.firstIndex !== 1) throw error;
+    const copy = fileName(base.sequence, "copy");
+    const hasCopy = isDamaged && isWhole(files, copy);
+    const hasEntries = compacted === null && segments[0]?.firstIndex === 1;
+    if (!isDamaged || !(hasCopy || hasEntries)) throw error;
     startOver();
     report("base_rebuilt", { what: error.message });
-    return undefined;
+    return hasCopy ? { ...foldFile(files, copy, fold), isFromCopy: true } : undefined;
   }
+}
+
+/** Puts the intact copy of a base in its place. That needs no room, and the running node makes another copy. */
+export function useCopy(files: Files, { sequence }: BaseFile): void {
+  files.sync(fileName(sequence, "copy"));
+  files.rename(fileName(sequence, "copy"), fileName(sequence, "base"));
+  files.syncDirectory();
 }
 
 /**

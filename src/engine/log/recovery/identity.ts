@@ -222,7 +222,10 @@ export function removeLeftovers(files: Files, manifest: Manifest): void {
     known.add(fileName(sequence, "archive"));
     known.add(fileName(sequence, "index"));
   }
-  if (manifest.base !== null) known.add(fileName(manifest.base.sequence, "base"));
+  if (manifest.base !== null) {
+    known.add(fileName(manifest.base.sequence, "base"));
+    known.add(fileName(manifest.base.sequence, "copy"));
+  }
   for (const segment of manifest.segments) {
     known.add(fileName(segment.sequence, "log"));
     if (segment.isDerived) known.add(fileName(segment.sequence, "index"));
@@ -230,11 +233,8 @@ export function removeLeftovers(files: Files, manifest: Manifest): void {
       known.add(fileName(segment.sequence, "delta"));
   }
   const leftovers = files.list().filter((name) => {
-    const kind = parseFileName(name)?.kind;
-    return (
-      name.endsWith(".tmp") ||
-      ((kind === "index" || kind === "delta" || kind === "base") && !known.has(name))
-    );
+    const isDerived = ["index", "delta", "base", "copy"].includes(parseFileName(name)?.kind ?? "");
+    return name.endsWith(".tmp") || (isDerived && !known.has(name));
   });
   for (const name of files.list())
     if (parseFileName(name)?.kind === "archive" && !known.has(name)) files.quarantine(name);

@@ -46,15 +46,16 @@ import {
   sealedOf,
 } from "../live-segment.ts";
 import { replaceFile } from "../run-job.ts";
+import { isWhole } from "../state/state-file.ts";
 import {
   foldBase,
   foldFile,
-  isWhole,
   markRange,
   openSealed,
   prepareSegment,
   type Report,
   recoverArchive,
+  useCopy,
   withoutGap,
   writeAgain,
 } from "./files.ts";
@@ -105,6 +106,8 @@ export interface RecoveredLog {
   readonly unapplied: readonly Uint8Array[];
   /** The first log index of each Raft term, as `[index, term]`, oldest first. */
   readonly terms: readonly (readonly [number, number])[];
+  /** For the files that the open log rebuilds. */
+  readonly report: Report;
 }
 
 /** Recovers the log in the data directory, so that the node can start. Throws `FatalError`, `FileError`. */
@@ -156,6 +159,7 @@ class Recovery {
   /** The last log entry of the segment that was recovered last. */
   #previous = CHAIN_START;
   #isBaseLost = false;
+  #isBaseFromCopy = false;
   /** Whether recovery may still load segments' files of state changes instead of replaying their entries. False after the first replayed entry. */
   #isFolding = true;
   /** Empty segment files. Recovery deletes them only when it is certain that the node starts: a refused start changes nothing. */
@@ -216,6 +220,8 @@ class Recovery {
 
   run(): RecoveredLog {
     const { tail, missing, isDamaged } = this.check();
+    if (this.#isBaseFromCopy && this.#manifest.base !== null)
+      useCopy(this.#files, this.#manifest.base);
     this.#writeAgain(tail);
     this.#removeUnneeded(tail, missing);
     const nextSequence = Math.max(
@@ -232,6 +238,7 @@ class Recovery {
   #loadBase(): void {
     const base = foldBase(this.#files, this.#manifest, this.#options);
     this.#isBaseLost = base === undefined && this.#manifest.base !== null;
+    this.#isBaseFromCopy = base?.isFromCopy === true;
     if (this.#isBaseLost) this.#manifest = { ...this.#manifest, base: null };
     this.#topicIdMax = base?.topicIdMax ?? 0;
     this.#chain = base?.chain ?? CHAIN_START;
@@ -561,6 +568,7 @@ class Recovery {
       replayedEntries: this.#replayedEntries,
       appliedChain: this.#appliedChain,
       unapplied: this.#unapplied,
+      report: this.#options.report,
       terms: [
         ...(compacted.index === 0 ? [] : [[compacted.index, compacted.term] as const]),
         ...[...sealed, active]

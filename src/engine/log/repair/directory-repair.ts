@@ -5,7 +5,7 @@
 
 import { RECORD_BYTES_MIN } from "../../../base/model/record.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
-import { FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import { FileError, type Files, type ReadableFiles } from "../disk.ts";
 import { encodeArchiveHeader, indexArchive } from "../format/archive.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { headerOf, saltOf, writtenEnd } from "../format/damaged-segment.ts";
@@ -33,7 +33,7 @@ import { chainBefore } from "../live-segment.ts";
 import { replaceFile } from "../run-job.ts";
 import { writeTables } from "../state/derive.ts";
 import { mergeBase } from "../state/merge.ts";
-import { StateFileReader, verifyBase } from "../state/state-file.ts";
+import { intactBase, isWhole, StateFileReader } from "../state/state-file.ts";
 import { SalvagedBase } from "./damaged-base.ts";
 import { readMetadata } from "./damaged-metadata.ts";
 import { coverLost, type MakeLost } from "./lost-places.ts";
@@ -120,7 +120,7 @@ class Repair {
   plan(): RepairPlan {
     const notes = this.#notes;
     const { base, segments, archives } = this.#manifest;
-    if (base !== null) this.#foldBase(fileName(base.sequence, "base"));
+    if (base !== null) this.#foldBase(intactBase(this.#files, base.sequence));
     for (const segment of segments) this.#addSealed(segment);
     for (const archive of archives) this.#addArchive(archive);
     this.#addOpen();
@@ -162,7 +162,7 @@ class Repair {
    * Changes that compaction has removed from the log come from the intact blocks of the snapshot.
    */
   #foldBase(name: string): void {
-    if (this.#isWhole(name)) {
+    if (isWhole(this.#files, name)) {
       this.#fold(name);
       this.#notes.baseIndex = this.#baseIndex;
       return;
@@ -191,7 +191,7 @@ class Repair {
     const index = isDerived ? this.#indexOf(sequence) : undefined;
     const delta = fileName(sequence, "delta");
     const isFolded = lastIndex <= this.#baseIndex;
-    if (index !== undefined && (isFolded || this.#isWhole(delta))) {
+    if (index !== undefined && (isFolded || isWhole(this.#files, delta))) {
       this.#bridge(segment);
       if (!isFolded) this.#fold(delta);
       const isMade = (this.#files.size(name) ?? 0) < validBytes || !headerOf(this.#readable, name);
@@ -460,16 +460,6 @@ class Repair {
       return indexArchive(this.#files, { ...archive, clusterId: this.#meta.clusterId });
     } catch (error) {
       if (error instanceof FileError) return undefined;
-      throw error;
-    }
-  }
-
-  #isWhole(name: string): boolean {
-    try {
-      verifyBase(this.#files, name);
-      return true;
-    } catch (error) {
-      if (isUnreadable(error)) return false;
       throw error;
     }
   }

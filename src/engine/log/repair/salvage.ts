@@ -33,7 +33,7 @@ import {
 import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
-import { StateFileReader } from "../state/state-file.ts";
+import { intactBase, StateFileReader } from "../state/state-file.ts";
 import {
   type FoundEntry,
   type IndexedFile,
@@ -225,10 +225,11 @@ export class Salvage {
   /** Reads topic names, topic deletions and start offsets from full and incremental state snapshots. A damaged file is read up to the damage. */
   #readStateFiles(commands: CommandCursor): void {
     for (const name of this.#files.list()) {
-      const kind = parseFileName(name)?.kind;
+      const { kind, sequence = 0 } = parseFileName(name) ?? {};
       if (kind !== "base" && kind !== "delta") continue;
       try {
-        const reader = new StateFileReader(this.#files, name);
+        const source = kind === "base" ? intactBase(this.#files, sequence) : name;
+        const reader = new StateFileReader(this.#files, source);
         const topicIds = new Set<number>();
         while (reader.next()) {
           const { bytes, view, start, bodyEnd } = reader.item;

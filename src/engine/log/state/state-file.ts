@@ -23,8 +23,8 @@ import { isOfGroup } from "../../../base/model/group-commands.ts";
 import { keyedIdentityOf } from "../../../base/model/keyed-commands.ts";
 import { kvKeyOf } from "../../../base/model/kv-codec.ts";
 import { messageOffsetOf } from "../../../base/model/queue-codec.ts";
-import { damaged, type Files, type ReadableFiles } from "../disk.ts";
-import { FORMAT_VERSION } from "../format/files.ts";
+import { damaged, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import { FORMAT_VERSION, fileName } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";
 
 const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a state file's magic number "AYDESTAT".
@@ -218,6 +218,25 @@ export function verifyBase(
   while (reader.next()) visit?.(reader.item);
   reader.beginWindow();
   while (reader.next());
+}
+
+/** Whether all items of a state file have valid checksums. */
+export function isWhole(files: ReadableFiles, name: string): boolean {
+  try {
+    verifyBase(files, name);
+    return true;
+  } catch (error) {
+    if (isUnreadable(error)) return false;
+    throw error;
+  }
+}
+
+/** The file from which to read a base: its copy if only that is intact, and else the base itself. */
+export function intactBase(files: ReadableFiles, sequence: number): string {
+  const [name, copy] = [fileName(sequence, "base"), fileName(sequence, "copy")];
+  const isReplaced =
+    files.size(copy) !== undefined && !isWhole(files, name) && isWhole(files, copy);
+  return isReplaced ? copy : name;
 }
 
 /**

@@ -19,21 +19,25 @@ export class Scrubber {
   readonly #clusterId: string;
   readonly #jobs: DiskJobs;
   readonly #manifest: ManifestOwner;
-  readonly #failed: (error: FileError, segment?: LiveSegment) => undefined;
+  readonly #failed: (error: FileError, segment: LiveSegment) => undefined;
+  readonly #onBase: (error?: FileError) => void;
 
-  /** @param options.failed Called when a file is damaged or cannot be read. If no segment is passed, that file is the state snapshot. */
   constructor(options: {
     readonly segments: SegmentSet;
     readonly clusterId: string;
     readonly jobs: DiskJobs;
     readonly manifest: ManifestOwner;
-    readonly failed: (error: FileError, segment?: LiveSegment) => undefined;
+    /** Called when a segment or archive is damaged or cannot be read. */
+    readonly failed: (error: FileError, segment: LiveSegment) => undefined;
+    /** Called when the base has been read, with the error if that failed. */
+    readonly onBase: (error?: FileError) => void;
   }) {
     this.#segments = options.segments;
     this.#clusterId = options.clusterId;
     this.#jobs = options.jobs;
     this.#manifest = options.manifest;
     this.#failed = options.failed;
+    this.#onBase = options.onBase;
   }
 
   /**
@@ -68,10 +72,7 @@ export class Scrubber {
     return base === null ? undefined : fileName(base.sequence, "base");
   }
 
-  /**
-   * Verifies a segment or archive, or else the full state snapshot. A damaged snapshot stops the node: no other file contains
-   * the state at its index, and it cannot be used to re-sync another node.
-   */
+  /** Verifies a segment or archive, or else the full state snapshot. */
   #verify(segment: LiveSegment | undefined, then: () => void = () => undefined): void {
     const name = segment === undefined ? this.#baseName : nameOf(segment);
     if (name === undefined) {
@@ -88,7 +89,8 @@ export class Scrubber {
       then();
       // The file may have been replaced while the job verified it.
       const isUsed = segment === undefined ? name === this.#baseName : this.#segments.has(segment);
-      if (error !== undefined && isUsed) this.#failed(error, segment);
+      if (isUsed && segment === undefined) this.#onBase(error);
+      else if (isUsed && segment !== undefined && error !== undefined) this.#failed(error, segment);
       this.suspect([]);
       return undefined;
     });

@@ -1,7 +1,6 @@
 // Background work of the log: it preallocates the next segment, writes each sealed segment's index and incremental state snapshot, and
 // merges those snapshots into a full one. Jobs run one at a time on another thread. Each can be interrupted and run again.
 
-import { assert } from "../../../base/lib/assert.ts";
 import { KeyCompactor } from "../compaction/key-compactor.ts";
 import { Compressor } from "../compression/compressor.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
@@ -32,6 +31,7 @@ import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
+import { Bases } from "./bases.ts";
 import { DiskJobs } from "./disk-jobs.ts";
 import { FormatOwner } from "./format-owner.ts";
 import { isSurvived } from "./lane.ts";
@@ -78,6 +78,7 @@ export class Upkeep {
   readonly format: FormatOwner;
   readonly savedState: SavedState;
   readonly scrubber: Scrubber;
+  readonly #bases: Bases;
   readonly #files: Files;
   readonly #limits: LogLimits;
   readonly #tuning: LogTuning;
@@ -95,7 +96,6 @@ export class Upkeep {
   readonly #underived: LiveSegment[];
   /** The segment whose index is being written, or whose damage has stopped that. */
   #deriving: LiveSegment | undefined;
-  #isMerging = false;
   #isTrimming = false;
 
   constructor(options: {
@@ -128,8 +128,9 @@ export class Upkeep {
     const { manifest } = this;
     this.savedState = new SavedState(recovered, jobs, this.space, manifest);
     const clusterId = this.#clusterId;
-    const failed = (error: FileError, segment?: LiveSegment) => this.#jobFailed(error, segment);
-    this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed });
+    const failed = (error: FileError, segment: LiveSegment) => this.#jobFailed(error, segment);
+    const onBase = (error?: FileError) => this.#bases.scrubbed(error);
+    this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed, onBase });
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
     const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
     this.holds = holds;
@@ -148,6 +149,16 @@ export class Upkeep {
     this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...parts, rewriter, isSparse });
+    this.#bases = new Bases({
+      ...parts,
+      format: this.format,
+      report: recovered.report,
+      isWanted: () => this.reclaimer.wantsBase || this.keys.wantsBase,
+      onMerged: () => {
+        this.reclaimer.wantsBase = false;
+        this.merges += 1;
+      },
+    });
     // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
@@ -265,7 +276,8 @@ export class Upkeep {
   /** Whether work is under way or due after which more space may be free. */
   get #isFreeing(): boolean {
     const { compressor, reclaimer } = this;
-    const isPreparing = this.#isTrimming || this.#isMerging || this.#deriving?.isDamaged === false;
+    const isPreparing =
+      this.#isTrimming || this.#bases.isMerging || this.#deriving?.isDamaged === false;
     const isRewriting = reclaimer.lane.isBusy || compressor.lane.isBusy;
     return isPreparing || isRewriting || compressor.gain().isPositive;
   }
@@ -340,7 +352,7 @@ export class Upkeep {
     if (this.space.has(DiskBytes.NONE)) this.manifest.retry();
     this.#prepareSpare();
     // A merge begins only between two derivations, and under steady writes the next of those is always due.
-    this.#merge();
+    this.#bases.maintain(this.#deriving === undefined);
     this.#derive(Math.min(appliedIndex, syncedIndex));
   }
 
@@ -512,61 +524,6 @@ export class Upkeep {
   mayReplace(segment: LiveSegment): boolean {
     if (this.manifest.current.incoming.includes(segment.sequence)) return false;
     return segment.isDerived || this.#underived[0] === segment;
-  }
-
-  #merge(): void {
-    if (this.#isMerging || this.#deriving !== undefined) return;
-    const baseIndex = this.manifest.current.base?.lastIndex ?? 0;
-    const unmerged = this.#segments
-      .all()
-      .filter(
-        ({ kind, isDerived, chain }) => kind === "log" && isDerived && chain.index > baseIndex,
-      );
-    const bytes = unmerged.reduce((sum, segment) => sum + segment.deltaBytes, 0);
-    const isDue =
-      (unmerged.length > 0 && (this.reclaimer.wantsBase || this.keys.wantsBase)) ||
-      unmerged.length > this.#tuning.mergeDeltasMax ||
-      (bytes > this.#tuning.mergeBytesMin && bytes > (this.manifest.current.base?.bytes ?? 0) / 4);
-    if (!isDue) return;
-    const sources = new DiskBytes(bytes + (this.manifest.current.base?.bytes ?? 0));
-    // The result is no larger than its sources, and much smaller after deletions, so a segment's room is worth a try.
-    if (!this.space.has(sources) && !this.space.has(this.#segmentRoom)) return;
-    this.#isMerging = true;
-    const sequence = this.manifest.allocate();
-    const replaced = this.manifest.current.base;
-    const deltaSequences = unmerged.map((segment) => segment.sequence);
-    const job: DiskJob = {
-      kind: "merge_base",
-      sequence,
-      clusterId: this.#clusterId,
-      baseSequence: replaced?.sequence,
-      deltaSequences,
-      clean: this.manifest.current.clean,
-    };
-    this.jobs.run(job, (error, result) => {
-      if (error?.kind === "no_space") {
-        this.#isMerging = false;
-        this.space.ranOut();
-        this.jobs.removeFiles([fileName(sequence, "base")]);
-        return undefined;
-      }
-      if (error !== undefined) return this.#jobFailed(error);
-      assert(result?.base !== undefined, "A merge must return a base");
-      const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
-      const room = this.space.room(sources);
-      room.use(new DiskBytes(base.bytes));
-      const edit: ManifestEdit = () => ({ base });
-      this.manifest.change(edit, () => {
-        this.#isMerging = false;
-        this.reclaimer.wantsBase = false;
-        this.merges += 1;
-        // The order matters: the new snapshot is synced, then the manifest is written, then the merged state files are removed.
-        const names = deltaSequences.map((delta) => fileName(delta, "delta"));
-        if (replaced !== null) names.push(fileName(replaced.sequence, "base"));
-        this.jobs.run({ kind: "remove_files", names }, () => void room.end());
-      });
-      return undefined;
-    });
   }
 
   /** Raises the version in `meta.json`, in the background. */

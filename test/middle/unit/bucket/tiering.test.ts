@@ -262,6 +262,7 @@ test("the repair of a damaged base does not take packed records for deleted", ()
   node.rest();
   const { files } = node.disk;
   const name = fileName(readManifest(files).base?.sequence ?? 0, "base");
+  files.remove(name.replace(".base", ".copy"));
   files.write(name, 100_000, new Uint8Array([0xaa]));
   let salt = 7000;
   const plan = planRepair(files, () => ++salt);

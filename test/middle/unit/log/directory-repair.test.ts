@@ -106,6 +106,8 @@ function damage(files: Files, prng: Prng): string {
   const tabled = segments.filter(({ isDerived }) => isDerived).map(({ sequence }) => sequence);
   const open = logs.filter((name) => !tabled.includes(parseFileName(name)?.sequence ?? 0));
   const bases = files.list().filter((name) => name.endsWith(".base"));
+  // With its copy, a damaged base needs no repair.
+  for (const name of bases) files.remove(name.replace(".base", ".copy"));
   const kind = prng.below(8);
   const some = (
     kind < 2 ? [...logs, ...bases] : kind === 2 && bases.length > 0 ? bases : open
@@ -305,6 +307,7 @@ test("a damaged base is rebuilt at the start if the log still contains all entri
   const { files } = node.disk;
   const { base, compacted } = readManifest(files);
   expect(compacted).toBe(null);
+  files.remove(fileName(base?.sequence ?? 0, "copy"));
   files.write(fileName(base?.sequence ?? 0, "base"), 120, new Uint8Array([0xaa]));
 
   const next = node.restarted(SMALL);

@@ -161,8 +161,9 @@ test("a rewrite whose new index comes back damaged is reported, and repeated", (
   expect(node.texts(kept)).toEqual(["kept"]);
 });
 
-test("the scrub finds a damaged base, and stops the node", () => {
-  const node = SimNode.ready(simDisk(), { limits: { ...LIMITS, scrubPassMs: 1000 } });
+test("the scrub finds a damaged base without a copy, and stops the node", () => {
+  const limits = { ...LIMITS, scrubPassMs: 1000 };
+  const node = SimNode.ready(simDisk(), { limits, featureLevelMax: 5 });
   waste(node, node.topic("flow"), 3);
   const name = node.disk.files.list().find((one) => one.endsWith(".base")) ?? "";
   node.disk.corruptSyncedSector(name, 0);

@@ -243,7 +243,7 @@ export class SegmentLog {
    */
   append(write: SealedWrite, commitIndex: number): boolean {
     assert(this.#inFlight === undefined, "Only one write may be in flight");
-    if (this.#cutTo !== undefined) return false;
+    if (this.#cutTo !== undefined || !this.#upkeep.format.admits(write)) return false;
     const bytes = write.end - write.start;
     const shouldRoll = write.entryCount > 0 && this.#upkeep.noteWrite(bytes);
     const mustRoll = this.#isSealed || !this.#hasRoom(bytes);

@@ -84,28 +84,28 @@ export class Rewriter {
   readonly #parts: LogParts;
   /** The version that `meta.json` has, or is about to get. */
   #format: number;
-  #isFormatSaved: boolean;
+  #savedFormat: number;
   /** The files whose last rewrite has failed: when the next may begin, and after how many failures. */
   #rests = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
 
   constructor(parts: LogParts) {
     this.#parts = parts;
     this.#format = parts.meta.format;
-    this.#isFormatSaved = this.#format >= COMPRESSED_FORMAT;
+    this.#savedFormat = this.#format;
   }
 
-  /** The content for `meta.json`, whose version must not fall once a file may be compressed. */
+  /** The content for `meta.json`, whose version must never fall. */
   stamped(meta: Meta): Meta {
-    return { ...meta, format: Math.max(meta.format, this.#format) };
+    this.#format = Math.max(meta.format, this.#format);
+    return { ...meta, format: this.#format };
   }
 
-  /** Must run before a compressed file appears. */
-  *formatSteps(): Steps {
-    if (this.#isFormatSaved) return;
-    this.#format = COMPRESSED_FORMAT;
-    const bytes = encodeChecked(this.stamped(this.#parts.meta));
+  /** Must run before a file appears that needs this format, by default a compressed one. */
+  *formatSteps(format = COMPRESSED_FORMAT): Steps {
+    if (this.#savedFormat >= format) return;
+    const bytes = encodeChecked(this.stamped({ ...this.#parts.meta, format }));
     yield { kind: "replace_file", name: META_FILE, bytes };
-    this.#isFormatSaved = true;
+    this.#savedFormat = Math.max(this.#savedFormat, format);
   }
 
   /** Where a reader of the changes of keys can go on from an index: after the entries that are gone without having had any. */

@@ -6,7 +6,8 @@ import { startHttpNode } from "../../support/sim/http-node.ts";
 // Every read returns a promise, like a read from the disk.
 contractSuite("HTTP on a simulated disk with slow reads", async (settings) => {
   const node = await startHttpNode(settings);
-  const read = node.broker.read.bind(node.broker);
-  node.broker.read = async (request) => read(request);
+  const { records } = node.broker;
+  const readSet = records.readSet.bind(records);
+  records.readSet = async (requests, limits) => readSet(requests, limits);
   return node;
 });

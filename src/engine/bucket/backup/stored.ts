@@ -2,7 +2,7 @@
 // objects. Damage is a `FileError` (`damaged`) that names the object.
 
 import { viewOf } from "../../../base/lib/bytes.ts";
-import { CommandCursor, type ControlCommand } from "../../../base/model/command-codec.ts";
+import { type ControlCommand } from "../../../base/model/command-codec.ts";
 import {
   BackupParser,
   ENTRY_HEADER_BYTES,
@@ -208,7 +208,6 @@ export function* controlsIn(
 function verified(key: string, name: LogName, bytes: Uint8Array): LogObject {
   const view = viewOf(bytes);
   const header = newEntryHeader();
-  const commands = new CommandCursor();
   const entries: PlacedEntry[] = [];
   for (let at = 0; at < bytes.length; at += header.bytes) {
     const index = name.first + entries.length;

@@ -16,7 +16,7 @@ import { encodeArchiveHeader, encodeLead } from "../format/archive.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
 import { compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
-import { COMPRESSED_FORMAT, fileName } from "../format/files.ts";
+import { COMPRESSED_FORMAT, fileName, SORTED_FORMAT } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
@@ -286,6 +286,7 @@ export class Rewriter {
       manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
     const name = fileName(sequence, "archive");
     const head = Buffer.concat([encodeArchiveHeader(sequence, validBytes, clusterId), lead]);
+    if (form.isSorted) yield* this.formatSteps(SORTED_FORMAT);
     if (compressed === undefined) yield* writePlain(name, head, contents.pieces, room);
     else {
       yield* this.formatSteps();

@@ -72,12 +72,13 @@ test("a statement does not miss its topic if a re-sync begins before it names it
 test("a statement reads on behind records that are deleted while it waits for them", async () => {
   await using scene = await startScene();
   const { broker, client } = scene;
-  const read = broker.read.bind(broker);
+  const { readSet } = broker;
   // A read from the disk or the bucket finds nothing if its first record is gone by then.
-  broker.read = async ({ topicId, partition }) => {
-    broker.read = read;
+  broker.readSet = async (requests) => {
+    broker.readSet = readSet;
+    const { topicId, partition } = requests[0]!;
     await broker.deleteBefore({ topic: "t", partition, beforeOffset: 1 });
-    return { slices: [], ...broker.partition(topicId, partition) };
+    return { batches: [{ slices: [], ...broker.partition(topicId, partition) }], passedBytes: 0 };
   };
 
   const { json } = await client.post("/broker/sql", `${COUNT} where "offset" >= 1`);

@@ -37,13 +37,13 @@ async function search(node: SimNode, timeMs: number, readsMax = Infinity) {
   const { broker } = node;
   http.serving.broker = broker;
   const turns = setInterval(() => node.rest(), 1);
-  const read = broker.read;
+  const read = broker.readSet;
   const client = new AbortController();
   let [asked, reads] = [0, 0];
-  broker.read = (request) => {
-    asked += request.maxRecords;
+  broker.readSet = (requests, limits) => {
+    asked += requests[0]!.maxRecords;
     if (++reads >= readsMax) client.abort();
-    return read.call(broker, request);
+    return read.call(broker, requests, limits);
   };
   const call = { serving: http.serving, broker, grant: ADMIN_GRANT, signal: client.signal };
   const request = { topics: [{ name: "t", partitions: [{ index: 0, timeMs, leaderEpoch: -1 }] }] };
@@ -53,7 +53,7 @@ async function search(node: SimNode, timeMs: number, readsMax = Infinity) {
     return { reply, asked };
   } finally {
     clearInterval(turns);
-    broker.read = read;
+    broker.readSet = read;
   }
 }
 

@@ -124,14 +124,16 @@ test("a purge waits for room to seal the active segment", () => {
   expect(pass(node).replica.log.purge.isDone).toBe(true);
 });
 
-test("a rewrite decompresses each block of its source once, however many partitions it has", () => {
+test("a rewrite decompresses each block of its source once to measure and once to copy, however many partitions it has", () => {
   const { node } = filled(ON, 100, 16);
   const plainBytes = node.replica.log.segments.all()[0]?.position ?? 0;
   using decodes = spyOn(BlockTable.prototype, "decode");
   purge(node);
   pass(node);
   const blocks = decodes.mock.calls.filter(([name]) => name === "000000000001.log");
-  expect(blocks).toHaveLength(blockCount({ plainBytes, blockBytes: ON.compressBlockBytes }) - 1);
+  expect(blocks).toHaveLength(
+    2 * (blockCount({ plainBytes, blockBytes: ON.compressBlockBytes }) - 1),
+  );
   expect(node.replica.log.rewriter.memoryBytes).toBe(0);
 });
 

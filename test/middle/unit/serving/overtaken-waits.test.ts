@@ -79,7 +79,7 @@ function during({ serving, broker }: Scene, wait: Wait, change: () => void): Pro
   const done = Promise.withResolvers<void>();
   const [owner, method] = {
     turn: [serving.reading, "run"],
-    disk: [broker, "read"],
+    disk: [broker.records, "readSet"],
     poll: [serving.longPolls, "begin"],
     log: [serving.deadlines, "bound"],
   }[wait] as [Record<string, (...all: unknown[]) => unknown>, string];

@@ -123,10 +123,10 @@ test("a read that began before compaction shows no record whose range is gone", 
   const found = node.wait(Promise.resolve(reader.read({ ...request, endOffset: 10 })));
   const old = found.map((slice) => ({ ...slice, bytes: slice.bytes.slice() }));
   const slow = Promise.withResolvers<typeof old>();
-  const { read } = reader;
-  reader.read = () => slow.promise;
+  const { readSet } = reader;
+  reader.readSet = () => slow.promise.then((slices) => ({ found: [slices], passedBytes: 0 }));
   const reading = node.broker.read(request);
-  reader.read = read;
+  reader.readSet = readSet;
 
   node.until(() => rangesOf(node) === 1);
   slow.resolve(old);

@@ -16,7 +16,8 @@ test("a repair keeps only the offsets and log indexes of the damaged file", () =
   };
   const ranges = () => [{ key: KEY, firstOffset: 100, nextOffset: 200 }];
   const damaged = { firstIndex: 50, chain: { index: 60 }, index: { ranges } };
-  const repair = new ArchiveRepair(damaged as never, host as never, CLUSTER_ID, () => 0);
+  const form = { isSorted: false, entryBytes: 100, firstIndex: 50 };
+  const repair = new ArchiveRepair(damaged as never, host as never, CLUSTER_ID, () => 0, form);
   const add = (baseOffset: number, parts: readonly number[], raftIndex: number) => {
     const slice = { ...holeySlice(parts, baseOffset), raftIndex, term: 1 };
     return repair.add(encodeKept(KEY, [slice]), 0, () => undefined);

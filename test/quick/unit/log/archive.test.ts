@@ -2,15 +2,16 @@
 // and all damage is detected.
 
 import { beforeEach, describe, expect, test } from "bun:test";
-import { CommandCursor } from "../../../../src/base/model/command-codec.ts";
 import { FileError } from "../../../../src/engine/log/disk.ts";
 import {
   encodeArchiveHeader,
   encodeKept,
+  encodeLead,
   endOfKept,
   indexArchive,
   scanArchive,
 } from "../../../../src/engine/log/format/archive.ts";
+import { ChunkCursor } from "../../../../src/engine/log/format/chunks.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { IndexFile, partitionKey } from "../../../../src/engine/log/format/offset-index.ts";
 import {
@@ -18,36 +19,13 @@ import {
   SEGMENT_DATA_START,
 } from "../../../../src/engine/log/format/segment.ts";
 import type { ArchiveSource } from "../../../../src/engine/log/jobs.ts";
-import {
-  CHUNK_FIELDS,
-  deriveArchive,
-  planArchive,
-} from "../../../../src/engine/log/reclaim/archive-jobs.ts";
-import { pieceBytes } from "../../../../src/engine/log/reclaim/pieces.ts";
+import { deriveArchive } from "../../../../src/engine/log/reclaim/archive-jobs.ts";
+import { liveContents } from "../../../../src/engine/log/reclaim/contents.ts";
 import { runJob } from "../../../../src/engine/log/run-job.ts";
+import { LOG_TUNING } from "../../../../src/engine/log/tuning.ts";
 import { logDirectory } from "../../../support/log/log-directory.ts";
 import { CLUSTER_ID, encodeRecords, SegmentBuilder } from "../../../support/log/segment-builder.ts";
 import type { SimDirectory } from "../../../support/sim/directory.ts";
-
-/** Runs the job that writes these batches at a position of an archive of `bytes`. */
-function write(
-  files: SimDirectory,
-  sequence: number,
-  bytes: number,
-  position: number,
-  fields: number[],
-  sources: readonly ArchiveSource[],
-) {
-  const chunks = Float64Array.from(fields);
-  const isFirst = position === SEGMENT_DATA_START;
-  runJob(files, {
-    kind: "write_archive",
-    name: fileName(sequence, "archive"),
-    position: isFirst ? 0 : position,
-    rest: isFirst ? encodeArchiveHeader(sequence, bytes, CLUSTER_ID) : new Uint8Array(),
-    content: { chunks, sources, bytes: pieceBytes(chunks) },
-  });
-}
 
 const SEQUENCE = 9;
 const value = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -79,33 +57,34 @@ const sourceOf = (segment: SegmentBuilder): ArchiveSource => ({
   lastIndex: segment.chain.index,
 });
 
-/**
- * Moves all records at or above the start offsets `floors` from all source files into one archive file, one record batch (chunk)
- * at a time. @returns the archive's size.
- */
+/** Small entries and windows, so that seven chunks need several. */
+const TUNING = { ...LOG_TUNING, rewriteWindowBytes: 200, reclaimPieceBytes: 90 };
+let isSorted = false;
+
+/** Moves all records at or above the start offsets `floors` into one archive, and returns its size. */
 function move(
   files: SimDirectory,
   sources: readonly ArchiveSource[],
   floors: ReadonlyMap<number, number>,
+  sequence = SEQUENCE,
 ): number {
-  const flat = Float64Array.from([...floors].flat());
-  const chunks = sources.flatMap((source, number) => {
-    const { chunks: found } = planArchive(files, { kind: "plan_archive", source, floors: flat });
-    return Array.from({ length: found.length / CHUNK_FIELDS }, (_, i) => [
-      number,
-      ...found.subarray(i * CHUNK_FIELDS, (i + 1) * CHUNK_FIELDS),
-    ]);
-  });
-  chunks.sort(
-    (left, right) => (left[1] ?? 0) - (right[1] ?? 0) || (left[2] ?? 0) - (right[2] ?? 0),
-  );
-  const lengthOf = (fields: readonly number[]): number =>
-    Math.ceil((ENTRY_HEADER_BYTES + (fields[5] ?? 0) + 32) / 8) * 8;
-  const bytes = chunks.reduce((sum, fields) => sum + lengthOf(fields), SEGMENT_DATA_START);
-  let position = SEGMENT_DATA_START;
-  for (const fields of chunks) {
-    write(files, SEQUENCE, bytes, position, fields, sources);
-    position += lengthOf(fields);
+  const live = sources.map((source) => ({ source, floors: Float64Array.from([...floors].flat()) }));
+  const steps = liveContents(live, { isSorted, entryBytes: 2, firstIndex: 1 }, TUNING, false);
+  let step = steps.next();
+  while (step.done !== true) step = steps.next(runJob(files, step.value));
+  const lead = isSorted ? encodeLead(1) : new Uint8Array();
+  const bytes = SEGMENT_DATA_START + lead.length + step.value.bytes;
+  let rest: Uint8Array = Buffer.concat([encodeArchiveHeader(sequence, bytes, CLUSTER_ID), lead]);
+  let position = 0;
+  for (const content of step.value.pieces) {
+    const name = fileName(sequence, "archive");
+    runJob(
+      files,
+      "kind" in content ? content : { kind: "write_archive", name, position, rest, content },
+    );
+    if ("kind" in content) continue;
+    position += rest.length + content.bytes;
+    rest = new Uint8Array();
   }
   return position;
 }
@@ -116,22 +95,21 @@ const ALL = new Map([
   [partitionKey(2, 0), 0],
 ]);
 
-/** Lists the content of an archive file: partition, offset, log index, time, and the records. */
+/** Lists the content of an archive file: partition, offset, time, and the records. */
 function contentOf(files: SimDirectory, validBytes: number): unknown[] {
   const found: unknown[] = [];
-  const commands = new CommandCursor();
+  const chunk = new ChunkCursor();
   const archive = { sequence: SEQUENCE, clusterId: CLUSTER_ID, validBytes };
   scanArchive(files, archive, (bytes, view, at, header) => {
-    const data = at + ENTRY_HEADER_BYTES;
-    const start = data + header.dataBytes;
-    commands.reset(bytes, view, start, start + header.commandBytes).next();
-    found.push([
-      `${commands.topicId}/${commands.partition}`,
-      commands.chunkBaseOffset,
-      header.index,
-      header.timestampMs,
-      bytes.slice(data, start).toHex(),
-    ]);
+    for (chunk.open(bytes, view, at, header); chunk.next(); ) {
+      const data = bytes.slice(at + chunk.start, at + chunk.start + chunk.bytes).toHex();
+      found.push([
+        `${chunk.topicId}/${chunk.partition}`,
+        chunk.baseOffset,
+        chunk.timestampMs,
+        data,
+      ]);
+    }
   });
   return found;
 }
@@ -140,24 +118,29 @@ let files: SimDirectory;
 let segments: readonly SegmentBuilder[];
 let validBytes: number;
 
-beforeEach(() => {
+function make(sorted: boolean): void {
+  isSorted = sorted;
   segments = builders();
   files = logDirectory({ segments });
   validBytes = move(files, segments.map(sourceOf), ALL);
-});
+}
+
+beforeEach(() => make(false));
 
 const hex = (...texts: string[]): string => encodeRecords(texts.map(value)).toHex();
 
-describe("moving records", () => {
-  test("copies chunks unchanged, sorted by partition and offset, with the log index and time of their entries", () => {
+describe.each([false, true])("moving records, sorted entries: %p", (sorted) => {
+  beforeEach(() => make(sorted));
+
+  test("copies chunks unchanged, sorted by partition and offset, with the time of their entries", () => {
     expect(contentOf(files, validBytes)).toEqual([
-      ["1/0", 0, 2, 2, hex("c0")],
-      ["1/0", 1, 4, 4, hex("c1", "c2", "c3")],
-      ["1/1", 0, 1, 1, hex("b0")],
-      ["1/1", 1, 5, 5, hex("b1")],
-      ["2/0", 0, 1, 1, hex("a0", "a1")],
-      ["2/0", 2, 3, 3, hex("a2")],
-      ["2/0", 3, 4, 4, hex("a3")],
+      ["1/0", 0, 2, hex("c0")],
+      ["1/0", 1, 4, hex("c1", "c2", "c3")],
+      ["1/1", 0, 1, hex("b0")],
+      ["1/1", 1, 5, hex("b1")],
+      ["2/0", 0, 1, hex("a0", "a1")],
+      ["2/0", 2, 3, hex("a2")],
+      ["2/0", 3, 4, hex("a3")],
     ]);
   });
 
@@ -170,13 +153,13 @@ describe("moving records", () => {
     validBytes = move(files, segments.map(sourceOf), floors);
 
     expect(contentOf(files, validBytes)).toEqual([
-      ["1/0", 1, 4, 4, hex("c1", "c2", "c3")],
-      ["2/0", 3, 4, 4, hex("a3")],
+      ["1/0", 1, 4, hex("c1", "c2", "c3")],
+      ["2/0", 3, 4, hex("a3")],
     ]);
   });
 
-  test("from an archive creates the same archive", () => {
-    const before = files.map(fileName(SEQUENCE, "archive"))?.slice(SEGMENT_DATA_START);
+  test("from an archive keeps the same chunks", () => {
+    const before = contentOf(files, validBytes);
     const source: ArchiveSource = {
       kind: "archive",
       sequence: SEQUENCE,
@@ -186,17 +169,20 @@ describe("moving records", () => {
       chain: { index: 0, term: 0, checksum: 0, timestampMs: 0 },
       lastIndex: 5,
     };
-    const plan = planArchive(files, {
-      kind: "plan_archive",
-      source,
-      floors: Float64Array.from([...ALL].flat()),
-    });
-    const chunks: number[] = [];
-    for (let i = 0; i < plan.chunks.length; i += CHUNK_FIELDS)
-      chunks.push(0, ...plan.chunks.subarray(i, i + CHUNK_FIELDS));
-    write(files, SEQUENCE + 1, validBytes, SEGMENT_DATA_START, chunks, [source]);
+    move(files, [source], ALL, SEQUENCE + 1);
+    move(
+      files,
+      [
+        {
+          ...source,
+          sequence: SEQUENCE + 1,
+          validBytes: files.size(fileName(SEQUENCE + 1, "archive")) ?? 0,
+        },
+      ],
+      ALL,
+    );
 
-    expect(files.map(fileName(SEQUENCE + 1, "archive"))?.slice(SEGMENT_DATA_START)).toEqual(before);
+    expect(contentOf(files, files.size(fileName(SEQUENCE, "archive")) ?? 0)).toEqual(before);
   });
 
   test("stops at damaged records, and names their file", () => {
@@ -221,7 +207,8 @@ describe("damage", () => {
   const scan = (sequence = SEQUENCE, bytes = validBytes): void =>
     scanArchive(files, { sequence, clusterId: CLUSTER_ID, validBytes: bytes }, () => undefined);
 
-  test("every changed bit is detected", () => {
+  test.each([false, true])("every changed bit is detected, sorted entries: %p", (sorted) => {
+    make(sorted);
     const name = fileName(SEQUENCE, "archive");
     const whole = files.map(name) ?? new Uint8Array(0);
     scan();

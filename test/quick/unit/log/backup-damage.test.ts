@@ -1,11 +1,20 @@
 // Backups of a partly damaged log contain all valid records, and list the missing ones.
 
 import { expect, test } from "bun:test";
+import { viewOf } from "../../../../src/base/lib/bytes.ts";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import type { StoredBackup } from "../../../../src/engine/log/backup/reader.ts";
 import { readParts } from "../../../../src/engine/log/backup/reader.ts";
 import { Restore } from "../../../../src/engine/log/backup/restore.ts";
 import { verifyBackup } from "../../../../src/engine/log/backup/verify.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  FRAME_BYTES,
+  isFrameAt,
+  newEntryHeader,
+  readEntryHeader,
+  SEGMENT_DATA_START,
+} from "../../../../src/engine/log/format/segment.ts";
 import type { MissingRecords } from "../../../../src/engine/log/repair/salvage.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
@@ -54,6 +63,16 @@ const numbersOf = (missing: readonly MissingRecords[]): readonly number[] =>
     )
     .sort((left, right) => left - right);
 
+/** Where the commands begin of the entry that has a position of a file. */
+function commandsOf(file: Buffer, position: number): number {
+  const [view, header] = [viewOf(file), newEntryHeader()];
+  for (let at = SEGMENT_DATA_START; ; ) {
+    if (isFrameAt(view, at)) at += FRAME_BYTES;
+    else if (readEntryHeader(view, at, header) && at + header.bytes <= position) at += header.bytes;
+    else return at + ENTRY_HEADER_BYTES + header.dataBytes;
+  }
+}
+
 for (const [name, mergeBytesMin] of [
   ["in the base", 1],
   ["in deltas", 1 << 30],
@@ -72,11 +91,10 @@ for (const [name, mergeBytesMin] of [
         if (at < 0) continue;
         damaged += 1;
         if (kind === "an unreadable sector") files.file(file).breakSector(at);
-        // Within a log entry, the commands are stored after the records.
         else
           files.write(
             file,
-            kind === "a changed record" ? at : at + 2000,
+            kind === "a changed record" ? at : commandsOf(bytes, at),
             new Uint8Array(24).fill(7),
           );
       }
@@ -87,7 +105,8 @@ for (const [name, mergeBytesMin] of [
         const { missing } = verifyBackup(backup, undefined, silent);
         const numbers = numbersOf(missing);
         expect(numbers).toContain(40);
-        expect(numbers.length).toBeLessThan(8);
+        // An entry of an archive has up to 16 of these records.
+        expect(numbers.length).toBeLessThanOrEqual(kind === "a broken command" ? 16 : 7);
         expect(missing.every((range) => range.topic === "t")).toBe(true);
 
         const disk = simDisk(99);

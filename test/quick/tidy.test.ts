@@ -35,6 +35,7 @@ const FORMAT_LIMITS = [
   "engine/log/backup/format.ts: HEAD_TEXT_BYTES_MAX",
   "engine/log/compaction/key-map.ts: PAGES_MAX",
   "engine/log/compaction/key-map.ts: PAGE_SLOTS_MIN",
+  "engine/log/format/archive-layout.ts: ENTRY_CHUNKS_MIN",
   "engine/log/format/archive.ts: SCAN_BYTES",
   "engine/log/format/segment-scan.ts: PIECE_BYTES",
   "engine/log/format/segment.ts: ENTRY_BYTES_MAX",

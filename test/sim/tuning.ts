@@ -283,6 +283,7 @@ const LOG: Choices<LogTuning> = {
   sparseShare: [0, 1],
   pointSpacingBytes: [1, 300, 5000],
   readBudgetBytes: [1, 3000],
+  readEndsMax: [0, 2],
   diskReadsMax: [1, 2],
   sparseBuffersKept: [0, 1],
   chunkBlockBytes: [1, 100],

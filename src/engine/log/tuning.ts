@@ -40,7 +40,7 @@ export interface LogTuning {
   readonly rewriteMemoryBytes: number;
   /** Other rewrites build this much of their archive in each pass over the sources. */
   readonly rewriteWindowBytes: number;
-  /** The size at which an entry of an archive ends. */
+  /** The size at which an entry of an archive ends. Its index has a point at such distances, so that a read passes little. */
   readonly archiveEntryBytes: number;
   /** A segment is scattered if it has one chunk in so many bytes, besides those of its busiest partition. */
   readonly scatteredChunkBytes: number;
@@ -95,6 +95,8 @@ export interface LogTuning {
   readonly sparseShare: number;
   /** A read that has found a record ends once it has passed or holds this many bytes. The caller's next read continues there. */
   readonly readBudgetBytes: number;
+  /** Number of partitions for which the place is remembered where their last read has ended. */
+  readonly readEndsMax: number;
   /** Number of reads of records that may use the disk, and hold buffers, at the same time. At least 1. */
   readonly diskReadsMax: number;
   /**
@@ -178,6 +180,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   sparsePieceBytes: 16 << 10,
   sparseShare: 16,
   readBudgetBytes: 1 << 20,
+  readEndsMax: 16_384,
   diskReadsMax: 8,
   chunkBlockBytes: 64 << 10,
   readBuffersKept: 24,

@@ -99,7 +99,7 @@ const codecsOf = async (from: KafkaClient, name: string, version = 12) =>
 
 test("each record is served in its producer's codec, and HTTP reads it as any other", async () => {
   await create(client, "mixed");
-  const records = events(30);
+  const records = events(60);
   const codecs = [4, 0, 1, 2, 3, 0, 4];
   await write(client, "mixed", records, ...codecs);
   const all = expected(codecs.flatMap(() => records));
@@ -111,7 +111,7 @@ test("each record is served in its producer's codec, and HTTP reads it as any ot
 
 test("the topic's setting overrides the node's, for records of any age", async () => {
   await create(client, "changed");
-  await write(client, "changed", events(30), 0, 1);
+  await write(client, "changed", events(60), 0, 1);
   const cases = { zstd: [4], snappy: [2], uncompressed: [0, 0], producer: [0, 1] };
   for (const [type, codecs] of Object.entries(cases)) {
     await setType(client, "changed", type);

@@ -9,7 +9,9 @@ import { putChunk } from "../../../base/model/chunk-codec.ts";
 import { BATCH_FIELD_BYTES, CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { damaged, type FileError, type Files, type ReadableFiles } from "../disk.ts";
+import type { DeriveArchiveJob } from "../jobs.ts";
 import type { StoredSlice } from "../read/walk.ts";
+import { LOG_TUNING } from "../tuning.ts";
 import { type Chunk, ChunkCursor } from "./chunks.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
 import { GrowingIndex } from "./offset-index.ts";
@@ -29,9 +31,6 @@ import { type EntryVisitor, verifyChunks } from "./segment-scan.ts";
 const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an archive file's magic number "AYDEARCH".
 const MAGIC_HIGH = 0x48_43_52_41; // "ARCH": the second half of an archive file's magic number "AYDEARCH".
 const HEADER_BYTES = 56;
-
-/** Bytes of an archive between two points of a partition in its index. A read begins at one, and so passes little. */
-const POINT_SPACING_BYTES = 16 << 10;
 
 /** Overhead in bytes of a record batch that has an entry of its own, assuming maximum padding. */
 export const KEPT_OVERHEAD_BYTES = ENTRY_HEADER_BYTES + CHUNK_COMMAND_BYTES + 7;
@@ -267,11 +266,8 @@ export function endOfKept(bytes: Uint8Array, key: number, offset: number): numbe
 }
 
 /** Builds the offset index of an archive file by reading the archive. Throws `FileError` if the archive is damaged. */
-export function indexArchive(
-  files: Files,
-  archive: { readonly sequence: number; readonly clusterId: string; readonly validBytes: number },
-): GrowingIndex {
-  const index = new GrowingIndex(POINT_SPACING_BYTES);
+export function indexArchive(files: Files, archive: Omit<DeriveArchiveJob, "kind">): GrowingIndex {
+  const index = new GrowingIndex(archive.pointSpacingBytes ?? LOG_TUNING.archiveEntryBytes);
   scanArchive(files, archive, (bytes, view, at, header, position) =>
     index.addEntry(bytes, view, at, header, position),
   );

@@ -34,7 +34,7 @@ export interface ArchiveForm {
   readonly firstIndex: number;
 }
 
-const CHECKSUM_BYTES = 4;
+const CHECKSUM_FIXED_BYTES = 4;
 
 const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value);
 
@@ -64,7 +64,7 @@ export const rowBytes = (chunk: Chunk, lastMs: number): number =>
   varintSize(chunk.bytes) +
   varintSize(zigzag(chunk.timestampMs - lastMs)) +
   (chunk.batchBytes === 0 ? 0 : varintSize(chunk.batchBytes)) +
-  CHECKSUM_BYTES;
+  CHECKSUM_FIXED_BYTES;
 
 /** Writes them at `at`; returns the position after them. */
 export function putRow(
@@ -79,7 +79,7 @@ export function putRow(
   to = putVarint(into, to, zigzag(chunk.timestampMs - lastMs));
   if (chunk.batchBytes > 0) to = putVarint(into, to, chunk.batchBytes);
   view.setUint32(to, chunk.checksum, true);
-  return to + CHECKSUM_BYTES;
+  return to + CHECKSUM_FIXED_BYTES;
 }
 
 /** Iterates over the chunks of an entry whose checksum matches, without an object for each. */
@@ -183,9 +183,9 @@ export class ChunkCursor implements Chunk {
     const delta = this.#varint();
     this.timestampMs += (delta & 1) === 0 ? delta / 2 : -(delta + 1) / 2;
     this.batchBytes = (offsets & 1) === 0 ? 0 : this.#varint();
-    this.#at += CHECKSUM_BYTES;
+    this.#at += CHECKSUM_FIXED_BYTES;
     if (this.#at > this.#end || this.#left < 0) return false;
-    this.checksum = this.#view.getUint32(this.#at - CHECKSUM_BYTES, true);
+    this.checksum = this.#view.getUint32(this.#at - CHECKSUM_FIXED_BYTES, true);
     return true;
   }
 

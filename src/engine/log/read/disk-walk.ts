@@ -30,8 +30,8 @@ interface BegunEntry {
 
 const UNREADABLE = "the disk cannot read it";
 
-const NO_BYTES = new Uint8Array(0);
-const NOTHING = { bytes: NO_BYTES, view: viewOf(NO_BYTES), start: 0, end: 0, isFromDisk: true };
+const EMPTY = new Uint8Array(0);
+const NOTHING = { bytes: EMPTY, view: viewOf(EMPTY), start: 0, end: 0, isFromDisk: true };
 
 /** Continues one read from the disk, step by step. The caller must `close` it. */
 export class DiskWalk {

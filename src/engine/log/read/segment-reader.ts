@@ -38,9 +38,6 @@ interface ReadEnd extends Place, Pick<Part, "lastSegment" | "lastPosition"> {
   readonly lastOffset: number;
 }
 
-/** The partitions whose last read is remembered. */
-const ENDS_MAX = 16_384;
-
 /** Reads records from the log. The caller limits each read to committed records with `endOffset`. */
 export class SegmentReader {
   readonly tuning: LogTuning;
@@ -158,7 +155,7 @@ export class SegmentReader {
 
   /** Also for a partition without records: the read may have passed much of the log for it. */
   #remember(parts: readonly Part[]): void {
-    if (this.#ends.size > ENDS_MAX) this.#ends.clear();
+    if (this.#ends.size > this.tuning.readEndsMax) this.#ends.clear();
     for (const part of parts) {
       const { key, segment, position, offset, slices, lastSegment, lastPosition } = part;
       const hasMoved = slices.length > 0 || position !== lastPosition;

@@ -295,7 +295,8 @@ export class Rewriter {
       yield finish;
       stored = size;
     }
-    yield { kind: "derive_archive", sequence, clusterId, validBytes };
+    const pointSpacingBytes = form.entryBytes;
+    yield { kind: "derive_archive", sequence, clusterId, validBytes, pointSpacingBytes };
     room.use(stored.plus(this.#indexesOf([{ sequence }])));
     const bytes = files.map(fileName(sequence, "index"));
     const index = bytes && IndexFile.open(bytes, sequence, clusterId);

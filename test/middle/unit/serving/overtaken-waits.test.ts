@@ -77,20 +77,21 @@ type Wait = "turn" | "disk" | "poll" | "log";
 /** Lets `change` happen during the first wait of this kind. */
 function during({ serving, broker }: Scene, wait: Wait, change: () => void): Promise<void> {
   const done = Promise.withResolvers<void>();
-  const [owner, method] = {
+  const [owner, ...methods] = {
     turn: [serving.reading, "run"],
-    disk: [broker.records, "readSet"],
+    disk: [broker, "read", "readSet"],
     poll: [serving.longPolls, "begin"],
     log: [serving.deadlines, "bound"],
-  }[wait] as [Record<string, (...all: unknown[]) => unknown>, string];
-  const original = owner[method]!.bind(owner);
-  owner[method] = (...all) => {
-    owner[method] = original;
-    const changed = Promise.resolve().then(change).then(done.resolve, done.reject);
-    return wait === "turn" || wait === "disk"
-      ? changed.then(() => original(...all))
-      : original(...all);
-  };
+  }[wait] as [Record<string, (...all: unknown[]) => unknown>, ...string[]];
+  const originals = Object.fromEntries(methods.map((name) => [name, owner[name]!.bind(owner)]));
+  for (const [name, original] of Object.entries(originals))
+    owner[name] = (...all) => {
+      Object.assign(owner, originals);
+      const changed = Promise.resolve().then(change).then(done.resolve, done.reject);
+      return wait === "turn" || wait === "disk"
+        ? changed.then(() => original(...all))
+        : original(...all);
+    };
   return done.promise;
 }
 

@@ -105,8 +105,8 @@ for (const [name, mergeBytesMin] of [
         const { missing } = verifyBackup(backup, undefined, silent);
         const numbers = numbersOf(missing);
         expect(numbers).toContain(40);
-        // An entry of an archive has up to 16 of these records.
-        expect(numbers.length).toBeLessThanOrEqual(kind === "a broken command" ? 16 : 7);
+        // An entry of an archive has up to 32 of these records.
+        expect(numbers.length).toBeLessThanOrEqual(kind === "a broken command" ? 32 : 7);
         expect(missing.every((range) => range.topic === "t")).toBe(true);
 
         const disk = simDisk(99);

@@ -83,8 +83,6 @@ export const LINES_KEEP_ALIVE_MS = 4000;
 export const TAIL_ID_PARTITIONS_MAX = 32;
 /** Bytes at which a chunk of a tail (streaming read) is sent: large enough for throughput, small enough for each reader's memory. */
 export const TAIL_PIECE_BYTES = 131_072;
-/** Up to this many partitions share a piece equally. Of more, those with the oldest records come first. */
-export const TAIL_SHARES_MAX = 8;
 /** Milliseconds that building replies for all consumers together may take in one pass of the event loop. */
 export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
@@ -102,7 +100,11 @@ export const COLD_READ_MS_MAX = 10_000;
 export const CONSUME_STEP_BYTES = 262_144;
 /** A page of records that has one ends once its reads have passed this many bytes of the log in vain. */
 export const PAGE_PASSED_BYTES = 16_777_216;
-/** Such a page, or the next of its reader, takes records of so many of the partitions that it has not reached, one by one. */
+/** Up to this many partitions share a page, or a piece of a tail, equally. Of more, those with the oldest records come first. */
+export const PAGE_SHARES_MAX = 8;
+/** A page of a consume gives equal shares to any number of partitions until it has passed this many bytes in vain. */
+export const PAGE_FAIR_BYTES = 131_072;
+/** A Fetch begins with so many of the partitions that the last ones have not reached. */
 export const PAGE_STRAGGLERS_MAX = 4;
 /** Milliseconds in which the client of a tail (streaming read) must accept a chunk. After that it is disconnected and can resume by offset. */
 export const TAIL_STALL_MS = 60_000;

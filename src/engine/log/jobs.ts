@@ -118,8 +118,8 @@ export interface DeriveArchiveJob {
   readonly sequence: number;
   readonly clusterId: string;
   readonly validBytes: number;
-  /** By default that of production. */
-  readonly pointSpacingBytes?: number;
+  /** See `ArchiveForm`; by default that of production. */
+  readonly entryBytes?: number;
 }
 
 /** A job that notes the keys of chunks in the key map (`map_keys`), or finds out what remains of the chunks (`sift_chunks`). */

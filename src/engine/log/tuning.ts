@@ -40,7 +40,7 @@ export interface LogTuning {
   readonly rewriteMemoryBytes: number;
   /** Other rewrites build this much of their archive in each pass over the sources. */
   readonly rewriteWindowBytes: number;
-  /** The size at which an entry of an archive ends. Its index has a point at such distances, so that a read passes little. */
+  /** The size at which an entry of an archive ends. Its index has a point for every few, so that a read passes little. */
   readonly archiveEntryBytes: number;
   /** A segment is scattered if it has one chunk in so many bytes, besides those of its busiest partition. */
   readonly scatteredChunkBytes: number;
@@ -149,7 +149,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   fullDeadShareMin: 1 / 128,
   rewriteMemoryBytes: 128 << 20,
   rewriteWindowBytes: 32 << 20,
-  archiveEntryBytes: 16 << 10,
+  archiveEntryBytes: 4 << 10,
   scatteredChunkBytes: 8 << 10,
   sortLookMs: 250,
   sortKeysAgeMs: 24 * 3600 * 1000,
@@ -162,7 +162,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   compressBlockBytes: 64 << 10,
   compressPieceBytes: 1 << 20,
   compressShareMax: 0.8,
-  blockCacheBytes: 4 << 20,
+  blockCacheBytes: 8 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
   keyLookMs: 250,

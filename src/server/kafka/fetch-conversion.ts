@@ -28,6 +28,9 @@ export interface Room {
   isEmpty: boolean;
 }
 
+/** About the bytes by which a record is larger in a batch than in the log. */
+export const RECORD_GROWTH_BYTES = 4;
+
 /** The scan of one partition for a reply. */
 export class Conversion implements Scan {
   readonly topic: HeldTopic;
@@ -46,7 +49,7 @@ export class Conversion implements Scan {
   #writer: BatchWriter | undefined;
   readonly #room: Room;
   readonly #bytesMax: number;
-  readonly #capacity: number;
+  #capacity: number;
   #next: number;
   #count = 0;
   #valueBytes = 0;
@@ -75,6 +78,14 @@ export class Conversion implements Scan {
     this.#count += 1;
     this.#valueBytes += cursor.valueEnd - cursor.valueStart;
     return true;
+  }
+
+  /** In an archive a partition gets all its records at once, and far more than an equal share of the room. */
+  expect(slices: readonly RecordSlice[]): void {
+    if (this.#writer !== undefined) return;
+    let bytes: number = AT.records;
+    for (const { start, end, count } of slices) bytes += end - start + RECORD_GROWTH_BYTES * count;
+    this.#capacity = Math.max(this.#capacity, Math.min(bytes, this.#limit(0)));
   }
 
   bytesWanted(): number {

@@ -9,7 +9,7 @@ import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
 import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, stampEpoch } from "./epochs.ts";
-import { Conversion, type Form, type Room } from "./fetch-conversion.ts";
+import { Conversion, type Form, RECORD_GROWTH_BYTES, type Room } from "./fetch-conversion.ts";
 import { type Found, isFound, type Wanted } from "./fetch-wait.ts";
 import { isSpent, type Scanned, type ScanPage, scanSet } from "./scan.ts";
 import type { Asked, Range } from "./shared-ranges.ts";
@@ -54,8 +54,6 @@ interface Plan {
 
 /** A reply may take one of this many shares of the free memory for replies. */
 const FREE_SHARES = 8;
-/** About the bytes by which a record is larger in a batch than in the log. */
-const RECORD_GROWTH_BYTES = 4;
 
 /** About how many bytes a partition has from the wanted offset on. */
 const bytesAhead = ({ count, startOffset, nextOffset, bytes }: Wanted): number =>
@@ -110,7 +108,8 @@ class Page implements ScanPage {
 
   /** Reads partitions in one pass over the log. The oldest records get the room. */
   async readSet(set: readonly Found[]): Promise<PartitionReply[]> {
-    const room = this.#newRoom();
+    const left = this.#bytesMax - this.#bytes;
+    const room = this.#newRoom(Math.min(left, tuning.SET_BYTES_MAX));
     const reserved = Math.min(
       room.left,
       set.reduce((sum, wanted) => sum + capacityOf(wanted, wanted.maxBytes), 0),
@@ -121,7 +120,10 @@ class Page implements ScanPage {
       const { id } = wanted.topic;
       const form = forms.getOrInsertComputed(id, () => this.#formOf(wanted, 0));
       const wholeBytesMax = Math.min(wanted.maxBytes, room.left);
-      const capacity = capacityOf(wanted, Math.min(wanted.maxBytes, room.left / set.length));
+      const capacity = capacityOf(
+        wanted,
+        Math.min(wanted.maxBytes, (1.25 * room.left) / set.length),
+      );
       return new Conversion(wanted, { ...form, wholeBytesMax }, room, Math.floor(capacity));
     });
     const before = room.left;
@@ -214,7 +216,7 @@ class Page implements ScanPage {
     return { isAppendTime, codecs, epoch: leaderEpochOf(broker), holeForm, wholeBytesMax };
   }
 
-  #newRoom(left = this.#bytesMax - this.#bytes): Room {
+  #newRoom(left: number): Room {
     this.#room = { left, isEmpty: this.#bytes === 0 };
     return this.#room;
   }

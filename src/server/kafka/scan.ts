@@ -27,6 +27,8 @@ export interface Scan {
   visit(cursor: RecordCursor): boolean;
   /** For a scan that can take whole batches: which it `wants`, and their `visit`. All others are opened. */
   readonly batches?: Readonly<Record<"wants" | "visit", (batch: RecordSlice) => boolean>>;
+  /** Called with the records that are about to be visited. */
+  expect?(slices: readonly RecordSlice[]): void;
   /** Called before each step: about how many more bytes are wanted. 0 ends the scan. */
   bytesWanted(): number;
 }
@@ -126,6 +128,7 @@ function visitBatch(one: Running, { slices, startOffset }: RecordBatch): boolean
   const { offset: before, scan } = one;
   const { to, batches } = scan;
   if (startOffset > before) return false;
+  scan.expect?.(slices);
   try {
     for (const slice of slices) {
       if (batches !== undefined && isBatch(slice)) {

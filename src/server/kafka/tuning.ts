@@ -16,6 +16,8 @@ export const WHOLE_RATIO_MAX = 64;
 export const SET_CHUNK_BYTES = 32_768;
 export const SET_PARTITIONS_MAX = 2048;
 export const SET_ROOM_BYTES = 262_144;
+/** They get at most this much of a reply, because their small buffers are not reused. */
+export const SET_BYTES_MAX = 4_194_304;
 /** A partition's part of a reply ends with a stored batch if less than this share of its room is left. */
 export const FETCH_SLACK_SHARE = 1 / 8;
 /** Bytes that a waiting Fetch keeps: for itself, for each topic besides its name, and for each partition. */

@@ -1,6 +1,6 @@
 // Reads a page of records from one or several partitions of a topic. Each partition with records gets an equal share of the
-// page, and unused space is shared out again. So a busy partition cannot starve the other partitions. A page ends early
-// when its reads have passed much of the log in vain.
+// page, and unused space is shared out again. In a backlog, equal shares let many partitions drift apart, until each needs its
+// own pass over the log. So a page that has passed too much in vain gives its rest to the oldest records, and finally ends.
 
 import { limits } from "../../base/config/mod.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
@@ -63,8 +63,9 @@ export class FairPage<T> {
   #round: Share[] = [];
   /** Bytes of the log that the reads have looked at in vain. */
   #passedBytes = 0;
-  /** Set once that exceeds the page's budget: the partitions that still get a read of their own. */
-  #stragglers: Share[] | undefined;
+  /** Up to so many of them the shares are equal. */
+  readonly #fairBytes: number;
+  #isFair = true;
   /** Partitions whose next records cannot be read, and that the page of records therefore skips. */
   readonly #stuck = new Set<PagePart>();
   readonly #cold = new ColdPartitions();
@@ -83,6 +84,8 @@ export class FairPage<T> {
     this.#recordsMax = max.records;
     this.#bytesMax = max.bytes;
     this.#visitor = visitor;
+    const isWide = parts.length > limits.PAGE_SHARES_MAX;
+    this.#fairBytes = isWide ? limits.PAGE_FAIR_BYTES : limits.PAGE_PASSED_BYTES;
   }
 
   /** Reads the page, and returns what the visitor makes of it. Returns no promise when the page is small and its records are in memory. Rejects with `Overtaken`. */
@@ -123,12 +126,12 @@ export class FairPage<T> {
     this.#round = this.#round.filter(
       ({ part, records, bytes }) => records > 0 && bytes > 0 && this.#isReadable(part),
     );
-    if (this.#count > 0 && this.#passedBytes >= limits.PAGE_PASSED_BYTES) {
-      // Reads begin with the oldest records, so they may never have reached the partitions that are ahead.
-      const unreached = this.#round.filter(({ isBegun }) => !isBegun);
-      this.#stragglers ??= fromAnywhere(unreached).slice(0, limits.PAGE_STRAGGLERS_MAX);
-      return this.#stragglers.splice(0, 1);
+    if (this.#isFair && this.#count > 0 && this.#passedBytes >= this.#fairBytes) {
+      const straggler = stragglerOf(this.#round);
+      [this.#isFair, this.#round] = [false, []];
+      if (straggler !== undefined) return [straggler];
     }
+    if (this.#count > 0 && this.#passedBytes >= limits.PAGE_PASSED_BYTES) return [];
     if (this.#round.length === 0) this.#round = this.#shareOut();
     return this.#round;
   }
@@ -144,9 +147,10 @@ export class FairPage<T> {
   #shareOut(): Share[] {
     const recordsLeft = this.#recordsMax - this.#count;
     const all = this.parts.filter((part) => this.#isReadable(part));
-    const records = Math.ceil(recordsLeft / all.length);
-    const bytes = Math.ceil((this.#bytesMax - this.#bytes) / all.length);
-    const count = Math.ceil(recordsLeft / records);
+    const shares = this.#isFair ? all.length : 1;
+    const records = Math.ceil(recordsLeft / shares);
+    const bytes = Math.ceil((this.#bytesMax - this.#bytes) / shares);
+    const count = this.#isFair ? Math.ceil(recordsLeft / records) : all.length;
     // If the page has no room for a share of every partition, start at a random partition, so that none starves.
     const parts = count < all.length ? fromAnywhere(all).slice(0, count) : all;
     return parts.map((part) => ({ part, records, bytes, isBegun: false }));
@@ -173,7 +177,11 @@ export class FairPage<T> {
       }
       return undefined;
     };
-    const step = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes: limits.CONSUME_STEP_BYTES };
+    const step = {
+      maxRecords: this.#isFair ? Infinity : this.#recordsMax - this.#count,
+      maxBytes: limits.CONSUME_STEP_BYTES,
+      maxPassedBytes: this.#isFair ? this.#fairBytes : Infinity,
+    };
     const set = this.#cold.read(reads, step);
     return set instanceof Promise
       ? set.then((found) => this.#services.reading.count(() => take(found)))
@@ -239,6 +247,17 @@ export class FairPage<T> {
     traffic.bytesOut += this.#valueBytes;
     return this.#visitor.finish(this.#count);
   }
+}
+
+/**
+ * Reads begin with the oldest records, so one partition that they have not reached gets a read of its own. It is the one that
+ * is nearest to its end, or any, so that none starves.
+ */
+function stragglerOf(round: readonly Share[]): Share | undefined {
+  const unreached = fromAnywhere(round.filter(({ isBegun }) => !isBegun));
+  const lagOf = ({ part }: Share): number => part.endOffset - part.nextOffset;
+  if (Math.random() < 0.5) unreached.sort((left, right) => lagOf(left) - lagOf(right));
+  return unreached[0];
 }
 
 /** A list that begins at a random one of its items, and wraps around. */

@@ -36,6 +36,8 @@ interface Decided {
 interface Plan {
   /** If set, new messages are only held, and only below this offset. */
   readonly heldBelow: number | undefined;
+  /** Whether it takes only the records that were read ahead. */
+  readonly isDraining: boolean;
   readonly decided: Decided[];
   /** Messages of the work queue whose records were deleted from the topic. */
   readonly lost: HeldMessage[];
@@ -72,8 +74,9 @@ interface HandOutParts {
 /** Gathering a record writes nothing for it, so a request may pass many more of those than it may set aside. */
 const GATHERED_LOOK = 1 / 32;
 
-const newPlan = (heldBelow?: number): Plan => ({
+const newPlan = (heldBelow: number | undefined, isDraining = false): Plan => ({
   heldBelow,
+  isDraining,
   decided: [],
   lost: [],
   next: new Map(),
@@ -125,7 +128,7 @@ export class HandOut {
     readonly isChanged: boolean;
     readonly reading: Promise<void> | undefined;
   } {
-    const plan = newPlan();
+    const plan = newPlan(undefined, this.#countScattered(queue, topic) > 0);
     this.#again(queue, topic, limit, plan);
     for (const partition of this.#inTurn(queue, topic)) {
       if (plan.leased >= limit || this.#isFull(plan)) break;
@@ -150,6 +153,7 @@ export class HandOut {
    * promise if that takes a disk read.
    */
   readAhead(queue: Queue, topic: Topic, limit: number): Promise<void> | undefined {
+    if (this.#countScattered(queue, topic) >= limit) return undefined;
     let count = 0;
     for (const partition of this.#inTurn(queue, topic)) {
       const offset = this.#unseenOffset(queue, topic, partition);
@@ -170,6 +174,10 @@ export class HandOut {
   *#inTurn(queue: Queue, { partitions }: Topic): Generator<number> {
     const first = this.#turns.get(queue) ?? 0;
     for (let i = 0; i < partitions; i++) yield (first + i) % partitions;
+  }
+
+  #countScattered(queue: Queue, topic: Topic): number {
+    return this.#unseen.countScattered(queue, () => this.#allUnseen(queue, topic));
   }
 
   *#allUnseen(queue: Queue, topic: Topic): Generator<readonly [partition: number, offset: number]> {
@@ -231,7 +239,8 @@ export class HandOut {
       if (this.#isFull(plan)) break;
       // A request starts one disk read, whatever the number of partitions.
       const record =
-        plan.reading === undefined
+        plan.reading === undefined &&
+        (!plan.isDraining || this.#unseen.isStraggler(queue, partition))
           ? this.#unseen.at(queue, partition, offset, () => this.#allUnseen(queue, topic))
           : this.#unseen.known(queue, partition, offset);
       if (record instanceof Promise && isColdWait(record)) plan.cold ??= record;

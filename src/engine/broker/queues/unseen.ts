@@ -44,6 +44,10 @@ export class UnseenRecords {
   readonly #stretches = new Map<string, Stretch<UnseenRecord> | Promise<void>>();
   /** Resolves when the disk read of a queue has ended, which may bring the records of all its partitions. */
   readonly #reading = new WeakMap<Queue, Promise<void>>();
+  /** The queues whose last read of several partitions has passed much else. */
+  readonly #scattered = new WeakSet<Queue>();
+  /** One partition that this read has not reached. It is read alone, so that none starves. They take turns. */
+  readonly #stragglers = new WeakMap<Queue, { readonly partition: number; isDue: boolean }>();
 
   constructor(records: RecordReads, tuning: BrokerTuning) {
     this.#records = records;
@@ -62,6 +66,25 @@ export class UnseenRecords {
     return known === undefined || known instanceof Promise
       ? 0
       : known.records.length - indexIn(known, offset);
+  }
+
+  /**
+   * The records that a queue should hand out before it reads more; 0 unless they are scattered. They lie close together in the
+   * log, whereas as many of one partition would each need a long pass.
+   */
+  countScattered(queue: Queue, all: Unseen): number {
+    let count = 0;
+    if (this.#scattered.has(queue))
+      for (const [partition, offset] of all())
+        if (this.known(queue, partition, offset) !== undefined)
+          count += Math.max(1, this.countFrom(queue, partition, offset));
+    return count;
+  }
+
+  /** Whether a partition may be read even then. */
+  isStraggler(queue: Queue, partition: number): boolean {
+    const straggler = this.#stragglers.get(queue);
+    return straggler?.partition === partition && straggler.isDue;
   }
 
   /**
@@ -86,7 +109,9 @@ export class UnseenRecords {
       if (running !== undefined) return running;
       const wanted = [
         { partition, offset },
-        ...(isCold ? [] : this.#toExtend(queue, partition, others)),
+        ...(isCold || this.isStraggler(queue, partition)
+          ? []
+          : this.#toExtend(queue, partition, others)),
       ];
       const set = this.#read(queue, wanted, isCold);
       if (set instanceof Promise) return this.#await(queue, wanted, set, isCold);
@@ -160,8 +185,19 @@ export class UnseenRecords {
   #take(
     queue: Queue,
     wanted: readonly Place[],
-    { batches }: RecordSet,
+    { batches, passedBytes }: RecordSet,
   ): "read" | DamagedRecords | undefined {
+    const last = this.#stragglers.get(queue);
+    if (wanted.length > 1) {
+      if (passedBytes > 2 * this.#tuning.queueReadAheadBytes) this.#scattered.add(queue);
+      else this.#scattered.delete(queue);
+      const unreached = wanted.flatMap(({ partition }, i) =>
+        batches[i] === undefined ? partition : [],
+      );
+      const later = unreached.filter((partition) => partition > (last?.partition ?? -1));
+      const partition = Math.min(...(later.length > 0 ? later : unreached));
+      if (unreached.length > 0) this.#stragglers.set(queue, { partition, isDue: true });
+    } else if (last !== undefined && last.partition === wanted[0]?.partition) last.isDue = false;
     let outcome: "read" | DamagedRecords | undefined;
     for (const [i, { partition, offset, keptFrom = offset }] of wanted.entries()) {
       const name = `${queue.id} ${partition}`;

@@ -7,6 +7,7 @@ import { keptBytes, putKept } from "./archive.ts";
 import {
   type ArchiveForm,
   type Chunk,
+  ENTRY_CHUNKS_MIN,
   putRow,
   putRunHead,
   rowBytes,
@@ -19,9 +20,6 @@ import {
   newEntryHeader,
   sealEntry,
 } from "./segment.ts";
-
-/** So many chunks save more than the header of their entry costs. An entry of fewer grows to that many times its usual size. */
-const ENTRY_CHUNKS_MIN = 16;
 
 interface Size {
   chunks: number;

@@ -267,7 +267,7 @@ export function endOfKept(bytes: Uint8Array, key: number, offset: number): numbe
 
 /** Builds the offset index of an archive file by reading the archive. Throws `FileError` if the archive is damaged. */
 export function indexArchive(files: Files, archive: Omit<DeriveArchiveJob, "kind">): GrowingIndex {
-  const index = new GrowingIndex(archive.pointSpacingBytes ?? LOG_TUNING.archiveEntryBytes);
+  const index = new GrowingIndex(4 * (archive.entryBytes ?? LOG_TUNING.archiveEntryBytes));
   scanArchive(files, archive, (bytes, view, at, header, position) =>
     index.addEntry(bytes, view, at, header, position),
   );

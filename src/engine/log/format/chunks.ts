@@ -34,6 +34,13 @@ export interface ArchiveForm {
   readonly firstIndex: number;
 }
 
+/** So many chunks save more than the header of their entry costs. An entry of fewer grows to that many times its usual size. */
+export const ENTRY_CHUNKS_MIN = 16;
+
+/** About the size of a sorted entry with chunks of this average size. */
+export const expectedEntryBytes = (entryBytes: number, chunkBytes: number): number =>
+  Math.max(entryBytes, ENTRY_CHUNKS_MIN * Math.min(chunkBytes, entryBytes));
+
 const CHECKSUM_FIXED_BYTES = 4;
 
 const zigzag = (value: number): number => (value < 0 ? -2 * value - 1 : 2 * value);

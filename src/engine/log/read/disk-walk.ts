@@ -121,7 +121,8 @@ export class DiskWalk {
     if (neededBytes >= this.#unreadableBytes) this.#damaged(UNREADABLE);
     // One bad sector makes a whole disk read fail: use smaller reads to get the data before it.
     const readable = Math.ceil(this.#unreadableBytes / 2 / SECTOR_BYTES) * SECTOR_BYTES;
-    const wanted = Math.max(neededBytes, Math.min(walk.strideBytes, readable));
+    const ahead = Math.min(walk.strideBytes + walk.slackBytes, this.#tuning.readPieceBytes);
+    const wanted = Math.max(neededBytes, Math.min(ahead, readable));
     const length = Math.min(wanted, segment.position - position);
     const piece = await this.#load(position, length);
     if (this.isStale) return;

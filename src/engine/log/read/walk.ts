@@ -3,6 +3,7 @@
 
 import type { DamagedRecords } from "../../../base/lib/fatal.ts";
 import type { RecordSlice } from "../../../base/model/record.ts";
+import { expectedEntryBytes } from "../format/chunks.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
@@ -17,6 +18,8 @@ export interface StoredSlice extends RecordSlice {
 export interface ReadLimits {
   readonly maxRecords: number;
   readonly maxBytes: number;
+  /** A read that has a record also ends once it has looked at so many bytes in vain. */
+  readonly maxPassedBytes?: number;
 }
 
 /** The records of a partition that a read asks for: offsets `[offset, endOffset)`, up to its limits. */
@@ -75,6 +78,8 @@ export class Walk {
   last: StoredSlice | undefined;
   /** Bytes of the log that the read looks at next, before it asks the index again. */
   strideBytes = 0;
+  /** What it loads beyond them, so that the last entry is complete. */
+  slackBytes = 0;
   /** Log entries larger than this are read in parts: their commands, and then only the wanted records. */
   wholeBytesMax = 0;
   /** Bytes of the log that the read has passed, or whose buffers it holds. */
@@ -83,6 +88,7 @@ export class Walk {
   passedBytes = 0;
   readonly #segments: SegmentSet;
   readonly #tuning: LogTuning;
+  readonly #passedBytesMax: number;
   /** The partitions of the other files. */
   readonly #waiting = new Map<LiveSegment, Part[]>();
 
@@ -90,6 +96,7 @@ export class Walk {
   constructor(segments: SegmentSet, tuning: LogTuning, parts: readonly Part[], limits: ReadLimits) {
     this.#segments = segments;
     this.#tuning = tuning;
+    this.#passedBytesMax = limits.maxPassedBytes ?? Infinity;
     this.records = limits.maxRecords;
     this.bytes = limits.maxBytes;
     this.segment = (parts[0] as Part).segment;
@@ -103,8 +110,9 @@ export class Walk {
 
   /** Moves to where the read looks next. Returns false if it has enough, has used its budget, or has nothing left to read. */
   advance(): boolean {
-    if (this.found > 0 && (this.isFull || this.spentBytes >= this.#tuning.readBudgetBytes))
-      return false;
+    const isSpent =
+      this.spentBytes >= this.#tuning.readBudgetBytes || this.passedBytes >= this.#passedBytesMax;
+    if (this.found > 0 && (this.isFull || isSpent)) return false;
     do {
       const lead = this.#lead();
       if (lead === undefined) continue;
@@ -215,10 +223,13 @@ export class Walk {
     const bytes = stored?.count ?? 0;
     // Of batches that are larger than a piece, the first read can use only the header of an entry.
     const isLarge = bytes > chunks * readPieceBytes;
+    this.slackBytes = 0;
     if (kind === "archive" && !isLarge) {
       const own = Math.min(bytes, wantedBytes, (records * bytes) / (nextOffset - firstOffset));
-      this.strideBytes = Math.min(Math.ceil(1.25 * (own + archiveEntryBytes)), readPieceBytes);
-      this.wholeBytesMax = Math.min(this.strideBytes + 2 * archiveEntryBytes, readPieceBytes);
+      const entryBytes = expectedEntryBytes(archiveEntryBytes, bytes / chunks);
+      this.strideBytes = Math.min(Math.ceil(1.125 * own + entryBytes / 2), readPieceBytes);
+      this.slackBytes = Math.ceil(1.5 * entryBytes);
+      this.wholeBytesMax = Math.min(4 * entryBytes, readPieceBytes);
       return;
     }
     const isSparse = isLarge || bytes * this.wanting * sparseShare < position;

@@ -274,11 +274,14 @@ export class Rewriter {
       files,
       manifest,
       meta: { clusterId },
+      tuning,
     } = this.#parts;
     const { olds, form, contents } = choice;
     const lead = form.isSorted ? encodeLead(form.firstIndex) : new Uint8Array(0);
     const validBytes = SEGMENT_DATA_START + lead.length + contents.bytes;
-    const layout = this.#layoutOf(validBytes);
+    // A page of many partitions takes a few records from a block of each.
+    const blockBytes = Math.ceil(tuning.compressBlockBytes / (form.isSorted ? 2 : 1));
+    const layout = { plainBytes: validBytes, blockBytes };
     const compressed = yield* this.#compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
     room.take((compressed ?? stored).plus(this.#indexesOf(olds)));
@@ -295,8 +298,7 @@ export class Rewriter {
       yield finish;
       stored = size;
     }
-    const pointSpacingBytes = form.entryBytes;
-    yield { kind: "derive_archive", sequence, clusterId, validBytes, pointSpacingBytes };
+    yield { kind: "derive_archive", sequence, clusterId, validBytes, entryBytes: form.entryBytes };
     room.use(stored.plus(this.#indexesOf([{ sequence }])));
     const bytes = files.map(fileName(sequence, "index"));
     const index = bytes && IndexFile.open(bytes, sequence, clusterId);

@@ -227,13 +227,13 @@ export class TailSource implements StreamSource {
     readable: readonly number[],
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const parts = this.#chosen(readable);
-    const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, TAIL_SHARES_MAX } = limits;
+    const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, PAGE_SHARES_MAX } = limits;
     // What exceeds the piece would be read again, and records grow on their way into it.
     const most =
       parts.length === 1
         ? { maxRecords: TAIL_RECORDS_MAX, maxBytes: TAIL_PIECE_BYTES }
         : { maxRecords: TAIL_PIECE_BYTES / 256, maxBytes: TAIL_PIECE_BYTES / 2 };
-    const shares = Math.min(parts.length, TAIL_SHARES_MAX);
+    const shares = Math.min(parts.length, PAGE_SHARES_MAX);
     const reads = parts.map((part) => ({
       topic,
       partition: this.#partitionOf(part),
@@ -264,7 +264,7 @@ export class TailSource implements StreamSource {
 
   /** Reads begin with the oldest records. So that none starves, every few reads are for one partition that they have not reached. */
   #chosen(readable: readonly number[]): readonly number[] {
-    if (readable.length === 1 || ++this.#reads % limits.TAIL_SHARES_MAX !== 0) return readable;
+    if (readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0) return readable;
     const straggler = readable.find((part) => this.#unreached.has(part));
     this.#unreached = new Set(readable);
     return straggler === undefined ? readable : [straggler];

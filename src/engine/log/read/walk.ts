@@ -4,6 +4,7 @@
 import type { DamagedRecords } from "../../../base/lib/fatal.ts";
 import type { RecordSlice } from "../../../base/model/record.ts";
 import { expectedEntryBytes } from "../format/chunks.ts";
+import { ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
@@ -228,7 +229,8 @@ export class Walk {
       const own = Math.min(bytes, wantedBytes, (records * bytes) / (nextOffset - firstOffset));
       const entryBytes = expectedEntryBytes(archiveEntryBytes, bytes / chunks);
       this.strideBytes = Math.min(Math.ceil(1.125 * own + entryBytes / 2), readPieceBytes);
-      this.slackBytes = Math.ceil(1.5 * entryBytes);
+      // However small the entries are, a piece must have the header of one.
+      this.slackBytes = Math.ceil(1.5 * entryBytes) + ENTRY_HEADER_BYTES;
       this.wholeBytesMax = Math.min(4 * entryBytes, readPieceBytes);
       return;
     }

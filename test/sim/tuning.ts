@@ -105,6 +105,7 @@ const BROKER: Choices<BrokerTuning> = {
   floorsPerEntryMax: [1, 2],
   packedSearchAgainMs: [0, 100],
   packedSearchPauseMs: [0],
+  packedSearchesMax: [1, 2],
 
   rocketBlockOffsets: [2, 10],
   rocketWaitingMax: [],

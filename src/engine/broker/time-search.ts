@@ -58,30 +58,42 @@ class StoredSearch implements RecordSearch {
 
   step(): undefined | Promise<void> {
     if (!this.#local.isDone) return this.#local.step(this.#parts.tuning.retentionStepBytes);
+    // Records have moved to packs meanwhile, so the search of the log may have ended early.
+    const hasMoved = (partition: number, i: number): boolean =>
+      this.#hasMoved(partition, this.#starts[i] ?? 0);
+    if (this.offsets.length > 0 || !this.#partitions.some(hasMoved)) return this.#searchPacks();
+    this.#local = this.#searchLog();
+    return undefined;
+  }
+
+  /** Goes on with the next partitions. A node refuses too many waits for the bucket, and each has a time limit. */
+  #searchPacks(): undefined | Promise<void> {
+    const { length } = this.#partitions;
+    const next: (number | Promise<number>)[] = [];
+    let waits = 0;
+    for (let i = this.offsets.length; i < length; i++) {
+      const offset = this.#withPacks(this.#partitions[i] ?? 0, this.#local.offsets[i] ?? 0);
+      next.push(offset);
+      if (offset instanceof Promise && ++waits >= this.#parts.tuning.packedSearchesMax) break;
+    }
+    const end = (found: readonly number[]): undefined => {
+      this.offsets = [...this.offsets, ...found];
+      this.isDone = this.offsets.length === length;
+    };
+    return waits > 0 ? coldWait(Promise.all(next)).then(end) : end(next as number[]);
+  }
+
+  /** @param offset What the search of the log has found. */
+  #withPacks(partition: number, offset: number): number | Promise<number> {
     const { records, replica } = this.#parts;
     const topicId = this.#topicId;
-    const found = this.#local.offsets;
-    // Records have moved to packs meanwhile, so the search of the log may have ended early.
-    if (this.#partitions.some((at, i) => this.#hasMoved(at, this.#starts[i] ?? 0))) {
-      this.#local = this.#searchLog();
-      return undefined;
-    }
-    const offsets = this.#partitions.map((partition, i) => {
-      const offset = found[i] ?? 0;
-      const topic = replica.state.byId(topicId);
-      const start = topic?.startOffset[partition] ?? 0;
-      const isPacked = (topic?.packedMs[partition] ?? 0) >= this.#timeMs;
-      if (!isPacked || !records.isCold(topicId, partition, start)) return offset;
-      return records.cold
-        .offsetSince(topicId, partition, start, this.#timeMs)
-        .then((packed) => Math.min(packed ?? offset, offset));
-    });
-    const end = (all: readonly number[]): undefined => {
-      this.offsets = all;
-      this.isDone = true;
-    };
-    const isWaiting = offsets.some((offset) => offset instanceof Promise);
-    return isWaiting ? coldWait(Promise.all(offsets)).then(end) : end(found);
+    const topic = replica.state.byId(topicId);
+    const start = topic?.startOffset[partition] ?? 0;
+    const isPacked = (topic?.packedMs[partition] ?? 0) >= this.#timeMs;
+    if (!isPacked || !records.isCold(topicId, partition, start)) return offset;
+    return records.cold
+      .offsetSince(topicId, partition, start, this.#timeMs)
+      .then((packed) => Math.min(packed ?? offset, offset));
   }
 
   #hasMoved(partition: number, start: number): boolean {

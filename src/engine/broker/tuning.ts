@@ -58,6 +58,8 @@ export interface BrokerTuning {
   /** Milliseconds between two searches for a start offset in packs: of one partition, and of any two. */
   readonly packedSearchAgainMs: number;
   readonly packedSearchPauseMs: number;
+  /** Partitions whose packs one search by time reads at once. */
+  readonly packedSearchesMax: number;
 
   // -- thresholds of rocket (in-memory) topics
   /** Number of offsets that the leader reserves at a time for a partition of a rocket (in-memory) topic. */
@@ -264,6 +266,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   floorsPerEntryMax: 1000,
   packedSearchAgainMs: 60_000,
   packedSearchPauseMs: 300,
+  packedSearchesMax: 16,
 
   // At 300,000 records a second, the leader reserves one block of offsets for an in-memory partition every 0.2 s.
   rocketBlockOffsets: 65_536,

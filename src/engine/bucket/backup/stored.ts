@@ -2,7 +2,7 @@
 // objects. Damage is a `FileError` (`damaged`) that names the object.
 
 import { viewOf } from "../../../base/lib/bytes.ts";
-import { type ControlCommand } from "../../../base/model/command-codec.ts";
+import { CommandCursor, type ControlCommand } from "../../../base/model/command-codec.ts";
 import {
   BackupParser,
   ENTRY_HEADER_BYTES,
@@ -194,6 +194,7 @@ export function* controlsIn(
   kinds: readonly number[],
 ): Generator<readonly [PlacedEntry, ControlCommand], void> {
   const view = viewOf(bytes);
+  const commands = new CommandCursor();
   for (const entry of entries) {
     const start = entry.at + ENTRY_HEADER_BYTES + entry.dataBytes;
     commands.reset(bytes, view, start, start + entry.commandBytes);

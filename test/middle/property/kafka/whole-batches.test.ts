@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { FEATURE } from "../../../../src/base/model/features.ts";
 import { CODEC, RecordCursor, type RecordSlice } from "../../../../src/base/model/record.ts";
+import type { RecordSet } from "../../../../src/engine/broker/mod.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
 import type { Topic } from "../../../../src/engine/topics/mod.ts";
 import { unpack } from "../../../../src/server/kafka/batches/unpack.ts";
@@ -59,13 +60,6 @@ function shownIn(slice: RecordSlice, from = slice.baseOffset): Shown[] {
 /** Reads as HTTP, queues and SQL do. Each page ends where the reader's own limit does. */
 function read({ node, topicId }: KafkaNode, partition: number, from: number, limit: Limit) {
   const records: Shown[] = [];
-  const others: [number, Shown][] = [];
-  const passed = {
-    wants: () => true,
-    take: (other: number, slice: RecordSlice) => {
-      for (const record of shownIn(slice)) others.push([other, record]);
-    },
-  };
   const end = Math.min(from + limit.offsets, node.broker.partition(topicId, partition).nextOffset);
   for (let offset = from; offset < end; ) {
     const before = offset;
@@ -78,12 +72,29 @@ function read({ node, topicId }: KafkaNode, partition: number, from: number, lim
         if (next < slice.baseOffset + slice.count) return;
       }
     };
-    const found = node.broker.read({ ...limit, topicId, partition, offset, passed });
+    const found = node.broker.read({ ...limit, topicId, partition, offset });
     if (found instanceof Promise) node.wait(found.then(take));
     else take(found);
     expect(offset).toBeGreaterThan(before);
   }
-  return { records, others };
+  return records;
+}
+
+/** What one read of all partitions returns of those that it reaches. Its limit cuts at chunks, which differ between the forms. */
+function readSet({ node, topicId }: KafkaNode, limit: Limit): [number, Shown][] {
+  const reads = Array.from({ length: PARTITIONS }, (_, partition) => {
+    const { startOffset: offset } = node.broker.partition(topicId, partition);
+    return { ...limit, topicId, partition, offset };
+  });
+  const take = ({ batches }: RecordSet): [number, Shown][] =>
+    reads.flatMap(({ partition, offset }) => {
+      const batch = batches[partition];
+      if (batch instanceof Error) throw batch;
+      const records = (batch?.slices ?? []).flatMap((slice) => shownIn(slice, offset));
+      return records.map((record): [number, Shown] => [partition, record]);
+    });
+  const set = node.broker.readSet(reads, limit);
+  return set instanceof Promise ? node.wait(set.then(take)) : take(set);
 }
 
 interface Limit {
@@ -332,15 +343,11 @@ class Twins {
       maxRecords: this.#pick(1, 7, 1000),
       maxBytes: this.#pick(1, 300, 3000, 1 << 20),
     };
-    const passed: [number, Shown][] = [];
-    await this.#both("read", (side) => {
-      const { records, others } = read(side, partition, offset, limit);
-      passed.push(...others);
-      return records;
-    });
-    if (passed.length > 0) {
+    await this.#both("read", (side) => read(side, partition, offset, limit));
+    const inSets = this.#sides.flatMap((side) => readSet(side, limit));
+    if (inSets.length > 0) {
       const all = this.#all(this.#sides[0]).map((own) => new Map(own.map((r) => [r.offset, r])));
-      expect(passed.map(([other, { offset: at }]) => [other, all[other]?.get(at)])).toEqual(passed);
+      expect(inSets.map(([other, { offset: at }]) => [other, all[other]?.get(at)])).toEqual(inSets);
     }
     await this.#fetch(partition, offset, limit, this.#pick(4, 9, 10, 12));
     const timeMs = this.#pick(LATEST, 0, 1e12 + this.#random.below(110_000), 1e12 + 99_000);
@@ -370,7 +377,7 @@ class Twins {
   #all(side: KafkaNode): Shown[][] {
     return Array.from({ length: PARTITIONS }, (_, partition) => {
       const { startOffset } = side.node.broker.partition(side.topicId, partition);
-      return read(side, partition, startOffset, ALL).records;
+      return read(side, partition, startOffset, ALL);
     });
   }
 

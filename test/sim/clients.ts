@@ -3,9 +3,11 @@
 // model.
 
 import { encodeText } from "../../src/base/lib/bytes.ts";
+import { DamagedRecords } from "../../src/base/lib/fatal.ts";
 import type { Prng } from "../../src/base/lib/prng.ts";
 import type { Result } from "../../src/base/lib/result.ts";
 import type { Refusal } from "../../src/base/model/errors.ts";
+import type { RecordBatch, RecordRead, RecordSet } from "../../src/engine/broker/mod.ts";
 import { commitOne } from "../support/sim/commit.ts";
 import { pickByWeight } from "./features.ts";
 import type { Node } from "./node.ts";
@@ -73,7 +75,7 @@ export class Clients {
 
   #control(node: Node, topic: ShadowTopic): void {
     const requests = {
-      reads: () => this.#read(node, topic),
+      reads: () => (this.#prng.chance(0.5) ? this.#read(node, topic) : this.#readSet(node)),
       commits: () => this.#commit(node, topic),
       resets: () => this.#visit(node, topic),
       trims: () => this.#deleteBefore(node, topic),
@@ -443,37 +445,75 @@ export class Clients {
     });
   }
 
-  #read(node: Node, topic: ShadowTopic): void {
-    const partition = this.#prng.below(topic.partitions.length);
-    const { startOffset, nextOffset } = node.broker.partition(topic.id, partition);
-    if (startOffset >= nextOffset) return;
+  #drawLimits(): { maxRecords: number; maxBytes: number } {
+    return {
+      maxRecords: 1 + this.#prng.below(this.#pick([5, 200, 1000])),
+      maxBytes: 1 + this.#prng.below(this.#pick([100, 20_000, 400_000])),
+    };
+  }
+
+  /** Draws a read of a partition; undefined if it has no records. */
+  #drawRead({ broker }: Node, topic: ShadowTopic, partition: number): Read | undefined {
+    const { startOffset, nextOffset } = broker.partition(topic.id, partition);
+    if (startOffset >= nextOffset) return undefined;
     const offset = startOffset + this.#prng.below(nextOffset - startOffset);
-    const maxRecords = 1 + this.#prng.below(this.#pick([5, 200, 1000]));
-    const maxBytes = 1 + this.#prng.below(this.#pick([100, 20_000, 400_000]));
-    const what = `read ${topic.id}/${partition} from ${offset}`;
-    this.#world.trace.event("ask", what);
-    const request = { topicId: topic.id, partition, offset, maxRecords, maxBytes };
-    const judge = (found: {
-      readonly slices: Parameters<typeof recordsOf>[0];
-      readonly startOffset: number;
-    }): void => {
-      const records = recordsOf(found.slices, offset);
-      this.#world.trace.event("answer", `${what}: ${records.length}`);
-      const isGone = offset < found.startOffset || !topic.isAlive || topic.isBeingDeleted;
-      claim(records.length > 0 || isGone, `${what} found nothing before ${nextOffset}`);
-      for (const record of records) {
-        const stored = this.#shadow.partition(topic.id, partition).records[record.offset];
-        claim(
-          stored !== undefined && isRecordOf(record, stored.write, stored.index),
-          `${what} gave at ${record.offset} not what write ${stored?.write.id} put there`,
-        );
+    return { topic, topicId: topic.id, partition, offset, ...this.#drawLimits() };
+  }
+
+  #read(node: Node, topic: ShadowTopic): void {
+    const read = this.#drawRead(node, topic, this.#prng.below(topic.partitions.length));
+    if (read === undefined) return;
+    this.#world.trace.event("ask", nameOf(read));
+    const found = node.broker.read(read);
+    if (found instanceof Promise) this.#world.later(node, found, (one) => this.#judge(read, one));
+    else this.#judge(read, found);
+  }
+
+  /** Reads some or all partitions of all topics in one pass. */
+  #readSet(node: Node): void {
+    const share = this.#pick([0.3, 1]);
+    const reads = [...this.#shadow.topics.values()].flatMap((topic) =>
+      topic.partitions.flatMap(
+        (_, partition) =>
+          (this.#prng.chance(share) && this.#drawRead(node, topic, partition)) || [],
+      ),
+    );
+    if (reads.length === 0) return;
+    this.#world.trace.event("ask", `read a set of ${reads.length}`);
+    const judge = ({ batches }: RecordSet): void => {
+      claim(batches.some(Boolean), "A read of a set gets on with no partition");
+      for (const [i, read] of reads.entries()) {
+        const batch = batches[i];
+        if (batch instanceof DamagedRecords) throw batch;
+        if (batch !== undefined) this.#judge(read, batch);
       }
     };
-    const found = node.broker.read(request);
-    if (found instanceof Promise) this.#world.later(node, found, judge);
-    else judge(found);
+    const set = node.broker.readSet(reads, this.#drawLimits());
+    if (set instanceof Promise) this.#world.later(node, set, judge);
+    else judge(set);
+  }
+
+  #judge(read: Read, found: RecordBatch): void {
+    const { topic, partition, offset } = read;
+    const what = nameOf(read);
+    const records = recordsOf(found.slices, offset);
+    this.#world.trace.event("answer", `${what}: ${records.length}`);
+    const isGone = offset < found.startOffset || !topic.isAlive || topic.isBeingDeleted;
+    claim(records.length > 0 || isGone, `${what} found nothing before ${found.nextOffset}`);
+    for (const record of records) {
+      const stored = this.#shadow.partition(topic.id, partition).records[record.offset];
+      claim(
+        stored !== undefined && isRecordOf(record, stored.write, stored.index),
+        `${what} gave at ${record.offset} not what write ${stored?.write.id} put there`,
+      );
+    }
   }
 }
+
+type Read = RecordRead & { readonly topic: ShadowTopic };
+
+const nameOf = ({ topicId, partition, offset }: Read): string =>
+  `read ${topicId}/${partition} from ${offset}`;
 
 /** Converts a simulated client's write to a produce request for the broker. */
 function requestOf(write: Write): Parameters<Node["broker"]["produce"]>[1] {

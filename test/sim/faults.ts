@@ -9,6 +9,7 @@ import { SimCrash } from "../support/sim/disk.ts";
 import type { Node } from "./node.ts";
 import type { FaultPlan } from "./plan.ts";
 import { claim } from "./shadow.ts";
+import { watchSorts } from "./sorting.ts";
 import type { World } from "./world.ts";
 
 const YEAR_MS = 365 * 24 * 3600 * 1000;
@@ -79,9 +80,19 @@ export class Faults {
     }
   }
 
-  /** Lets the power fail while a compressed file replaces the plain one, which is too short a time for chance alone. */
-  watch({ disk }: Node): void {
-    if (!this.#world.plan.faults.primitive) return;
+  /** Lets the power fail during a sort, and while a compressed file replaces the plain one. Both are too short for chance alone. */
+  watch({ disk, replica }: Node): void {
+    const { primitive } = this.#world.plan.faults;
+    watchSorts(replica, {
+      steps: () => {
+        if (primitive && !this.#isHealed && this.#prng.chance(0.02))
+          disk.crashAfterPrimitives(1 + this.#prng.below(12));
+      },
+      ends: () => {
+        this.#world.sorts += 1;
+      },
+    });
+    if (!primitive) return;
     const run = disk.run.bind(disk);
     disk.run = (job, token) => {
       run(job, token);

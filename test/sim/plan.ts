@@ -6,11 +6,15 @@ import type { LogLimits } from "../../src/engine/log/mod.ts";
 import type { Tuning } from "../../src/engine/replica/tuning.ts";
 import { COMPRESSION, drawCompression } from "./compression.ts";
 import { drawFeatures, type Overrides, type Weights } from "./features.ts";
+import { drawSorting, SORTING } from "./sorting.ts";
 import { drawTuning } from "./tuning.ts";
 
 /** The chance of each feature. From `reads` on they are the requests besides produce, which are drawn by their weights. */
 export const NODE_FEATURES = {
   ...COMPRESSION,
+  ...SORTING,
+  /** Topics with dozens of partitions and small records. */
+  wide: 0.35,
   idempotency: 0.7,
   /** Produce requests with an expected offset. */
   expectations: 0.7,
@@ -110,6 +114,7 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
     limits: {
       ...log,
       ...drawCompression(prng, features),
+      ...drawSorting(prng, features),
       segmentBytes,
       reserveBytes: 2 * segmentBytes,
       slabBytes: pick([16, 32, 48]) * KIB,
@@ -144,8 +149,27 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
     isHurried: reclaim.chance(0.3),
     isWasteful: reclaim.chance(0.35) && features.trims > 0,
   };
-  if (!plan.isWasteful) return plan;
-  // Clients write and delete many records, so that the node reclaims space all the time.
+  const busy = plan.isWasteful ? withWaste(plan, reclaim) : plan;
+  return features.wide ? withWideTopics(busy, prng.fork("wide")) : busy;
+}
+
+/** Small records need small segments and more steps to fill some. */
+function withWideTopics(plan: Plan, prng: Prng): Plan {
+  const { limits } = plan;
+  const segmentBytes = 32 * KIB;
+  const startSegmentBytes = Math.min(limits.startSegmentBytes ?? Infinity, segmentBytes);
+  return {
+    ...plan,
+    steps: Math.max(plan.steps, 1200),
+    limits: { ...limits, segmentBytes, startSegmentBytes, slabBytes: 16 * KIB },
+    segmentSizes: [segmentBytes],
+    partitionsMax: prng.chance(0.5) ? 24 : 60,
+    valueBytesMax: prng.chance(0.3) ? 64 : 500,
+  };
+}
+
+/** Clients write and delete many records, so that the node reclaims space all the time. */
+function withWaste(plan: Plan, reclaim: Prng): Plan {
   return {
     ...plan,
     steps: [1200, 2000, 3000][reclaim.below(3)] as number,

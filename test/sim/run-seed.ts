@@ -39,6 +39,6 @@ export function runSeed(seed: number, options: SeedOptions<BugName, NodeFeature>
     writes: world.shadow.writes.length,
     starts: world.trace.startNumber,
     lines: world.trace.lines,
-    features: namesOf(world.plan.features),
+    features: namesOf(world.plan.features).filter((name) => name !== "sorting" || world.sorts > 0),
   };
 }

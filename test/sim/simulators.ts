@@ -16,7 +16,7 @@ import { NODE_FEATURES } from "./plan.ts";
 import { PLANTED } from "./planted.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import type { Findable, SeedOptions } from "./search.ts";
-import { runUsageSeed, USAGE_PLANTED } from "./usage.ts";
+import { runUsageSeed, USAGE_FEATURES, USAGE_PLANTED } from "./usage.ts";
 import { PLANTS } from "./watch/planted.ts";
 import { runWatchSeed } from "./watch/world.ts";
 
@@ -34,5 +34,5 @@ export const SIMULATORS = {
   family: { run: runFamilySeed, chances: COMPRESSION, bugs: FAMILY_PLANTED },
   watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
-  usage: { run: runUsageSeed, chances: COMPRESSION, bugs: USAGE_PLANTED },
+  usage: { run: runUsageSeed, chances: USAGE_FEATURES, bugs: USAGE_PLANTED },
 } as Readonly<Record<string, Simulator>>;

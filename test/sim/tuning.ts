@@ -245,6 +245,7 @@ const LOG: Choices<LogTuning> = {
   rewriteMemoryBytes: [0, 20_000],
   rewriteWindowBytes: [1, 3000],
   archiveEntryBytes: [1, 100, 1000],
+  // `drawSorting` draws these three.
   scatteredChunkBytes: [],
   sortLookMs: [],
   sortKeysAgeMs: [],

@@ -16,6 +16,7 @@ import { readQuietTopic, writeQuietTopic } from "./quiet-topics.ts";
 import type { SeedResult } from "./run-seed.ts";
 import type { Findable, SeedOptions } from "./search.ts";
 import { claim } from "./shadow.ts";
+import { drawSorting, SORTING } from "./sorting.ts";
 import { Trace } from "./trace.ts";
 import { drawTuning } from "./tuning.ts";
 
@@ -31,6 +32,9 @@ const FORGET_TICKS_MAX = 10_000;
 /** Number of partitions that clients write to all the time. */
 const BUSY_PARTITIONS = 2;
 const KIB = 1024;
+
+export const USAGE_FEATURES = { ...COMPRESSION, ...SORTING };
+type UsageFeature = keyof typeof USAGE_FEATURES;
 
 const WORKLOADS = [
   "locks",
@@ -117,7 +121,7 @@ class Usage {
   readonly #partitions: number;
   #walked = { keys: 0, bytes: 0 };
 
-  constructor(seed: number, keepTrace: boolean, features: Weights<"zstd">) {
+  constructor(seed: number, keepTrace: boolean, features: Weights<UsageFeature>) {
     const prng = new Prng(seed);
     this.trace = new Trace(keepTrace);
     const { tuning, log } = drawTuning(prng.fork("tuning"));
@@ -133,8 +137,9 @@ class Usage {
       limits: {
         ...log,
         ...drawCompression(prng, features),
-        // Only full segments are compressed.
-        segmentBytes: features.zstd > 0 ? 1 << 18 : 1 << 20,
+        ...drawSorting(prng, features),
+        // Only full segments are compressed and sorted.
+        segmentBytes: features.zstd + features.sorting > 0 ? 1 << 18 : 1 << 20,
         reserveBytes: 1 << 20,
         slabBytes: 1 << 17,
         tailBytes: 1 << 20,
@@ -415,9 +420,9 @@ class Usage {
 /** Runs one seed of the simulation. Never throws. */
 export function runUsageSeed(
   seed: number,
-  options: SeedOptions<UsageBug, "zstd"> = {},
+  options: SeedOptions<UsageBug, UsageFeature> = {},
 ): SeedResult {
-  const features = drawFeatures(new Prng(seed), COMPRESSION, options.features);
+  const features = drawFeatures(new Prng(seed), USAGE_FEATURES, options.features);
   const usage = new Usage(seed, options.keepTrace ?? false, features);
   let failure: unknown;
   plant(options.bug);

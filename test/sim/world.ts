@@ -42,6 +42,8 @@ export class World {
   mayBeFull = false;
   /** Whether the simulation has ended early because the node found a damaged sector. */
   isOver = false;
+  /** Number of segments that were sorted. */
+  sorts = 0;
   readonly #clients: Clients;
   readonly #faults: Faults;
   readonly #nodePrng: Prng;

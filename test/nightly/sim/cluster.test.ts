@@ -56,6 +56,11 @@ const REACHES: Reach[] = [
     ({ batches, ledger }) => ({ ...batches.counts, ...ledger.sizes.counts }),
   ],
   [["zstd"], "compressed deaths repairs", ({ compressed }) => compressed?.counts],
+  [
+    ["sorting", "wide", "keys"],
+    "sorted deaths shared changes skips",
+    ({ sorts, sets, watches }) => ({ ...sorts.counts, ...sets.counts, ...watches.counts }),
+  ],
   [["compaction"], "holes hasPurged policies", ({ compaction }) => compaction],
   [["bucket", "retention"], "restores deletedPacks replacedPacks", ({ backup }) => backup?.counts],
   [

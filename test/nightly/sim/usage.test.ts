@@ -2,16 +2,15 @@
 // found.
 
 import { describe, expect, test } from "bun:test";
-import { COMPRESSION } from "../../sim/compression.ts";
 import { passQuickSeeds } from "../../sim/quick-seeds.ts";
 import { findBug } from "../../sim/search.ts";
-import { runUsageSeed, USAGE_BUGS, USAGE_PLANTED } from "../../sim/usage.ts";
+import { runUsageSeed, USAGE_BUGS, USAGE_FEATURES, USAGE_PLANTED } from "../../sim/usage.ts";
 
 const QUICK_SEEDS = 20;
 
 describe("everyday load", () => {
   test("keeps totals and turns within bounds", () => {
-    expect(passQuickSeeds(QUICK_SEEDS, COMPRESSION, runUsageSeed)).toBeGreaterThan(
+    expect(passQuickSeeds(QUICK_SEEDS, USAGE_FEATURES, runUsageSeed)).toBeGreaterThan(
       100 * QUICK_SEEDS,
     );
   }, 300_000);

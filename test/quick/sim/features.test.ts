@@ -57,7 +57,7 @@ const DRAWS: Record<string, number> = {
   wholeBatches: cluster.batches,
   compressedFiles: cluster.zstd,
   storedTransfers: cluster.zstd,
-  sortedArchives: cluster.retention,
+  sortedArchives: cluster.sorting,
 };
 
 test("every feature of the product has a draw", () => {

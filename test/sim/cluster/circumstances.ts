@@ -3,6 +3,7 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { drawFeatures, type Overrides } from "../features.ts";
+import { drawSorting } from "../sorting.ts";
 import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";
 import { type ClusterFeature, drawClusterFeatures } from "./features.ts";
@@ -10,6 +11,7 @@ import { withHooks } from "./hooks.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
+import { withWideTopics } from "./sorts.ts";
 
 const KIB = 1024;
 /** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4 and 5. */
@@ -35,11 +37,13 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
   if (features.schedules) plan = withSchedules(plan, prng.fork("schedule plan"));
   if (features.hooks) plan = withHooks(plan, prng.fork("hook plan"));
   if (features.zstd) plan = withCompressedFiles(plan, prng.fork("compression plan"));
+  if (features.wide) plan = withWideTopics(plan, prng.fork("wide"));
   const pick = picker(prng.fork("circumstances"));
   const upgrade = pick(UPGRADES);
   const unsentBytesMax = pick([plan.unsentBytesMax, 32 * KIB, 4 * KIB]);
   plan = {
     ...plan,
+    limits: { ...plan.limits, ...drawSorting(prng, features) },
     upgrade: features.upgrade ? upgrade : undefined,
     finishesUpgrade: pick([true, true, false]),
     rollsEarly: pick([true, true, false]),
@@ -86,6 +90,7 @@ function withLimits(plan: ClusterPlan, prng: Prng): ClusterPlan {
   const pick = picker(prng);
   // The topics of schedules and hooks must leave room for one with plain records.
   const others = (plan.features.schedules ? 2 : 0) + (plan.features.hooks ? 2 : 0);
+  const wide = plan.features.wide ? plan.partitionsMax : 0;
   const pages = { pageBytes: KIB, sharedSlotBytesMax: pick([64, 256]), deadlinesCapacityMin: 1 };
   return {
     ...plan,
@@ -93,7 +98,7 @@ function withLimits(plan: ClusterPlan, prng: Prng): ClusterPlan {
     brokerLimits: {
       ...plan.brokerLimits,
       topicsMax: pick([6 + others, 100]),
-      partitionsMax: pick([16 + 2 * others, 1000]),
+      partitionsMax: pick([16 + 2 * others + wide, 1000]),
       groupsMax: pick([12, 1000]),
       waitingMax: pick([8, 1000]),
       keysMax: pick([100, 1000, 1000]),

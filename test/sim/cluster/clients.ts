@@ -15,7 +15,7 @@ import { claim } from "../shadow.ts";
 import { isColdFault, searchByTime } from "./cold-reads.ts";
 import { ConsumerCalls } from "./consumers.ts";
 import { KEY_WAITERS, KeyCalls } from "./keys.ts";
-import type { LedgerRecord, LedgerTopic } from "./ledger.ts";
+import type { LedgerTopic } from "./ledger.ts";
 import { type ClusterNode, urlOf } from "./node.ts";
 import { Produce } from "./operations.ts";
 import { copyId, QueueCalls } from "./queues.ts";
@@ -577,6 +577,8 @@ export class Clients {
       judge: (_value, node, call) => {
         const { broker } = node;
         if (broker === undefined) return;
+        this.#world.sets.read(node);
+        this.#world.watches.resume(node);
         if (broker.topic(topic.name)?.id !== topic.id) {
           claim(
             !isLinearizable || !isAliveBefore || !topic.isAlive,
@@ -619,25 +621,6 @@ export class Clients {
         const timeMs = topic.partitions[partition]?.records[offset]?.timeMs ?? 0;
         if (this.#world.bucket !== undefined)
           this.#world.later(node, searchByTime(node, topic, timeMs), () => undefined);
-        // As a statement does, the read takes what it passes of the other partitions.
-        const passed = {
-          wants: () => true,
-          take: (other: number, slice: RecordSlice): void => {
-            const { records = [] } = topic.partitions[other] ?? {};
-            const isShown = ({ transaction }: LedgerRecord): boolean =>
-              (transaction?.state ?? "committed") === "committed";
-            const taken = records.slice(slice.baseOffset, slice.baseOffset + slice.count);
-            const isLive = slice.baseOffset >= broker.records.localStart(topic.id, other);
-            const isApplied =
-              slice.baseOffset + slice.count <= broker.writtenOffset(topic.id, other);
-            this.#world.judge(node, () =>
-              claim(
-                !isLive || !isApplied || taken.every(isShown),
-                `A read of ${where} passes on records that are not committed`,
-              ),
-            );
-          },
-        };
         const { batches } = this.#world;
         const request = {
           topicId: topic.id,
@@ -645,7 +628,6 @@ export class Clients {
           offset,
           maxRecords: 50,
           maxBytes,
-          passed,
           ...batches.drawKeeping(),
         };
         const judge = (found: {

@@ -3,11 +3,14 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides, type Weights } from "../features.ts";
+import { SORTING } from "../sorting.ts";
 import type { ClusterWorld } from "./world.ts";
 
 /** What the product does by default is on in most seeds. */
 export const CLUSTER_FEATURES = {
   ...COMPRESSION,
+  ...SORTING,
+  wide: 0.35,
   codecs: 0.7,
   batches: 0.8,
   keys: 0.55,
@@ -59,6 +62,10 @@ export function usedIn(world: ClusterWorld): ClusterFeature[] {
   const some = (counts: object = {}): boolean => Object.values(counts).some((count) => count > 0);
   const uses: Record<ClusterFeature, boolean> = {
     zstd: (world.compressed?.counts.compressed ?? 0) > 0,
+    sorting: world.sorts.counts.sorted > 0,
+    wide: [...ledger.topics.values()].some(
+      ({ partitions }) => partitions.filter(({ records }) => records.length > 0).length >= 8,
+    ),
     codecs:
       clients.produces.some(({ stored, codec }) => stored !== undefined && codec !== 0) ||
       ledger.compacted.recordsOf(0).some(({ codec }) => codec !== 0),

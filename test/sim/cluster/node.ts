@@ -323,6 +323,7 @@ export class ClusterNode {
     transport.onWake = () => this.#wake();
     plantClusterBug(this.#world.bug, this, replica);
     this.#world.compressed?.watch(this, replica);
+    this.#world.sorts.watch(this, replica);
     this.replica = replica;
     this.broker = broker;
     this.openMs = NEVER;

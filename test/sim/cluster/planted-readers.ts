@@ -2,36 +2,40 @@
 
 import { AbortedRuns } from "../../../src/base/model/holes.ts";
 import { UnseenRecords } from "../../../src/engine/broker/queues/unseen.ts";
-import { type RecordRead, RecordReads } from "../../../src/engine/broker/record-reads.ts";
+import { RecordReads } from "../../../src/engine/broker/record-reads.ts";
 import { SegmentReader } from "../../../src/engine/log/read/segment-reader.ts";
 import { TransactionTally } from "../../../src/engine/log/repair/transaction-tally.ts";
 import { replace, type Stall } from "./replace.ts";
 
-const { read } = RecordReads.prototype;
+const { read, readSet } = RecordReads.prototype;
 const { at } = UnseenRecords.prototype;
 
 /** The bugs by name. */
 export const READER_BUGS = {
-  /** A statement takes the records that its read passes in other partitions as they are in the file. */
-  passed_records_unhidden: {
+  /** A read of a set returns the records of all partitions but the first as they are in the file. */
+  set_records_unhidden: {
     plant: () => {
-      const { read: readFiles } = SegmentReader.prototype;
-      let passed: RecordRead["passed"];
+      const { readSet: readFiles } = SegmentReader.prototype;
+      let stored: ReturnType<typeof readFiles> | undefined;
       return [
-        replace(RecordReads.prototype, {
-          read(request) {
-            passed = request.passed;
-            using _ = {
-              [Symbol.dispose]: () => {
-                passed = undefined;
-              },
-            };
-            return read.call(this, request);
+        replace(SegmentReader.prototype, {
+          readSet(...request) {
+            stored = readFiles.apply(this, request);
+            return stored;
           },
         }),
-        replace(SegmentReader.prototype, {
-          read(request) {
-            return readFiles.call(this, { ...request, passed });
+        replace(RecordReads.prototype, {
+          readSet(requests, limits) {
+            stored = undefined;
+            const set = readSet.call(this, requests, limits);
+            const { found = [] } = (stored ?? {}) as Partial<Awaited<ReturnType<typeof readFiles>>>;
+            if (set instanceof Promise || found.length !== requests.length) return set;
+            const batches = set.batches.map((batch, i) => {
+              const slices = found[i];
+              const isRead = batch !== undefined && "slices" in batch && Array.isArray(slices);
+              return i > 0 && isRead ? { ...batch, slices } : batch;
+            });
+            return { ...set, batches };
           },
         }),
       ];

@@ -27,6 +27,7 @@ import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
+import { SORTING_BUGS } from "./planted-sorting.ts";
 import { STEERING_BUGS } from "./planted-steering.ts";
 import { replace, type Stall } from "./replace.ts";
 
@@ -137,6 +138,7 @@ export const STALLS = {
   ...HOOK_BUGS,
   ...COMPRESSION_BUGS,
   ...BATCH_BUGS,
+  ...SORTING_BUGS,
 } satisfies Record<string, Stall>;
 
 export type StallBug = keyof typeof STALLS;

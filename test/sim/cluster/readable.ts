@@ -37,7 +37,7 @@ export function checkedRead(
     claim(slice.baseOffset <= next && end > next, `${where} does not go on at ${next}`);
     for (cursor.open(slice).skipTo(next); cursor.next(); next++) {
       passTo(cursor.offset);
-      const { produce, place = 0, transaction, copiedFor } = records[next] ?? {};
+      const { produce, place = 0, transaction, copiedFor, timeMs } = records[next] ?? {};
       const value = slice.bytes.subarray(cursor.valueStart, cursor.valueEnd);
       claim(
         produce?.isRecord(place, value, cursor) === true,
@@ -45,6 +45,10 @@ export function checkedRead(
       );
       const codec = copiedFor === undefined ? produce.codec : 0;
       claim(cursor.codec === codec, `${where} has at ${next} codec ${cursor.codec}, not ${codec}`);
+      claim(
+        cursor.timestampMs === timeMs,
+        `${where} has at ${next} the time ${cursor.timestampMs}, not ${timeMs}`,
+      );
       const eventMs = produce.eventMs[place] ?? -1;
       claim(
         copiedFor !== undefined || cursor.eventTimeMs === eventMs,

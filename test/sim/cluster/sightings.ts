@@ -126,9 +126,9 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     ({ recovery }) =>
       recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
   ],
-  passed_records_unhidden: [
-    26,
-    /passes on records that are not committed/,
+  set_records_unhidden: [
+    1,
+    /of a set at \w+ shows \d+, which is/,
     ["txn"],
     ({ partitionsMax }) => partitionsMax > 1,
   ],
@@ -154,6 +154,16 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     ["compaction", "batches"],
   ],
   index_counts_stored: [4, /counts \d+ bytes below/, ["producers", "retention", "batches"]],
+  sort_ignores_absent: [
+    1,
+    /sorts away .* and member \w+ ends at/,
+    ["sorting", "wide"],
+    ({ tuning, limits }) => tuning.replica?.absenceMsMax === 0 || limits.holdBytesMax === 0,
+  ],
+  sort_counts_as_reclaiming: [1, /drops no record, and moves reclaimedAt/, ["sorting", "wide"]],
+  run_rounds_times: [1, /has at \d+ the time/, ["sorting", "wide"]],
+  watch_skips_keys: [1, /A watch of .* gets/, ["keys"]],
+  set_skips_chunk: [1, /of a set at \w+ does not go on at/, ["wide"]],
 };
 
 function findable([hint, violation, names = [], canShow]: Sighting): Findable<ClusterFeature> {

@@ -38,8 +38,11 @@ import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { IdempotentProducers } from "./producers.ts";
 import { Recovery } from "./recovery.ts";
 import { ScheduleCalls } from "./schedules.ts";
+import { SetReads } from "./set-reads.ts";
+import { Sorts } from "./sorts.ts";
 import { ClusterTrace } from "./trace.ts";
 import { Transactors } from "./transactors.ts";
+import { Watches } from "./watches.ts";
 
 const PORT = 7000;
 /** Time within which a healthy cluster must store a write, and within which all its nodes must have applied everything. */
@@ -89,6 +92,9 @@ export class ClusterWorld {
   readonly schedules: ScheduleCalls | undefined;
   readonly hooks: HookCalls | undefined;
   readonly compressed: CompressedFiles | undefined;
+  readonly sorts: Sorts;
+  readonly sets: SetReads;
+  readonly watches: Watches;
   readonly hoarders: Hoarders;
   readonly budgets = new Budgets(this);
   readonly recovery: Recovery;
@@ -157,6 +163,9 @@ export class ClusterWorld {
     if (features.schedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
     if (features.hooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
     if (features.zstd) this.compressed = new CompressedFiles(this, prng.fork("compressed"));
+    this.sorts = new Sorts(this, prng.fork("sorts"));
+    this.sets = new SetReads(this, prng.fork("sets"));
+    this.watches = new Watches(this, prng.fork("watches"));
     this.hoarders = new Hoarders(this, prng.fork("hoarders"));
     this.recovery = new Recovery(this, prng.fork("recovery"));
     this.ledger.onEntry.push(() => this.budgets.committed());

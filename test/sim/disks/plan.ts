@@ -6,9 +6,11 @@ import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
 import { reserveFor } from "../../../src/engine/log/upkeep/space.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides } from "../features.ts";
+import { drawSorting, SORTING } from "../sorting.ts";
 
 export const DISK_FEATURES = {
   ...COMPRESSION,
+  ...SORTING,
   off: 0.3,
   peers: 0.4,
   bucket: 0.4,
@@ -70,6 +72,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
       compressBytesPerSecond: rateOf(LOG_TUNING.compressBytesPerSecond),
       compressBlockBytes: 8 * KIB,
       compressPieceBytes: 32 * KIB,
+      ...drawSorting(seed, features),
       keyMapBytes: 16 * KIB,
       keyLookMs: SECOND_MS / 4,
       keyPrepareMs: 60 * SECOND_MS,

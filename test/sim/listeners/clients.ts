@@ -13,6 +13,7 @@ import { type HttpRequest, targetOf } from "./http-requests.ts";
 import type { KafkaRequest } from "./kafka-requests.ts";
 import type { Listeners } from "./node.ts";
 import { type Facts, gather, type Values } from "./values.ts";
+import { WIDE_TOPIC } from "./wide-topic.ts";
 
 /** A request of either protocol. */
 export type Drawn = HttpRequest | KafkaRequest;
@@ -101,7 +102,8 @@ export class Clients {
     this.#trace.event("reply", `${open.name}: ${outcome}`);
     if (facts === undefined) return;
     this.succeeded += 1;
-    if (!facts.values().some((all) => all.includes(TAIL_TOPIC))) this.#values.remember(facts);
+    const isReserved = (all: unknown[]) => all.includes(TAIL_TOPIC) || all.includes(WIDE_TOPIC);
+    if (!facts.values().some(isReserved)) this.#values.remember(facts);
   }
 
   #claim(isTrue: boolean, open: Open, what: string): void {

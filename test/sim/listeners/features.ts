@@ -5,6 +5,7 @@ import type { Config } from "../../../src/base/config/mod.ts";
 import { isWrite, type Route } from "../../../src/server/http/route.ts";
 import { COMPRESSION } from "../compression.ts";
 import type { Weights } from "../features.ts";
+import { SORTING } from "../sorting.ts";
 import type { HttpRequest } from "./http-requests.ts";
 import { configOf } from "./node.ts";
 import type { Teams } from "./team-rights.ts";
@@ -13,6 +14,9 @@ import type { Values } from "./values.ts";
 /** The chance of each feature. From `records` on they are kinds of requests, which are drawn by their weights. */
 export const LISTENER_FEATURES = {
   ...COMPRESSION,
+  ...SORTING,
+  /** A topic with dozens of partitions is written before the faults, and is fetched and consumed after them. */
+  wide: 0.4,
   /** The drawn requests are team B's, and must not change what team A has under the same names. See `team-rights.ts`. */
   teams: 0.4,
   /** A transaction stays open during the faults, and is then aborted at the end of its partition. */

@@ -32,6 +32,6 @@ export function runListenerSeed(
     starts,
     lines,
     writes: clients.succeeded,
-    features: namesOf(world.features),
+    features: namesOf(world.features).filter((name) => name !== "sorting" || world.hasSorted),
   };
 }

@@ -10,6 +10,7 @@ import { type SimMember, TICK_MS } from "../../support/sim/member.ts";
 import { waitFor } from "../../support/sim/requests.ts";
 import { drawCompression } from "../compression.ts";
 import { drawFeatures, type Overrides, pickByWeight, type Weights } from "../features.ts";
+import { drawSorting } from "../sorting.ts";
 import { Trace } from "../trace.ts";
 import { TAIL_TOPIC, writeTail } from "./aborted-tail.ts";
 import { Clients, type Drawn, factsOf } from "./clients.ts";
@@ -28,6 +29,7 @@ import { Listeners } from "./node.ts";
 import { connect, settleTeam } from "./other-team.ts";
 import { drawTeams, OPERATOR, type Teams, watchRights } from "./team-rights.ts";
 import { TOPICS, Values } from "./values.ts";
+import { writeWideTopic } from "./wide-topic.ts";
 
 const REQUESTS = 80;
 const OPENERS: Readonly<Record<string, string>> = { id: "InitProducerId", memberid: "JoinGroup" };
@@ -76,7 +78,7 @@ export class ListenerWorld {
     // A team's requests to change the membership are refused.
     this.#changesMembers = features.membership > 0 && features.teams === 0;
     const options = {
-      limits: drawCompression(this.#prng, features),
+      limits: { ...drawCompression(this.#prng, features), ...drawSorting(this.#prng, features) },
       catchUpBytes: values.pick([1, 1, 2 ** 30]),
       latencyMsMax: values.pick([1, 2, 10]),
     };
@@ -98,10 +100,12 @@ export class ListenerWorld {
       this.#open();
       if (scene) scene(cluster);
       else {
+        const judgeWide = this.features.wide > 0 && this.#beginWide();
         const judge = this.features.tails > 0 && !this.#changesMembers && this.#beginTail();
         if (this.#teams) this.#stormBesideTeam(this.#teams);
         else this.#storm();
         if (judge) judge();
+        if (judgeWide && !this.#changesMembers) judgeWide();
       }
       this.#calm();
     } finally {
@@ -249,6 +253,26 @@ export class ListenerWorld {
       this.#recover();
       waitFor(this, judge());
     };
+  }
+
+  /** Returns the judge of the wide topic. */
+  #beginWide(): () => void {
+    const token = this.features.teams > 0 ? "A" : this.clients.token;
+    const written = writeWideTopic(this.#prng.fork("wide"), {
+      call: (request) => this.clients.call(this.#target(1), { ...request, token }),
+      connect: () => connect(this.#target(1), token),
+    });
+    const judge = waitFor(this, written);
+    return () => {
+      this.#recover();
+      waitFor(this, judge());
+    };
+  }
+
+  /** Whether a running node has sorted a segment. */
+  get hasSorted(): boolean {
+    const sorted = this.#cluster.live().map(({ replica }) => replica.log.reclaimer.sorter.probe);
+    return sorted.some(({ segments }) => segments > 0);
   }
 
   /** Team B takes names first, or finds them taken. */

@@ -12,7 +12,7 @@ export interface Hold {
   readonly index: number;
   /** The member, for a follower or a transfer. */
   readonly nodeId?: string;
-  /** Set for a member that has been absent for too long. Only sorting still waits for it. */
+  /** Set for a member that has been absent for too long, and for a bucket of which the leader says nothing. Only sorting still waits for it. */
   readonly isExpired?: boolean;
 }
 

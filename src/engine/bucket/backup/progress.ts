@@ -44,8 +44,9 @@ export class Progress {
   /** The entries that wait for their upload. */
   holds(): readonly Hold[] {
     const isLeader = this.#parts.replica.raft.role === "leader";
-    const isHolding = isLeader ? !this.#isFenced : this.#hasReports && this.#nowMs < this.#endMs;
-    return isHolding ? [{ holder: "bucket", index: this.#shipped && this.#shipped + 1 }] : [];
+    if (isLeader ? this.#isFenced : !this.#hasReports) return [];
+    const isExpired = !isLeader && this.#nowMs >= this.#endMs;
+    return [{ holder: "bucket", index: this.#shipped && this.#shipped + 1, isExpired }];
   }
 
   /** Notes this leader's own progress, and tells the followers. */

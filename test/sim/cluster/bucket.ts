@@ -41,7 +41,8 @@ export class WorldBucket {
       intervalMs: pick([100, 500, 2000]),
       keepMs: pick([1000, 4000, 86_400_000]),
       localBytes: pick([0, 1, 1, 2000, 20_000, 50_000]),
-      memoryBytes: pick([100_000, 3_000_000]),
+      // The directory of a pack has a row for each partition.
+      memoryBytes: pick([100_000, 3_000_000]) * (world.plan.features.wide ? 10 : 1),
       bytesPerSecond: pick([200_000, 1 << 26]),
     };
     this.tuning = {

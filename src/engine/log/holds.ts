@@ -67,13 +67,15 @@ export class LogHolds {
     return first - 1;
   }
 
-  /** The first entry that a reader lacks and can still get, without any limit of time or size; `Infinity` if there is none. */
+  /**
+   * The first entry that a reader may lack and can still get, without any limit of time or size; `Infinity` if there is none.
+   * A reader can be further than this node has heard, so one that seems to be behind the log still counts.
+   */
   lackedIndex(): number {
     const oldest = this.#segments.compacted.index + 1;
     let first = Infinity;
     for (const source of this.#sources)
-      for (const { index } of source())
-        if (index === 0 || index >= oldest) first = Math.min(first, index || oldest);
+      for (const { index } of source()) first = Math.min(first, Math.max(index, oldest));
     return first;
   }
 

@@ -34,6 +34,8 @@ export class MemberHolds {
       const member = { nodeId, isExpired: !isLately && !transport.link(nodeId).isConnected };
       const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
       const index = positions.indexOf(nodeId) + 1;
+      // Sorting goes by what the member has reported. A new leader only guesses its `nextIndex`.
+      yield { holder: "follower", nodeId, isExpired: true, index };
       // Not `nextIndex`: a late rejection of entries lowers that, also during a transfer.
       if (progress?.state === "snapshot")
         yield { holder: "transfer", ...member, index: progress.pendingSnapshot + 1 };

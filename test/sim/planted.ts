@@ -29,10 +29,10 @@ export const PLANTED = {
   },
   truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 70 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
-  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 85 },
+  archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 140 },
   archive_forgets_records: {
     violation: /found nothing before \d+|Reading \S+ ends at \d+ of/,
-    hint: 10,
+    hint: 20,
   },
   reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
   write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },

@@ -111,7 +111,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     ["limits"],
     ({ tuning }) => !tuning.kv?.blockAddressesMax,
   ],
-  members_hold_nothing: [4, /begins copy \d+ of the log/, ["recovery", "compaction"]],
+  members_hold_nothing: [5, /begins copy \d+ of the log/, ["recovery", "compaction"]],
   deletion_credited_again: [22, /makes \d+ bytes of keys of/, ["limits"]],
   stale_compaction_point: [
     40,
@@ -127,12 +127,12 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
       recovery?.isWiped === true && recovery.damagedShare > 0 && recovery.repairs === 0,
   ],
   set_records_unhidden: [
-    1,
+    28,
     /of a set at \w+ shows \d+, which is/,
     ["txn"],
     ({ partitionsMax }) => partitionsMax > 1,
   ],
-  queue_leases_holes: [1, /is a copy for another queue, or not committed/, ["txn", "queues"]],
+  queue_leases_holes: [3, /is a copy for another queue, or not committed/, ["txn", "queues"]],
   aborted_record_replaces: [4, /has lost k\d+ at/, ["txn", "compaction"]],
   aborted_end_not_passed: [4, /ends at \d+ of \d+/, ["txn"]],
   aborted_records_exported: [4, /An export .* which is aborted/, ["txn"]],
@@ -149,7 +149,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   compressed_not_synced: [9, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],
   compressed_table_unchecked: [3, /does not repair \S+\.zst/, ["zstd"]],
   opened_batches_kept: [
-    11,
+    28,
     /its tombstone may be gone|without its tombstone/,
     ["compaction", "batches"],
   ],
@@ -158,12 +158,14 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     1,
     /sorts away .* and member \w+ ends at/,
     ["sorting", "wide"],
-    ({ tuning, limits }) => tuning.replica?.absenceMsMax === 0 || limits.holdBytesMax === 0,
+    ({ tuning, limits }) =>
+      limits.segmentsKept === 0 &&
+      (tuning.replica?.absenceMsMax === 0 || limits.holdBytesMax === 0),
   ],
-  sort_counts_as_reclaiming: [1, /drops no record, and moves reclaimedAt/, ["sorting", "wide"]],
-  run_rounds_times: [1, /has at \d+ the time/, ["sorting", "wide"]],
-  watch_skips_keys: [1, /A watch of .* gets/, ["keys"]],
-  set_skips_chunk: [1, /of a set at \w+ does not go on at/, ["wide"]],
+  sort_counts_as_reclaiming: [5, /drops no record, and moves reclaimedAt/, ["sorting", "wide"]],
+  run_rounds_times: [5, /has at \d+ the time/, ["sorting", "wide"]],
+  watch_skips_keys: [2, /A watch of .* gets/, ["keys"]],
+  set_skips_chunk: [3, /of a set at \w+ does not go on at/, ["wide"]],
 };
 
 function findable([hint, violation, names = [], canShow]: Sighting): Findable<ClusterFeature> {

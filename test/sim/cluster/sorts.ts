@@ -6,7 +6,7 @@ import { FEATURE } from "../../../src/base/model/features.ts";
 import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
 import { claim } from "../shadow.ts";
-import { watchSorts } from "../sorting.ts";
+import { drawSorting, watchSorts } from "../sorting.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 import type { ClusterWorld } from "./world.ts";
@@ -15,16 +15,24 @@ import type { ClusterWorld } from "./world.ts";
 const DEATH_CHANCE = 0.02;
 const DEATH_PRIMITIVES_MAX = 12;
 
+/** Turns sorting on. Few seeds fill more segments than a log keeps by default. */
+export function withSorting(plan: ClusterPlan, prng: Prng): ClusterPlan {
+  const limits = { ...plan.limits, ...drawSorting(prng, plan.features) };
+  return { ...plan, limits: prng.chance(0.7) ? { ...limits, segmentsKept: 0 } : limits };
+}
+
 /** Topics with dozens of partitions, and small records in segments that they still fill. */
 export function withWideTopics(plan: ClusterPlan, prng: Prng): ClusterPlan {
-  const segmentBytes = 16 << 10;
+  const segmentBytes = 12 << 10;
   const { slabBytes, startSegmentBytes = segmentBytes } = plan.limits;
   return {
     ...plan,
     // In proportion to the few requests that a simulated node makes of its bucket at once.
     tuning: { ...plan.tuning, broker: { packedSearchesMax: 3, ...plan.tuning.broker } },
     partitionsMax: prng.chance(0.5) ? 24 : 48,
-    valueBytesMax: prng.chance(0.3) ? 64 : 400,
+    valueBytesMax: prng.chance(0.3) ? 200 : 800,
+    features: { ...plan.features, records: plan.features.records + 12 },
+    calmShare: 0.3,
     limits: {
       ...plan.limits,
       segmentBytes,

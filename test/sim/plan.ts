@@ -14,7 +14,7 @@ export const NODE_FEATURES = {
   ...COMPRESSION,
   ...SORTING,
   /** Topics with dozens of partitions and small records. */
-  wide: 0.35,
+  wide: 0.4,
   idempotency: 0.7,
   /** Produce requests with an expected offset. */
   expectations: 0.7,
@@ -114,7 +114,6 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
     limits: {
       ...log,
       ...drawCompression(prng, features),
-      ...drawSorting(prng, features),
       segmentBytes,
       reserveBytes: 2 * segmentBytes,
       slabBytes: pick([16, 32, 48]) * KIB,
@@ -124,6 +123,7 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
       startSegmentBytes: [segmentBytes, 4200, 5 * KIB][start.below(3)] as number,
       segmentsKept: [0, 0, 1, 3][reclaim.below(4)] as number,
       reclaimBytesPerSecond: [64 * KIB, 1 << 22, 1 << 30][reclaim.below(3)] as number,
+      ...drawSorting(prng, features),
     },
     segmentSizes: start.chance(0.3) ? [segmentBytes, 2 * segmentBytes] : [segmentBytes],
     settings,
@@ -156,12 +156,12 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
 /** Small records need small segments and more steps to fill some. */
 function withWideTopics(plan: Plan, prng: Prng): Plan {
   const { limits } = plan;
-  const segmentBytes = 32 * KIB;
+  const segmentBytes = 16 * KIB;
   const startSegmentBytes = Math.min(limits.startSegmentBytes ?? Infinity, segmentBytes);
   return {
     ...plan,
-    steps: Math.max(plan.steps, 1200),
-    limits: { ...limits, segmentBytes, startSegmentBytes, slabBytes: 16 * KIB },
+    steps: Math.max(plan.steps, 2000),
+    limits: { ...limits, segmentBytes, startSegmentBytes, slabBytes: 8 * KIB },
     segmentSizes: [segmentBytes],
     partitionsMax: prng.chance(0.5) ? 24 : 60,
     valueBytesMax: prng.chance(0.3) ? 64 : 500,

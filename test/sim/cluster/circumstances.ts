@@ -3,6 +3,7 @@
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { drawFeatures, type Overrides } from "../features.ts";
+import { drawSorting } from "../sorting.ts";
 import { withCompaction } from "./compaction.ts";
 import { withCompressedFiles } from "./compressed-files.ts";
 import { type ClusterFeature, drawClusterFeatures } from "./features.ts";
@@ -10,7 +11,7 @@ import { withHooks } from "./hooks.ts";
 import { withHistory } from "./packs.ts";
 import { type ClusterPlan, drawClusterPlan } from "./plan.ts";
 import { withSchedules } from "./schedules.ts";
-import { withSorting, withWideTopics } from "./sorts.ts";
+import { withWideTopics } from "./sorts.ts";
 
 const KIB = 1024;
 /** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4 and 5. */
@@ -36,13 +37,13 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
   if (features.schedules) plan = withSchedules(plan, prng.fork("schedule plan"));
   if (features.hooks) plan = withHooks(plan, prng.fork("hook plan"));
   if (features.zstd) plan = withCompressedFiles(plan, prng.fork("compression plan"));
-  if (features.sorting) plan = withSorting(plan, prng.fork("sorting plan"));
   if (features.wide) plan = withWideTopics(plan, prng.fork("wide"));
   const pick = picker(prng.fork("circumstances"));
   const upgrade = pick(UPGRADES);
   const unsentBytesMax = pick([plan.unsentBytesMax, 32 * KIB, 4 * KIB]);
   plan = {
     ...plan,
+    limits: { ...plan.limits, ...drawSorting(prng, features) },
     upgrade: features.upgrade ? upgrade : undefined,
     finishesUpgrade: pick([true, true, false]),
     rollsEarly: pick([true, true, false]),

@@ -155,7 +155,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   ],
   index_counts_stored: [4, /counts \d+ bytes below/, ["producers", "retention", "batches"]],
   sort_ignores_absent: [
-    1,
+    19,
     /sorts away .* and member \w+ ends at/,
     ["sorting", "wide"],
     ({ tuning, limits }) =>

@@ -6,7 +6,7 @@ import { FEATURE } from "../../../src/base/model/features.ts";
 import { parseCheckpointKey, parseLogKey } from "../../../src/engine/bucket/layout.ts";
 import type { Replica } from "../../../src/engine/replica/mod.ts";
 import { claim } from "../shadow.ts";
-import { drawSorting, watchSorts } from "../sorting.ts";
+import { watchSorts } from "../sorting.ts";
 import type { ClusterNode } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 import type { ClusterWorld } from "./world.ts";
@@ -14,12 +14,6 @@ import type { ClusterWorld } from "./world.ts";
 /** The chance that a node dies in a step of a sort or soon after it, and the most file operations until then. */
 const DEATH_CHANCE = 0.02;
 const DEATH_PRIMITIVES_MAX = 12;
-
-/** Turns sorting on. Few seeds fill more segments than a log keeps by default. */
-export function withSorting(plan: ClusterPlan, prng: Prng): ClusterPlan {
-  const limits = { ...plan.limits, ...drawSorting(prng, plan.features) };
-  return { ...plan, limits: prng.chance(0.7) ? { ...limits, segmentsKept: 0 } : limits };
-}
 
 /** Topics with dozens of partitions, and small records in segments that they still fill. */
 export function withWideTopics(plan: ClusterPlan, prng: Prng): ClusterPlan {

@@ -14,6 +14,7 @@ import { ADMIN_GRANT } from "../grant.ts";
 import { only } from "../kafka.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "./node.ts";
 
+type Wanted = { index: number; offset: number; maxBytes: number };
 type Reply<Part> = { topics: { partitions: Part[] }[] };
 const partOf = <Part>({ topics }: Reply<Part>): Part => only(only(topics).partitions);
 
@@ -83,10 +84,21 @@ export class KafkaNode {
   }
 
   async fetch(index: number, offset: number, maxBytes = 1 << 24, version = 12) {
-    const topics = [{ name: "t", partitions: [{ index, leaderEpoch: -1, offset, maxBytes }] }];
+    return only(await this.fetchSet([{ index, offset, maxBytes }], maxBytes, version));
+  }
+
+  async fetchSet(wanted: readonly Wanted[], maxBytes: number, version = 12) {
+    const topics = [{ name: "t", partitions: wanted.map((one) => ({ ...one, leaderEpoch: -1 })) }];
     const request = { sessionId: 0, waitMs: 0, minBytes: 0, maxBytes, isolation: 1, topics };
     const reply = await this.#run(FETCH.handle(request as never, this.#call(version)));
-    return partOf(reply as Reply<{ error: number; records?: Uint8Array }>);
+    type Part = { index: number; error: number; records?: Uint8Array };
+    return only((reply as Reply<Part>).topics).partitions;
+  }
+
+  /** Lets this node answer the requests that `ask` sends to the HTTP server of its `serving`. */
+  serve<T>(ask: () => Promise<T>): Promise<T> {
+    this.#serving.broker = this.node.broker;
+    return this.#run(ask()) as Promise<T>;
   }
 
   async search(index: number, timeMs: number) {

@@ -31,18 +31,18 @@ export class MemberHolds {
     const { clock, log, positions, raft, transport, tuning } = this.#consensus;
     for (const [nodeId, seenMs] of this.#seenMs) {
       const isLately = clock.monotonicMs() - seenMs < tuning.absenceMsMax;
-      const member = { nodeId, isExpired: !isLately && !transport.link(nodeId).isConnected };
       const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
       const index = positions.indexOf(nodeId) + 1;
       // Sorting goes by what the member has reported. A new leader only guesses its `nextIndex`.
       yield { holder: "follower", nodeId, isExpired: true, index };
+      if (!isLately && !transport.link(nodeId).isConnected) continue;
       // Not `nextIndex`: a late rejection of entries lowers that, also during a transfer.
       if (progress?.state === "snapshot")
-        yield { holder: "transfer", ...member, index: progress.pendingSnapshot + 1 };
+        yield { holder: "transfer", nodeId, index: progress.pendingSnapshot + 1 };
       // A member that has just installed a copy reports its new position only after it has opened the files.
       else if (progress !== undefined && index < log.firstIndex)
-        yield { holder: "follower", ...member, index: progress.nextIndex };
-      else yield { holder: "follower", ...member, index };
+        yield { holder: "follower", nodeId, index: progress.nextIndex };
+      else yield { holder: "follower", nodeId, index };
     }
   }
 }

@@ -72,7 +72,7 @@ export { type FloorSearch, FloorWalk } from "./read/floor-walk.ts";
 export type { OpeningRead } from "./read/opened-batches.ts";
 export { PlainDisk } from "./read/plain-disk.ts";
 export { bytesBetween } from "./read/stored-bytes.ts";
-export type { Slab, TailBuffer } from "./read/tail-buffer.ts";
+export type { SealedWrite, Slab, TailBuffer } from "./read/tail-buffer.ts";
 export { TimeSearch } from "./read/time-search.ts";
 export type { ReadLimits, ReadRange, StoredSlice } from "./read/walk.ts";
 export {
@@ -88,7 +88,7 @@ export { type RecoveredLog, type RecoveryOptions, recover } from "./recovery/rec
 export { planRepair, type RepairPlan } from "./repair/directory-repair.ts";
 export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/salvage.ts";
 export { runJob } from "./run-job.ts";
-export { type SealedWrite, SegmentLog } from "./segment-log.ts";
+export { SegmentLog } from "./segment-log.ts";
 export { LOG_TUNING } from "./tuning.ts";
 export { reserveFor } from "./upkeep/space.ts";
 export type { LogLimits } from "./upkeep/upkeep.ts";

@@ -37,14 +37,10 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       files.sync(job.name);
       return {};
     }
-    case "write_piece": {
-      if (job.isNew) {
-        files.remove(job.name);
-        files.create(job.name);
-      }
+    case "write_piece":
+      if (job.isNew) createAnew(files, job.name);
       files.write(job.name, job.position, job.bytes);
       return {};
-    }
     case "sync_file": {
       files.sync(job.name);
       files.syncDirectory();
@@ -95,10 +91,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
     case "sift_chunks":
       return { sifted: siftChunks(sources, job) };
     case "write_archive":
-      if (job.position === 0) {
-        files.remove(job.name);
-        files.create(job.name);
-      }
+      if (job.position === 0) createAnew(files, job.name);
       files.write(job.name, job.position, readContent(sources, job.content, job.rest));
       files.sync(job.name);
       return {};
@@ -144,11 +137,16 @@ function prepare(files: Files, job: Extract<DiskJob, { kind: "prepare_segment" }
   return { freeBytes: files.freeBytes(), ...(isUnwritten && { isUnwritten }) };
 }
 
+/** Creates an empty file, in place of any that an interrupted job has left. */
+function createAnew(files: Files, name: string): void {
+  files.remove(name);
+  files.create(name);
+}
+
 /** Replaces a file atomically: after a crash it has either the old or the new content. */
 export function replaceFile(files: Files, name: string, bytes: Uint8Array): void {
   const temporary = `${name}.tmp`;
-  files.remove(temporary);
-  files.create(temporary);
+  createAnew(files, temporary);
   files.write(temporary, 0, bytes);
   files.sync(temporary);
   files.rename(temporary, name);

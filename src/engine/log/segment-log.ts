@@ -40,7 +40,7 @@ import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
 import { EntryReader } from "./read/entry-reader.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { SegmentReader } from "./read/segment-reader.ts";
-import { type Slab, TailBuffer } from "./read/tail-buffer.ts";
+import { type SealedWrite, TailBuffer } from "./read/tail-buffer.ts";
 import type { Floors } from "./reclaim/live-share.ts";
 import type { Purge } from "./reclaim/purge.ts";
 import type { RecoveredLog } from "./recovery/recovery.ts";
@@ -49,19 +49,6 @@ import { SegmentSet } from "./segment-set.ts";
 import { LOG_TUNING } from "./tuning.ts";
 import type { DiskJobs, LogEvent } from "./upkeep/disk-jobs.ts";
 import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
-
-/** One disk write: consecutive log entries in a write buffer, with room for the frame header before them. */
-export interface SealedWrite {
-  readonly slab: Slab;
-  /** Position in the write buffer at which the header of this disk write begins. */
-  readonly start: number;
-  readonly end: number;
-  readonly entryCount: number;
-  readonly firstIndex: number;
-  readonly previousChecksum: number;
-  /** The last log entry in this disk write. */
-  readonly chain: ChainEnd;
-}
 
 const APPEND_TOKEN = 0;
 

@@ -7,6 +7,7 @@
 import { assert } from "../../../base/lib/assert.ts";
 import { viewOf } from "../../../base/lib/bytes.ts";
 import type { Disk } from "../disk.ts";
+import type { ChainEnd } from "../format/segment.ts";
 
 /** A byte range of a write buffer (slab), and its position in a segment file. */
 interface Extent {
@@ -27,6 +28,19 @@ export interface Slab {
   /** The first iteration of the replica's loop in which this write buffer may be reused: until then, read results refer to it. */
   freeFromTurn: number;
   readonly extents: Extent[];
+}
+
+/** One disk write: consecutive log entries in a write buffer, with room for the frame header before them. */
+export interface SealedWrite {
+  readonly slab: Slab;
+  /** Position in the write buffer at which the header of this disk write begins. */
+  readonly start: number;
+  readonly end: number;
+  readonly entryCount: number;
+  readonly firstIndex: number;
+  readonly previousChecksum: number;
+  /** The last log entry in this disk write. */
+  readonly chain: ChainEnd;
 }
 
 /** The newest part of the log in memory: a list of write buffers (slabs), oldest first. */

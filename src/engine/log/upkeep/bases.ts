@@ -19,7 +19,8 @@ import { isSurvived, Lane, type Task } from "./lane.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
 import { type DiskSpace, NoRoom } from "./space.ts";
 
-interface BasesOptions {
+/** The parts of a log that its bases need. */
+export interface BasesOptions {
   readonly segments: SegmentSet;
   readonly files: Files;
   readonly jobs: DiskJobs;

@@ -31,7 +31,7 @@ import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
-import { Bases } from "./bases.ts";
+import { Bases, type BasesOptions } from "./bases.ts";
 import { DiskJobs } from "./disk-jobs.ts";
 import { FormatOwner } from "./format-owner.ts";
 import { isSurvived } from "./lane.ts";
@@ -149,17 +149,20 @@ export class Upkeep {
     this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...parts, rewriter, isSparse });
-    this.#bases = new Bases({
+    this.#bases = this.#newBases({ ...parts, report: recovered.report });
+    // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
+  }
+
+  #newBases(parts: Omit<BasesOptions, "format" | "isWanted" | "onMerged">): Bases {
+    return new Bases({
       ...parts,
       format: this.format,
-      report: recovered.report,
       isWanted: () => this.reclaimer.wantsBase || this.keys.wantsBase,
       onMerged: () => {
         this.reclaimer.wantsBase = false;
         this.merges += 1;
       },
     });
-    // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
   get #segmentRoom(): DiskBytes {

@@ -3,7 +3,7 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
-import type { ColdPartitions, Held } from "../serving/mod.ts";
+import { type ColdPartitions, type Held, WaitingLine } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
@@ -106,12 +106,15 @@ class Page implements ScanPage {
     );
   }
 
-  /** Reads partitions in one pass over the log. The oldest records get the room. */
-  async readSet(set: readonly Found[]): Promise<PartitionReply[]> {
+  /**
+   * Reads partitions in one pass over the log. The oldest records get the room.
+   * @param isShort Takes only their first few records, and nothing of the page's budget.
+   */
+  async readSet(set: readonly Found[], isShort = false): Promise<PartitionReply[]> {
     const left = this.#bytesMax - this.#bytes;
     const room = this.#newRoom(Math.min(left, tuning.SET_BYTES_MAX));
     const reserved = Math.min(
-      room.left,
+      isShort ? tuning.SET_CHUNK_BYTES : room.left,
       set.reduce((sum, wanted) => sum + capacityOf(wanted, wanted.maxBytes), 0),
     );
     this.#held.add(reserved);
@@ -122,12 +125,12 @@ class Page implements ScanPage {
       const wholeBytesMax = Math.min(wanted.maxBytes, room.left);
       const capacity = capacityOf(
         wanted,
-        Math.min(wanted.maxBytes, (1.25 * room.left) / set.length),
+        Math.min(wanted.maxBytes, (1.25 * (isShort ? 0 : room.left)) / set.length),
       );
       return new Conversion(wanted, { ...form, wholeBytesMax }, room, Math.floor(capacity));
     });
     const before = room.left;
-    const scanned = await scanSet(this.#call, conversions, this);
+    const scanned = await scanSet(this.#call, conversions, isShort ? this.#oneStep(room) : this);
     // Buffers double as they grow.
     this.#held.add(Math.max(0, 2 * (before - room.left) - reserved));
     const replies: PartitionReply[] = [];
@@ -138,6 +141,18 @@ class Page implements ScanPage {
       replies.push(replyOf(wanted, range.error, range.records, holeEndOf(range)));
     }
     return replies;
+  }
+
+  /** A scan that ends with its first step that has a record. */
+  #oneStep(room: Room): ScanPage {
+    const { left } = room;
+    const bytes = room.isEmpty ? tuning.SET_CHUNK_BYTES : Math.min(left, tuning.SET_CHUNK_BYTES);
+    return {
+      cold: this.cold,
+      passedBytes: 0,
+      maxPassedBytes: limits.PAGE_FAIR_BYTES,
+      room: () => (room.left < left ? 0 : bytes),
+    };
   }
 
   /**
@@ -312,8 +327,8 @@ const withoutRecords = ({
 
 const hasRecords = (one: Wanted): one is Found => isFound(one) && one.offset < one.nextOffset;
 
-/** The partitions that a connection's last pages have not reached, the longest waiting first. */
-const unreached = new WeakMap<AbortSignal, ReadonlySet<number>>();
+/** The partitions that wait, by connection. */
+const lines = new WeakMap<AbortSignal, WaitingLine>();
 
 const numberOf = ({ topic, index }: Found): number => topic.id * PARTITIONS_PER_TOPIC_MAX + index;
 
@@ -345,8 +360,8 @@ export async function readPage(
 }
 
 /**
- * Reads partitions in their order, and all of the set in the place of its first. A set gives its room to the oldest records, and a
- * budget ends the page. So that none starves, a few partitions that these rules have passed over last time come first.
+ * Reads partitions in their order, and all of the set in the place of its first. A few that have waited longest come before them,
+ * but never before a first partition that is read alone: Kafka promises it a batch of any size.
  */
 async function fill(
   { signal }: ConnectionCall,
@@ -356,13 +371,12 @@ async function fill(
 ): Promise<void> {
   const share = limits.CONSUME_BYTES_MAX / readable.length / 2;
   const byNumber = new Map(readable.map((one) => [numberOf(one), one]));
-  const waiting = [...(unreached.get(signal) ?? [])].flatMap(
-    (number) => byNumber.get(number) ?? [],
-  );
-  for (const one of waiting.slice(0, limits.PAGE_STRAGGLERS_MAX)) {
-    const maxBytes = Math.min(one.maxBytes, tuning.SET_CHUNK_BYTES);
-    if (page.hasRoom) replies.set(one, await page.read({ ...one, maxBytes }, share));
-  }
+  const line = lines.getOrInsertComputed(signal, () => new WaitingLine());
+  const waiting = line.next(limits.PAGE_STRAGGLERS_MAX).flatMap((one) => byNumber.get(one) ?? []);
+  const [first] = readable as [Found];
+  if (!page.isOfSet(first)) replies.set(first, await page.read(first, share));
+  for (const one of waiting)
+    if (!replies.has(one)) replies.set(one, (await page.readSet([one], true))[0] as PartitionReply);
   // A partition that a request names twice is read twice, and never within one set.
   const together = [...byNumber.values()].filter((one) => !replies.has(one) && page.isOfSet(one));
   const set = new Set(together.length > 1 ? together : []);
@@ -377,10 +391,10 @@ async function fill(
         replies.set(some[i] as Found, reply);
     }
   }
-  const isPassedOver = (one: Found): boolean =>
-    !replies.get(one)?.records?.length && (set.has(one) || (isSpent(page) && !replies.has(one)));
-  const again = waiting.slice(limits.PAGE_STRAGGLERS_MAX);
-  unreached.set(signal, new Set([...again, ...readable].filter(isPassedOver).map(numberOf)));
+  // A reply that is only full has followed the order of the request, which clients rotate.
+  const isInOrder = set.size === 0 && !isSpent(page) && waiting.length === 0;
+  const passedOver = readable.filter((one) => !isInOrder && !replies.get(one)?.records?.length);
+  line.update(passedOver.map(numberOf));
 }
 
 /** The shared ranges count what is read ahead, so this page is only a frame for the conversions. */

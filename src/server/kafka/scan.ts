@@ -41,6 +41,8 @@ export interface ScanPage {
   passedBytes: number;
   /** The bytes that the next step may read; 0 ends the scans. */
   room(): number;
+  /** A step that has found a record ends when it has passed so many. */
+  readonly maxPassedBytes?: number;
 }
 
 /** How far a scan has come: no record is left below `offset`. */
@@ -90,7 +92,8 @@ export async function scanSet(
       }
       open = open.filter(({ isOver, offset, scan }) => !isOver && offset < scan.to);
     };
-    const most = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes };
+    const maxPassedBytes = page?.maxPassedBytes ?? Infinity;
+    const most = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes, maxPassedBytes };
     const set = page?.cold.read(reads, most) ?? HeldTopic.readSet(reads, most);
     if (!(set instanceof Promise)) return take(set);
     return set.then((found) => reading.count(() => take(found)));

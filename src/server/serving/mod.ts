@@ -57,4 +57,5 @@ export {
   writableTopic,
 } from "./topic-access.ts";
 export { TopicTraffic, Traffic } from "./traffic.ts";
+export { WaitingLine } from "./waiting-line.ts";
 export { notConfirmed, WriteDeadlines } from "./write-deadlines.ts";

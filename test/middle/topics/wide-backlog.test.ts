@@ -13,7 +13,15 @@ import {
   startNode,
   waitUntil,
 } from "../../support/process/node.ts";
-import { call, createTopic, metrics, produce, readAll } from "../../support/process/node-client.ts";
+import {
+  call,
+  createTopic,
+  headersOf,
+  metrics,
+  produce,
+  produceBatch,
+  readAll,
+} from "../../support/process/node-client.ts";
 import { RELEASES } from "../../support/process/releases.ts";
 import { scatter, scatteredValue } from "../../support/process/scattered.ts";
 
@@ -23,8 +31,11 @@ const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 
 describe("a backlog that is not sorted", () => {
   const [PARTITIONS, ROUNDS, BYTES] = [100, 500, 1000];
-  /** Its only record is the newest of the log. */
+  /** The partitions from this one on have only records that are newer than the backlog. */
   const LATE = PARTITIONS;
+  const [LATE_PARTITIONS, LATE_ROUNDS] = [12, 60];
+  /** Its records are larger than a short read. */
+  const LARGE = LATE + LATE_PARTITIONS;
   let node: RunningNode;
   let clean: () => void;
 
@@ -33,9 +44,17 @@ describe("a backlog that is not sorted", () => {
     clean = folder.clean;
     const options = { dataDir: folder.path, env: { ...KAFKA_ENV, RF_SORT_SEGMENTS: "off" } };
     await using writer = await startNode(options);
-    await createTopic(writer.url, "t", PARTITIONS + 1);
+    await createTopic(writer.url, "t", LARGE + 1);
     await scatter(writer, "t", { partitions: PARTITIONS, rounds: ROUNDS, bytes: BYTES });
-    await produce(writer.url, { topic: "t", partition: LATE }, "late");
+    await createTopic(writer.url, "other", PARTITIONS);
+    // Their records lie far apart, so that a read of all of them would use a page's budget.
+    for (let round = 0; round < LATE_ROUNDS; round++) {
+      for (let partition = LATE; partition < LARGE; partition++)
+        await produce(writer.url, { topic: "t", partition }, "late");
+      if (round < 3)
+        await produce(writer.url, { topic: "t", partition: LARGE }, "x".repeat(50_000));
+      await scatter(writer, "other", { partitions: PARTITIONS, rounds: 1, bytes: 2000 });
+    }
     await writer.kill("SIGTERM");
     node = await startNode(options);
   });
@@ -45,15 +64,18 @@ describe("a backlog that is not sorted", () => {
   });
 
   /** Fetches the partitions of `offsets`, and advances them. Returns the number of records. */
-  async function fetchPage(client: KafkaClient, offsets: Map<number, number>): Promise<number> {
-    const maxBytes = 1 << 20;
+  async function fetchPage(
+    client: KafkaClient,
+    offsets: Map<number, number>,
+    maxBytes = 1 << 20,
+  ): Promise<number> {
     const partitions = [...offsets].map(([index, offset]) => ({ index, offset, maxBytes }));
-    const request = { replicaId: -1, maxBytes, topics: [{ name: "t", partitions }] };
+    const request = { replicaId: -1, maxBytes: 1 << 20, topics: [{ name: "t", partitions }] };
     let count = 0;
     for (const { index, records } of only((await client.ask(FETCH, request)).topics).partitions)
       for (const { offset, value } of decodeBatches(records ?? new Uint8Array(0))) {
         expect(offset).toBe(offsets.get(index) ?? -1);
-        if (index !== LATE) expect(String(value)).toBe(scatteredValue(index, offset, BYTES));
+        if (index < LATE) expect(String(value)).toBe(scatteredValue(index, offset, BYTES));
         offsets.set(index, offset + 1);
         count += 1;
       }
@@ -71,16 +93,54 @@ describe("a backlog that is not sorted", () => {
     expect(counts).not.toContain(0);
   });
 
-  test("a Fetch does not leave a new record behind the backlog of other partitions", async () => {
+  test("a Fetch serves newer partitions beside a backlog, which keeps its speed", async () => {
     using client = await KafkaClient.connect(await kafkaPort(node));
-    const offsets = new Map(range(PARTITIONS + 1).map((index) => [index, 0]));
-    for (let page = 0; page < 2; page++) await fetchPage(client, offsets);
-    expect(offsets.get(LATE)).toBe(1);
-    expect(offsets.get(0)).toBeWithin(1, ROUNDS / 10);
+    const offsets = new Map(range(LARGE + 1).map((index) => [index, 0]));
+    const counts: number[] = [];
+    for (let page = 0; page < 6; page++) counts.push(await fetchPage(client, offsets));
+    expect([...offsets].filter(([index, offset]) => index >= LATE && offset === 0)).toEqual([]);
+    expect(Math.min(...counts)).toBeGreaterThan(700);
+    expect(offsets.get(0)).toBeLessThan(ROUNDS / 4);
   });
 
-  test("nor does consume, which returns every record once", async () => {
-    const seen = range(PARTITIONS + 1).map(() => 0);
+  test("the first partition of every Fetch gets a record that exceeds its limit", async () => {
+    using client = await KafkaClient.connect(await kafkaPort(node));
+    const offsets = new Map([LARGE, ...range(LARGE)].map((index) => [index, 0]));
+    for (let page = 1; page <= 3; page++) {
+      await fetchPage(client, offsets, 20_000);
+      expect(offsets.get(LARGE)).toBe(page);
+    }
+  });
+
+  test("a tail serves every partition long before the backlog ends", async () => {
+    await createTopic(node.url, "u", 16);
+    const values = range(100).map(() => "x".repeat(200));
+    for (const [first, rounds] of [
+      [0, 80],
+      [8, 40],
+    ] as const)
+      for (let i = 0; i < 8 * rounds; i++)
+        await produceBatch(node.url, { topic: "u", partition: first + (i % 8) }, values);
+    const headers = { ...headersOf(node.url), accept: "application/x-ndjson" };
+    const leaving = new AbortController();
+    const { signal } = leaving;
+    const { body } = await fetch(`${node.url}/broker/tail/u?offset=0`, { headers, signal });
+    const seen = new Set<string>();
+    let bytes = 0;
+    for await (const piece of body ?? []) {
+      bytes += piece.length;
+      for (const [one] of Buffer.from(piece)
+        .toString()
+        .matchAll(/"partition":\d+,/g))
+        seen.add(one);
+      if (seen.size === 16) break;
+    }
+    leaving.abort();
+    expect(bytes).toBeLessThan(12e6);
+  });
+
+  test("consume serves a newer partition early, and returns every record once", async () => {
+    const seen = range(LARGE + 1).map(() => 0);
     let pagesBeforeLate = 0;
     for (let from = "", isTruncated = true; isTruncated; ) {
       const reply = await call(node.url, `/broker/consume/t/g?limit=500${from}`);
@@ -90,11 +150,15 @@ describe("a backlog that is not sorted", () => {
         expect(offset).toBe(seen[partition]);
         seen[partition] = offset + 1;
       }
-      pagesBeforeLate += Number(seen[LATE] === 0);
+      pagesBeforeLate += Number(seen.slice(LATE).every((count) => count === 0));
       from = `&offsets=${seen.map((offset, partition) => `${partition}:${offset}`)}`;
       isTruncated = page.truncated;
     }
-    expect(seen).toEqual([...range(PARTITIONS).map(() => ROUNDS), 1]);
+    expect(seen).toEqual([
+      ...range(PARTITIONS).map(() => ROUNDS),
+      ...range(LATE_PARTITIONS).map(() => LATE_ROUNDS),
+      3,
+    ]);
     expect(pagesBeforeLate).toBeLessThan(40);
   });
 });

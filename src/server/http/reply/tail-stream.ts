@@ -16,6 +16,7 @@ import {
   partitionsOf,
   readGate,
   recordsGate,
+  WaitingLine,
 } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
@@ -71,8 +72,7 @@ export class TailSource implements StreamSource {
   #offsets: number[];
   /** Index in `#offsets` of the partition that the next piece begins with. */
   #turn = 0;
-  /** The partitions that have had records to stream, and no turn, since the last one was read alone; and the reads since then. */
-  #unreached = new Set<number>();
+  readonly #line = new WaitingLine();
   #reads = 0;
   readonly #cold = new ColdPartitions();
   /** Whether an offset was past the end of its partition, when the topic could last be asked. */
@@ -227,6 +227,7 @@ export class TailSource implements StreamSource {
     readable: readonly number[],
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const parts = this.#chosen(readable);
+    const offsets = [...this.#offsets];
     const { TAIL_PIECE_BYTES, TAIL_RECORDS_MAX, PAGE_SHARES_MAX } = limits;
     // What exceeds the piece would be read again, and records grow on their way into it.
     const most =
@@ -254,6 +255,7 @@ export class TailSource implements StreamSource {
         // Send the records before the damaged record first. The stream's next chunk comes to it again.
         if (!(error instanceof DamagedRecords) || writer.length === 0) throw error;
       }
+      this.#line.update(readable.filter((part) => this.#offsets[part] === offsets[part]));
       return this.#finish(writer);
     };
     const set = this.#cold.read(reads, most);
@@ -262,12 +264,11 @@ export class TailSource implements StreamSource {
       : take(set);
   }
 
-  /** Reads begin with the oldest records. So that none starves, every few reads are for one partition that they have not reached. */
+  /** Every few reads are for the partition that has waited longest. */
   #chosen(readable: readonly number[]): readonly number[] {
     if (readable.length === 1 || ++this.#reads % limits.PAGE_SHARES_MAX !== 0) return readable;
-    const straggler = readable.find((part) => this.#unreached.has(part));
-    this.#unreached = new Set(readable);
-    return straggler === undefined ? readable : [straggler];
+    const waiting = this.#line.next(1).filter((part) => readable.includes(part));
+    return waiting.length > 0 ? waiting : readable;
   }
 
   /** Writes a partition's records into the stream's chunk, as far as that has room. */
@@ -282,7 +283,6 @@ export class TailSource implements StreamSource {
       cursor.open(slice).skipTo(this.#offsets[part] as number);
       while (cursor.next()) {
         if (writer.length >= limits.TAIL_PIECE_BYTES) return;
-        this.#unreached.delete(part);
         const { offset, timestampMs } = cursor;
         this.#offsets[part] = offset + 1;
         if (form === "raw") writer.rawLine(cursor);

@@ -1,11 +1,12 @@
 // `ayder export <url>` reads partitions with small backlogs together.
 
 import { expect, test } from "bun:test";
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Connection } from "../../../src/tools/cli/connection.ts";
 import { type Partition, TopicReader } from "../../../src/tools/cli/parquet/reader.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
-import { runCommand, startNode } from "../../support/process/node.ts";
+import { entriesWithRecords } from "../../support/process/data-directory.ts";
+import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import { call, createTopic, produceBatch } from "../../support/process/node-client.ts";
 import { startRelay } from "../../support/process/relay.ts";
 
@@ -101,3 +102,25 @@ test.each([
   },
   300_000,
 );
+
+test("a damaged partition costs no file of those that are read with it", async () => {
+  const [dataDir, to] = [testDirectory(), testDirectory()];
+  await using writer = await startNode({ dataDir, env: SMALL_SEGMENTS });
+  await createTopic(writer.url, "t", 3);
+  await produceBatch(writer.url, { topic: "t", partition: 1 }, ["to be damaged"]);
+  await fill(writer.url, 3, 5);
+  await createTopic(writer.url, "filler", 1);
+  for (let i = 0; i < 8; i++)
+    await produceBatch(writer.url, { topic: "filler" }, ["x".repeat(2e5)]);
+  await waitUntil("an index", () => readdirSync(dataDir).some((name) => name.endsWith(".index")));
+  await writer.kill("SIGTERM");
+  const { path = "" } = entriesWithRecords(dataDir)[0] ?? {};
+  const bytes = readFileSync(path);
+  bytes.write("X", bytes.indexOf("to be damaged"));
+  writeFileSync(path, bytes);
+
+  await using node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+  const { code, err } = await runCommand(["export", node.url, "--topic", "t", "--to", to]);
+  expect([code, err]).toEqual([1, expect.stringContaining("records_damaged")]);
+  expect([positionsIn(to, 0), positionsIn(to, 2)]).toEqual([[0], [0]]);
+}, 300_000);

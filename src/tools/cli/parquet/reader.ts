@@ -5,6 +5,7 @@
 import type { WireMessage } from "../../../client/client/mod.ts";
 import type { Ask } from "../connection.ts";
 import type { DecodedMessage, Decoding } from "../decoding.ts";
+import { NodeUnavailable } from "../node-client.ts";
 import { ParquetFile, RECORD_BYTES } from "./file.ts";
 
 /** A partition, as the node describes it. */
@@ -113,7 +114,15 @@ export class TopicReader {
     const offsets = new Map<number, number>();
     for (let partition = 0; partition < partitions; partition++)
       if (!open.has(partition)) offsets.set(partition, PAST_END);
-    while (open.size > 0 && (await this.#readPage(open, offsets)))
+    let damage: NodeUnavailable | undefined;
+    // A page reports damage only when no other partition has records, so their drafts are complete.
+    const unlessDamaged = (error: unknown): false => {
+      if (!(error instanceof NodeUnavailable) || error.refusal["error"] !== "records_damaged")
+        throw error;
+      damage = error;
+      return false;
+    };
+    while (open.size > 0 && (await this.#readPage(open, offsets).catch(unlessDamaged)))
       // The estimate of a backlog can be too low, such as that of compressed records.
       while (bytesOf(open) >= this.#sharedBytesMax) {
         const { known, isBehind } = await this.#finishLargest(open);
@@ -127,6 +136,7 @@ export class TopicReader {
         draft.position = await this.#positionOf(draft.known);
       await this.#options.store(draft);
     }
+    if (damage !== undefined) throw damage;
   }
 
   /** Adds a page to the open drafts, and advances `offsets`. Returns whether there are more records. */

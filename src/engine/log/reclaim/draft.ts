@@ -55,6 +55,7 @@ class Draft {
     const name = fileName(source.sequence, source.kind);
     const number = this.#sources.push({ name, cuts: isExact ? floors : undefined }) - 1;
     const chunk = this.#chunks;
+    const unseen = new Set(floors.keys());
     visitSource(files, source, (bytes, view, at, header, position) => {
       for (chunk.open(bytes, view, at, header); chunk.next(); ) {
         const floor = floors.get(chunk.key) ?? Infinity;
@@ -62,11 +63,15 @@ class Draft {
         const isCut = !isDead && isExact && chunk.baseOffset < floor;
         this.isDropping ||= isDead || isCut;
         if (isDead) continue;
+        unseen.delete(chunk.key);
         this.opensBatch ||= isCut && chunk.batchBytes > 0;
         const kept = isCut ? cut(chunk, verified(name, chunk, bytes, at), floor) : chunk;
         this.layout.add(kept, number, position);
       }
     });
+    // Such as the placeholder of a repair. Without it, its lost offsets would look like the end of their partitions.
+    if (unseen.size > 0)
+      throw damaged(`Cannot read ${name}: it lacks records that its index lists`);
   }
 
   /** Copies what a source has of a window, which begins with the first source and is complete after the last. */

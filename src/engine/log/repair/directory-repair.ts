@@ -125,9 +125,9 @@ class Repair {
     for (const archive of archives) this.#addArchive(archive);
     this.#addOpen();
     // If the beginning of the log was compacted, only the manifest tells which state snapshot and archive files replace it.
-    if (this.#isManifestLost && this.#parts[0]?.sealed.firstIndex !== 1)
+    if (this.#isManifestLost && (this.#parts.length === 0 || this.#placeholders.length > 0))
       throw unusable(
-        `Cannot repair the directory: ${MANIFEST_FILE} is missing or damaged, and the log does not begin at its first entry. Restore a backup, or save the records: ayder export`,
+        `Cannot repair the directory: ${MANIFEST_FILE} is missing or damaged, and the log does not begin at its first entry, or has a gap. Restore a backup, or save the records: ayder export`,
       );
     const lastWholeMs = this.#end.timestampMs;
     const isDamaged = this.#notes.problems.length > 0;

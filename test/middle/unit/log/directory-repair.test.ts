@@ -331,3 +331,21 @@ test("damage that a running node recorded in the manifest is repaired, and the r
   apply();
   expect(readable(node.restarted(SMALL))).toEqual(whole);
 });
+
+test("sorting keeps a placeholder, so its lost offsets do not look like the end", () => {
+  const limits = { ...SMALL.limits, segmentsKept: 0, sortLookMs: 0, sortKeysAgeMs: 0 };
+  const old = SimNode.ready(simDisk(1, { writesOnce: false }), { limits });
+  const topicId = old.topic("t", 20);
+  for (let i = 0; i < 500; i++) old.produce(topicId, "x".repeat(200), { partition: i % 20 });
+  old.rest();
+  const { files } = old.disk;
+  const { sequence = 0 } = readManifest(files).segments[1] ?? {};
+  for (const kind of ["log", "index"] as const) files.remove(fileName(sequence, kind));
+  const { lost, apply } = plan(old);
+  apply();
+  const node = old.restarted({ limits: { ...limits, sorts: true } });
+  node.until(() => node.replica.log.reclaimer.sorter.probe.segments > 2);
+  const { partition = 0, firstOffset: offset = 0 } = lost[0] ?? {};
+  const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
+  expect(() => node.wait(node.broker.read(request))).toThrow(DamagedRecords);
+});

@@ -112,7 +112,8 @@ test("a damaged partition costs no file of those that are read with it", async (
   await createTopic(writer.url, "filler", 1);
   for (let i = 0; i < 8; i++)
     await produceBatch(writer.url, { topic: "filler" }, ["x".repeat(2e5)]);
-  await waitUntil("an index", () => readdirSync(dataDir).some((name) => name.endsWith(".index")));
+  const manifest = () => readFileSync(`${dataDir}/manifest`, "utf8");
+  await waitUntil("an index", () => manifest().includes('"isDerived":true'));
   await writer.kill("SIGTERM");
   const { path = "" } = entriesWithRecords(dataDir)[0] ?? {};
   const bytes = readFileSync(path);

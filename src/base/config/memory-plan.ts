@@ -17,8 +17,8 @@ const MIB = 1 << 20;
 /** The runtime, the metadata of topics, write batches, and background jobs such as merges of state files and compaction. */
 const RUNTIME_BYTES = 128 * MIB;
 const HTTP_THREAD_BYTES = 12 * MIB;
-/** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 9 MiB for the blocks of compressed files. */
-const READ_BUFFER_BYTES = 40 * MIB;
+/** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 5 MiB for the blocks of compressed files. */
+const READ_BUFFER_BYTES = 36 * MIB;
 /** Two million held and one million foreseen messages of 100 bytes. */
 const QUEUE_BYTES = 300_000_000;
 /** 200,000 pairs of idempotent producer and partition, in a buffer that doubles, with their hash table. */

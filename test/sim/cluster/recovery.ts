@@ -164,8 +164,11 @@ export class Recovery {
       if (log === undefined || file === undefined) continue;
       node.diskFactor = SLOW_DISK_MS / world.plan.diskMsMax;
       log.scrubFiles([nameOf(file)]);
+      // A compression that had already verified the plain file replaces it by an intact form.
+      const wasPlain = node.replica?.disk.files.compressedBytes(nameOf(file)) === undefined;
+      const isReplaced = (): boolean => !log.has(file) || (wasPlain && file.isCompressed === true);
       const isGone = (): boolean =>
-        node.replica?.healing.repairs.size === 0 && (node.replica.log !== log || !log.has(file));
+        node.replica?.healing.repairs.size === 0 && (node.replica.log !== log || isReplaced());
       const fastMs = world.now + SLOW_MS_MAX;
       world.until(() => isGone() || world.now >= fastMs, RETURN_MS_MAX, "Time stands still");
       node.diskFactor = 1;

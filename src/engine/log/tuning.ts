@@ -162,7 +162,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   compressBlockBytes: 64 << 10,
   compressPieceBytes: 1 << 20,
   compressShareMax: 0.8,
-  blockCacheBytes: 8 << 20,
+  blockCacheBytes: 4 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
   keyLookMs: 250,

@@ -62,8 +62,8 @@ class Draft {
         const isDead = chunk.baseOffset + chunk.count <= floor;
         const isCut = !isDead && isExact && chunk.baseOffset < floor;
         this.isDropping ||= isDead || isCut;
-        if (isDead) continue;
         unseen.delete(chunk.key);
+        if (isDead) continue;
         this.opensBatch ||= isCut && chunk.batchBytes > 0;
         const kept = isCut ? cut(chunk, verified(name, chunk, bytes, at), floor) : chunk;
         this.layout.add(kept, number, position);

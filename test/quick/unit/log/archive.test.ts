@@ -14,10 +14,7 @@ import {
 import { ChunkCursor } from "../../../../src/engine/log/format/chunks.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { IndexFile, partitionKey } from "../../../../src/engine/log/format/offset-index.ts";
-import {
-  ENTRY_HEADER_BYTES,
-  SEGMENT_DATA_START,
-} from "../../../../src/engine/log/format/segment.ts";
+import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
 import type { ArchiveSource } from "../../../../src/engine/log/jobs.ts";
 import { deriveArchive } from "../../../../src/engine/log/reclaim/archive-jobs.ts";
 import { liveContents } from "../../../../src/engine/log/reclaim/contents.ts";

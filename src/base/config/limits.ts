@@ -104,7 +104,7 @@ export const PAGE_PASSED_BYTES = 16_777_216;
 export const PAGE_SHARES_MAX = 8;
 /** A page of a consume gives equal shares to any number of partitions until it has passed this many bytes in vain. */
 export const PAGE_FAIR_BYTES = 131_072;
-/** A Fetch begins with so many of the partitions that the last ones have not reached. */
+/** A Fetch gives a short read to so many of the partitions that it has passed over. */
 export const PAGE_STRAGGLERS_MAX = 4;
 /** Milliseconds in which the client of a tail (streaming read) must accept a chunk. After that it is disconnected and can resume by offset. */
 export const TAIL_STALL_MS = 60_000;

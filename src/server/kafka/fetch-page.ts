@@ -106,15 +106,12 @@ class Page implements ScanPage {
     );
   }
 
-  /**
-   * Reads partitions in one pass over the log. The oldest records get the room.
-   * @param isShort Takes only their first few records, and nothing of the page's budget.
-   */
-  async readSet(set: readonly Found[], isShort = false): Promise<PartitionReply[]> {
-    const left = this.#bytesMax - this.#bytes;
-    const room = this.#newRoom(Math.min(left, tuning.SET_BYTES_MAX));
+  /** Reads partitions in one pass over the log. The oldest records get the room, but for a share that is left for short reads. */
+  async readSet(set: readonly Found[]): Promise<PartitionReply[]> {
+    const left = (this.#bytesMax - this.#bytes) * (1 - tuning.FETCH_SLACK_SHARE);
+    const room = this.#newRoom(Math.floor(Math.min(left, tuning.SET_BYTES_MAX)));
     const reserved = Math.min(
-      isShort ? tuning.SET_CHUNK_BYTES : room.left,
+      room.left,
       set.reduce((sum, wanted) => sum + capacityOf(wanted, wanted.maxBytes), 0),
     );
     this.#held.add(reserved);
@@ -125,12 +122,12 @@ class Page implements ScanPage {
       const wholeBytesMax = Math.min(wanted.maxBytes, room.left);
       const capacity = capacityOf(
         wanted,
-        Math.min(wanted.maxBytes, (1.25 * (isShort ? 0 : room.left)) / set.length),
+        Math.min(wanted.maxBytes, (1.25 * room.left) / set.length),
       );
       return new Conversion(wanted, { ...form, wholeBytesMax }, room, Math.floor(capacity));
     });
     const before = room.left;
-    const scanned = await scanSet(this.#call, conversions, isShort ? this.#oneStep(room) : this);
+    const scanned = await scanSet(this.#call, conversions, this);
     // Buffers double as they grow.
     this.#held.add(Math.max(0, 2 * (before - room.left) - reserved));
     const replies: PartitionReply[] = [];
@@ -143,16 +140,26 @@ class Page implements ScanPage {
     return replies;
   }
 
-  /** A scan that ends with its first step that has a record. */
-  #oneStep(room: Room): ScanPage {
-    const { left } = room;
-    const bytes = room.isEmpty ? tuning.SET_CHUNK_BYTES : Math.min(left, tuning.SET_CHUNK_BYTES);
-    return {
+  /** Reads the next few records of a partition, outside the page's budget. `rest` is what may follow them in the reply. */
+  async readShort(wanted: Found): Promise<{ reply: PartitionReply; rest?: Found }> {
+    const room = this.#newRoom(this.#bytesMax - this.#bytes);
+    const { left, isEmpty } = room;
+    const stepBytes = Math.min(tuning.SHORT_READ_BYTES, isEmpty ? Infinity : left);
+    const form = this.#formOf(wanted, Math.min(wanted.maxBytes, left));
+    const conversion = new Conversion(wanted, form, room, 0);
+    const [scanned] = await scanSet(this.#call, [conversion], {
       cold: this.cold,
       passedBytes: 0,
       maxPassedBytes: limits.PAGE_FAIR_BYTES,
-      room: () => (room.left < left ? 0 : bytes),
-    };
+      room: () => (room.left < left ? 0 : stepBytes),
+    });
+    const range = await this.#finish(conversion, scanned as Scanned, 0);
+    this.#count(wanted.topic.id, range);
+    const { error, records, next: offset } = range;
+    const reply = replyOf(wanted, error, records, holeEndOf(range));
+    const maxBytes = wanted.maxBytes - records.length;
+    const hasRest = range.count > 0 && offset < wanted.nextOffset && maxBytes > 0;
+    return hasRest ? { reply, rest: { ...wanted, offset, maxBytes } } : { reply };
   }
 
   /**
@@ -360,8 +367,8 @@ export async function readPage(
 }
 
 /**
- * Reads partitions in their order, and all of the set in the place of its first. A few that have waited longest come before them,
- * but never before a first partition that is read alone: Kafka promises it a batch of any size.
+ * Reads partitions in their order, and all of the set in the place of its first. The reply begins with the first partition,
+ * whose next batch Kafka sends whatever its size. It ends with a few of those that the set or the budget has passed over.
  */
 async function fill(
   { signal }: ConnectionCall,
@@ -370,31 +377,40 @@ async function fill(
   replies: Map<Wanted, PartitionReply>,
 ): Promise<void> {
   const share = limits.CONSUME_BYTES_MAX / readable.length / 2;
-  const byNumber = new Map(readable.map((one) => [numberOf(one), one]));
-  const line = lines.getOrInsertComputed(signal, () => new WaitingLine());
-  const waiting = line.next(limits.PAGE_STRAGGLERS_MAX).flatMap((one) => byNumber.get(one) ?? []);
-  const [first] = readable as [Found];
-  if (!page.isOfSet(first)) replies.set(first, await page.read(first, share));
-  for (const one of waiting)
-    if (!replies.has(one)) replies.set(one, (await page.readSet([one], true))[0] as PartitionReply);
   // A partition that a request names twice is read twice, and never within one set.
-  const together = [...byNumber.values()].filter((one) => !replies.has(one) && page.isOfSet(one));
-  const set = new Set(together.length > 1 ? together : []);
-  for (const one of readable) {
-    if (replies.has(one) || !page.hasRoom) continue;
-    if (!set.has(one)) replies.set(one, await page.read(one, share));
-    else {
-      const some = [...set]
-        .filter((other) => !replies.has(other))
-        .slice(0, tuning.SET_PARTITIONS_MAX);
-      for (const [i, reply] of (await page.readSet(some)).entries())
-        replies.set(some[i] as Found, reply);
-    }
+  const byNumber = new Map(readable.map((one) => [numberOf(one), one]));
+  const together = [...byNumber.values()].filter((one) => page.isOfSet(one));
+  /** What the set has yet to read of each partition. */
+  const set = new Map(together.length > 1 ? together.map((one) => [one, one]) : []);
+  const hasSet = set.size > 0;
+  const [first] = readable as [Found];
+  if (set.delete(first)) {
+    const { reply, rest } = await page.readShort(first);
+    replies.set(first, reply);
+    if (rest !== undefined) set.set(first, rest);
   }
-  // A reply that is only full has followed the order of the request, which clients rotate.
-  const isInOrder = set.size === 0 && !isSpent(page) && waiting.length === 0;
-  const passedOver = readable.filter((one) => !isInOrder && !replies.get(one)?.records?.length);
-  line.update(passedOver.map(numberOf));
+  for (const one of readable) {
+    if (!page.hasRoom) break;
+    if (set.has(one)) {
+      const some = set.entries().take(tuning.SET_PARTITIONS_MAX).toArray();
+      const found = await page.readSet(some.map(([, rest]) => rest));
+      for (const [i, [read]] of some.entries()) {
+        replies.set(read, joined(replies.get(read), found[i] as PartitionReply));
+        set.delete(read);
+      }
+    } else if (!replies.has(one)) replies.set(one, await page.read(one, share));
+  }
+  if (!hasSet && !isSpent(page)) return;
+  const line = lines.getOrInsertComputed(signal, () => new WaitingLine());
+  line.update(readable.filter((one) => !replies.get(one)?.records?.length).map(numberOf));
+  for (const one of line.next(limits.PAGE_STRAGGLERS_MAX).flatMap((n) => byNumber.get(n) ?? []))
+    if (!replies.get(one)?.records?.length) replies.set(one, (await page.readShort(one)).reply);
+}
+
+/** The reply of a partition that was read in two parts. The next fetch gets an error of the second. */
+function joined(head: PartitionReply | undefined, rest: PartitionReply): PartitionReply {
+  if (!head?.records || !rest.records?.length) return head ?? rest;
+  return { ...head, records: Buffer.concat([head.records, rest.records]) };
 }
 
 /** The shared ranges count what is read ahead, so this page is only a frame for the conversions. */

@@ -18,6 +18,8 @@ export const SET_PARTITIONS_MAX = 2048;
 export const SET_ROOM_BYTES = 262_144;
 /** They get at most this much of a reply, because their small buffers are not reused. */
 export const SET_BYTES_MAX = 4_194_304;
+/** The bytes that a short read of one partition asks for. It gets at least one chunk. */
+export const SHORT_READ_BYTES = 8192;
 /** A partition's part of a reply ends with a stored batch if less than this share of its room is left. */
 export const FETCH_SLACK_SHARE = 1 / 8;
 /** Bytes that a waiting Fetch keeps: for itself, for each topic besides its name, and for each partition. */

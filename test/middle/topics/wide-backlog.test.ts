@@ -36,6 +36,8 @@ describe("a backlog that is not sorted", () => {
   const [LATE_PARTITIONS, LATE_ROUNDS] = [12, 60];
   /** Its records are larger than a short read. */
   const LARGE = LATE + LATE_PARTITIONS;
+  /** It has one such record between two small ones. */
+  const MIXED = LARGE + 1;
   let node: RunningNode;
   let clean: () => void;
 
@@ -44,7 +46,7 @@ describe("a backlog that is not sorted", () => {
     clean = folder.clean;
     const options = { dataDir: folder.path, env: { ...KAFKA_ENV, RF_SORT_SEGMENTS: "off" } };
     await using writer = await startNode(options);
-    await createTopic(writer.url, "t", LARGE + 1);
+    await createTopic(writer.url, "t", MIXED + 1);
     await scatter(writer, "t", { partitions: PARTITIONS, rounds: ROUNDS, bytes: BYTES });
     await createTopic(writer.url, "other", PARTITIONS);
     // Their records lie far apart, so that a read of all of them would use a page's budget.
@@ -55,6 +57,8 @@ describe("a backlog that is not sorted", () => {
         await produce(writer.url, { topic: "t", partition: LARGE }, "x".repeat(50_000));
       await scatter(writer, "other", { partitions: PARTITIONS, rounds: 1, bytes: 2000 });
     }
+    for (const value of ["small", "x".repeat(50_000), "small"])
+      await produce(writer.url, { topic: "t", partition: MIXED }, value);
     await writer.kill("SIGTERM");
     node = await startNode(options);
   });
@@ -112,6 +116,13 @@ describe("a backlog that is not sorted", () => {
     }
   });
 
+  test("so does one that has only small records besides", async () => {
+    using client = await KafkaClient.connect(await kafkaPort(node));
+    const offsets = new Map([MIXED, ...range(LARGE)].map((index) => [index, 0]));
+    for (let page = 0; page < 4; page++) await fetchPage(client, offsets, 20_000);
+    expect(offsets.get(MIXED)).toBe(3);
+  });
+
   test("a tail serves every partition long before the backlog ends", async () => {
     await createTopic(node.url, "u", 16);
     const values = range(100).map(() => "x".repeat(200));
@@ -140,7 +151,7 @@ describe("a backlog that is not sorted", () => {
   });
 
   test("consume serves a newer partition early, and returns every record once", async () => {
-    const seen = range(LARGE + 1).map(() => 0);
+    const seen = range(MIXED + 1).map(() => 0);
     let pagesBeforeLate = 0;
     for (let from = "", isTruncated = true; isTruncated; ) {
       const reply = await call(node.url, `/broker/consume/t/g?limit=500${from}`);
@@ -157,6 +168,7 @@ describe("a backlog that is not sorted", () => {
     expect(seen).toEqual([
       ...range(PARTITIONS).map(() => ROUNDS),
       ...range(LATE_PARTITIONS).map(() => LATE_ROUNDS),
+      3,
       3,
     ]);
     expect(pagesBeforeLate).toBeLessThan(40);

@@ -166,7 +166,7 @@ export class SegmentLog {
 
   #reclaimed(olds: readonly LiveSegment[]): void {
     this.reader.forget();
-    this.entries.forget();
+    this.entries.forgetGone();
     for (const { sequence } of olds) this.#open.drop(sequence);
     this.onCompacted(this.segments.compacted.index);
   }

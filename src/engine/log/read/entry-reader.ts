@@ -129,6 +129,14 @@ export class EntryReader {
     this.#generation += 1;
   }
 
+  /** Clears the positions in files that are gone. All other reads keep their progress. */
+  forgetGone(): void {
+    const isGone = ({ segment }: Place): boolean => !this.#segments.has(segment);
+    for (const [index, place] of this.#places) if (isGone(place)) this.#places.delete(index);
+    for (const [follower, { place }] of this.#followerPlaces)
+      if (isGone(place)) this.#followerPlaces.delete(follower);
+  }
+
   #placeOf(index: number, follower: string | undefined): Place {
     const own = follower === undefined ? undefined : this.#followerPlaces.get(follower);
     const known = own?.index === index ? own.place : this.#places.get(index);
@@ -197,7 +205,7 @@ export class EntryReader {
             : this.#disk.allocate(length);
       const count = await this.#readPiece(segment, position, span.piece, length);
       // Log entries were truncated or moved during the disk read: return no entries.
-      if (this.#generation !== generation) return span;
+      if (this.#generation !== generation || !this.#segments.has(segment)) return span;
       const bytes = span.piece.subarray(0, count);
       const end = this.#take(span, bytes, viewOf(bytes), 0, count, lastIndex, bytesMax);
       place.position = position + end;

@@ -52,7 +52,12 @@ function committedOf(
   found: readonly RecordSlice[],
   ranges: AbortedOffsets,
   stableEnd: number,
-): RecordSlice[] {
+): readonly RecordSlice[] {
+  const [first, last] = [found[0], found.at(-1)];
+  if (first === undefined || last === undefined) return found;
+  const end = last.baseOffset + last.count;
+  const [hidden] = ranges.aborted(first.baseOffset, end);
+  if (hidden === undefined && end <= stableEnd) return found;
   const slices: RecordSlice[] = [];
   for (const slice of found) {
     if (slice.baseOffset >= stableEnd) break;

@@ -165,14 +165,15 @@ export class NodeFiles implements Files {
     });
   }
 
-  quarantine(name: string): void {
+  quarantine(name: string, within = ""): void {
     attempt(`quarantine ${name}`, () => {
-      const folder = join(this.#directory, QUARANTINE_NAME);
+      const folder = join(this.#directory, QUARANTINE_NAME, within);
       mkdirSync(folder, { recursive: true, mode: DIRECTORY_MODE });
       this.#forget(name);
       // The data directory's lock keeps other processes out, so no file can take the chosen name between the check and the rename.
       renameSync(this.#path(name), join(folder, freeName(folder, name)));
       syncDirectoryAt(folder);
+      if (within !== "") syncDirectoryAt(join(this.#directory, QUARANTINE_NAME));
       syncDirectoryAt(this.#directory);
     });
   }

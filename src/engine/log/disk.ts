@@ -71,8 +71,8 @@ export interface Files {
   rename(from: string, to: string): void;
   /** Removes a file. Does nothing if it does not exist. Durable after `syncDirectory`. */
   remove(name: string): void;
-  /** Moves a file to `quarantine/` in the data directory, without replacing a file there, and syncs both directories. */
-  quarantine(name: string): void;
+  /** Moves a file to `quarantine/` in the data directory, or to a `folder` in it, without replacing a file there. Syncs the directories. */
+  quarantine(name: string, folder?: string): void;
   /** Fsyncs the data directory, which makes the creation, renaming and removal of its files durable. */
   syncDirectory(): void;
   /** Free bytes on the file system of the data directory. */

@@ -205,12 +205,13 @@ export class SimDirectory implements Files {
     this.#primitive();
   }
 
-  quarantine(name: string): void {
+  quarantine(name: string, folder?: string): void {
     checkName(name);
     const file = this.file(name);
-    let target = QUARANTINE + name;
+    const kept = QUARANTINE + (folder === undefined ? name : `${folder}/${name}`);
+    let target = kept;
     for (let number = 1; this.#names.has(target); number += 1) {
-      target = `${QUARANTINE}${name}.${number}`;
+      target = `${kept}.${number}`;
     }
     this.#change([
       [name, undefined],

@@ -133,13 +133,13 @@ export class PlainFiles implements Files {
     this.#files.remove(name);
   }
 
-  quarantine(name: string): void {
+  quarantine(name: string, folder?: string): void {
     this.#last = undefined;
     if (this.#hasCompressed(name)) {
-      this.#files.quarantine(compressedName(name));
+      this.#files.quarantine(compressedName(name), folder);
       if (this.#files.size(name) === undefined) return;
     }
-    this.#files.quarantine(name);
+    this.#files.quarantine(name, folder);
   }
 
   map(name: string): Uint8Array | undefined {

@@ -92,6 +92,8 @@ export const FEATURE = {
   namedListeners: 5,
   /** Feature: the entries of archives have many chunks, and scattered segments become archives (ADR 27). */
   sortedArchives: 6,
+  /** Feature: a repair can give the log a new id, and state the bytes that a partition has lost (`repair-commands.ts`). */
+  repairs: 6,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

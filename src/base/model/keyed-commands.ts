@@ -43,6 +43,8 @@ export const KEYED_TABLE = {
   schedule: 17,
   /** An event that a webhook has stored in a topic, by which its repeats are known (`topics/hook-events.ts`). */
   hookEvent: 19,
+  /** What repairs have left: a mark of the log, and the lost bytes of a partition (`repair-commands.ts`). */
+  repaired: 20,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -8,6 +8,7 @@ import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { KvWrite } from "../../base/model/kv.ts";
 import type { EncodedBatch, ProduceRequest } from "../../base/model/produce.ts";
+import { logIdOf } from "../../base/model/repair-commands.ts";
 import { Shares } from "../../base/model/shares.ts";
 import type { Transaction, TransactionOutcome } from "../../base/model/transaction.ts";
 import type { MemberView } from "../../base/model/vitals.ts";
@@ -205,9 +206,9 @@ export class Broker {
     };
   }
 
-  /** The id of the node's log. A restored data directory has another id, because offsets of the old log are meaningless there. */
+  /** The id of the node's log. A restore changes it, and so does a repair that goes back: later offsets of the old log mean nothing there. */
   get logId(): string {
-    return this.replica.self.clusterId;
+    return logIdOf(this.replica);
   }
 
   /** The batch id (log index) of the last entry that this node has applied. Reads include the changes of that entry. */

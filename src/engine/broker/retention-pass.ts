@@ -7,7 +7,7 @@ import type { ControlCommand } from "../../base/model/command-codec.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { type FloorSearch, FloorWalk, partitionKey } from "../log/mod.ts";
 import type { Replica } from "../replica/mod.ts";
-import { type RetentionRule, storedBytesOf, type Topic } from "../topics/mod.ts";
+import { type RetentionRule, removedBytesOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Controls } from "./controls.ts";
 import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention.ts";
 import type { Queues } from "./queues/queues.ts";
@@ -351,9 +351,7 @@ const searchOf = (
     maxBytes > 0
       ? Math.max(
           0,
-          (topic.bytesTotal[partition] ?? 0) -
-            (topic.marks.get(partition)?.removedBytes ?? 0) -
-            maxBytes,
+          (topic.bytesTotal[partition] ?? 0) - removedBytesOf(topic, partition) - maxBytes,
         )
       : 0,
   offset: topic.startOffset[partition] ?? 0,

@@ -6,6 +6,7 @@
 export { BackupCheck } from "./backup/check.ts";
 export type { LeftOut } from "./backup/cut.ts";
 export { type BackupOptions, backupOf } from "./backup/directory-backup.ts";
+export type { EntryPart } from "./backup/fences.ts";
 export {
   type BackupHead,
   type BackupMark,
@@ -34,6 +35,7 @@ export {
 export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";
 export { plainName } from "./format/compressed.ts";
+export { withDamage } from "./format/damage.ts";
 export { dataFormat, SORTED_FORMAT } from "./format/files.ts";
 export { checkLevel } from "./format/level.ts";
 export { type HardState, META_FILE, RESTORE_FOLDER } from "./format/metadata.ts";
@@ -63,6 +65,7 @@ export {
   type SegmentReport,
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
+export { startProblems } from "./inspect/trial-start.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";
@@ -85,8 +88,12 @@ export {
   setAside,
 } from "./recovery/identity.ts";
 export { type RecoveredLog, type RecoveryOptions, recover } from "./recovery/recovery.ts";
-export { planRepair, type RepairPlan } from "./repair/directory-repair.ts";
+export { readMetadata } from "./repair/damaged-metadata.ts";
+export { type Hole, Holes, holeChunks, type Wanted } from "./repair/holes.ts";
+export { type KeyChange, type LeftOutItem, leftOutAfter } from "./repair/left-out.ts";
+export { finishRepair, Rebuild } from "./repair/rebuild.ts";
 export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/salvage.ts";
+export { Survey } from "./repair/survey.ts";
 export { runJob } from "./run-job.ts";
 export { SegmentLog } from "./segment-log.ts";
 export { LOG_TUNING } from "./tuning.ts";

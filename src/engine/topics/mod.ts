@@ -42,7 +42,7 @@ export {
 } from "./settings.ts";
 export { TopicsState } from "./state.ts";
 export { TopicsHash } from "./state-hash.ts";
-export { modeNumber, storedBytesOf, type Topic } from "./topic.ts";
+export { modeNumber, removedBytesOf, storedBytesOf, type Topic } from "./topic.ts";
 export { NO_ROCKET_KEY, noSuchPartition, noSuchTopic, wrongMode } from "./topic-refusals.ts";
 export {
   type CreatedTopic,

@@ -27,6 +27,7 @@ import {
   keyedValueOf,
 } from "../../base/model/keyed-commands.ts";
 import { decodePackedEnd, markOf } from "../../base/model/pack-commands.ts";
+import { lostBytesIn } from "../../base/model/repair-commands.ts";
 import { GroupTable } from "./groups.ts";
 import { HookEvents } from "./hook-events.ts";
 import { IdTable } from "./id-table.ts";
@@ -64,6 +65,8 @@ export class TopicsState {
   topicsChanged = 0;
   /** The cluster's feature level: the log contains no commands of a higher level (`model/features.ts`). */
   featureLevel = 0;
+  /** Set once a repair has cut the log. See `logIdOf`. */
+  logMark: Uint8Array | undefined;
   idempotencyTtlMs = 0;
   idempotencyKeysMax = 0;
   /** Number of idempotency keys evicted before their expiry because there were too many: the limit may be too small. */
@@ -364,6 +367,10 @@ export class TopicsState {
     this.keyed.apply(command);
     if (table === KEYED_TABLE.transaction) this.transactions.applyHead(command);
     if (table === KEYED_TABLE.positionPending) return void this.transactions.applyPosition(command);
+    if (table === KEYED_TABLE.repaired && command.kind === "keyedSet") {
+      if (topic === undefined) this.logMark = command.value.slice();
+      else topic.lostBytes.set(command.partition, lostBytesIn(command.value));
+    }
     if (topic === undefined) return undefined;
     this.packs.changed(topic.id);
     if (command.table === KEYED_TABLE.packedUpTo && command.kind === "keyedSet") {

@@ -18,8 +18,12 @@ export const storedBytesOf = (topic: Topic, partition: number): number =>
     0,
     (topic.bytesTotal[partition] ?? 0) -
       (topic.bytesBelow[partition] ?? 0) -
-      (topic.marks.get(partition)?.removedBytes ?? 0),
+      removedBytesOf(topic, partition),
   );
+
+/** By how much a partition's files have less than was written. The figure of a compaction includes what a repair has lost. */
+export const removedBytesOf = (topic: Topic, partition: number): number =>
+  topic.marks.get(partition)?.removedBytes ?? topic.lostBytes.get(partition) ?? 0;
 
 /** The number that encodes a topic's write mode in the log. */
 export const modeNumber = (mode: WriteMode): number => WRITE_MODES.indexOf(mode);
@@ -45,6 +49,8 @@ export interface Topic {
   /** Per partition: stored bytes of all records ever written, and of the deleted ones below the start offset. */
   bytesTotal: Float64Array;
   bytesBelow: Float64Array;
+  /** The part of `bytesTotal` that repairs have lost, by partition. */
+  readonly lostBytes: Map<number, number>;
   /** Per partition: the records below this offset are in packs or deleted, and no disk keeps them. 0 without packs. */
   packedEnd: Float64Array;
   /** Per partition: stored bytes of all records ever written below `packedEnd`, and the append time of the last of them. */
@@ -79,6 +85,7 @@ export const newTopic = (command: Extract<ControlCommand, { kind: "topicCreated"
   marks: new Map(),
   bytesTotal: new Float64Array(command.partitions),
   bytesBelow: new Float64Array(command.partitions),
+  lostBytes: new Map(),
   packedEnd: new Float64Array(command.partitions),
   packedBytes: new Float64Array(command.partitions),
   packedMs: new Float64Array(command.partitions),

@@ -94,10 +94,15 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
   return damagedPlaces === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
-function* linesOf(records: SalvagedRecords): Generator<string> {
+/** The JSON lines of some records. */
+export function* linesOf(
+  records: SalvagedRecords,
+  isWanted = (_offset: number): boolean => true,
+): Generator<string> {
   const { topic, topicId, partition, bytes } = records;
   const cursor = new RecordCursor().open(records).skipTo(records.firstOffset);
   while (cursor.next()) {
+    if (!isWanted(cursor.offset)) continue;
     const { keyStart, keyEnd, valueStart, valueEnd, headersStart, eventTimeMs } = cursor;
     yield JSON.stringify({
       ...(topic === undefined ? { topic_id: topicId } : { topic }),
@@ -115,5 +120,5 @@ function* linesOf(records: SalvagedRecords): Generator<string> {
 }
 
 /** Exports bytes as a JSON field: text as it is, and other bytes as base64 in a field with the suffix `_b64`. */
-const textOrBase64 = (name: string, bytes: Uint8Array): Record<string, string> =>
+export const textOrBase64 = (name: string, bytes: Uint8Array): Record<string, string> =>
   isUtf8(bytes) ? { [name]: decodeText(bytes) } : { [`${name}_b64`]: bytes.toBase64() };

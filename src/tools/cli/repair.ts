@@ -1,11 +1,13 @@
 // `ayder repair <dir>`: reports which records are lost in a damaged data directory of a single node. With `--accept-loss`
 // it repairs the directory, so that the node can start and serve all undamaged data.
 
-import { resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { lockDirectory } from "../../adapters/io/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
-import { planRepair, type RepairPlan } from "../../engine/log/mod.ts";
+import { planRepair, type RepairReport } from "../../engine/lifecycle/mod.ts";
+import type { Files, KeyChange, LeftOutItem } from "../../engine/log/mod.ts";
 import { dataDirectory } from "./data-directory.ts";
+import { linesOf as recordLines, textOrBase64 } from "./export.ts";
 import { reportFailure } from "./failure.ts";
 import type { Given } from "./parse.ts";
 import { tableOf, type Voice } from "./terminal.ts";
@@ -13,6 +15,9 @@ import { inSnakeCase } from "./wire.ts";
 
 /** Maximum lines of a list in the text output of `ayder repair`; `--json` prints everything. */
 const LINES_MAX = 50;
+/** The file with what lies behind a cut, and the size of a write to it. */
+const SAVED_FILE = "left-out.jsonl";
+const WRITE_CHARS = 1 << 20;
 
 /**
  * Plans the repair of a data directory, and carries it out with `--accept-loss`. Returns the exit status: 3 when there is damage that was not
@@ -23,11 +28,14 @@ export function repair({ values, words: [path = ""] }: Given<"repair">, voice: V
   const files = dataDirectory(directory, "repair");
   const lock = lockDirectory(directory);
   try {
-    const { apply, ...plan } = planRepair(files, randomSalt);
+    const { apply, folder, ...plan } = planRepair(files, {
+      randomId: () => crypto.getRandomValues(new Uint8Array(16)).toHex(),
+      skipOffsets: values["skip-offsets"],
+      save: (items) => save(files, items),
+    });
     const isDamaged = plan.problems.length > 0;
     const isRepaired = isDamaged && values["accept-loss"];
     if (!values.json) for (const line of linesOf(plan, voice)) voice.print(line);
-    if (isRepaired) apply();
     if (isDamaged && !isRepaired) {
       const failure = new FatalError(
         "log_corrupt",
@@ -35,18 +43,64 @@ export function repair({ values, words: [path = ""] }: Given<"repair">, voice: V
       );
       return reportFailure(failure, values.json, voice, inSnakeCase(plan));
     }
-    if (values.json) voice.print(JSON.stringify(inSnakeCase({ ok: true, isRepaired, ...plan })));
-    else if (isRepaired) voice.print(`Repaired ${directory}: start the node`);
+    apply();
+    const keptIn = isRepaired ? join(directory, "quarantine", folder) : null;
+    const savedFile = keptIn !== null && plan.cutIndex !== null ? join(keptIn, SAVED_FILE) : null;
+    const steps = savedFile === null ? [] : stepsAfterCut(savedFile, plan.hasBucket);
+    if (values.json)
+      voice.print(
+        JSON.stringify(inSnakeCase({ ok: true, isRepaired, ...plan, keptIn, savedFile, steps })),
+      );
+    else if (isRepaired) {
+      voice.print(`The files that have left the log are kept in ${keptIn}`);
+      for (const step of steps) voice.print(step);
+      voice.print(`Repaired ${directory}: start the node`);
+    }
     return EXIT_CODES.ok;
   } finally {
     lock.release();
   }
 }
 
-const randomSalt = (): number => crypto.getRandomValues(new Uint32Array(1))[0] ?? 0;
+const stepsAfterCut = (savedFile: string, hasBucket: boolean): string[] => [
+  `Once the node runs, and before clients write, load the records and keys from behind the cut: ayder reload ${savedFile}`,
+  ...(hasBucket
+    ? [
+        "If the node then logs bucket_diverged, it keeps its packs but uploads nothing. To discard the old backup and begin a new one: ayder claim --force",
+      ]
+    : []),
+];
 
-function linesOf(plan: Omit<RepairPlan, "apply">, { style }: Voice): readonly string[] {
-  const { nodeId, problems, lost, lostEntries, skippedOffsets, lastWholeMs } = plan;
+/** Writes what lies behind a cut as the JSON lines that `ayder reload` takes. */
+function save(files: Files, items: Iterable<LeftOutItem>): string[] {
+  files.remove(SAVED_FILE);
+  files.create(SAVED_FILE);
+  let [text, position] = ["", 0];
+  const flush = (): void => {
+    const bytes = Buffer.from(text);
+    files.write(SAVED_FILE, position, bytes);
+    [text, position] = ["", position + bytes.length];
+  };
+  for (const item of items) {
+    if ("records" in item)
+      for (const line of recordLines(item.records, item.isLeftOut)) text += `${line}\n`;
+    else text += `${JSON.stringify("change" in item ? factsOf(item.change) : item)}\n`;
+    if (text.length >= WRITE_CHARS) flush();
+  }
+  flush();
+  files.sync(SAVED_FILE);
+  return [SAVED_FILE];
+}
+
+const factsOf = ({ namespace, namespaceId, key, value, expiresMs }: KeyChange): object => ({
+  ...(namespace === undefined ? { namespace_id: namespaceId } : { namespace }),
+  ...textOrBase64("key", key),
+  ...(value === undefined ? { deleted: true } : textOrBase64("value", value)),
+  ...(value !== undefined && expiresMs > 0 && { expires_ms: expiresMs }),
+});
+
+function linesOf(plan: Omit<RepairReport, "folder">, { style }: Voice): readonly string[] {
+  const { nodeId, problems, lost, cutIndex } = plan;
   if (problems.length === 0) return [`The data directory of ${nodeId} is not damaged`];
   const rows = lost
     .slice(0, LINES_MAX)
@@ -63,25 +117,22 @@ function linesOf(plan: Omit<RepairPlan, "apply">, { style }: Voice): readonly st
     ...more(problems),
     "",
     ...(rows.length === 0
-      ? ["No lost records are known"]
+      ? [cutIndex === null ? "No record is lost" : "No record before the cut is lost"]
       : tableOf(["lost records of", "partition", "from offset", "to offset"], rows, style)),
     ...more(lost),
-    ...(lostEntries === 0
-      ? []
-      : [
-          `${lostEntries} log entries are lost, together with the changes of topics, groups and keys in them`,
-        ]),
-    ...(plan.abortedTransactions === 0
-      ? []
-      : [
-          `${plan.abortedTransactions} transactions are open or have lost their commit: they are aborted, and their records are hidden`,
-        ]),
-    ...(skippedOffsets === 0
-      ? []
-      : [
-          `More records may be lost without a trace: partitions skip up to ${skippedOffsets} offsets, so that no offset is used twice`,
-        ]),
-    `The last undamaged entry was written at ${new Date(lastWholeMs).toISOString()}`,
+    ...(cutIndex === null ? [] : cutLines(plan)),
+    ...(plan.hasBucket && (cutIndex !== null || lost.length > 0)
+      ? [
+          `The backup in the bucket may have what is lost here. Try ayder restore first: ayder restore s3://BUCKET/PREFIX --list shows how far it reaches`,
+        ]
+      : []),
     "",
   ];
 }
+
+const cutLines = (plan: Omit<RepairReport, "folder">): readonly string[] => [
+  `The log goes back to index ${plan.cutIndex}, written at ${new Date(plan.lastWholeMs).toISOString()}. All later changes are lost, of which ${plan.lostEntries} entries are known`,
+  "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not",
+  `The log gets a new id. Transactional producers are fenced, and ${plan.abortedTransactions} open transactions are aborted`,
+  `Every partition skips ${plan.skippedOffsets} offsets, so that none is used twice`,
+];

@@ -149,12 +149,18 @@ export const COMMANDS = {
     summary:
       "Report the lost records in a damaged data directory of a single node, and repair the directory without them.",
     details:
-      "For a node that exits with log_corrupt and has neither peers nor a backup. Without --accept-loss the command only reports which records are lost. With --accept-loss it repairs the directory, and the node can start again: it serves all undamaged records, answers reads of lost records with records_damaged, and skips the offsets of lost records. Exit status 3: the directory is damaged, and nothing was changed.",
+      "For a single node that has no backup. The command reads all files. Without --accept-loss it only reports. With it, lost records become holes that every reader passes. If a change of the state cannot be read, the log goes back to the entry before it, and the later records and keys are saved for ayder reload. Exit status 3: the directory is damaged, and nothing was changed.",
     arguments: [
       { name: "dir", summary: "The data directory of a stopped node.", completes: "directory" },
     ],
     options: {
       "accept-loss": { summary: "Repair the directory and give up the lost records for good." },
+      "skip-offsets": {
+        summary:
+          "If the log goes back: the offsets that every partition skips, so that none is used twice. By default 1,000,000,000.",
+        value: "N",
+        range: [0, 100_000_000_000],
+      },
       json: JSON_OPTION,
     },
     examples: ["ayder repair /var/lib/ayder", "ayder repair /var/lib/ayder --accept-loss"],

@@ -21,6 +21,7 @@ import {
   KEYED_TABLE,
   type KeyedCommand,
 } from "../../../base/model/keyed-commands.ts";
+import { logIdOf } from "../../../base/model/repair-commands.ts";
 import { logTagOf } from "../../../base/model/transaction-commands.ts";
 import type { Replica } from "../../replica/mod.ts";
 
@@ -118,7 +119,7 @@ export class GroupStore {
       const value = rows.get(nameOf(HEAD))?.value;
       if (value === undefined) return [];
       const head = decodeHead(value);
-      const members = head.logTag === logTagOf(self.clusterId) ? membersIn(rows) : [];
+      const members = head.logTag === logTagOf(logIdOf(this.#replica)) ? membersIn(rows) : [];
       return { ...place, ...head, members, isWhole: head.rowsSum === sumOf(rows) };
     });
   }
@@ -200,7 +201,7 @@ export class GroupStore {
       set({ part: GROUP_PART.member, member, value });
       if (assignment.length > 0) set({ part: GROUP_PART.assignment, member, value: assignment });
     }
-    const logTag = logTagOf(this.#replica.self.clusterId);
+    const logTag = logTagOf(logIdOf(this.#replica));
     set({ ...HEAD, value: encodeHead({ kind, logTag, rowsSum: sumOf(rows), state }) });
     return rows;
   }

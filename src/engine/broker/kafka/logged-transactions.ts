@@ -6,6 +6,7 @@ import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts"
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { KeyedCommand } from "../../../base/model/keyed-commands.ts";
 import type { EncodedBatch } from "../../../base/model/produce.ts";
+import { logIdOf } from "../../../base/model/repair-commands.ts";
 import { type Scope, storedScope } from "../../../base/model/scopes.ts";
 import {
   RESERVE_PART_MAX,
@@ -155,7 +156,7 @@ export class LoggedTransactions {
 
   /** Whether a transaction began before a restore or a repair, so that the log may lack some of its batches. */
   isRestored({ logTag }: TransactionHead): boolean {
-    return logTag !== logTagOf(this.#parts.replica.self.clusterId);
+    return logTag !== logTagOf(logIdOf(this.#parts.replica));
   }
 
   #begin(head: TransactionHead, deadlineMs: number, connectedMs: number): Running {
@@ -216,12 +217,12 @@ export class LoggedTransactions {
   /** Opens a transaction; undefined if the open ones take all their memory. */
   open(id: string, state: IdState): Running | undefined {
     const { replica, ids } = this.#parts;
-    const { batcher, clock, self, writes } = replica;
+    const { batcher, clock, writes } = replica;
     if (!this.#memoryLimit.admits(ownerOfId(this.#parts.shares, state))) return undefined;
     const number = ++this.#lastNumber;
     const bytes = 2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES);
     return writes.together(bytes, () => {
-      const logTag = logTagOf(self.clusterId);
+      const logTag = logTagOf(logIdOf(replica));
       const head = { number, id, startMs: batcher.timestampMs, logTag, isCommitted: false };
       this.#add(numberTaken(number));
       this.#add(transactionSet(head));

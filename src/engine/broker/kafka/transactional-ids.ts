@@ -4,6 +4,7 @@
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts";
 import { FEATURE } from "../../../base/model/features.ts";
+import { logIdOf } from "../../../base/model/repair-commands.ts";
 import { fullName, partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import { logTagOf, NO_LOG_TAG } from "../../../base/model/transaction-commands.ts";
@@ -76,8 +77,8 @@ export class TransactionalIds {
   }
 
   get #logTag(): string | undefined {
-    const { state, self } = this.#replica;
-    return state.featureLevel >= FEATURE.taggedIds ? logTagOf(self.clusterId) : undefined;
+    const { state } = this.#replica;
+    return state.featureLevel >= FEATURE.taggedIds ? logTagOf(logIdOf(this.#replica)) : undefined;
   }
 
   /** Nodes below the feature level keep an object for each id. */

@@ -25,12 +25,17 @@ import {
 import { StateFileReader } from "../state/state-file.ts";
 import { LOG_TUNING } from "../tuning.ts";
 
-/** The entries that follow `end`, the last of the restored segments. */
-export function* fencingEntries(
+/** An encoded command, with its data if it is a chunk. */
+export interface EntryPart {
+  readonly command: Uint8Array;
+  readonly data?: Uint8Array;
+}
+
+/** The fences that the state in these files needs. */
+export function fencesIn(
   files: Files,
   { base, segments }: Pick<Manifest, "base" | "segments">,
-  end: ChainEnd,
-): Generator<Uint8Array> {
+): EntryPart[] {
   const deltas = segments
     .filter(({ lastIndex }) => lastIndex > (base?.lastIndex ?? 0))
     .map(({ sequence }) => fileName(sequence, "delta"));
@@ -38,18 +43,24 @@ export function* fencingEntries(
   for (const name of base === null ? deltas : [fileName(base.sequence, "base"), ...deltas])
     for (const reader = new StateFileReader(files, name); reader.next(); )
       take(reader.item, fences);
-  const all = [...fences.values()];
+  return [...fences.values()].map((command) => ({ command }));
+}
+
+/** Encodes commands as the entries that follow `end`, with its term and time. */
+export function* entriesOf(all: readonly EntryPart[], end: ChainEnd): Generator<Uint8Array> {
   for (let at = 0, last = end; at < all.length; at += LOG_TUNING.fencesPerEntry) {
     const commands = all.slice(at, at + LOG_TUNING.fencesPerEntry);
-    const body = Buffer.concat(commands);
-    const entry = new Uint8Array(entryBytes(0, body.length));
-    entry.set(body, ENTRY_HEADER_BYTES);
+    const data = Buffer.concat(commands.flatMap((part) => part.data ?? []));
+    const body = Buffer.concat(commands.map(({ command }) => command));
+    const entry = new Uint8Array(entryBytes(data.length, body.length));
+    entry.set(Buffer.concat([data, body]), ENTRY_HEADER_BYTES);
     const header = {
       ...newEntryHeader(),
       ...last,
       kind: ENTRY_KIND.commands,
       index: last.index + 1,
       previousChecksum: last.checksum,
+      dataBytes: data.length,
       commandBytes: body.length,
       commandCount: commands.length,
     };

@@ -42,7 +42,7 @@ import { replaceFile, runJob } from "../run-job.ts";
 import { deriveSegment } from "../state/derive.ts";
 import { StateFileReader } from "../state/state-file.ts";
 import { LOG_TUNING } from "../tuning.ts";
-import { fencingEntries } from "./fences.ts";
+import { entriesOf, fencesIn } from "./fences.ts";
 import type { BackupHead, BackupVisitor } from "./format.ts";
 import { LaterSegment } from "./later-segment.ts";
 
@@ -267,7 +267,7 @@ export class Restore implements BackupVisitor {
   /** Fences the transactional producers that the node would not (`fences.ts`). Call it once the finished state is checked. */
   fence(): void {
     const log = readManifest(this.#files);
-    const entries = [...fencingEntries(this.#files, log, endOfOffer(log))];
+    const entries = [...entriesOf(fencesIn(this.#files, log), endOfOffer(log))];
     if (entries.length === 0) return;
     // The check has opened the directory, which creates an empty segment.
     for (const name of this.#files.list())

@@ -90,6 +90,12 @@ export interface Manifest {
   readonly keyless?: readonly [first: number, last: number] | undefined;
   /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
   readonly incompressible?: readonly number[];
+  /** What a repair has yet to move to a folder of `quarantine/`, and its report. */
+  readonly repair?: {
+    readonly folder: string;
+    readonly aside: readonly string[];
+    readonly report: object;
+  };
 }
 
 /** The manifest (list of log files) of an empty data directory. */

@@ -11,7 +11,7 @@
 // point: base offset u64 | position u64 | timestamp u64 | plain bytes of the partition before it in this segment u64
 // stored sizes, if the file has whole batches: the same bytes as they are stored, u64 for each directory entry and each point
 
-import { assert, InvariantError } from "../../../base/lib/assert.ts";
+import { InvariantError } from "../../../base/lib/assert.ts";
 import { getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
@@ -88,9 +88,6 @@ export interface SegmentIndex {
 export class GrowingIndex implements SegmentIndex {
   readonly #ranges = new Map<number, GrowingRange>();
   readonly #cursor = new ChunkCursor();
-  /** Byte positions in the segment of the last damage of any kind, and of the last unreadable log entry; -1 if there is none. */
-  #damagedAt = -1;
-  #unreadableAt = -1;
   /** Called when a partition gets its first record batch in the segment. */
   onFirst: (key: number, firstOffset: number) => void = () => undefined;
   /** Bytes of the segment between two points of a partition. Readers work with any spacing, also with a mix. */
@@ -116,14 +113,11 @@ export class GrowingIndex implements SegmentIndex {
     const { key, baseOffset, timestampMs } = chunk;
     const range = this.#rangeOf(key, baseOffset, timestampMs);
     const last = range.points.at(-1);
-    const isBehindDamage = last !== undefined && last.position <= this.#damagedAt;
-    if (isBehindDamage && baseOffset > range.nextOffset)
-      this.addLost(key, range.nextOffset, baseOffset, this.#unreadableAt, timestampMs);
     if (range.nextOffset !== baseOffset)
       throw new InvariantError(
         `Partition ${key} continues at ${baseOffset}, not at ${range.nextOffset}`,
       );
-    if (isBehindDamage || last === undefined || position - last.position >= this.spacingBytes)
+    if (last === undefined || position - last.position >= this.spacingBytes)
       addPoint(range, position, timestampMs);
     range.nextOffset = baseOffset + chunk.count;
     range.bytes += chunk.batchBytes || chunk.bytes;
@@ -149,30 +143,6 @@ export class GrowingIndex implements SegmentIndex {
     this.#ranges.set(key, range);
     this.onFirst(key, firstOffset);
     return range;
-  }
-
-  /**
-   * Notes a damaged position in the segment. After it, each partition gets a new sparse index entry, so that a read that reaches
-   * the damage knows where to continue.
-   * @param isUnreadable Whether entries are lost there, so that partitions may continue at later offsets. Otherwise only
-   *   records are damaged.
-   */
-  addDamage(position: number, isUnreadable: boolean): void {
-    this.#damagedAt = position;
-    if (isUnreadable) this.#unreadableAt = position;
-  }
-
-  /** Adds offsets whose records are lost to the sparse index. They point to `position`, which has no readable log entry, so reading them fails. */
-  addLost(key: number, from: number, to: number, position: number, timestampMs: number): void {
-    const range = this.#rangeOf(key, from, timestampMs);
-    assert(
-      range.nextOffset === from && to > from,
-      `Lost offsets of partition ${key} must follow its last one`,
-    );
-    addPoint(range, position, timestampMs);
-    range.nextOffset = to;
-    // Count the lost offsets as one record batch. Otherwise compaction would consider the range empty, and drop it before retention deletes it.
-    range.chunks += 1;
   }
 
   /**

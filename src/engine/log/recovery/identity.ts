@@ -168,7 +168,7 @@ export function dropLog(files: Files): void {
 }
 
 /** Replaces the whole Raft `state` file. Of its two alternately written slots, the new file has only one filled. */
-function writeState(files: Files, counter: number, hardState: HardState): void {
+export function writeState(files: Files, counter: number, hardState: HardState): void {
   const slots = new Uint8Array(2 * STATE_SLOT_BYTES);
   slots.set(encodeStateSlot(counter, hardState), stateSlotPosition(counter));
   replaceFile(files, STATE_FILE, slots);

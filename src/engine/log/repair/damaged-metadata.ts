@@ -3,27 +3,45 @@
 
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { isAlone } from "../../../base/model/cluster.ts";
-import type { Files } from "../disk.ts";
+import type { PlainFiles } from "../compression/plain-files.ts";
 import { unusable } from "../format/damage.ts";
 import { headerOf } from "../format/damaged-segment.ts";
-import { dataFormat, parseFileName } from "../format/files.ts";
+import { COMPRESSED_FORMAT, FORMAT_VERSION, parseFileName } from "../format/files.ts";
 import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
-import { type HardState, MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
-import { readMeta, readPromises } from "../recovery/identity.ts";
+import {
+  type HardState,
+  MANIFEST_FILE,
+  META_FILE,
+  type Meta,
+  STATE_FILE,
+} from "../format/metadata.ts";
+import { readMeta, readPromises, refuseUnknownFormat } from "../recovery/identity.ts";
 
 /** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */
-interface Metadata {
+export interface Metadata {
   readonly meta: Meta;
   readonly hardState: HardState;
-  readonly manifest: Manifest;
-  readonly isMetaLost: boolean;
+  readonly stateCounter: number;
+  manifest: Manifest;
+  readonly problems: readonly string[];
   /** Whether the manifest is lost. Then every file of the log must be read, because nothing lists the files in use. */
   readonly isManifestLost: boolean;
 }
 
-/** Reads the metadata files of a data directory for a repair, and adds what is wrong with them to `problems`. Throws `FatalError`. */
-export function readMetadata(files: Files, problems: string[]): Metadata {
-  const { state: hardState } = readPromises(files);
+/** The error of a repair that would have to guess. */
+export const cannotRepair = (why: string): FatalError =>
+  unusable(
+    `Cannot repair the directory: ${why}. Nothing was changed. Restore a backup with ayder restore, or save the records with ayder export --data`,
+  );
+
+/** Reads the metadata files of a data directory for a repair. Throws `FatalError`. */
+export function readMetadata(files: PlainFiles): Metadata {
+  const promises = readable(() => readPromises(files));
+  refuseUnknownFormat(files);
+  if (promises === undefined)
+    throw cannotRepair(`${STATE_FILE} is missing or damaged, so its cluster is not known`);
+  const { state: hardState, counter: stateCounter } = promises;
+  const problems: string[] = [];
   const { membership } = hardState;
   const known = readable(() => readMeta(files));
   const nodeId = known?.nodeId ?? membership.voters[0] ?? "";
@@ -41,22 +59,29 @@ export function readMetadata(files: Files, problems: string[]): Metadata {
   return {
     meta,
     hardState,
-    manifest: { ...(manifest ?? EMPTY_MANIFEST), damage: null },
-    isMetaLost: known === undefined,
+    stateCounter,
+    manifest: manifest ?? EMPTY_MANIFEST,
+    problems,
     isManifestLost: manifest === undefined,
   };
 }
 
 /** Rebuilds `meta.json` from the headers of segments and from the membership. */
-function metaOf(files: Files, nodeId: string, { membership }: HardState): Meta | undefined {
+function metaOf(files: PlainFiles, nodeId: string, { membership }: HardState): Meta | undefined {
   const logs = files.list().filter((name) => parseFileName(name)?.kind === "log");
   const clusterId = logs
     .map((name) => headerOf(files, name)?.clusterId)
     .find((id) => id !== undefined);
   const member = membership.members.find((known) => known.nodeId === nodeId);
   if (clusterId === undefined || member === undefined) return undefined;
-  // The log may contain commands that older versions cannot read, so the rebuilt `meta.json` gets the newer format version.
-  return { format: dataFormat(1), nodeId, clusterId, incarnation: member.incarnation };
+  // The repair raises the format to that of the log's feature level.
+  const isCompressed = files.list().some((name) => files.compressedBytes(name) !== undefined);
+  return {
+    format: isCompressed ? COMPRESSED_FORMAT : FORMAT_VERSION,
+    nodeId,
+    clusterId,
+    incarnation: member.incarnation,
+  };
 }
 
 /** Reads a metadata file; undefined if it is missing or damaged. Throws for a file of a newer format version, which is not damage. */

@@ -1,7 +1,6 @@
 // Reads the records of a data directory that may be too damaged for a node to open: all entries with a valid checksum, file
 // by file. It needs no manifest, index or saved state, but uses them where they are readable. It changes nothing.
 
-import { isZero } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";
@@ -20,17 +19,7 @@ import { lastIndexOf, segmentFiles } from "../format/extents.ts";
 import { parseFileName } from "../format/files.ts";
 import { type Manifest, manifestOf } from "../format/manifest.ts";
 import { partitionKey } from "../format/offset-index.ts";
-import {
-  ENTRY_HEADER_BYTES,
-  ENTRY_KIND,
-  FRAME_BYTES,
-  isFrameAt,
-  newEntryHeader,
-  readEntryHeader,
-  SEGMENT_DATA_START,
-  verifyEntry,
-} from "../format/segment.ts";
-import { PIECE_BYTES, Window } from "../format/segment-scan.ts";
+import { ENTRY_HEADER_BYTES, ENTRY_KIND, SEGMENT_DATA_START } from "../format/segment.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { intactBase, StateFileReader } from "../state/state-file.ts";
@@ -40,6 +29,7 @@ import {
   indexedEntries,
   indexedFiles,
 } from "./indexed-entries.ts";
+import { intactEntries } from "./intact-entries.ts";
 import { PackedTally, type RecordRange } from "./packed-tally.ts";
 import { TransactionTally } from "./transaction-tally.ts";
 
@@ -75,9 +65,6 @@ interface SalvagedFile {
 
 /** The files of a log: a data directory or a backup. */
 export type SalvageableFiles = Pick<Files, "list" | "read" | "size">;
-
-/** Log entries start at file positions that are a multiple of this number. */
-const ALIGNMENT = 8;
 
 /** Options for salvaging the records of a damaged log. */
 export interface SalvageOptions {
@@ -322,45 +309,20 @@ export class Salvage {
     if (from !== undefined) yield* this.#entries(file, from);
   }
 
-  /** Yields a file's log entries that have a valid checksum. After damage, continues with the next intact entry. */
+  /** Yields the intact entries of a file that belong to the log. */
   *#entries(
     { name, lastIndex, end }: Omit<SalvagedFile, "firstIndex">,
     from = SEGMENT_DATA_START,
   ): Generator<FoundEntry, undefined> {
-    const size = Math.min(end ?? Infinity, this.#files.size(name) ?? 0);
-    const header = newEntryHeader();
-    const window = new Window(this.#readable, name, PIECE_BYTES);
-    let isDamaged = false;
-    for (let position = from; position + ENTRY_HEADER_BYTES <= size; ) {
-      let at = window.need(position, ENTRY_HEADER_BYTES);
-      if (at < 0) return;
-      if (isFrameAt(window.view, at)) {
-        position += FRAME_BYTES;
-        continue;
-      }
-      const isBlank = window.view.getUint32(at, true) === 0;
-      if (!isBlank && readEntryHeader(window.view, at, header) && position + header.bytes <= size)
-        at = window.need(position, header.bytes);
-      else at = -1;
-      if (at >= 0 && verifyEntry(window.bytes, at, header)) {
-        isDamaged = false;
-        if (header.index > Math.min(lastIndex, this.#lastIndex)) return;
-        yield { bytes: window.bytes, view: window.view, at, header };
-        if (header.index === lastIndex) return;
-        position += header.bytes;
-        continue;
-      }
-      if (!isBlank && !isDamaged) this.damagedPlaces += 1;
-      isDamaged = !isBlank;
-      position += isBlank ? blankBytes(window, position) : ALIGNMENT;
+    const onDamage = (): void => {
+      this.damagedPlaces += 1;
+    };
+    for (const entry of intactEntries(this.#readable, name, { from, end, onDamage })) {
+      if (entry.header.index > Math.min(lastIndex, this.#lastIndex)) return;
+      yield entry;
+      if (entry.header.index === lastIndex) return;
     }
   }
-}
-
-/** How far a scan may advance from a zero word. A segment's unused space is skipped a sector at a time. */
-function blankBytes(window: Window, position: number): number {
-  const at = position % SECTOR_BYTES === 0 ? window.need(position, SECTOR_BYTES) : -1;
-  return at >= 0 && isZero(window.bytes.subarray(at, at + SECTOR_BYTES)) ? SECTOR_BYTES : ALIGNMENT;
 }
 
 /** A view of files that reads with `readAround`. */

@@ -6,7 +6,6 @@ import { COMMAND, type CommandCursor } from "../../../base/model/command-codec.t
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import {
   KEYED_TABLE,
-  type KeyedCommand,
   keyedPlaceOf,
   keyedTableOf,
   keyedValueOf,
@@ -14,27 +13,19 @@ import {
 import { decodePackedEnd } from "../../../base/model/pack-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import {
-  ABORTED_LATE,
   decodeRange,
   decodeTransaction,
   isCommitNote,
-  NO_LOG_TAG,
   numberIn,
   type PartitionPlace,
-  rangeRemoved,
-  rangeSet,
   type TransactionHead,
   type TransactionRange,
-  transactionRemoved,
-  transactionSet,
 } from "../../../base/model/transaction-commands.ts";
 import { partitionKey } from "../format/offset-index.ts";
 
 interface Noted<Value> {
   /** The last known value, also of one that is removed. */
   value: Value | undefined;
-  /** The log index of the entry or state file that first names it. */
-  readonly notedAt: number;
   /** The log index of the entry or state file that removes it; 0 if none does. */
   removedAt: number;
   /** The log index of the state file that has it; 0 if it comes from an entry. */
@@ -44,7 +35,7 @@ interface Noted<Value> {
 type Table<Value> = Map<number, Noted<Value>>;
 
 /** A range that hides records unless its transaction has committed. */
-type Hiding = TransactionRange & Pick<Noted<unknown>, "notedAt" | "removedAt">;
+type Hiding = TransactionRange & Pick<Noted<unknown>, "removedAt">;
 
 /** Takes the commands of state files in any order, and then those of entries in log order. Ask it after the last command. */
 export class TransactionTally {
@@ -56,10 +47,6 @@ export class TransactionTally {
   /** By partition key: the offsets below which records were deleted or packed, each with the log index of that. */
   readonly #floors = new Map<number, { readonly offset: number; readonly index: number }[]>();
   readonly #isDeleted: (topicId: number) => boolean;
-  /** The ranges that were removed when their records were already deleted or packed, by the number of their transaction. */
-  readonly #freed = new Map<number, (readonly [key: number, range: Hiding])[]>();
-  /** By the number of a transaction: the log index of the last removal of one of its offsets. */
-  readonly #releasedAt = new Map<number, number>();
   #hiding: ReadonlyMap<number, readonly Hiding[]> | undefined;
   #baseIndex = 0;
 
@@ -77,14 +64,11 @@ export class TransactionTally {
     const isSet = item.kind === COMMAND.keyedSet;
     if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
     const table = keyedTableOf(item);
-    if (table === KEYED_TABLE.positionPending && !isSet)
-      this.#releasedAt.set(numberIn(keyedPlaceOf(item).key), index);
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
     const { key, topicId, partition } = keyedPlaceOf(item);
     const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
       const noted = into.getOrInsert(numberIn(key), {
         value,
-        notedAt: index,
         removedAt: 0,
         savedAt: 0,
       });
@@ -119,8 +103,8 @@ export class TransactionTally {
     const all = new Map<number, Hiding[]>();
     for (const [key, table] of this.#ranges) {
       if (this.#isDeleted(placeOf(key).topicId)) continue;
-      const known = [...table.values()].flatMap(({ value, notedAt, removedAt }) =>
-        value === undefined ? [] : { ...value, notedAt, removedAt },
+      const known = [...table.values()].flatMap(({ value, removedAt }) =>
+        value === undefined ? [] : { ...value, removedAt },
       );
       /** The earliest is last. Those that end before the present range are dropped. */
       const floors = (this.#floors.get(key) ?? []).sort((left, right) => right.index - left.index);
@@ -131,10 +115,7 @@ export class TransactionTally {
         if (next <= end) continue;
         end = next;
         while ((floors.at(-1)?.offset ?? Infinity) < next) floors.pop();
-        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) {
-          this.#freed.getOrInsertComputed(number, () => []).push([key, range]);
-          continue;
-        }
+        if (removedAt >= (floors.at(-1)?.index ?? Infinity)) continue;
         hiding.push(range);
         // A committed transaction is removed after its ranges, and an aborted one before them.
         const endedAt = this.#heads.get(number)?.removedAt ?? 0;
@@ -146,11 +127,6 @@ export class TransactionTally {
     return all;
   }
 
-  isCommitted(number: number): boolean {
-    this.#settle();
-    return this.#committed.has(number);
-  }
-
   /** The offsets of a partition that are open or aborted. */
   uncommitted(key: number): AbortedRuns | undefined {
     const hiding = this.#settle().get(key);
@@ -159,58 +135,6 @@ export class TransactionTally {
       const hidden = hiding.filter(({ number }) => !this.#committed.has(number));
       return new AbortedRuns(AbortedRuns.boundsOf(hidden.map(({ first, next }) => [first, next])));
     });
-  }
-
-  /** The transactions whose end is not known, the oldest first. */
-  open(): TransactionHead[] {
-    return [...this.#heads.values()]
-      .flatMap(({ value, removedAt }) => (removedAt === 0 && value) || [])
-      .filter(({ isCommitted }) => !isCommitted)
-      .sort((left, right) => left.number - right.number);
-  }
-
-  /**
-   * The commands that show every transaction whole or not at all, and end the open ones. The leader fences the producer of one that
-   * has the tag of another log.
-   * @param holding The numbers of the transactions that still hold offsets of groups.
-   * @param baseIndex The end of a whole base. Its ranges without a transaction were aborted in the ordinary way.
-   */
-  *commands(
-    holding: readonly number[],
-    packedEndOf: (key: number) => number,
-    baseIndex: number,
-  ): Generator<KeyedCommand> {
-    const mayBeInPack = (key: number, { first, number, notedAt }: Hiding): boolean =>
-      first < packedEndOf(key) && (notedAt > baseIndex || this.#heads.has(number));
-    const hide = (key: number, range: Hiding): KeyedCommand =>
-      rangeSet(placeOf(key), mayBeInPack(key, range) ? { ...range, number: ABORTED_LATE } : range);
-    const [swept, open] = [new Set<number>(), this.open()];
-    // A state file that removes a transaction and one of its offsets has its end too. Other offsets lack only their removal.
-    const unended = holding.filter(
-      (number) => (this.#releasedAt.get(number) ?? -1) !== this.#heads.get(number)?.removedAt,
-    );
-    const unfinished = new Set([...unended, ...open.map(({ number }) => number)]);
-    for (const [key, hiding] of this.#settle()) {
-      for (const range of hiding) {
-        unfinished.add(range.number);
-        const isCommitted = this.#committed.has(range.number);
-        if (!isCommitted && (range.removedAt > 0 || mayBeInPack(key, range)))
-          yield hide(key, range);
-        if (!isCommitted || range.removedAt > 0) continue;
-        yield rangeRemoved(placeOf(key), range.first);
-        swept.add(range.number);
-      }
-    }
-    // The order of the removals must prove the commit to the next repair or export too.
-    for (const number of swept) yield transactionRemoved(number);
-    // If a commit is lost with all its proofs, a pack may have these records.
-    for (const number of unfinished.difference(this.#committed))
-      for (const [key, range] of this.#freed.get(number) ?? []) yield hide(key, range);
-    const newest = new Map(open.map((head) => [head.id, head]));
-    for (const head of open)
-      yield newest.get(head.id) === head
-        ? transactionSet({ ...head, logTag: NO_LOG_TAG })
-        : transactionRemoved(head.number);
   }
 }
 

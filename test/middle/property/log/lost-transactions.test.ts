@@ -4,8 +4,9 @@ import { expect, test } from "bun:test";
 import { decodeText } from "../../../../src/base/lib/bytes.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
-import { planRepair, Salvage } from "../../../../src/engine/log/mod.ts";
+import { Salvage } from "../../../../src/engine/log/mod.ts";
 import { isLongRun } from "../../../support/available.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { runs } from "../../../support/seeded.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -91,7 +92,7 @@ test.each(SEEDS)(
     const isIntact = (indexes: number[]) => !indexes.some((index) => lost.has(index));
 
     const salvaged = exported(node);
-    planRepair(node.disk.files, () => 7000).apply();
+    repairOf(node.disk.files).apply();
     node = node.restarted(options);
     node.until(() => node.replica.state.transactions.openCount === 0);
     runFor(node, 2000);

@@ -5,7 +5,8 @@ import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
-import { inspectLog, planRepair, Salvage } from "../../../../src/engine/log/mod.ts";
+import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor, startTiering } from "../../../support/sim/tiered-node.ts";
 
@@ -264,8 +265,7 @@ test("the repair of a damaged base does not take packed records for deleted", ()
   const name = fileName(readManifest(files).base?.sequence ?? 0, "base");
   files.remove(name.replace(".base", ".copy"));
   files.write(name, 100_000, new Uint8Array([0xaa]));
-  let salt = 7000;
-  const plan = planRepair(files, () => ++salt);
+  const plan = repairOf(files);
   plan.apply();
   const repaired = node.restarted(OPTIONS);
 

@@ -12,7 +12,8 @@ import { Restore } from "../../../../src/engine/log/backup/restore.ts";
 import { StoredTopic } from "../../../../src/engine/log/backup/stored-topic.ts";
 import { openBackup } from "../../../../src/engine/log/backup/verify.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
-import { planRepair, Salvage } from "../../../../src/engine/log/mod.ts";
+import { Salvage } from "../../../../src/engine/log/mod.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SIM_ZSTD } from "../../../support/sim/bucket.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -209,7 +210,7 @@ test.each(["first half", "second half"])(
     damage(files, lost);
     for (const name of files.list()) if (/\.(index|delta)$/.test(name)) files.remove(name);
 
-    const plan = planRepair(files, () => 7000);
+    const plan = repairOf(files);
     expect(plan.lostEntries).toBeGreaterThan(0);
     expect(plan.abortedTransactions).toBe(Number(lost === "second half"));
     plan.apply();
@@ -294,7 +295,7 @@ test.each([
   expect(node.texts(packed)).toEqual(["half", "plain", "last"]);
 
   loseEntries(node.disk.files, lost);
-  const plan = planRepair(node.disk.files, () => 7000);
+  const plan = repairOf(node.disk.files);
   plan.apply();
   sweeper.mockRestore();
   // With no room for ranges, all that packs make needless are freed.
@@ -355,7 +356,7 @@ test.each(["restore", "repair"])("after a %s no file counts as clean of aborted 
     restore.finish();
   } else {
     damage(files, "damaged");
-    planRepair(files, () => 7000).apply();
+    repairOf(files).apply();
   }
 
   expect(readManifest(files).clean).toBeUndefined();

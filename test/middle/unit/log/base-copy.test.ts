@@ -3,7 +3,8 @@
 import { expect, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
-import { inspectLog, planRepair, Salvage } from "../../../../src/engine/log/mod.ts";
+import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
@@ -146,7 +147,7 @@ test("salvage and repair use the copy of a damaged base", () => {
   damage(node);
   const { files } = node.disk;
   expect(Array.from(new Salvage(files).records(), ({ topic }) => topic)).toEqual(["kept"]);
-  expect(planRepair(files, () => 1).problems).toEqual([]);
+  expect(repairOf(files).problems).toEqual([]);
 });
 
 test.each([

@@ -10,8 +10,9 @@ import {
   blockCount,
   plainName,
 } from "../../../../src/engine/log/format/compressed.ts";
-import { backupOf, inspectLog, PlainFiles, planRepair } from "../../../../src/engine/log/mod.ts";
+import { backupOf, inspectLog, PlainFiles } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
@@ -241,7 +242,7 @@ describe("a damaged compressed file", () => {
     const { node, topicId, table, file, name } = compressed();
     file.flipBit(table.start(0) + 20);
     expect(() => node.restarted({ limits })).toThrow("checksum does not match");
-    planRepair(node.disk.files, () => 7).apply();
+    repairOf(node.disk.files).apply();
     expect(node.disk.files.quarantined()).toEqual([name]);
     expect(node.restarted({ limits }).texts(topicId)).toEqual(EVENTS);
   });
@@ -250,7 +251,7 @@ describe("a damaged compressed file", () => {
     const { node, topicId, file, name } = compressed();
     for (const at of [30, file.size - 30]) file.flipBit(at);
     expect(() => node.restarted({ limits })).toThrow(plainName(name));
-    const { lost, apply } = planRepair(node.disk.files, () => 7);
+    const { lost, apply } = repairOf(node.disk.files);
     apply();
     expect(node.disk.files.quarantined()).toEqual([name]);
     expect(lost).toHaveLength(1);

@@ -10,9 +10,9 @@ import { fileName, parseFileName } from "../../../../src/engine/log/format/files
 import { manifestOf, readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
-import { planRepair, type RepairPlan } from "../../../../src/engine/log/repair/directory-repair.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { runs } from "../../../support/seeded.ts";
 import { SimCrash } from "../../../support/sim/directory.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";
@@ -28,8 +28,7 @@ const PARTITIONS = 3;
 const KEPT = 2;
 
 const plan = (node: SimNode): RepairPlan => {
-  let salt = 7000;
-  return planRepair(node.disk.files, () => ++salt);
+  return repairOf(node.disk.files);
 };
 
 /** The reason why the node's next start fails; undefined if it succeeds. */
@@ -220,7 +219,7 @@ test.each(
   const { nextOffset } = node.broker.partition(KEPT, 0);
   hurt(node.disk.files);
   const lossIn = (files: Files) => {
-    const { lost, lostEntries, skippedOffsets } = planRepair(files, () => 7000);
+    const { lost, lostEntries, skippedOffsets } = repairOf(files);
     return { lost, lostEntries, skippedOffsets };
   };
   const loss = lossIn(node.disk.files);
@@ -230,7 +229,7 @@ test.each(
     const files = node.disk.files.copy(Number.POSITIVE_INFINITY);
     files.crashAfterPrimitives(acts);
     try {
-      planRepair(files, () => 7000).apply();
+      repairOf(files).apply();
       isDone = true;
     } catch (error) {
       if (!(error instanceof SimCrash)) throw error;
@@ -238,8 +237,8 @@ test.each(
     files.crashAfterPrimitives(Number.POSITIVE_INFINITY);
     files.crash();
     if (manifestOf(files).openFrom === openFrom) expect(lossIn(files), `${acts}`).toEqual(loss);
-    planRepair(files, () => 7000).apply();
-    expect(planRepair(files, () => 7000).problems).toEqual([]);
+    repairOf(files).apply();
+    expect(repairOf(files).problems).toEqual([]);
     const next = SimNode.ready(new SimDisk({ prng: new Prng(1) }, files), options);
     expect(next.produce(KEPT, "new")).toBeGreaterThanOrEqual(nextOffset);
   }
@@ -267,7 +266,7 @@ test.each(["removed", "removed with the manifest", "emptied"])(
       else files.remove(name);
     if (how.endsWith("manifest")) files.remove(MANIFEST_FILE);
 
-    const { skippedOffsets } = planRepair(files, () => 7000);
+    const { skippedOffsets } = repairOf(files);
 
     expect(skippedOffsets).toBeGreaterThanOrEqual((64 << 20) / RECORD_BYTES_MIN);
   },
@@ -294,7 +293,7 @@ test("a log without any intact entry is not repaired, because no node could star
   const { files, later } = withLater(0);
   for (const name of later) files.remove(name);
 
-  expect(() => planRepair(files, () => 7000)).toThrow("no entry of its log is intact");
+  expect(() => repairOf(files)).toThrow("no entry of its log is intact");
 });
 
 test("a damaged base is rebuilt at the start if the log still contains all entries", () => {

@@ -3,8 +3,9 @@
 import { describe, expect, test } from "bun:test";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import { MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
-import { inspectLog, planRepair } from "../../../../src/engine/log/mod.ts";
+import { inspectLog } from "../../../../src/engine/log/mod.ts";
 import { logDirectory, recoverFrom } from "../../../support/log/log-directory.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SegmentBuilder } from "../../../support/log/segment-builder.ts";
 
 const PAGE = 4096;
@@ -29,7 +30,7 @@ describe.each([0, 1])("a short segment before one with %p entries", (later) => {
     const { replayed, log } = recoverFrom(files);
     expect([replayed.length, log.active.sequence]).toEqual([ENTRIES + later, 2]);
     files.remove(MANIFEST_FILE);
-    expect(planRepair(files, () => 7)).toMatchObject({
+    expect(repairOf(files)).toMatchObject({
       problems: ["manifest is missing or damaged"],
       skippedOffsets: 0,
     });
@@ -41,6 +42,6 @@ describe.each([0, 1])("a short segment before one with %p entries", (later) => {
     expect(inspectLog(files).problems.join()).toContain("but was created with");
     expect(() => [...backupOf(files, {})]).toThrow("Cannot find all of");
     expect(() => recoverFrom(files)).toThrow("Cannot find all of");
-    expect(planRepair(files, () => 7).problems.join()).toContain("is cut off");
+    expect(repairOf(files).problems.join()).toContain("is cut off");
   });
 });

@@ -10,13 +10,13 @@ import {
   inspectLog,
   META_FILE,
   PlainFiles,
-  planRepair,
   Restore,
   Salvage,
   verifyBackup,
 } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
@@ -96,7 +96,7 @@ test.each([
 ])("at level %d a repair gives a lost meta.json format %d", (level, format) => {
   const { files } = filled({ featureLevelMax: level }).disk;
   files.remove(META_FILE);
-  planRepair(files, () => 1).apply();
+  repairOf(files).apply();
 
   expect(formatOf(files)).toBe(format);
 });
@@ -112,7 +112,7 @@ test("records are salvaged without an intact meta.json", () => {
 describe.each<[string, (files: Files) => unknown]>([
   ["salvage", salvaged],
   ["inspect", inspectLog],
-  ["repair", (files) => planRepair(files, () => 1)],
+  ["repair", (files) => repairOf(files)],
   ["a verified backup", (files) => verify(backup(files))],
 ])("%s", (_, read) => {
   const refusal = (text: string) =>

@@ -4,8 +4,8 @@ import { expect, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { manifestOf } from "../../../../src/engine/log/format/manifest.ts";
 import { MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
-import { planRepair } from "../../../../src/engine/log/mod.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
+import { repairOf } from "../../../support/log/repair.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 
 /** A node with two records, which as a cut-off leader has deleted their topic in vain. */
@@ -74,9 +74,8 @@ test("a repair without the manifest brings no replaced entry back", () => {
   cluster.pass(1000);
   old.kill();
   files.remove(MANIFEST_FILE);
-  let salt = 7000;
 
-  const plan = planRepair(files, () => ++salt);
+  const plan = repairOf(files);
   plan.apply();
 
   expect(plan).toMatchObject({ lost: [], lostEntries: 0, skippedOffsets: 0 });

@@ -1,0 +1,302 @@
+// The repair of a single node's data directory. Lost records become holes, and a command that cannot be read ends the log. The
+// files are the business of `log/repair/`; this decides which commands tell the state about the loss (ADR 28).
+
+import { ByteWriter, viewOf } from "../../base/lib/bytes.ts";
+import { putChunk } from "../../base/model/chunk-codec.ts";
+import {
+  CHUNK_COMMAND_BYTES,
+  COMMAND,
+  type CommandCursor,
+  type ControlCommand,
+  encodeCommand,
+} from "../../base/model/command-codec.ts";
+import { FEATURE } from "../../base/model/features.ts";
+import { KEYED_NO_TOPIC, KEYED_TABLE, NO_KEY } from "../../base/model/keyed-commands.ts";
+import { GATHERS } from "../../base/model/queue.ts";
+import { putMessageSettled, SETTLED } from "../../base/model/queue-codec.ts";
+import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
+import { bytesLost, logMarked } from "../../base/model/repair-commands.ts";
+import { ABORTED_LATE, rangeSet } from "../../base/model/transaction-commands.ts";
+import { isKvCommand } from "../kv/mod.ts";
+import {
+  type EntryPart,
+  type Files,
+  finishRepair,
+  type Hole,
+  Holes,
+  holeChunks,
+  type LeftOutItem,
+  leftOutAfter,
+  PlainFiles,
+  partitionKey,
+  Rebuild,
+  readMetadata,
+  Survey,
+  startProblems,
+  type Wanted,
+  withDamage,
+} from "../log/mod.ts";
+import { type Topic, TopicsState } from "../topics/mod.ts";
+
+/** Lost records of one partition: `[firstOffset, nextOffset)`. */
+export interface LostRecords {
+  readonly topic: string;
+  readonly partition: number;
+  readonly firstOffset: number;
+  readonly nextOffset: number;
+}
+
+/** What a repair finds, and would do. */
+export interface RepairReport {
+  readonly nodeId: string;
+  /** One sentence each. Empty if the directory needs no repair. */
+  readonly problems: readonly string[];
+  readonly lost: readonly LostRecords[];
+  /** The index of the entry to which the log goes back; null if it keeps all its commands. */
+  readonly cutIndex: number | null;
+  /** The entries behind the cut that are known to have been durable. */
+  readonly lostEntries: number;
+  /** The transactions of Kafka that are open at the cut. */
+  readonly abortedTransactions: number;
+  /** The offsets that every partition skips after a cut. */
+  readonly skippedOffsets: number;
+  /** The time of the last entry that stays. */
+  readonly lastWholeMs: number;
+  /** Whether the node has written to a bucket. */
+  readonly hasBucket: boolean;
+  /** The folder in `quarantine/` for the files that leave the log. */
+  readonly folder: string;
+}
+
+/** A repair that has changed nothing yet. */
+export interface RepairPlan extends RepairReport {
+  /** Carries it out. After an interruption, plan and apply it again. Throws `FileError`. */
+  readonly apply: () => void;
+}
+
+/** The choices of a repair. */
+export interface RepairOptions {
+  /** Generates 32 random hexadecimal digits. */
+  readonly randomId: () => string;
+  readonly skipOffsets?: number | undefined;
+  /** Stores what lies behind a cut in files of the directory, and returns their names. */
+  readonly save?: (items: Iterable<LeftOutItem>) => readonly string[];
+}
+
+/** More offsets than a partition is likely to have used behind a cut. */
+const SKIP_OFFSETS = 1_000_000_000;
+
+const CLAIMS = {
+  table: KEYED_TABLE.bucketClaims,
+  topicId: KEYED_NO_TOPIC,
+  partition: 0,
+  key: NO_KEY,
+};
+
+type Span = readonly [from: number, to: number];
+
+/** Reads the whole directory of a stopped node. Throws `FatalError` if its state cannot be had exactly, and `FileError`. */
+export const planRepair = (files: Files, options: RepairOptions): RepairPlan =>
+  withDamage(() => plan(PlainFiles.of(files), options));
+
+function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
+  const metadata = readMetadata(files);
+  if (metadata.manifest.repair !== undefined) {
+    const report = metadata.manifest.repair.report as RepairReport;
+    return { ...report, apply: () => finishRepair(files, metadata, report.cutIndex !== null) };
+  }
+  const state = new TopicsState();
+  const survey = new Survey(files, metadata, {
+    fold: (item) => void (isKvCommand(item.kind) || state.fold(item)),
+    apply: (command) => applyTo(state, command),
+  });
+  const holes = new Holes(files, metadata.meta.clusterId, wantedOf(state));
+  for (const file of survey.files) file.problem ??= holes.problemOf(file);
+  const problemsOf = (): string[] => [
+    ...metadata.problems,
+    ...survey.files.flatMap(({ problem }) => problem ?? []),
+    ...survey.problems,
+  ];
+  if (problemsOf().length === 0) survey.problems.push(...startProblems(files));
+  if (problemsOf().length > 0) holes.find(survey.files, survey.end.timestampMs);
+  const { end, isCut } = survey;
+  const skippedOffsets = isCut ? (options.skipOffsets ?? SKIP_OFFSETS) : 0;
+  const changes = new Changes(state);
+  changes.noteHoles(holes);
+  if (isCut) changes.noteCut(skippedOffsets, options.randomId());
+  const rebuild = new Rebuild(files, metadata, survey, holes);
+  const report: RepairReport = {
+    nodeId: metadata.meta.nodeId,
+    problems: problemsOf(),
+    lost: changes.lost,
+    cutIndex: isCut ? end.index : null,
+    lostEntries: Math.max(0, survey.durableIndex - end.index),
+    abortedTransactions: isCut ? state.transactions.openCount : 0,
+    skippedOffsets,
+    lastWholeMs: end.timestampMs,
+    hasBucket: state.keyed.get(CLAIMS) !== undefined,
+    folder: rebuild.folder,
+  };
+  const save = (): readonly string[] => {
+    if (!isCut || options.save === undefined) return [];
+    const settled = survey.files.filter(
+      (one) => one.source !== "entries" && !holes.unstable.has(one),
+    );
+    const hidden = new Set(settled.map(({ name }) => name));
+    const rest = {
+      list: () => files.list().filter((name) => !hidden.has(name)),
+      size: files.size.bind(files),
+      read: files.read.bind(files),
+    };
+    return options.save(leftOutAfter(rest, end.index, (...place) => isUnread(state, ...place)));
+  };
+  const { parts } = changes;
+  const level = Math.max(state.featureLevel, parts.length > 0 ? FEATURE.repairs : 0);
+  if (level > state.featureLevel) parts.unshift(partOf({ kind: "featureLevel", level }));
+  const apply = (): void => {
+    if (report.problems.length > 0) rebuild.run({ level, parts, save, report });
+  };
+  return { ...report, apply };
+}
+
+function applyTo(state: TopicsState, command: CommandCursor): void {
+  if (command.kind === COMMAND.chunk) {
+    const { topicId, partition, chunkBaseOffset, chunkCount, chunkPlainBytes } = command;
+    state.applyChunk(topicId, partition, chunkBaseOffset, chunkCount, chunkPlainBytes);
+  } else if (!isKvCommand(command.kind)) state.apply(command);
+}
+
+/** The offsets of every partition that are neither deleted nor in the bucket. */
+function wantedOf(state: TopicsState): Map<number, Wanted> {
+  const wanted = new Map<number, Wanted>();
+  for (const { id, mode, partitions, startOffset, packedEnd, ...ends } of state.topics())
+    for (let i = 0; mode === "sealed" && i < partitions; i++) {
+      const from = Math.max(startOffset[i] ?? 0, packedEnd[i] ?? 0);
+      const [to, stable] = [ends.writtenOffset[i] ?? 0, ends.nextOffset[i] ?? 0];
+      wanted.set(partitionKey(id, i), { from, to, stable });
+    }
+  return wanted;
+}
+
+/** Whether a record comes after a state, or belongs to a transaction that is open in it. */
+function isUnread(state: TopicsState, topicId: number, partition: number, offset: number): boolean {
+  const topic = state.byId(topicId);
+  if (offset >= (topic?.writtenOffset[partition] ?? 0)) return true;
+  const ranges = topic?.ranges.get(partition);
+  const [range] = ranges?.after(offset) ?? [];
+  return range !== undefined && range.first <= offset && ranges?.open.has(range.number) === true;
+}
+
+const partOf = (command: ControlCommand): EntryPart => ({ command: encodeCommand(command) });
+
+/** The parts of a span that are in none of some others, which are in order. */
+function* without([first, to]: Span, others: Iterable<Span>): Generator<Span> {
+  let from = first;
+  for (const [start, end] of others) {
+    if (start >= to) break;
+    if (start > from) yield [from, start];
+    from = Math.max(from, end);
+  }
+  if (from < to) yield [from, to];
+}
+
+/** The commands that a repair appends. A hole is an aborted range, which every reader passes and no count includes. */
+class Changes {
+  readonly parts: EntryPart[] = [];
+  readonly lost: LostRecords[] = [];
+  readonly #state: TopicsState;
+
+  constructor(state: TopicsState) {
+    this.#state = state;
+  }
+
+  #add(command: ControlCommand): void {
+    this.parts.push(partOf(command));
+  }
+
+  #abort({ id: topicId }: Topic, partition: number, [first, next]: Span): void {
+    this.#add(rangeSet({ topicId, partition }, { first, next, number: ABORTED_LATE }));
+  }
+
+  noteHoles({ byFile, liveBytes }: Holes): void {
+    const all = Map.groupBy([...byFile.values()].flat(), ({ key }) => key);
+    for (const [key, holes] of [...all].sort(([left], [right]) => left - right)) {
+      const topic = this.#state.byId(Math.floor(key / PARTITIONS_PER_TOPIC_MAX)) as Topic;
+      const partition = key % PARTITIONS_PER_TOPIC_MAX;
+      holes.sort((left, right) => left.from - right.from);
+      this.#countLost(
+        topic,
+        partition,
+        holes.flatMap((hole) => this.#noteHole(topic, partition, hole)),
+      );
+      const isPacked = (topic.packedEnd[partition] ?? 0) > (topic.startOffset[partition] ?? 0);
+      const below = (isPacked ? topic.packedBytes : topic.bytesBelow)[partition] ?? 0;
+      const bytes = (topic.bytesTotal[partition] ?? 0) - below - (liveBytes.get(key) ?? 0);
+      this.#add(bytesLost(topic.id, partition, bytes));
+    }
+  }
+
+  /** Returns the offsets whose records are lost. Aborted ones are no loss. */
+  #noteHole(topic: Topic, partition: number, { from, to, isLost }: Hole): Span[] {
+    const ranges = topic.ranges.get(partition);
+    // The ranges of transactions stay as they are. The hole in the file hides nothing that they would show.
+    const taken = ranges?.after(from).map(({ first, next }): Span => [first, next]);
+    for (const span of without([from, to], taken ?? [])) this.#abort(topic, partition, span);
+    const lost = isLost ? [...without([from, to], ranges?.aborted(from, to) ?? [])] : [];
+    for (const [first, nextOffset] of lost) {
+      const last = this.lost.at(-1);
+      const isNext =
+        last?.topic === topic.name && last.partition === partition && last.nextOffset === first;
+      const firstOffset = isNext ? (this.lost.pop() as LostRecords).firstOffset : first;
+      this.lost.push({ topic: topic.name, partition, firstOffset, nextOffset });
+    }
+    return lost;
+  }
+
+  /** Counts the lost jobs that a queue holds, or has not seen yet. */
+  #countLost(topic: Topic, partition: number, lost: readonly Span[]): void {
+    for (const queue of this.#state.queues.all(topic.id)) {
+      const [position, looks] = [queue.positionOf(partition), { left: Infinity }];
+      const offsets = queue.messages.offsetsOf(partition);
+      let { lostCount } = position;
+      for (const [from, to] of lost) {
+        lostCount += Math.max(0, to - Math.max(from, position.nextOffset));
+        for (
+          let at = offsets.seek(from, to, looks);
+          at < to;
+          at = offsets.seek(at + 1, to, looks)
+        ) {
+          const message = queue.messages.find(partition, at);
+          // It also stands for later records of its key, which the leader must still find.
+          if (message === undefined || message.attempts === GATHERS) continue;
+          const writer = new ByteWriter(64);
+          putMessageSettled(writer, queue.id, message, SETTLED.lost);
+          this.parts.push({ command: writer.written() });
+          lostCount += 1;
+        }
+      }
+      if (lostCount > position.lostCount)
+        this.#add({ ...position, kind: "queueAdvanced", queueId: queue.id, partition, lostCount });
+    }
+  }
+
+  /** Gives the log a new id, which fences its producers, and lets every partition skip offsets. */
+  noteCut(skip: number, mark: string): void {
+    this.#add(logMarked(mark));
+    for (const topic of this.#state.topics())
+      for (let partition = 0; skip > 0 && partition < topic.partitions; partition++) {
+        const [topicId, from] = [topic.id, topic.writtenOffset[partition] ?? 0];
+        if (topic.mode === "rocket") {
+          this.#add({ kind: "rocketReserved", topicId, partition, reservedEnd: from + skip });
+          continue;
+        }
+        for (const chunk of holeChunks({ key: 0, from, to: from + skip, timestampMs: 0 })) {
+          const { baseOffset, count, bytes, checksum, data } = chunk;
+          const command = new Uint8Array(CHUNK_COMMAND_BYTES);
+          putChunk(viewOf(command), 0, topicId, partition, baseOffset, count, bytes, checksum);
+          this.parts.push({ command, data });
+        }
+        this.#abort(topic, partition, [from, from + skip]);
+      }
+  }
+}

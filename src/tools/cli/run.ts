@@ -38,6 +38,7 @@ import {
 } from "./parse.ts";
 import { proveCommand } from "./prove.ts";
 import { describeCommands } from "./reference.ts";
+import { reload } from "./reload/command.ts";
 import { repair } from "./repair.ts";
 import { restore, type StateOf } from "./restore.ts";
 import { sandbox } from "./sandbox.ts";
@@ -132,6 +133,8 @@ async function run(
       return client(givenTo(name, argv, input.env), produce);
     case "import":
       return client(givenTo(name, argv, input.env), importFiles);
+    case "reload":
+      return client(givenTo(name, argv, input.env), reload);
     case "consume":
       return client(givenTo(name, argv, input.env), consume);
     case "tail":

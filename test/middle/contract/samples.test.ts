@@ -80,6 +80,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "ayder import",
     "test/nightly/cli/import.test.ts has such files",
   ],
+  ["docs/reference/command-line.md", "ayder reload", "reload.test.ts has such files"],
   ["docs/reference/metrics.md", "scrape_configs", WITH_SETUP],
   ["docs/start.md", "", "test/nightly/cluster/example.test.ts runs it"],
   ["docs/operating/cluster.md", "kubectl", "the commands need Kubernetes"],

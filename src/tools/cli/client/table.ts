@@ -176,6 +176,17 @@ export const CLIENT_COMMANDS = {
       "ayder import orders 2025.csv.gz 2026.csv.gz --key customer",
     ],
   },
+  reload: {
+    summary:
+      "Store the records and keys that ayder repair has saved, or an export of a data directory.",
+    details:
+      "The command checks all lines before it stores one. Run again, it stores only the lines that are missing: the namespace ayder-reload has the progress of each file. Records keep their topic, partition, key, headers and value, and get new offsets. Their event time, or else their old timestamp, becomes the event time, unless the topic refuses it. Missing topics and partitions are created, and the max.message.bytes of a topic that refuses a large record is lifted. Keys overwrite their current values, and those that have expired are deleted.",
+    arguments: [
+      { name: "file", summary: "The file of JSON lines; - is standard input.", completes: "file" },
+    ],
+    options: CLIENT_OPTIONS,
+    examples: ["ayder reload records.jsonl"],
+  },
   consume: {
     summary: "Print the records of a topic, and end after the last one.",
     details:

@@ -11,6 +11,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   backup_gap: "The backup in the bucket lacks entries: taking a checkpoint",
   backup_started: "Started sending a backup",
   backup_upload_failed: "Cannot upload the log to the bucket: trying again",
+  small_file_mended:
+    "A metadata file or its copy was damaged, missing or older: the other one counts",
   base_rebuilt: "The state snapshot is damaged: rebuilding the state from the log",
   became_leader: "This node has become the leader",
   body_not_received: "The body of a request did not arrive completely",

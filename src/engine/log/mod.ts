@@ -53,6 +53,7 @@ export {
   verifyEntry,
 } from "./format/segment.ts";
 export { verifyChunks } from "./format/segment-scan.ts";
+export { copyOf } from "./format/small-files.ts";
 export type { ArchiveRepair } from "./healing/archive-repair.ts";
 export { type IncomingFiles, pieceChecksum } from "./healing/incoming-files.ts";
 export type { SegmentRepair } from "./healing/segment-repair.ts";

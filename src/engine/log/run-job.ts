@@ -11,12 +11,15 @@ import { scanArchive } from "./format/archive.ts";
 import { fileName } from "./format/files.ts";
 import { META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
+import { hasSmallFile, replaceFile, writeSlot } from "./format/small-files.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
 import { deriveArchive, planArchive, readContent } from "./reclaim/archive-jobs.ts";
 import { runDraft } from "./reclaim/draft.ts";
 import { deriveSegment } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
 import { verifyBase } from "./state/state-file.ts";
+
+export { replaceFile };
 
 /** A new segment is zero-filled and synced in steps of this size, so that a concurrent fsync of the log waits for one step at most. */
 const ZERO_PIECE_BYTES = 1 << 20;
@@ -33,8 +36,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return {};
     }
     case "write_slot": {
-      files.write(job.name, job.position, job.bytes);
-      files.sync(job.name);
+      writeSlot(files, job.name, job.position, job.bytes);
       return {};
     }
     case "write_piece":
@@ -66,7 +68,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return {};
     }
     case "free_bytes":
-      if (files.size(META_FILE) === undefined) return { isGone: true };
+      if (!hasSmallFile(files, META_FILE)) return { isGone: true };
       files.keepRoom();
       return { freeBytes: files.freeBytes() };
     case "derive_segment":
@@ -141,14 +143,4 @@ function prepare(files: Files, job: Extract<DiskJob, { kind: "prepare_segment" }
 function createAnew(files: Files, name: string): void {
   files.remove(name);
   files.create(name);
-}
-
-/** Replaces a file atomically: after a crash it has either the old or the new content. */
-export function replaceFile(files: Files, name: string, bytes: Uint8Array): void {
-  const temporary = `${name}.tmp`;
-  createAnew(files, temporary);
-  files.write(temporary, 0, bytes);
-  files.sync(temporary);
-  files.rename(temporary, name);
-  files.syncDirectory();
 }

@@ -1,6 +1,6 @@
 // The target directory of a restore. The work happens in a folder within it, which a node refuses and the next restore resumes:
 //
-//   ayder-restore.partial/data      the new data directory; its files move up at the end, `meta.json` last
+//   ayder-restore.partial/data      the new data directory; its files move up at the end, `meta.json` and its copy last
 //   ayder-restore.partial/objects   the objects that were downloaded, each after its checksum
 //   ayder-restore.partial/moving    the names of the files that move up before `meta.json`
 
@@ -19,7 +19,7 @@ import { attempt, LOCK_NAME, lockDirectory, NodeFiles } from "../../adapters/io/
 import { crc32 } from "../../base/lib/checksum.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import type { Bucket } from "../../engine/bucket/mod.ts";
-import { META_FILE, RESTORE_FOLDER } from "../../engine/log/mod.ts";
+import { copyOf, META_FILE, RESTORE_FOLDER } from "../../engine/log/mod.ts";
 
 const MAKE_DIRECTORY = { recursive: true, mode: 0o700 } as const;
 const REMOVE = { recursive: true, force: true } as const;
@@ -96,12 +96,15 @@ export class RestoreSite {
       const move = (name: string): void =>
         renameSync(join(this.data, name), join(this.#directory, name));
       const names = readdirSync(this.data).filter(
-        (name) => name !== META_FILE && name !== LOCK_NAME,
+        (name) => !name.startsWith(META_FILE) && name !== LOCK_NAME,
       );
       writeFileSync(this.#moving, names.join("\n"));
       for (const name of names) move(name);
       this.#top.syncDirectory();
       move(META_FILE);
+      // A node would take the copy for the identity, so it must not be durable before `meta.json`.
+      this.#top.syncDirectory();
+      if (existsSync(join(this.data, copyOf(META_FILE)))) move(copyOf(META_FILE));
       rmSync(this.#work, REMOVE);
       this.#top.syncDirectory();
     });

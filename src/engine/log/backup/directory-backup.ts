@@ -6,16 +6,10 @@ import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { extentOf } from "../format/extents.ts";
 import { backupFormat, fileName } from "../format/files.ts";
 import { endOf, missingFiles, readManifest } from "../format/manifest.ts";
-import {
-  decodeChecked,
-  META_FILE,
-  type Meta,
-  readState,
-  readWhole,
-  STATE_FILE,
-} from "../format/metadata.ts";
+import { META_FILE, type Meta, STATE_FILE } from "../format/metadata.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
 import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
+import { readChecked, readNewestState } from "../format/small-files.ts";
 import { checkSizes, findUnsealed, type UnsealedSegments } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
@@ -72,10 +66,8 @@ const readPlainly: typeof readAround = (files, name, position, into) =>
 
 function headOf(files: Files): BackupHead {
   refuseUnknownFormat(files);
-  const metaBytes = readWhole(files, META_FILE);
-  const meta = metaBytes && (decodeChecked(metaBytes) as Meta | undefined);
-  const stateBytes = readWhole(files, STATE_FILE);
-  const state = stateBytes && readState(stateBytes)?.state;
+  const meta = readChecked(files, META_FILE) as Meta | undefined;
+  const state = readNewestState(files)?.state;
   if (meta === undefined || state === undefined || meta.clusterId === "")
     throw unusable(`Cannot back the directory up: ${META_FILE} or ${STATE_FILE} cannot be used`);
   const manifest = readManifest(files);

@@ -4,8 +4,9 @@ import { assert } from "../../../base/lib/assert.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt, unusable } from "./damage.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
-import { decodeChecked, encodeChecked, MANIFEST_FILE, readWhole } from "./metadata.ts";
+import { encodeChecked, MANIFEST_FILE } from "./metadata.ts";
 import type { ChainEnd } from "./segment.ts";
+import { readChecked } from "./small-files.ts";
 
 /** The manifest's description of a segment that takes no more writes. */
 export interface SealedSegment {
@@ -158,8 +159,7 @@ export function readManifest(files: Files): Manifest {
 
 /** Reads the manifest, even if it says that the log is corrupt. Throws `FatalError` if the manifest itself is missing or damaged. */
 export function manifestOf(files: ReadableFiles): Manifest {
-  const bytes = readWhole(files, MANIFEST_FILE);
-  const read = bytes && (decodeChecked(bytes) as Manifest | undefined);
+  const read = readChecked(files, MANIFEST_FILE) as Manifest | undefined;
   if (read === undefined)
     throw unusable(`Cannot read ${MANIFEST_FILE}: it is missing, or its checksum does not match`);
   // Manifests of earlier Ayder versions have fewer fields: fill in defaults.

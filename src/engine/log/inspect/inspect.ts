@@ -11,15 +11,7 @@ import { ChunkCursor } from "../format/chunks.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import { endOf, type Manifest, manifestOf, missingFiles } from "../format/manifest.ts";
-import {
-  decodeChecked,
-  MANIFEST_FILE,
-  META_FILE,
-  type Meta,
-  readState,
-  readWhole,
-  STATE_FILE,
-} from "../format/metadata.ts";
+import { MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
   CHAIN_START,
@@ -28,6 +20,12 @@ import {
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
 import { findMarks, isZeroFrom, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
+import {
+  damagedSmallFiles,
+  isSmallFile,
+  readChecked,
+  readNewestState,
+} from "../format/small-files.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
@@ -92,33 +90,16 @@ export interface DirectoryReport {
 
 /** Whether a directory contains any file that an Ayder node writes. */
 export const isOfNode = (files: Files): boolean =>
-  files
-    .list()
-    .some(
-      (name) =>
-        name === META_FILE ||
-        name === MANIFEST_FILE ||
-        name === STATE_FILE ||
-        parseFileName(name) !== undefined,
-    );
+  files.list().some((name) => isSmallFile(name) || parseFileName(name) !== undefined);
 
 /** Reads and verifies a whole data directory, and returns the report for `ayder inspect`. Throws `FatalError` for an unknown format or feature level. */
 export function inspectLog(directory: Files): DirectoryReport {
   const files = PlainFiles.of(directory);
   refuseUnknownFormat(files);
-  const problems: string[] = [];
-  const checked = (name: string): unknown => {
-    const bytes = readWhole(files, name);
-    const value = bytes && decodeChecked(bytes);
-    if (value === undefined)
-      problems.push(`${name} is ${bytes === undefined ? "missing" : "damaged"}`);
-    return value;
-  };
-  const meta = checked(META_FILE) as Meta | undefined;
-  const manifest = checked(MANIFEST_FILE) === undefined ? undefined : manifestOf(files);
-  const stateBytes = readWhole(files, STATE_FILE);
-  const state = stateBytes && readState(stateBytes)?.state;
-  if (state === undefined) problems.push(`${STATE_FILE} is missing or damaged`);
+  const problems = damagedSmallFiles(files);
+  const meta = readChecked(files, META_FILE) as Meta | undefined;
+  const manifest = readChecked(files, MANIFEST_FILE) === undefined ? undefined : manifestOf(files);
+  const state = readNewestState(files)?.state;
   const absent = (manifest?.segments ?? [])
     .map(({ sequence }) => fileName(sequence, "log"))
     .filter((name) => files.size(name) === undefined);

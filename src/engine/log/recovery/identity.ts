@@ -15,7 +15,6 @@ import {
 } from "../format/files.ts";
 import { EMPTY_MANIFEST, encodeManifest, type Manifest, readManifest } from "../format/manifest.ts";
 import {
-  decodeChecked,
   encodeChecked,
   encodeStateSlot,
   type HardState,
@@ -23,14 +22,20 @@ import {
   META_FILE,
   type Meta,
   RESTORE_FOLDER,
-  readState,
-  readWhole,
   SET_ASIDE_FILE,
   STATE_FILE,
   STATE_SLOT_BYTES,
   stateSlotPosition,
 } from "../format/metadata.ts";
-import { replaceFile } from "../run-job.ts";
+import {
+  copyOf,
+  hasSmallFile,
+  isSmallFile,
+  readChecked,
+  readNewestState,
+  removeCopies,
+  replaceFile,
+} from "../format/small-files.ts";
 
 /** The options for initializing a node's data directory. */
 interface IdentityOptions {
@@ -71,11 +76,10 @@ export function openIdentity(files: Files, options: IdentityOptions): Identity {
   return { meta, hardState: state, stateCounter: counter };
 }
 
-/** Reads the node's identity from `meta.json`; undefined if the file does not exist. Throws `FatalError`. */
+/** Reads the node's identity from `meta.json`; undefined if neither it nor its copy exists. Throws `FatalError`. */
 export function readMeta(files: ReadableFiles): Meta | undefined {
-  const bytes = readWhole(files, META_FILE);
-  if (bytes === undefined) return undefined;
-  const meta = decodeChecked(bytes) as Meta | undefined;
+  if (!hasSmallFile(files, META_FILE)) return undefined;
+  const meta = readChecked(files, META_FILE) as Meta | undefined;
   if (meta === undefined) throw unusable(`Cannot read ${META_FILE}: its checksum does not match`);
   checkFormat(meta);
   return meta;
@@ -83,8 +87,7 @@ export function readMeta(files: ReadableFiles): Meta | undefined {
 
 /** Throws `FatalError` if an intact `meta.json` names an unknown format. For readers that can do without that file. */
 export function refuseUnknownFormat(files: ReadableFiles): void {
-  const bytes = readWhole(files, META_FILE);
-  const meta = bytes && (decodeChecked(bytes) as Meta | undefined);
+  const meta = readChecked(files, META_FILE) as Meta | undefined;
   if (meta !== undefined) checkFormat(meta);
 }
 
@@ -108,8 +111,7 @@ export function readPromises(files: Files): {
   readonly counter: number;
   readonly state: HardState;
 } {
-  const bytes = readWhole(files, STATE_FILE);
-  const slot = bytes && readState(bytes);
+  const slot = readNewestState(files);
   if (slot === undefined)
     throw unusable(`Cannot read ${STATE_FILE}: it is missing, or both of its slots are damaged`);
   return slot;
@@ -132,6 +134,7 @@ function createIdentity(files: Files, options: IdentityOptions): Identity {
   const incarnation = randomId();
   const membership = startsAlone ? aloneAs(nodeId, incarnation) : NO_MEMBERS;
   const hardState = { term: 0, vote: "", commitIndex: 0, configurationIndex: 0, membership };
+  removeCopies(files);
   writeState(files, 1, hardState);
   replaceFile(files, MANIFEST_FILE, encodeChecked(EMPTY_MANIFEST));
   const clusterId = startsAlone ? randomId() : "";
@@ -167,7 +170,7 @@ export function dropLog(files: Files): void {
   replaceFile(files, MANIFEST_FILE, encodeManifest(empty));
 }
 
-/** Replaces the whole Raft `state` file. Of its two alternately written slots, the new file has only one filled. */
+/** Replaces `state` and its copy, with one slot filled. `counter` must be above the saved one, or an old copy could count after a crash. */
 export function writeState(files: Files, counter: number, hardState: HardState): void {
   const slots = new Uint8Array(2 * STATE_SLOT_BYTES);
   slots.set(encodeStateSlot(counter, hardState), stateSlotPosition(counter));
@@ -206,10 +209,12 @@ export function setAside(files: Files): void {
   const names = files
     .list()
     .filter(
-      (name) => parseFileName(name) !== undefined || name === STATE_FILE || name === MANIFEST_FILE,
+      (name) =>
+        parseFileName(name) !== undefined || (isSmallFile(name) && !name.startsWith(META_FILE)),
     );
   for (const name of names.sort()) files.quarantine(name);
-  if (files.size(META_FILE) !== undefined) files.quarantine(META_FILE);
+  for (const name of [copyOf(META_FILE), META_FILE])
+    if (files.size(name) !== undefined) files.quarantine(name);
 }
 
 /**

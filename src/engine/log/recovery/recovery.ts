@@ -23,8 +23,8 @@ import {
   MANIFEST_FILE,
   META_FILE,
   type Meta,
+  readWhole,
   STATE_FILE,
-  STATE_SLOT_BYTES,
   stateSlotPosition,
 } from "../format/metadata.ts";
 import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
@@ -36,6 +36,7 @@ import {
   type SegmentHeader,
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
+import { mendSmallFiles, replaceFile, writeSlot } from "../format/small-files.ts";
 import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import {
   chainBefore,
@@ -45,7 +46,6 @@ import {
   noteEntry,
   sealedOf,
 } from "../live-segment.ts";
-import { replaceFile } from "../run-job.ts";
 import { isWhole } from "../state/state-file.ts";
 import {
   foldBase,
@@ -220,6 +220,7 @@ class Recovery {
 
   run(): RecoveredLog {
     const { tail, missing, isDamaged } = this.check();
+    this.#mend();
     if (this.#isBaseFromCopy && this.#manifest.base !== null)
       useCopy(this.#files, this.#manifest.base);
     this.#writeAgain(tail);
@@ -233,6 +234,11 @@ class Recovery {
     if (this.#unneeded.length > 0) this.#files.syncDirectory();
     if (tail.fault !== undefined) this.#endTornSegment(tail, isDamaged, nextSequence);
     return this.#finish(tail, nextSequence);
+  }
+
+  /** Must run before anything depends on a small file: a crash may have left its copy behind. */
+  #mend(): void {
+    mendSmallFiles(this.#files, (file) => this.#options.report("small_file_mended", { file }));
   }
 
   #loadBase(): void {
@@ -252,9 +258,9 @@ class Recovery {
   /** Deletes files left by interrupted snapshot transfers, compaction runs and deletions. */
   #removeIncoming(): void {
     const { incoming } = this.#manifest;
-    for (const sequence of incoming) {
-      for (const kind of FILE_KINDS) this.#files.remove(fileName(sequence, kind));
-    }
+    const names = incoming.flatMap((number) => FILE_KINDS.map((kind) => fileName(number, kind)));
+    if (names.some((name) => this.#files.size(name) !== undefined)) this.#mend();
+    for (const name of names) this.#files.remove(name);
     if (incoming.length > 0) this.#files.syncDirectory();
     // The next manifest need not list the files deleted here: their sequence numbers are never reused anyway.
     this.#manifest = { ...this.#manifest, incoming: [] };
@@ -441,13 +447,15 @@ class Recovery {
         ? `Cannot find ${missing.join(", ")}, which the manifest lists: ${how}`
         : `${where}: ${how}, but index ${tail.syncedIndex} was durable`;
     if (this.#decidesAlone) throw corrupt(what);
+    this.#mend();
     this.#meta = { ...this.#meta, incarnation: this.#options.randomId() };
     replaceFile(this.#files, META_FILE, encodeChecked(this.#meta));
     // Saves a lower commit index, so that a restart before the lost entries are re-synced does not report the same loss again.
     const commitIndex = Math.min(this.#commitIndex, index);
     this.#hardState = { ...this.#hardState, commitIndex };
     this.#stateCounter += 1;
-    this.#files.write(
+    writeSlot(
+      this.#files,
       STATE_FILE,
       stateSlotPosition(this.#stateCounter),
       encodeStateSlot(this.#stateCounter, this.#hardState),
@@ -464,7 +472,7 @@ class Recovery {
 
   /** Rewrites and syncs the data that recovery has read but that is not known to be durable. */
   #writeAgain({ lastWrites }: Tail): void {
-    writeAgain(this.#files, STATE_FILE, 0, 2 * STATE_SLOT_BYTES);
+    writeSlot(this.#files, STATE_FILE, 0, readWhole(this.#files, STATE_FILE) ?? new Uint8Array(0));
     for (const [name, { from, to }] of lastWrites) {
       writeAgain(this.#files, name, 0, SEGMENT_DATA_START);
       writeAgain(this.#files, name, from, to);

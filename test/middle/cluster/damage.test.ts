@@ -143,6 +143,11 @@ test("a follower with a damaged newest segment has no vote until a peer has repa
   expect(follower.newLines.some(({ event }) => event === "log_damaged")).toBe(false);
 });
 
+/** Destroys a small file and its copy. */
+function garbleTwice(path: string): void {
+  for (const one of [path, `${path}.copy`]) garble(one, 0, Bun.file(one).size);
+}
+
 for (const [what, name, events] of [
   ["manifest", "manifest", ["data_quarantined"]],
   ["state", "state", ["data_quarantined"]],
@@ -151,8 +156,7 @@ for (const [what, name, events] of [
   test(`a follower with an unreadable ${what} moves its data away and re-syncs`, async () => {
     const { cluster, follower } = await withStoppedFollower();
     await using _ = cluster;
-    const path = `${follower.dataDir}/${name}`;
-    garble(path, 0, Bun.file(path).size);
+    garbleTwice(`${follower.dataDir}/${name}`);
 
     follower.start();
 
@@ -170,7 +174,7 @@ test("if all nodes have moved their data away, they form no new cluster, and con
   await Promise.all(cluster.nodes.map((node) => node.kill("SIGTERM")));
   for (const node of cluster.nodes) {
     cpSync(node.dataDir, `${node.dataDir}-copy`, { recursive: true });
-    garble(`${node.dataDir}/state`, 0, Bun.file(`${node.dataDir}/state`).size);
+    garbleTwice(`${node.dataDir}/state`);
     node.start();
   }
 

@@ -98,6 +98,8 @@ for (const { name, damage, code, reason, says } of cases) {
   test(`${name} is refused with ${reason} and not changed`, async () => {
     const dataDir = testDirectory();
     await usedDirectory(dataDir);
+    // A start would mend a small file from its copy.
+    for (const file of ["manifest", "meta.json", "state"]) rmSync(join(dataDir, `${file}.copy`));
     damage(dataDir);
     const before = snapshot(dataDir);
 

@@ -9,10 +9,10 @@ import { readManifest } from "../../../src/engine/log/format/manifest.ts";
 import {
   encodeChecked,
   MANIFEST_FILE,
-  readState,
   STATE_FILE,
 } from "../../../src/engine/log/format/metadata.ts";
 import { FRAME_BYTES } from "../../../src/engine/log/format/segment.ts";
+import { readNewestState } from "../../../src/engine/log/format/small-files.ts";
 import { readPromises } from "../../../src/engine/log/recovery/identity.ts";
 import { replaceFile } from "../../../src/engine/log/run-job.ts";
 import { type ClusterNode, DISK_BYTES, type DirectoryCopy } from "./node.ts";
@@ -212,7 +212,7 @@ export class ClusterFaults {
     }
     if (node.isUp) world.processDies(node, "and starts on an old copy");
     const { files } = node.disk;
-    const kinds = /^manifest$|^meta|^state$|\.log$/;
+    const kinds = /^manifest(\.copy)?$|^meta|^state(\.copy)?$|\.log$/;
     const names = copy.files
       .list()
       .filter((name) => kinds.test(name) && files.size(name) !== undefined);
@@ -240,8 +240,7 @@ export class ClusterFaults {
     return this.#world.nodes
       .filter((other) => other !== node && voters.includes(other.id))
       .every(({ disk }) => {
-        const slots = disk.files.map(STATE_FILE);
-        const state = slots && readState(slots)?.state;
+        const state = readNewestState(disk.files)?.state;
         if (state === undefined) return false;
         const i = state.membership.members.findIndex(({ nodeId }) => nodeId === node.id);
         if (state.membership.members[i]?.incarnation !== incarnation) return i >= 0;
@@ -255,7 +254,7 @@ export class ClusterFaults {
     if (node.isUp) world.processDies(node, "and loses a file");
     node.disk.crashAfterPrimitives(Number.POSITIVE_INFINITY);
     const { files } = node.disk;
-    const kinds = /\.(log|archive|zst|delta|base|index)$|^manifest$|^state$|^meta/;
+    const kinds = /\.(log|archive|zst|delta|base|index)$|^(manifest|state)(\.copy)?$|^meta/;
     const names = files.list().filter((name) => kinds.test(name));
     // The loss of the newest log file is the hardest to detect.
     const logs = names.filter((name) => name.endsWith(".log"));
@@ -285,7 +284,9 @@ export class ClusterFaults {
     if (replica === undefined) return;
     const names = files
       .list()
-      .filter((name) => /\.(log|archive|zst|delta|base|index)$|^manifest$|^meta/.test(name));
+      .filter((name) =>
+        /\.(log|archive|zst|delta|base|index)$|^manifest(\.copy)?$|^meta/.test(name),
+      );
     const name = this.#pick(names.sort());
     const end = name.endsWith(".log") ? coveredEnd(node, name) : files.size(name);
     if (end === undefined || end < 1) return;

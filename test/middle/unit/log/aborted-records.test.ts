@@ -149,7 +149,7 @@ test.each([1, 2, 3, 4])(
     const own = (name: string) => (name === "000000000999.log" ? logs[1] : name);
     const repaired = {
       list: () => logs.with(1, "000000000999.log"),
-      size: (name) => (name === "manifest" ? undefined : files.size(own(name))),
+      size: (name) => (name.startsWith("manifest") ? undefined : files.size(own(name))),
       read: (name, position, into) => files.read(own(name), position, into),
     };
 

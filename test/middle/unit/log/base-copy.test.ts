@@ -21,7 +21,7 @@ const limits = {
 const baseOf = ({ disk }: SimNode, kind: "base" | "copy" = "base"): string =>
   fileName(readManifest(disk.files).base?.sequence ?? 0, kind);
 const copiesIn = ({ disk }: SimNode): string[] =>
-  disk.files.list().filter((name) => name.endsWith(".copy"));
+  disk.files.list().filter((name) => /^\d+\.copy$/.test(name));
 const damage = (node: SimNode, kind: "base" | "copy" = "base"): void =>
   node.disk.corruptSyncedSector(baseOf(node, kind), 0);
 

@@ -311,7 +311,8 @@ test.each(Object.keys(USELESS))(
     node.kill();
     const before = node.disk.files.list();
     for (const [name, position] of USELESS[what] ?? [])
-      node.disk.corruptSyncedSector(name, position);
+      for (const one of [name, `${name}.copy`])
+        if (before.includes(one)) node.disk.corruptSyncedSector(one, position);
     node.start();
 
     expect(node.hasSaid("data_quarantined")).toBe(true);

@@ -17,9 +17,10 @@ function interrupted(...names: string[]): string {
 test("the next restore replaces the files that had moved", () => {
   const directory = interrupted("manifest");
   const site = new RestoreSite(directory);
-  for (const name of ["state", "meta.json"]) writeFileSync(`${site.data}/${name}`, "new");
+  for (const name of ["state", "meta.json", "meta.json.copy"])
+    writeFileSync(`${site.data}/${name}`, "new");
   site.complete();
-  expect(readdirSync(directory).sort()).toEqual(["lock", "meta.json", "state"]);
+  expect(readdirSync(directory).sort()).toEqual(["lock", "meta.json", "meta.json.copy", "state"]);
 });
 
 test.each(["meta.json", "notes"])("a directory that also has %s is not touched", (name) => {

@@ -95,7 +95,7 @@ test.each([
   [6, 7],
 ])("at level %d a repair gives a lost meta.json format %d", (level, format) => {
   const { files } = filled({ featureLevelMax: level }).disk;
-  files.remove(META_FILE);
+  for (const name of [META_FILE, `${META_FILE}.copy`]) files.remove(name);
   repairOf(files).apply();
 
   expect(formatOf(files)).toBe(format);
@@ -103,6 +103,7 @@ test.each([
 
 test("records are salvaged without an intact meta.json", () => {
   const { files } = filled().disk;
+  files.remove(`${META_FILE}.copy`);
   files.write(META_FILE, 3, new Uint8Array(2));
   expect(salvaged(files)).toBe(20);
   files.remove(META_FILE);

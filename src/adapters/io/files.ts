@@ -3,7 +3,6 @@
 
 import {
   closeSync,
-  existsSync,
   ftruncateSync,
   mkdirSync,
   readdirSync,
@@ -16,7 +15,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
-import { FileError, type Files } from "../../engine/log/mod.ts";
+import { FileError, type Files, type RoomPurpose } from "../../engine/log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
@@ -25,7 +24,7 @@ import { platform } from "./platform.ts";
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
 export const LOCK_NAME = "lock";
 const ROOM_NAME = "room";
-/** Size of the file that reserves space on a copy-on-write file system: enough for thousands of small writes and their overhead. */
+/** The space that is reserved for writes on a copy-on-write file system: enough for thousands of small writes and their overhead. */
 const ROOM_BYTES = 16 << 20;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
@@ -189,16 +188,22 @@ export class NodeFiles implements Files {
     });
   }
 
-  keepRoom(): void {
-    const path = this.#path(ROOM_NAME);
-    if (this.#writesInPlace || existsSync(path) || this.freeBytes() < 8 * ROOM_BYTES) return;
+  keepRoom(bytes: number): number {
+    if (!this.#writesInPlace && this.#roomBytes < ROOM_BYTES && this.freeBytes() >= 8 * ROOM_BYTES)
+      this.#growRoom(ROOM_BYTES);
+    const wanted = this.#roomForWrites + Math.ceil(bytes / RANDOM_BYTES_MAX) * RANDOM_BYTES_MAX;
+    if (this.#roomBytes < wanted && this.freeBytes() >= 2 * bytes) this.#growRoom(wanted);
+    return this.#roomBytes - this.#roomForWrites;
+  }
+
+  #growRoom(bytes: number): void {
     attempt(`write ${ROOM_NAME}`, () => {
-      const descriptor = openDescriptor(path, "wx", FILE_MODE);
+      const descriptor = openDescriptor(this.#path(ROOM_NAME), "a", FILE_MODE);
       try {
         // Write random bytes: on a compressing file system, zeros would reserve almost no space.
-        const bytes = new Uint8Array(RANDOM_BYTES_MAX);
-        for (let at = 0; at < ROOM_BYTES; at += bytes.length)
-          writeSync(descriptor, crypto.getRandomValues(bytes));
+        const piece = new Uint8Array(RANDOM_BYTES_MAX);
+        for (let at = this.#roomBytes; at < bytes; at += piece.length)
+          writeSync(descriptor, crypto.getRandomValues(piece));
         platform.sync(descriptor);
       } finally {
         closeSync(descriptor);
@@ -206,11 +211,21 @@ export class NodeFiles implements Files {
     });
   }
 
-  giveRoom(): boolean {
-    const path = this.#path(ROOM_NAME);
-    if (!existsSync(path)) return false;
-    attempt(`remove ${ROOM_NAME}`, () => unlinkSync(path));
+  giveRoom(purpose: RoomPurpose): boolean {
+    const kept = purpose === "freeing" ? this.#roomForWrites : 0;
+    if (this.#roomBytes <= kept) return false;
+    if (kept === 0) this.remove(ROOM_NAME);
+    else this.truncate(ROOM_NAME, kept);
     return true;
+  }
+
+  get #roomBytes(): number {
+    return this.size(ROOM_NAME) ?? 0;
+  }
+
+  /** The first part of the file, without which a full copy-on-write file system would stop the node. */
+  get #roomForWrites(): number {
+    return this.#writesInPlace || this.#roomBytes < ROOM_BYTES ? 0 : ROOM_BYTES;
   }
 
   get #writesInPlace(): boolean {

@@ -78,13 +78,17 @@ export interface Files {
   /** Free bytes on the file system of the data directory. */
   freeBytes(): number;
   /**
-   * Writes a file that only takes up space, on a copy-on-write file system such as btrfs: there, even overwriting existing bytes
-   * fails once the disk is full. Does nothing on other file systems, or when little space is left.
+   * Grows a file that only takes up space to `bytes`, unless little space is left: freeing space takes some first. On a
+   * copy-on-write file system such as btrfs the file has a part for writes too, because there even overwriting fails once the disk
+   * is full. Returns the size of the part for freeing.
    */
-  keepRoom(): void;
-  /** Deletes the file with which `keepRoom` reserved disk space, so that a failed write can be retried. Returns whether the file existed. */
-  giveRoom(): boolean;
+  keepRoom(bytes: number): number;
+  /** Gives up space that `keepRoom` has reserved, so that a failed step can be retried. Returns whether there was any. */
+  giveRoom(purpose: RoomPurpose): boolean;
 }
+
+/** A write to the log gets all reserved space. Work that frees space gets only its own part. */
+export type RoomPurpose = "writing" | "freeing";
 
 /** The operations needed to read files that do not change. */
 export type ReadableFiles = Pick<Files, "read" | "size">;

@@ -235,8 +235,8 @@ export type DiskJob =
   | { readonly kind: "verify_base"; readonly name: string }
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
-  /** Returns the free disk space. On copy-on-write file systems, also creates a filler file that can be deleted when the disk is full. */
-  | { readonly kind: "free_bytes" }
+  /** Returns the free disk space. First it reserves `roomBytes` in a file that can be deleted when the disk is full. */
+  | { readonly kind: "free_bytes"; readonly roomBytes?: number }
   /** Cuts the unused end off a sealed segment. */
   | { readonly kind: "trim_file"; readonly name: string; readonly bytes: number }
   | { readonly kind: "keep_sources"; readonly sources: ReadonlyMap<string, BlockLayout> }
@@ -258,6 +258,8 @@ export type DiskJob =
 /** The values that a background file job can return. */
 export interface JobResult {
   readonly freeBytes?: number;
+  /** Result of the `free_bytes` job: what is reserved for work that frees space. */
+  readonly roomBytes?: number;
   /** The segment is prepared, without written zeros. */
   readonly isUnwritten?: boolean;
   /** Result of the `free_bytes` job: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */

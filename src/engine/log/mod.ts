@@ -31,6 +31,7 @@ export {
   FileError,
   type FileErrorKind,
   type Files,
+  type RoomPurpose,
 } from "./disk.ts";
 export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";

@@ -69,8 +69,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
     }
     case "free_bytes":
       if (!hasSmallFile(files, META_FILE)) return { isGone: true };
-      files.keepRoom();
-      return { freeBytes: files.freeBytes() };
+      return { roomBytes: files.keepRoom(job.roomBytes ?? 0), freeBytes: files.freeBytes() };
     case "derive_segment":
       return deriveSegment(files, job);
     case "merge_base":

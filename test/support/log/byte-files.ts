@@ -88,8 +88,9 @@ export class ByteFiles implements Files {
     // An in-memory directory has nothing to sync.
   }
 
-  keepRoom(): void {
+  keepRoom(): number {
     // An in-memory directory never fills up, so it reserves no space.
+    return 0;
   }
 
   allocate(): boolean {

@@ -47,6 +47,7 @@ export class SimDirectory implements Files {
   #primitivesUntilCrash = Number.POSITIVE_INFINITY;
   #failsNextSync = false;
   #generation = 0;
+  #roomBytes = 0;
 
   constructor(prng: Prng, sectorBytes: number, freeBytesLimit: number) {
     this.#prng = prng;
@@ -226,12 +227,20 @@ export class SimDirectory implements Files {
     this.#syncNames();
   }
 
-  keepRoom(): void {
-    // No space needs to be reserved: simulated files are overwritten in place.
+  keepRoom(bytes: number): number {
+    if (this.#roomBytes < bytes && this.freeBytesLimit >= 2 * bytes) {
+      this.freeBytesLimit -= bytes - this.#roomBytes;
+      this.#roomBytes = bytes;
+    }
+    return this.#roomBytes;
   }
 
+  /** Simulated files are overwritten in place, so there is no part for writes. */
   giveRoom(): boolean {
-    return false;
+    const bytes = this.#roomBytes;
+    this.freeBytesLimit += bytes;
+    this.#roomBytes = 0;
+    return bytes > 0;
   }
 
   freeBytes(): number {

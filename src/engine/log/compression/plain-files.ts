@@ -8,6 +8,7 @@ import {
   type Files,
   isMissing,
   isUnreadable,
+  type RoomPurpose,
   UNREADABLE_BYTE,
 } from "../disk.ts";
 import {
@@ -168,12 +169,12 @@ export class PlainFiles implements Files {
     return this.#files.freeBytes();
   }
 
-  keepRoom(): void {
-    this.#files.keepRoom();
+  keepRoom(bytes: number): number {
+    return this.#files.keepRoom(bytes);
   }
 
-  giveRoom(): boolean {
-    return this.#files.giveRoom();
+  giveRoom(purpose: RoomPurpose): boolean {
+    return this.#files.giveRoom(purpose);
   }
 
   #hasCompressed(name: string): boolean {

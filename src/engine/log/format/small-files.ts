@@ -104,11 +104,21 @@ export function writeSlot(files: Files, name: string, position: number, bytes: U
 
 function replaceOne(files: Files, name: string, bytes: Uint8Array): void {
   const temporary = `${name}.tmp`;
-  files.remove(temporary);
-  files.create(temporary);
-  files.write(temporary, 0, bytes);
-  files.sync(temporary);
-  files.rename(temporary, name);
+  const write = (): void => {
+    files.remove(temporary);
+    files.create(temporary);
+    files.write(temporary, 0, bytes);
+    files.sync(temporary);
+    files.rename(temporary, name);
+  };
+  try {
+    write();
+  } catch (error) {
+    // No file can be removed before a new manifest is written.
+    const isFull = error instanceof FileError && error.kind === "no_space";
+    if (!isFull || !files.giveRoom("freeing")) throw error;
+    write();
+  }
   files.syncDirectory();
 }
 

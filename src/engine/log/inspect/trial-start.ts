@@ -54,7 +54,7 @@ function unchanging(files: Files): Files {
     rename: ignore,
     sync: ignore,
     syncDirectory: ignore,
-    keepRoom: ignore,
+    keepRoom: () => 0,
     allocate: () => false,
     giveRoom: () => false,
   };

@@ -1,6 +1,7 @@
 // Reads the metadata files of a single-node cluster. A damaged or missing one is rebuilt from the others and the log, except
 // the Raft `state` file: without it, nothing shows that the node had no peers.
 
+import { damagedSmallFiles } from "../format/small-files.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { isAlone } from "../../../base/model/cluster.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
@@ -10,8 +11,6 @@ import { COMPRESSED_FORMAT, FORMAT_VERSION, parseFileName } from "../format/file
 import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
 import {
   type HardState,
-  MANIFEST_FILE,
-  META_FILE,
   type Meta,
   STATE_FILE,
 } from "../format/metadata.ts";
@@ -41,7 +40,7 @@ export function readMetadata(files: PlainFiles): Metadata {
   if (promises === undefined)
     throw cannotRepair(`${STATE_FILE} is missing or damaged, so its cluster is not known`);
   const { state: hardState, counter: stateCounter } = promises;
-  const problems: string[] = [];
+  const problems = damagedSmallFiles(files);
   const { membership } = hardState;
   const known = readable(() => readMeta(files));
   const nodeId = known?.nodeId ?? membership.voters[0] ?? "";
@@ -52,10 +51,8 @@ export function readMetadata(files: PlainFiles): Metadata {
   const meta = known ?? metaOf(files, nodeId, hardState);
   if (meta === undefined || meta.clusterId === "")
     throw unusable("Cannot repair the directory: it contains no log");
-  if (known === undefined) problems.push(`${META_FILE} is missing or damaged`);
   const manifest = readable(() => manifestOf(files));
   if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);
-  if (manifest === undefined) problems.push(`${MANIFEST_FILE} is missing or damaged`);
   return {
     meta,
     hardState,

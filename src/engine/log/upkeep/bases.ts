@@ -116,8 +116,8 @@ export class Bases {
       unmerged.length > tuning.mergeDeltasMax ||
       (bytes > tuning.mergeBytesMin && bytes > baseBytes / 4);
     // The result is no larger than its sources, and much smaller after deletions, so a segment's room is worth a try.
-    const needs = Math.min(bytes + baseBytes, segmentBytes);
-    return isDue && space.has(new DiskBytes(needs)) ? unmerged : undefined;
+    const needs = new DiskBytes(Math.min(bytes + baseBytes, segmentBytes));
+    return isDue && (isWanted() ? space.claim(needs) : space.has(needs)) ? unmerged : undefined;
   }
 
   *#guarded(task: Task): Task {

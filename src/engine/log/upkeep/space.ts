@@ -57,6 +57,8 @@ export class DiskSpace {
   /** What jobs have taken and not written yet, and what they have written. */
   #promised = DiskBytes.NONE;
   #lent = DiskBytes.NONE;
+  /** What the file `room` holds for work that frees space. */
+  #kept = DiskBytes.NONE;
   #isAsking = false;
 
   constructor(options: SpaceOptions) {
@@ -101,6 +103,21 @@ export class DiskSpace {
     return !this.free.minus(this.#promised).isBelow(needs.plus(this.margin()));
   }
 
+  /** Like `has`, for a step towards freeing space. It gives up the file `room` if the step then fits. */
+  claim(needs: DiskBytes): boolean {
+    if (this.has(needs)) return true;
+    if (!this.has(needs.minus(this.#kept))) return false;
+    if (this.#options.files.giveRoom("freeing")) this.free = this.free.plus(this.#kept);
+    this.#kept = DiskBytes.NONE;
+    return this.has(needs);
+  }
+
+  /** The size that `room` should get: the margin, which has two manifests, and as much to work in. It never fills the disk. */
+  get #roomBytes(): number {
+    const bytes = 2 * this.margin(2 * this.#options.segments.all().length).count;
+    return this.#usable < this.reserve.count + 2 * bytes ? 0 : bytes;
+  }
+
   /** Whether a job may write `needs` in order to remove `frees`. @param taken The part of `needs` that it already has. */
   allows(needs: DiskBytes, frees: DiskBytes, taken = DiskBytes.NONE): boolean {
     const spared = needs.isBelow(frees) ? DiskBytes.NONE : this.reserve.plus(this.owed);
@@ -120,7 +137,9 @@ export class DiskSpace {
     return {
       take: (needs) => {
         if (!taken.isBelow(needs)) return;
-        if (!this.allows(needs, frees, used.plus(unwritten()))) throw new NoRoom();
+        const held = used.plus(unwritten());
+        if (needs.isBelow(frees)) this.claim(needs.minus(held));
+        if (!this.allows(needs, frees, held)) throw new NoRoom();
         set(needs, used);
       },
       use: (size) => {
@@ -143,7 +162,7 @@ export class DiskSpace {
   makeRoom(): boolean {
     this.ranOut();
     this.isOut = true;
-    return this.#options.files.giveRoom();
+    return this.#options.files.giveRoom("writing");
   }
 
   /** Checks the free disk space in the background, and calls `then` when the result is known. */
@@ -157,13 +176,14 @@ export class DiskSpace {
   }
 
   #measure(then: () => void): void {
-    this.#options.jobs.run({ kind: "free_bytes" }, (_error, result) => {
+    this.#options.jobs.run({ kind: "free_bytes", roomBytes: this.#roomBytes }, (_error, result) => {
       if (result?.isGone === true)
         throw new FatalError(
           "data_unusable",
           `Cannot find ${META_FILE}: the data directory was removed, replaced or unmounted under the running node`,
         );
       if (result?.freeBytes !== undefined) this.free = new DiskBytes(result.freeBytes);
+      if (result?.roomBytes !== undefined) this.#kept = new DiskBytes(result.roomBytes);
       then();
       return undefined;
     });

@@ -61,6 +61,8 @@ export class KvState {
   liveCount = 0;
   /** Total bytes of keys and values, in all namespaces. */
   liveBytes = 0;
+  /** About the stored size of the values and tombstones that were removed or replaced since the base was loaded. */
+  deadBytes = 0;
   /** Number of applied key changes that break the current rules: an older version wrote them, or there is a bug. */
   irregularChanges = 0;
   /** Tombstones in memory, the bytes of their keys (counted for `RF_KV_BYTES`), and how many of them may have expired. */
@@ -377,6 +379,7 @@ export class KvState {
     const bytes = view.getUint16(at + 4, true) + view.getUint32(at + 24, true);
     namespace.liveBytes -= bytes;
     this.liveBytes -= bytes;
+    this.deadBytes += FIXED_BYTES + bytes;
     if (view.getFloat64(at + 16, true) > 0) this.#deadlines.remove(view.getUint32(at + 28, true));
   }
 
@@ -398,6 +401,7 @@ export class KvState {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
     this.#tombstoneBytes -= view.getUint16(at + 4, true);
+    this.deadBytes += FIXED_BYTES + view.getUint16(at + 4, true);
     this.#link(namespace, view.getFloat64(at + 16, true), view.getFloat64(at + 24, true));
     namespace.tombstones -= 1;
     this.#tombstones -= 1;

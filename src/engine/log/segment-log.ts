@@ -100,7 +100,7 @@ export class SegmentLog {
   #isCutting = false;
   /** Whether the newest segment was sealed early: it takes no more writes, although it has room. */
   #isSealed = false;
-  /** The segment that compaction by key waits for. A new one must follow it, even if nothing is written. */
+  /** The segment that compaction by key or a merge waits for. A new one must follow it, even if nothing is written. */
   #awaited: LiveSegment | undefined;
   /** The last entry of the log when it has no segment left. */
   #end: ChainEnd = CHAIN_START;
@@ -411,8 +411,10 @@ export class SegmentLog {
   }
 
   /** Starts the log's due background work. @param appliedIndex Only applied segments get their offset index and file of state changes. */
-  maintain(appliedIndex: number): void {
+  maintain(appliedIndex: number, deadKeyBytes = 0): void {
     this.#upkeep.maintain(appliedIndex, this.#syncedIndex);
+    if (!this.isCutting && this.#upkeep.freeKeys(appliedIndex, deadKeyBytes))
+      [this.#isSealed, this.#awaited] = [true, this.segments.active];
   }
 
   /** Marks a segment as damaged. Returns whether it is being repaired. */

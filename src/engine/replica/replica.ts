@@ -483,7 +483,7 @@ export class Replica {
     this.gate.logRoom();
     this.time.tick(now);
     this.turns.enter("log upkeep");
-    this.log.maintain(this.appliedIndex);
+    this.log.maintain(this.appliedIndex, this.kv.deadBytes);
     this.turns.enter("reclaiming");
     this.#holds.tick(now);
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };

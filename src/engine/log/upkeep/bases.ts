@@ -13,6 +13,7 @@ import type { LiveSegment } from "../live-segment.ts";
 import type { Report } from "../recovery/files.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
+import type { DeadKeys } from "./dead-keys.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { FormatOwner } from "./format-owner.ts";
 import { isSurvived, Lane, type Task } from "./lane.ts";
@@ -27,6 +28,7 @@ export interface BasesOptions {
   readonly manifest: ManifestOwner;
   readonly space: DiskSpace;
   readonly format: FormatOwner;
+  readonly deadKeys: DeadKeys;
   readonly clusterId: string;
   readonly segmentBytes: number;
   readonly tuning: LogTuning;
@@ -47,6 +49,8 @@ export class Bases {
   #hasFailed = false;
   /** The damage that was last found in a base. Its message names the file. */
   #damage: FileError | undefined;
+  /** The last merge that ran out of space: its newest segment, and what was free. */
+  #unfit: { readonly last: LiveSegment | undefined; readonly freeBytes: number } | undefined;
 
   constructor(options: BasesOptions) {
     this.#options = options;
@@ -103,7 +107,7 @@ export class Bases {
 
   /** The segments whose deltas should be merged now. */
   #dueDeltas(): readonly LiveSegment[] | undefined {
-    const { isWanted, manifest, segmentBytes, segments, space, tuning } = this.#options;
+    const { deadKeys, isWanted, manifest, segmentBytes, segments, space, tuning } = this.#options;
     const { lastIndex = 0, bytes: baseBytes = 0 } = manifest.current.base ?? {};
     const unmerged = segments
       .all()
@@ -111,13 +115,18 @@ export class Bases {
         ({ kind, isDerived, chain }) => kind === "log" && isDerived && chain.index > lastIndex,
       );
     const bytes = deltaBytesOf(unmerged);
+    const isFreeing = isWanted() || deadKeys.wantsBase;
     const isDue =
-      (unmerged.length > 0 && isWanted()) ||
+      (unmerged.length > 0 && isFreeing) ||
       unmerged.length > tuning.mergeDeltasMax ||
       (bytes > tuning.mergeBytesMin && bytes > baseBytes / 4);
+    if (!isDue) return undefined;
     // The result is no larger than its sources, and much smaller after deletions, so a segment's room is worth a try.
-    const needs = new DiskBytes(Math.min(bytes + baseBytes, segmentBytes));
-    return isDue && (isWanted() ? space.claim(needs) : space.has(needs)) ? unmerged : undefined;
+    // The same merge is tried again only with more room.
+    const unfit = this.#unfit?.last === unmerged.at(-1) ? this.#unfit : undefined;
+    const needs = new DiskBytes(Math.min(bytes + baseBytes, unfit?.freeBytes ?? segmentBytes));
+    if (isFreeing ? space.claim(needs) : space.has(needs)) return unmerged;
+    return deadKeys.wantsBase && unfit === undefined && space.claimAll() ? unmerged : undefined;
   }
 
   *#guarded(task: Task): Task {
@@ -139,7 +148,8 @@ export class Bases {
   }
 
   *#merge(old: BaseFile | null, deltas: readonly LiveSegment[]): Task {
-    const { clusterId, jobs, manifest, onMerged } = this.#options;
+    const { clusterId, jobs, manifest, onMerged, space } = this.#options;
+    const freeBytes = space.free.count;
     const sequence = manifest.allocate();
     const deltaSequences = deltas.map((segment) => segment.sequence);
     const { clean } = manifest.current;
@@ -158,6 +168,8 @@ export class Bases {
       const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
       if (yield* this.#install(base, old, deltas)) onMerged();
     } catch (error) {
+      if (error instanceof FileError && error.kind === "no_space")
+        this.#unfit = { last: deltas.at(-1), freeBytes };
       jobs.removeFiles([fileName(sequence, "base")]);
       throw error;
     } finally {

@@ -106,10 +106,15 @@ export class DiskSpace {
   /** Like `has`, for a step towards freeing space. It gives up the file `room` if the step then fits. */
   claim(needs: DiskBytes): boolean {
     if (this.has(needs)) return true;
-    if (!this.has(needs.minus(this.#kept))) return false;
-    if (this.#options.files.giveRoom("freeing")) this.free = this.free.plus(this.#kept);
+    return this.has(needs.minus(this.#kept)) && this.claimAll() && this.has(needs);
+  }
+
+  /** Gives up the file `room` for a step of unknown size. Returns whether there is any space to try it in. */
+  claimAll(): boolean {
+    if (this.#kept.isPositive && this.#options.files.giveRoom("freeing"))
+      this.free = this.free.plus(this.#kept);
     this.#kept = DiskBytes.NONE;
-    return this.has(needs);
+    return this.has(DiskBytes.NONE);
   }
 
   /** The size that `room` should get: the margin, which has two manifests, and as much to work in. It never fills the disk. */

@@ -32,6 +32,7 @@ import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import { LOG_TUNING, type LogTuning } from "../tuning.ts";
 import { Bases, type BasesOptions } from "./bases.ts";
+import { DeadKeys } from "./dead-keys.ts";
 import { DiskJobs } from "./disk-jobs.ts";
 import { FormatOwner } from "./format-owner.ts";
 import { isSurvived } from "./lane.ts";
@@ -79,6 +80,7 @@ export class Upkeep {
   readonly savedState: SavedState;
   readonly scrubber: Scrubber;
   readonly #bases: Bases;
+  readonly #deadKeys: DeadKeys;
   readonly #files: Files;
   readonly #limits: LogLimits;
   readonly #tuning: LogTuning;
@@ -96,6 +98,8 @@ export class Upkeep {
   readonly #underived: LiveSegment[];
   /** The segment whose index is being written, or whose damage has stopped that. */
   #deriving: LiveSegment | undefined;
+  /** The last segment whose index did not fit the disk. */
+  #unfit: LiveSegment | undefined;
   #isTrimming = false;
 
   constructor(options: {
@@ -149,14 +153,16 @@ export class Upkeep {
     this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...parts, rewriter, isSparse });
+    this.#deadKeys = new DeadKeys(parts);
     this.#bases = this.#newBases({ ...parts, report: recovered.report });
     // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
-  #newBases(parts: Omit<BasesOptions, "format" | "isWanted" | "onMerged">): Bases {
+  #newBases(parts: Omit<BasesOptions, "format" | "deadKeys" | "isWanted" | "onMerged">): Bases {
     return new Bases({
       ...parts,
       format: this.format,
+      deadKeys: this.#deadKeys,
       isWanted: () => this.reclaimer.wantsBase || this.keys.wantsBase,
       onMerged: () => {
         this.reclaimer.wantsBase = false;
@@ -359,6 +365,17 @@ export class Upkeep {
     this.#derive(Math.min(appliedIndex, syncedIndex));
   }
 
+  /** Works towards a base without deleted keys, on a full disk. Returns whether the active segment must be sealed for that now. */
+  freeKeys(appliedIndex: number, deadBytes: number): boolean {
+    if (!this.#bases.isMerging) this.#deadKeys.note(appliedIndex, deadBytes);
+    const segments = this.#segments;
+    if (!this.space.isFull || this.space.isOut || this.#underived.length > 0) return false;
+    if (!segments.hasActive || this.#deadKeys.segment !== segments.active) return false;
+    // Without a next segment, a sealed log would take no further deletion.
+    this.#prepareSpare(true);
+    return this.#spare !== undefined && this.#isSpareNamed;
+  }
+
   /** Cuts the unused end off a segment that the manifest lists with its length. */
   #trim(): void {
     const segments = this.#segments;
@@ -456,7 +473,10 @@ export class Upkeep {
     if (segment.chain.index > readyIndex) return;
     // Its index and its state changes take no more than what is not a record in it.
     const records = DiskBytes.sum([...segment.index.ranges()].map(({ stored }) => stored));
-    if (!this.space.has(new DiskBytes(segment.position).minus(records))) return;
+    // Deleted keys take far less, so that is worth one try.
+    const isTry = this.#deadKeys.segment !== undefined && this.#unfit !== segment;
+    const needs = new DiskBytes(segment.position).minus(records);
+    if (!this.space.has(needs) && !(isTry && this.space.claimAll())) return;
     this.#deriving = segment;
     const { sequence, salt, position, previous, chain } = segment;
     const job: DiskJob = {
@@ -473,8 +493,9 @@ export class Upkeep {
       // A repair has replaced the segment meanwhile.
       if (this.#deriving !== segment) return undefined;
       if (error?.kind === "no_space") {
-        this.#deriving = undefined;
+        [this.#deriving, this.#unfit] = [undefined, segment];
         this.space.ranOut();
+        this.jobs.removeFiles([fileName(sequence, "index"), fileName(sequence, "delta")]);
         return undefined;
       }
       if (error !== undefined) return this.#jobFailed(error, segment);

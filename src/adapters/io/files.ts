@@ -4,10 +4,12 @@
 import {
   closeSync,
   ftruncateSync,
+  lstatSync,
   mkdirSync,
   readdirSync,
   readSync,
   renameSync,
+  rmSync,
   statfsSync,
   statSync,
   unlinkSync,
@@ -177,6 +179,17 @@ export class NodeFiles implements Files {
     });
   }
 
+  quarantinedBytes(folder = ""): number {
+    return bytesAt(join(this.#directory, QUARANTINE_NAME, folder));
+  }
+
+  dropQuarantined(folder: string): void {
+    const path = pathOf(join(this.#directory, QUARANTINE_NAME), folder);
+    attempt(`remove ${path}`, () =>
+      withDescriptor(() => rmSync(path, { recursive: true, force: true })),
+    );
+  }
+
   syncDirectory(): void {
     attempt(`sync ${this.#directory}`, () => syncDirectoryAt(this.#directory));
   }
@@ -300,6 +313,19 @@ function readFully(descriptor: number, into: Uint8Array, position: number): numb
     done += count;
   }
   return done;
+}
+
+/** The size of a file, or of all files below a folder. Links are not followed. */
+function bytesAt(path: string): number {
+  try {
+    const found = lstatSync(path);
+    if (!found.isDirectory()) return found.size;
+    const names = withDescriptor(() => readdirSync(path));
+    return names.reduce((sum, name) => sum + bytesAt(join(path, name)), 0);
+  } catch {
+    // An operator may be at work there, which must not stop the node.
+    return 0;
+  }
 }
 
 function syncDirectoryAt(path: string): void {

@@ -115,6 +115,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   query_failed: "A query failed with an internal error",
   query_process_ended: "A query process exited unexpectedly",
   query_process_not_started: "Cannot start a query process",
+  quarantine_dropped:
+    "The node needs room, and deletes the files that it had set aside for its re-sync",
   reader_cut_off: "Aborted a reply because its client stopped reading",
   ready: "This node is ready to serve requests",
   received_files: "Received a snapshot from the leader",

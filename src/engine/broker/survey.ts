@@ -211,6 +211,7 @@ export class Survey {
       reserveBytes,
       reclaimableBytes,
       lackingBytes: healing.shortage.lacking.count,
+      quarantinedBytes: healing.shortage.quarantinedBytes,
       damagedFiles: healing.repairs.size,
       hasTooManyKeys: this.broker.keyBudget.isOver,
       latencyMs: writes.latencyMs,

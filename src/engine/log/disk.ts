@@ -73,6 +73,10 @@ export interface Files {
   remove(name: string): void;
   /** Moves a file to `quarantine/` in the data directory, or to a `folder` in it, without replacing a file there. Syncs the directories. */
   quarantine(name: string, folder?: string): void;
+  /** The size of all files in `quarantine/`, or in a `folder` in it. */
+  quarantinedBytes(folder?: string): number;
+  /** Deletes a folder in `quarantine/` with its files. A crash may bring some back. */
+  dropQuarantined(folder: string): void;
   /** Fsyncs the data directory, which makes the creation, renaming and removal of its files durable. */
   syncDirectory(): void;
   /** Free bytes on the file system of the data directory. */

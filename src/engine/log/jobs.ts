@@ -235,6 +235,8 @@ export type DiskJob =
   | { readonly kind: "verify_base"; readonly name: string }
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
+  /** Deletes a folder in `quarantine/`. */
+  | { readonly kind: "drop_quarantined"; readonly folder: string }
   /** Returns the free disk space. First it reserves `roomBytes` in a file that can be deleted when the disk is full. */
   | { readonly kind: "free_bytes"; readonly roomBytes?: number }
   /** Cuts the unused end off a sealed segment. */

@@ -67,6 +67,9 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       files.syncDirectory();
       return {};
     }
+    case "drop_quarantined":
+      files.dropQuarantined(job.folder);
+      return {};
     case "free_bytes":
       if (!hasSmallFile(files, META_FILE)) return { isGone: true };
       return { roomBytes: files.keepRoom(job.roomBytes ?? 0), freeBytes: files.freeBytes() };

@@ -209,6 +209,7 @@ export class Monitor {
           reserveBytes,
           reclaimableBytes,
           lackingBytes,
+          quarantinedBytes: survey.own.quarantinedBytes,
           damagedFiles,
           hasTooManyKeys,
         }),

@@ -86,6 +86,8 @@ export interface NodeFacts extends Resources {
   readonly reclaimableBytes?: number;
   /** The disk space for which a re-sync or a repair waits. */
   readonly lackingBytes?: number;
+  /** What `quarantine/` takes of its disk meanwhile. */
+  readonly quarantinedBytes?: number;
   readonly damagedFiles: number;
   /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
   readonly hasTooManyKeys?: boolean;
@@ -104,7 +106,9 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
   const free = `${size(diskFreeBytes)} free${coming}`;
   if ((facts.lackingBytes ?? 0) > 0) {
     const lacking = size(Math.ceil((facts.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
-    const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}.`;
+    const { quarantinedBytes = 0 } = facts;
+    const held = quarantinedBytes > 0 ? `, and quarantine/ holds ${size(quarantinedBytes)}` : "";
+    const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}${held}.`;
     yield problem("disk_too_small", { node }, message);
   }
   if (diskFreeBytes < reserveBytes)

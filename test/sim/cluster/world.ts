@@ -586,8 +586,9 @@ export class ClusterWorld {
 
 /** Whether an injected fault explains why a node stopped. */
 function isExplained(node: ClusterNode, error: FatalError | FileError): boolean {
-  // Only the operator empties `quarantine/`, which may take most of a small disk.
-  const mayBeFull = node.mayBeFull || node.disk.files.quarantined().includes(META_FILE);
+  // A node must start before it can drop anything in `quarantine/`, which may take most of a small disk.
+  const mayBeFull =
+    node.mayBeFull || node.disk.files.quarantined().some((name) => name.endsWith(META_FILE));
   if (error instanceof FileError)
     return (error.kind === "no_space" && mayBeFull) || (error.kind === "io" && node.hasFailedSync);
   if (isDamage(error)) return node.hasRot;

@@ -84,6 +84,14 @@ export class ByteFiles implements Files {
     this.#files.delete(name);
   }
 
+  quarantinedBytes(): number {
+    return 0;
+  }
+
+  dropQuarantined(): void {
+    // Quarantined files are not kept.
+  }
+
   syncDirectory(): void {
     // An in-memory directory has nothing to sync.
   }

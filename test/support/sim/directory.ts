@@ -222,6 +222,24 @@ export class SimDirectory implements Files {
     this.#syncNames();
   }
 
+  quarantinedBytes(folder?: string): number {
+    return this.#quarantinedIn(folder).reduce((sum, name) => sum + this.file(name).size, 0);
+  }
+
+  dropQuarantined(folder: string): void {
+    checkName(folder);
+    for (const name of this.#quarantinedIn(folder)) {
+      this.#release(this.file(name));
+      this.#change([[name, undefined]]);
+      this.#primitive();
+    }
+  }
+
+  #quarantinedIn(folder: string | undefined): string[] {
+    const prefix = folder === undefined ? QUARANTINE : `${QUARANTINE}${folder}/`;
+    return [...this.#names.keys()].filter((name) => name.startsWith(prefix));
+  }
+
   syncDirectory(): void {
     this.#primitive();
     this.#syncNames();

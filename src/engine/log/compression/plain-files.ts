@@ -143,6 +143,14 @@ export class PlainFiles implements Files {
     this.#files.quarantine(name, folder);
   }
 
+  quarantinedBytes(folder?: string): number {
+    return this.#files.quarantinedBytes(folder);
+  }
+
+  dropQuarantined(folder: string): void {
+    this.#files.dropQuarantined(folder);
+  }
+
   map(name: string): Uint8Array | undefined {
     return this.#files.map(name);
   }

@@ -48,6 +48,8 @@ function unchanging(files: Files): Files {
     freeBytes: () => files.freeBytes(),
     remove,
     quarantine: remove,
+    quarantinedBytes: () => 0,
+    dropQuarantined: ignore,
     create: ignore,
     write: ignore,
     truncate: ignore,

@@ -36,6 +36,7 @@ import {
   removeCopies,
   replaceFile,
 } from "../format/small-files.ts";
+import { ownFolders } from "./own-folder.ts";
 
 /** The options for initializing a node's data directory. */
 interface IdentityOptions {
@@ -212,9 +213,9 @@ export function setAside(files: Files): void {
       (name) =>
         parseFileName(name) !== undefined || (isSmallFile(name) && !name.startsWith(META_FILE)),
     );
-  for (const name of names.sort()) files.quarantine(name);
-  for (const name of [copyOf(META_FILE), META_FILE])
-    if (files.size(name) !== undefined) files.quarantine(name);
+  const folderOf = ownFolders(files, names);
+  for (const name of [...names.sort(), copyOf(META_FILE), META_FILE])
+    if (files.size(name) !== undefined) files.quarantine(name, folderOf(name));
 }
 
 /**

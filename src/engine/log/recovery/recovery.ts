@@ -498,6 +498,8 @@ class Recovery {
     const torn = tail.live.pop();
     assert(torn !== undefined, "A fault must belong to a segment");
     const name = fileName(torn.sequence, "log");
+    // A member may drop its cluster's folder for room. A node alone has the only copy.
+    const folder = this.#decidesAlone ? undefined : this.#meta.clusterId;
     if (!isDamaged)
       this.#options.report("torn_tail_cut", {
         segment: torn.sequence,
@@ -518,7 +520,7 @@ class Recovery {
         files.truncate(name, Math.ceil(torn.position / SEGMENT_DATA_START) * SEGMENT_DATA_START);
       files.sync(name);
     } else if (isDamaged) {
-      files.quarantine(name);
+      files.quarantine(name, folder);
     } else {
       files.remove(name);
       files.syncDirectory();
@@ -528,7 +530,7 @@ class Recovery {
       const isEmpty = isZeroFrom(files, behind, SEGMENT_DATA_START, header.fileBytes);
       if (isEmpty && !this.#isLargeEnough(header)) files.remove(behind);
       else if (isEmpty && tail.spare === undefined) tail.spare = header;
-      else files.quarantine(behind);
+      else files.quarantine(behind, folder);
     }
     files.syncDirectory();
   }

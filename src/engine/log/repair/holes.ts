@@ -1,6 +1,7 @@
 // The second pass of a repair: reads all files, and finds the offsets that the state has and no file can give. Each such hole
 // belongs to a damaged file, which becomes an archive of its intact records and its holes.
 
+import { isForeign } from "../recovery/own-folder.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { plainBytesBelow, verified } from "../../../base/model/batches/open.ts";
@@ -19,7 +20,7 @@ import { chainBefore } from "../live-segment.ts";
 import { cannotRepair } from "./damaged-metadata.ts";
 import { intactEntries } from "./intact-entries.ts";
 import { withFiller } from "./salvage.ts";
-import { isForeign, type LogFile } from "./survey.ts";
+import type { LogFile } from "./survey.ts";
 
 /** The offsets of a partition that the files must have, and the first that an open transaction hides. */
 export interface Wanted {

@@ -1,8 +1,7 @@
 // The first pass of a repair: follows the state from the base through deltas and entries, up to the first command that it needs
 // and cannot read. That is the end of the repaired log. Nothing is estimated, and nothing is changed.
 
-import { viewOf } from "../../../base/lib/bytes.ts";
-import { crc32 } from "../../../base/lib/checksum.ts";
+import { isForeign } from "../recovery/own-folder.ts";
 import { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
 import type { ReadableFiles } from "../disk.ts";
@@ -39,14 +38,6 @@ export interface LogFile extends ArchiveFile {
 export interface StateSink {
   fold(item: CommandCursor): void;
   apply(command: CommandCursor): void;
-}
-
-/** Whether the intact header of a segment or archive names another cluster. */
-export function isForeign(files: ReadableFiles, name: string, clusterId: string): boolean {
-  const head = new Uint8Array(56);
-  if (files.size(name) === undefined || files.read(name, 0, head) < head.length) return false;
-  const isIntact = viewOf(head).getUint32(52, true) === crc32(head.subarray(0, 52));
-  return isIntact && head.subarray(32, 48).toHex() !== clusterId;
 }
 
 /** Visits the entries of a segment that continue a chain, whatever else is damaged. Returns the segment that they make. */

@@ -1,5 +1,5 @@
 // Knows whether this node's disk is too small to catch up with its leader, and by how much. Decides when the node gives up its
-// own outdated log, because a snapshot fits only in its place.
+// own outdated log, because a snapshot fits only in its place, and before that the files that it has set aside.
 
 import { canDropLog, DiskBytes, type Files, type OfferedFiles } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
@@ -19,6 +19,12 @@ export class Shortage {
   /** The end of the durable log, and since when entries have waited there. */
   #stand = { index: 0, sinceMs: 0 };
   #lacking = DiskBytes.NONE;
+  /** What `quarantine/` holds, as of the last look while room was needed. */
+  quarantinedBytes = 0;
+  /** Since when the node has needed room or last looked, and the entry that the others must have. */
+  #need: { index: number; sinceMs: number } | undefined;
+  /** A failed drop is not repeated, and does not keep the log from being dropped. */
+  #setAside: "kept" | "dropping" | "dropped" = "kept";
 
   constructor(consensus: Consensus, files: Files) {
     this.#files = files;
@@ -57,14 +63,50 @@ export class Shortage {
    * majority without it must be connected, and have committed `index`, which this node lacks.
    */
   #mayDropLog(index: number): boolean {
+    return this.#isHeld(index) && !this.#dropSetAside() && canDropLog(this.#files);
+  }
+
+  #isHeld(index: number): boolean {
     const { membership, positions, self, transport } = this.#consensus;
-    if (!canDropLog(this.#files)) return false;
     const holders = membership.voters.filter((nodeId) => {
       if (nodeId === self.nodeId) return false;
       const { isConnected, hello } = transport.link(nodeId);
       return isConnected && hello !== undefined && positions.heldBy(hello) >= index;
     });
     return holders.length > membership.voters.length / 2;
+  }
+
+  /** Deletes what this node has set aside as a member of its present cluster. Returns whether that is under way. */
+  #dropSetAside(): boolean {
+    const { log, logger, self } = this.#consensus;
+    if (this.#setAside !== "kept") return this.#setAside === "dropping";
+    const folder = self.clusterId;
+    const bytes = this.#files.quarantinedBytes(folder);
+    if (bytes === 0) return false;
+    this.#setAside = "dropping";
+    log.jobs.run({ kind: "drop_quarantined", folder }, (error) => {
+      this.#setAside = "dropped";
+      this.quarantinedBytes = this.#files.quarantinedBytes();
+      // The freed space gets its time to help, before the log goes too.
+      this.#stand.sinceMs = this.#consensus.clock.monotonicMs();
+      logger.warn("quarantine_dropped", { folder, bytes, error: error?.message });
+      return undefined;
+    });
+    return true;
+  }
+
+  /** Looks at `quarantine/` now and then while room is needed, also only for the reserve. */
+  #lookAtQuarantine(): void {
+    const { clock, log, raft, tuning } = this.#consensus;
+    if (!this.#lacking.isPositive && !log.isFull) {
+      this.#need = undefined;
+      return;
+    }
+    const [need, sinceMs] = [this.#need, clock.monotonicMs()];
+    if (need !== undefined && sinceMs - need.sinceMs < tuning.offerAgainMs) return;
+    this.#need = { index: Math.max(raft.commitIndex, this.#refused?.offer.index ?? 0), sinceMs };
+    this.quarantinedBytes = this.#files.quarantinedBytes();
+    if (need !== undefined && need.index > 0 && this.#isHeld(need.index)) this.#dropSetAside();
   }
 
   /** What dropping the log frees. A new log has an active segment too. */
@@ -86,6 +128,7 @@ export class Shortage {
     if (lacking.isPositive && !this.#lacking.isPositive)
       logger.error("disk_too_small", { lacking_bytes: lacking.count });
     this.#lacking = lacking;
+    this.#lookAtQuarantine();
   }
 
   #forEntries(): DiskBytes | undefined {

@@ -316,7 +316,10 @@ test.each(Object.keys(USELESS))(
     node.start();
 
     expect(node.hasSaid("data_quarantined")).toBe(true);
-    expect(node.disk.files.quarantined().sort()).toEqual(before.sort());
+    const folder = what === "meta.json" ? "" : `${cluster.leader().replica.self.clusterId}/`;
+    expect(node.disk.files.quarantined().sort()).toEqual(
+      before.sort().map((name) => folder + name),
+    );
 
     cluster.settle();
 

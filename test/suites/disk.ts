@@ -171,6 +171,33 @@ export function diskSuite(
         expect(disk.files.size("a")).toBeUndefined();
       });
 
+      test("dropQuarantined() deletes one folder, and quarantinedBytes() counts the rest", () => {
+        const { files } = disk;
+        expect(files.quarantinedBytes()).toBe(0);
+        for (const folder of [undefined, "own", "own", "owner"]) {
+          files.create("a");
+          files.write("a", 0, bytesOf("abc"));
+          files.quarantine("a", folder);
+        }
+        expect([files.quarantinedBytes(), files.quarantinedBytes("own")]).toEqual([12, 6]);
+
+        files.dropQuarantined("own");
+        files.dropQuarantined("none");
+
+        expect([files.quarantinedBytes(), files.quarantinedBytes("own")]).toEqual([6, 0]);
+        expect(() => files.dropQuarantined("")).toThrow("flat");
+      });
+
+      test("keepRoom() reserves space in no listed file, which is given up once", () => {
+        const { files } = disk;
+        const sizes = [65_536, 131_072, 0].map((bytes) => files.keepRoom(bytes));
+
+        expect(sizes).toEqual([65_536, 131_072, 131_072]);
+        expect(files.list()).toEqual([]);
+        expect([files.giveRoom("freeing"), files.giveRoom("freeing")]).toEqual([true, false]);
+        expect(files.keepRoom(0)).toBe(0);
+      });
+
       test("list() returns all data files and nothing else", () => {
         for (const file of ["b", "a", "c.tmp"]) disk.files.create(file);
 

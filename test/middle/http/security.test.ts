@@ -206,7 +206,7 @@ test("no name from a request becomes a path in the file system", async () => {
       .text;
   };
   const before = readdirSync(dataDir)
-    .filter((name) => !/\.(log|index|delta|base|tmp)$/.test(name))
+    .filter((name) => !/\.(log|index|delta|base|tmp)$|^room$/.test(name))
     .sort();
 
   for (const name of NAMES) {
@@ -244,7 +244,7 @@ test("no name from a request becomes a path in the file system", async () => {
   }
 
   const after = readdirSync(dataDir)
-    .filter((name) => !/\.(log|index|delta|base|tmp)$/.test(name))
+    .filter((name) => !/\.(log|index|delta|base|tmp)$|^room$/.test(name))
     .sort();
   expect(after).toEqual(before);
   expect(readdirSync(path)).toEqual(["a"]);

@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { manifestOf } from "../../../../src/engine/log/format/manifest.ts";
+import { encodeSegmentHeader } from "../../../../src/engine/log/format/segment.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { decodePeer } from "../../../../src/engine/replica/peer-codec.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
@@ -109,6 +110,71 @@ test("a member drops its outdated log for a copy, but only beside a majority tha
   expect(late.replica.self.incarnation).not.toBe(incarnation);
 });
 
+/** Stops the late node with a damaged base and copy, beside files in `quarantine/` that it must keep. */
+function damagedBeyondRepair(freeBytes: number) {
+  const parts = filled();
+  const { cluster, late, leaveBehind } = parts;
+  leaveBehind();
+  late.start();
+  cluster.settle();
+  late.broker.compact();
+  cluster.pass(3000);
+  const own = late.replica.self.clusterId;
+  late.kill();
+  const { files } = late.disk;
+  for (const name of files.list().filter((one) => /\.(base|copy)$/.test(one)))
+    late.disk.corruptSyncedSector(name, 100);
+  const put = (name: string, bytes: Uint8Array): void => {
+    files.create(name);
+    files.write(name, 0, bytes);
+  };
+  const clusterId = "ff".repeat(16);
+  for (const folder of [undefined, "repair-1", clusterId]) {
+    put("old", new Uint8Array(10));
+    files.quarantine("old", folder);
+  }
+  const foreign = "000000009999.log";
+  put(foreign, encodeSegmentHeader({ sequence: 9999, salt: 1, fileBytes: 65_536, clusterId }));
+  const kept = [...files.quarantined(), foreign].sort();
+  files.freeBytesLimit = freeBytes;
+  return { ...parts, own, kept };
+}
+
+test("a member drops only what it has set aside, to have room for the copy", () => {
+  const { cluster, late, expectWhole, kept } = damagedBeyondRepair(200 * KIB);
+  late.start();
+  expect(late.hasSaid("data_quarantined")).toBe(true);
+  cluster.until(() => late.hasSaid("quarantine_dropped"));
+  expectWhole();
+  cluster.until(() => !late.replica.log.isFull);
+  expect(late.disk.files.quarantined().sort()).toEqual(kept);
+  expect(late.hasSaid("log_dropped")).toBe(false);
+});
+
+test("a member keeps what it has set aside until it lacks its reserve", () => {
+  const { cluster, late, expectWhole, own, kept } = damagedBeyondRepair(2000 * KIB);
+  late.start();
+  expectWhole();
+  cluster.pass(15_000);
+  expect(late.disk.files.quarantinedBytes(own)).toBeGreaterThan(200 * KIB);
+  late.disk.files.freeBytesLimit = 20 * KIB;
+  cluster.until(() => late.hasSaid("quarantine_dropped") && !late.replica.log.isFull);
+  expect(late.disk.files.quarantined().sort()).toEqual(kept);
+});
+
+test("a member keeps what it has set aside until a majority without it has the data", () => {
+  const { cluster, late, other, expectWhole, own } = damagedBeyondRepair(200 * KIB);
+  cluster.network.block(other.id, late.id);
+  late.start();
+  cluster.pass(20_000);
+  expect(lackingOf(late)).toBeGreaterThan(0);
+  expect(late.disk.files.quarantinedBytes(own)).toBeGreaterThan(200 * KIB);
+  expect(late.replica.healing.shortage.quarantinedBytes).toBe(late.disk.files.quarantinedBytes());
+  cluster.network.unblock(other.id, late.id);
+  expectWhole();
+  expect(late.disk.files.quarantinedBytes(own)).toBe(0);
+});
+
 test("the files of a former leader make way for those of the next", () => {
   const { cluster, late, other, leaveBehind, expectWhole } = filled();
   leaveBehind();
@@ -146,6 +212,7 @@ test.each([5, 4])(
 test("a repair waits for its room, and names it", () => {
   const { cluster, late, expectWhole } = filled();
   const name = compressedOf(late)[3] ?? "";
+  late.disk.files.giveRoom();
   late.disk.files.freeBytesLimit = 20 * KIB;
   cluster.pass(2000);
   late.disk.corruptSyncedSector(name, 4200);

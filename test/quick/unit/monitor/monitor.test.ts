@@ -111,6 +111,14 @@ test.each([
   expect(Array.from(problemsOfNode({ ...healthy, ...facts }), ({ code }) => code)).toEqual(codes);
 });
 
+test("disk_too_small names quarantine/ if that holds space", () => {
+  const facts = { ...RESOURCES, node: "a", wallMs: 9, reserveBytes: GIB, damagedFiles: 0 };
+  const told = (quarantinedBytes: number) =>
+    [...problemsOfNode({ ...facts, lackingBytes: 1, quarantinedBytes })][0]?.message;
+  expect(told(GIB)).toContain("quarantine/ holds 1");
+  expect(told(0)).not.toContain("quarantine");
+});
+
 test("each kind of problem is documented, and links to a heading that exists", () => {
   const textOf = (path = "") => MANUAL.find((page) => page.path === path)?.markdown ?? "";
   const [critical, warnings] = textOf("operating/monitoring").split("These are warnings:");

@@ -134,7 +134,9 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
     abortedTransactions: isCut ? state.transactions.openCount : 0,
     skippedOffsets,
     lastWholeMs: end.timestampMs,
-    hasBucket: state.keyed.get(CLAIMS) !== undefined,
+    hasBucket:
+      state.keyed.get(CLAIMS) !== undefined ||
+      [...state.topics()].some(({ id }) => state.packs.nextNumber(id) > 0),
     folder: rebuild.folder,
   };
   const save = (): readonly string[] => {

@@ -1,7 +1,6 @@
 // Reads the metadata files of a single-node cluster. A damaged or missing one is rebuilt from the others and the log, except
 // the Raft `state` file: without it, nothing shows that the node had no peers.
 
-import { damagedSmallFiles } from "../format/small-files.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { isAlone } from "../../../base/model/cluster.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
@@ -9,11 +8,8 @@ import { unusable } from "../format/damage.ts";
 import { headerOf } from "../format/damaged-segment.ts";
 import { COMPRESSED_FORMAT, FORMAT_VERSION, parseFileName } from "../format/files.ts";
 import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
-import {
-  type HardState,
-  type Meta,
-  STATE_FILE,
-} from "../format/metadata.ts";
+import { type HardState, type Meta, STATE_FILE } from "../format/metadata.ts";
+import { damagedSmallFiles } from "../format/small-files.ts";
 import { readMeta, readPromises, refuseUnknownFormat } from "../recovery/identity.ts";
 
 /** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */

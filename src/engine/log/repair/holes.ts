@@ -1,7 +1,6 @@
 // The second pass of a repair: reads all files, and finds the offsets that the state has and no file can give. Each such hole
 // belongs to a damaged file, which becomes an archive of its intact records and its holes.
 
-import { isForeign } from "../recovery/own-folder.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { plainBytesBelow, verified } from "../../../base/model/batches/open.ts";
@@ -17,6 +16,7 @@ import { IndexFile, type PartitionRange } from "../format/offset-index.ts";
 import { CHAIN_START, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
 import { type EntryVisitor, verifySegment } from "../format/segment-scan.ts";
 import { chainBefore } from "../live-segment.ts";
+import { isForeign } from "../recovery/own-folder.ts";
 import { cannotRepair } from "./damaged-metadata.ts";
 import { intactEntries } from "./intact-entries.ts";
 import { withFiller } from "./salvage.ts";

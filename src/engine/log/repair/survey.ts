@@ -1,7 +1,6 @@
 // The first pass of a repair: follows the state from the base through deltas and entries, up to the first command that it needs
 // and cannot read. That is the end of the repaired log. Nothing is estimated, and nothing is changed.
 
-import { isForeign } from "../recovery/own-folder.ts";
 import { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
 import type { ReadableFiles } from "../disk.ts";
@@ -18,6 +17,7 @@ import {
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, scanSegment } from "../format/segment-scan.ts";
 import { foldFile, withoutGap } from "../recovery/files.ts";
+import { isForeign } from "../recovery/own-folder.ts";
 import { intactBase, isWhole } from "../state/state-file.ts";
 import { cannotRepair, type Metadata } from "./damaged-metadata.ts";
 import { intactEntries } from "./intact-entries.ts";

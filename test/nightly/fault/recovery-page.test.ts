@@ -13,6 +13,8 @@ setDefaultTimeout(300_000);
 const TOPIC = "orders";
 const RECORDS = 400;
 const RECORD_BYTES = 8000;
+/** The offsets that a partition skips after a cut. */
+const SKIPPED = 1_000_000_000;
 const env = SMALL_SEGMENTS;
 
 /** Creates the data directory of a killed node, with several log files. */
@@ -26,43 +28,39 @@ async function written(): Promise<string> {
   return dataDir;
 }
 
-/** Returns the offsets of the records that a consumer receives, and those that the replies skip. */
-async function consume(
-  url: string,
-): Promise<{ readonly read: readonly number[]; readonly left: readonly number[] }> {
+/** Returns the offsets of the old records that a consumer receives. No reply may be an error. */
+async function consume(url: string): Promise<readonly number[]> {
   const read: number[] = [];
-  const left: number[] = [];
   for (let offset = 0; ; ) {
     const reply = await call(url, `/broker/consume/${TOPIC}/g/0?offset=${offset}&limit=1000`);
+    expect(reply.status).toBe(200);
     const page = (await reply.json()) as {
-      readonly messages?: readonly { readonly offset: number; readonly value: string }[];
+      readonly messages: readonly { readonly offset: number; readonly value: string }[];
       readonly next_offset: number;
-      readonly error?: string;
     };
-    if (page.error !== undefined) {
-      expect(page.error).toBe("records_damaged");
-      left.push(offset);
-    }
-    for (const message of page.messages ?? []) {
+    for (const message of page.messages) {
       if (message.value === "new") continue;
       expect(message.value.startsWith(`${message.offset} `)).toBe(true);
       read.push(message.offset);
     }
-    if (page.next_offset === offset) return { read, left };
+    if (page.next_offset === offset) return read;
     offset = page.next_offset;
   }
 }
 
 const small = ["manifest", "meta.json"].map((file) => ({
-  name: `${file} is damaged`,
-  act: (dataDir: string) => garble(join(dataDir, file), 20, 1),
+  name: `${file} is damaged and has no copy`,
+  act: (dataDir: string) => {
+    garble(join(dataDir, file), 20, 1);
+    rmSync(join(dataDir, `${file}.copy`), { force: true });
+  },
   lost: 0,
 }));
 
 const damages: readonly {
   readonly name: string;
   readonly act: (dataDir: string) => void;
-  /** Number of records that are lost in this damage scenario. */
+  /** The most records that the repair may cut off. */
   readonly lost: number;
 }[] = [
   {
@@ -77,7 +75,7 @@ const damages: readonly {
       if (entry === undefined || newest.length < 5) throw new Error("There is no entry to damage");
       garble(entry.path, entry.position + 1000, 1);
     },
-    lost: 1,
+    lost: RECORDS / 3,
   },
   {
     name: "the newest log file with records is missing",
@@ -106,13 +104,13 @@ for (const { name, act, lost } of damages)
     expect((await runCommand(["repair", dataDir, "--accept-loss"])).code).toBe(0);
 
     await using node = await startNode({ dataDir, env });
-    const { read, left } = await consume(node.url);
-    expect(left.length > 0).toBe(lost > 0);
+    const read = await consume(node.url);
+    expect(read).toEqual([...read.keys()]);
+    expect(read.length < RECORDS).toBe(lost > 0);
     expect(read.length).toBeGreaterThanOrEqual(RECORDS - lost);
     const next = await produce(node.url, { topic: TOPIC }, "new");
-    expect(next).toMatchObject({ status: 200 });
-    expect((next as { readonly offset: number }).offset).toBeGreaterThanOrEqual(RECORDS);
+    expect(next).toMatchObject({ status: 200, offset: read.length + (lost > 0 ? SKIPPED : 0) });
     await node.kill("SIGKILL");
     await using again = await startNode({ dataDir, env });
-    expect((await consume(again.url)).read.length).toBe(read.length);
+    expect(await consume(again.url)).toEqual(read);
   });

@@ -30,8 +30,8 @@ function history(node: SimNode, topicId: number, prng: Prng) {
     const one = open.get(producer);
     if (one === undefined) {
       const group = `g${step}`;
-      const positioned = indexesOf(() => producer.position(group, "t", 7));
-      all.push({ group, positioned, records: [], ended: [], isCommitted: false });
+      producer.position(group, "t", 7);
+      all.push({ group, records: [], ended: [], isCommitted: false });
       open.set(producer, all.at(-1));
     } else if (choice < 60) {
       const value = `${step}`.padEnd(prng.below(1500), ".");
@@ -92,29 +92,37 @@ test.each(SEEDS)(
     const isIntact = (indexes: number[]) => !indexes.some((index) => lost.has(index));
 
     const salvaged = exported(node);
-    repairOf(node.disk.files).apply();
+    const plan = repairOf(node.disk.files);
+    expect(plan).toMatchObject({ cutIndex: Math.min(...lost) - 1, lost: [] });
+    plan.apply();
+    const stays = (index: number) => index <= plan.cutIndex;
     node = node.restarted(options);
     node.until(() => node.replica.state.transactions.openCount === 0);
     runFor(node, 2000);
     const repaired = exported(node);
     node.rest();
-    // A second repair, and an export of one topic, know the first loss only from the saved state.
+    // An export of one topic knows the loss only from the saved state.
     const saved = exported(node, "t");
 
-    for (const { group, positioned, records, ended, isCommitted } of all) {
+    for (const { group, records, ended, isCommitted } of all) {
       const left = records.filter(
         ({ written, partition, offset }) =>
           isIntact(written) && (!isCommitted || offset >= starts[partition]),
       );
-      const seen = left.flatMap(({ partition, offset, value }) => [
-        node.broker.recordCount(topicId, partition, offset, offset + 1) === 1,
-        salvaged.has(value),
-        repaired.has(value),
-        saved.has(value),
-      ]);
-      const hasMoved = node.broker.groupOffsets(topicId, group)[0] !== undefined;
-      if (hasMoved || isIntact(positioned)) seen.push(hasMoved);
-      if (!isCommitted || isIntact(ended)) seen.push(isCommitted);
+      const inExport = left.map(({ value }) => salvaged.has(value));
+      if (!isCommitted || isIntact(ended)) inExport.push(isCommitted);
+      expect(new Set(inExport).size, `${group}: ${inExport}`).toBeLessThan(2);
+
+      const seen = records
+        .filter(({ partition, offset }) => !isCommitted || offset >= starts[partition])
+        .flatMap(({ partition, offset, value }) => [
+          node.broker.recordCount(topicId, partition, offset, offset + 1) === 1,
+          repaired.has(value),
+          saved.has(value),
+        ]);
+      seen.push(node.broker.groupOffsets(topicId, group)[0] !== undefined);
+      if (!isCommitted || !ended.some(stays)) seen.push(false);
+      else if (ended.every(stays)) seen.push(true);
       expect(new Set(seen).size, `${group}: ${seen}`).toBeLessThan(2);
     }
   },

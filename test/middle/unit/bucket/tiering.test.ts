@@ -253,26 +253,28 @@ test("the files of a log tell which records are only in the bucket", () => {
   expect(salvage.missing).toEqual([]);
 });
 
-test("the repair of a damaged base does not take packed records for deleted", () => {
+test("a repair takes packed records neither for lost nor for deleted", () => {
   const node = newNode();
   startTiering(node, {});
   const topic = node.topic("t");
-  // These keys fill several blocks of the base, so that the damage can spare the items of the topic.
-  for (let i = 0; i < 60; i++) node.transactKeys([`key ${i}`, "v".repeat(4000)]);
   fill(node, topic, 600);
   node.rest();
   const { files } = node.disk;
   const name = fileName(readManifest(files).base?.sequence ?? 0, "base");
-  files.remove(name.replace(".base", ".copy"));
-  files.write(name, 100_000, new Uint8Array([0xaa]));
+  files.write(name, 120, new Uint8Array([0xaa]));
   const plan = repairOf(files);
   plan.apply();
   const repaired = node.restarted(OPTIONS);
 
-  expect(plan.problems).not.toEqual([]);
-  expect(plan.lost).toEqual([]);
+  expect(plan).toMatchObject({ lost: [], cutIndex: null });
+  expect(plan.problems).toEqual([`${name} is missing or damaged`]);
   expect(repaired.broker.partition(topic, 0)).toEqual(node.broker.partition(topic, 0));
   expect(packedEnd(repaired, topic)).toBe(packedEnd(node, topic));
+
+  repaired.rest();
+  const { sequence = 0 } = readManifest(files).base ?? {};
+  for (const kind of ["base", "copy"] as const) files.remove(fileName(sequence, kind));
+  expect(() => repairOf(files)).toThrow("neither a copy nor the log has its state");
 });
 
 test("a deletion of packed records spares a topic that is created again while the bucket is read", () => {

@@ -230,15 +230,15 @@ test.each(["first half", "second half"])(
 // The steps of a commit: its entry, the removals of its two ranges, and the removal of the transaction.
 // A new segment begins before the step `sealed`, and the record is packed after the step `packed`.
 test.each([
-  { lost: [0, 1, 2, 3], sealed: 4, packed: 3, isShown: false },
-  { lost: [0, 1, 3], sealed: 2, packed: 2, isShown: false },
-  { lost: [0, 1], sealed: 2, packed: 3, isShown: true },
-  { lost: [0], sealed: 1, packed: 3, isShown: true, isAllPacked: true },
-  { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true },
-  { lost: [0, 1], sealed: 2, packed: 3, isShown: false, level: 4 },
-  { lost: [0], sealed: 1, packed: 3, isShown: false, isAllPacked: true, level: 4 },
-  { lost: [], sealed: 0, packed: 3, isShown: true, isAllPacked: true, level: 4 },
-])("a packed transaction is whole after the loss of the steps $lost", (story) => {
+  { lost: 0, sealed: 4, packed: 3 },
+  { lost: 0, sealed: 1, packed: 3, isAllPacked: true },
+  { lost: 1, sealed: 2, packed: 2 },
+  { lost: 2, sealed: 2, packed: 3 },
+  { lost: 3, sealed: 2, packed: 2 },
+  { lost: 3, sealed: 0, packed: 3, isAllPacked: true },
+  { lost: 0, sealed: 2, packed: 3, level: 4 },
+  { lost: 1, sealed: 1, packed: 3, isAllPacked: true, level: 4 },
+])("a packed transaction is whole or absent after a cut before step $lost", (story) => {
   const options = {
     limits: { ...OPTIONS.limits, mergeDeltasMax: 99 },
     tuning: { broker: { rangesSweptMax: 1 } },
@@ -258,30 +258,26 @@ test.each([
   };
   const { tick } = RangeSweeper.prototype;
   using sweeper = spyOn(RangeSweeper.prototype, "tick").mockImplementation(() => undefined);
-  const [producer, other] = ["p", "q"].map((id) => new SimTransactor(() => node, id));
+  const producer = new SimTransactor(() => node, "p");
   const second = story.isAllPacked ? node.topic("second") : local;
   producer.write(second, 0, [["k", "other half"]]);
   producer.write(packed, 0, ["half"]);
-  for (const group of ["g", "overtaken"]) producer.position(group, "local", 7);
+  producer.position("g", "local", 7);
   node.produce(packed, "plain");
   fillSegment();
-  // This commit is always lost, so the transaction seems to hold one offset for ever.
-  other.position("overtaken", "local", 8);
-  other.end(true);
-  const lost = new Set([node.replica.appliedIndex]);
+  const lost = new Set<number>();
   const sweep = () => {
     const { appliedIndex } = node.replica;
     sweeper.mockImplementationOnce(tick);
     node.until(() => node.replica.appliedIndex > appliedIndex);
   };
-  sweep();
   for (let i = 0; i < 2; i++) fillSegment();
   let objects = new Map();
   for (const [i, step] of [() => producer.end(true), sweep, sweep, sweep].entries()) {
     if (i === story.sealed) fillSegment();
     node.rest();
     step();
-    if (story.lost.includes(i)) lost.add(node.replica.appliedIndex);
+    if (i === story.lost) lost.add(node.replica.appliedIndex);
     if (i !== story.packed) continue;
     if (story.sealed > i) fillSegment();
     ({ objects } = startTiering(node, {}).store);
@@ -309,8 +305,8 @@ test.each([
     node.texts(packed).includes("half"),
     node.texts(second).includes("other half"),
     node.broker.groupOffsets(local, "g")[0] !== undefined,
-  ]).toEqual(Array(3).fill(story.isShown));
-  expect(plan.abortedTransactions).toBe(Number(story.lost.includes(3)));
+  ]).toEqual(Array(3).fill(story.lost > 0));
+  expect(plan.abortedTransactions).toBe(Number(story.lost === 0));
 });
 
 test("a restored log aborts the open transaction, and fences its producer", () => {

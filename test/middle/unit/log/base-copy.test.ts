@@ -147,7 +147,11 @@ test("salvage and repair use the copy of a damaged base", () => {
   damage(node);
   const { files } = node.disk;
   expect(Array.from(new Salvage(files).records(), ({ topic }) => topic)).toEqual(["kept"]);
-  expect(repairOf(files).problems).toEqual([]);
+  const plan = repairOf(files);
+  const problems = [`${baseOf(node)} is missing or damaged`];
+  expect(plan).toMatchObject({ problems, lost: [], cutIndex: null });
+  plan.apply();
+  expectWhole(node.restarted({ limits }));
 });
 
 test.each([

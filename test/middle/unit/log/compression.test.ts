@@ -242,8 +242,10 @@ describe("a damaged compressed file", () => {
     const { node, topicId, table, file, name } = compressed();
     file.flipBit(table.start(0) + 20);
     expect(() => node.restarted({ limits })).toThrow("checksum does not match");
-    repairOf(node.disk.files).apply();
-    expect(node.disk.files.quarantined()).toEqual([name]);
+    const { lost, folder, apply } = repairOf(node.disk.files);
+    apply();
+    expect(lost).toEqual([]);
+    expect(node.disk.files.quarantined()).toContain(`${folder}/${name}`);
     expect(node.restarted({ limits }).texts(topicId)).toEqual(EVENTS);
   });
 
@@ -251,11 +253,13 @@ describe("a damaged compressed file", () => {
     const { node, topicId, file, name } = compressed();
     for (const at of [30, file.size - 30]) file.flipBit(at);
     expect(() => node.restarted({ limits })).toThrow(plainName(name));
-    const { lost, apply } = repairOf(node.disk.files);
+    const { lost, folder, apply } = repairOf(node.disk.files);
     apply();
-    expect(node.disk.files.quarantined()).toEqual([name]);
-    expect(lost).toHaveLength(1);
-    expect(refusedIn(node.restarted({ limits }), topicId).length).toBeLessThan(RECORDS / 2);
+    expect(node.disk.files.quarantined()).toContain(`${folder}/${name}`);
+    expect(lost).toMatchObject([{ firstOffset: 0 }]);
+    const { nextOffset = 0 } = lost[0] ?? {};
+    expect(nextOffset).toBeLessThan(RECORDS / 2);
+    expect(node.restarted({ limits }).texts(topicId)).toEqual(EVENTS.slice(nextOffset));
   });
 });
 

@@ -1,22 +1,25 @@
-// Repair of a data directory with which no node can start. After the repair, a node starts and serves all valid
-// records. It reports the damaged ones, and assigns no offset twice.
+// Repair of a data directory. Lost records become holes, a lost command cuts the log, no offset is assigned twice, and no
+// file is destroyed.
 
 import { expect, test } from "bun:test";
-import { DamagedRecords, FatalError } from "../../../../src/base/lib/fatal.ts";
+import { FatalError } from "../../../../src/base/lib/fatal.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { RECORD_BYTES_MIN } from "../../../../src/base/model/record.ts";
+import type { RepairPlan } from "../../../../src/engine/lifecycle/repair.ts";
 import type { Files } from "../../../../src/engine/log/disk.ts";
 import { fileName, parseFileName } from "../../../../src/engine/log/format/files.ts";
 import { manifestOf, readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
+import { inspectLog } from "../../../../src/engine/log/mod.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { repairOf } from "../../../support/log/repair.ts";
 import { runs } from "../../../support/seeded.ts";
 import { SimCrash } from "../../../support/sim/directory.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";
+import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
+import { runFor } from "../../../support/sim/tiered-node.ts";
 
 const SMALL = {
   limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, mergeBytesMin: 1, segmentsKept: 1 },
@@ -26,6 +29,8 @@ const SEEDS = Number(process.env["AYDER_SEEDS"] ?? runs(25));
 const PARTITIONS = 3;
 /** Id of the topic that is not deleted, whose records the tests read back. */
 const KEPT = 2;
+/** The offsets that a cut skips by default. */
+const SKIPPED = 1_000_000_000;
 
 const plan = (node: SimNode): RepairPlan => {
   return repairOf(node.disk.files);
@@ -76,27 +81,23 @@ function wholeIn(files: Files): ReadonlySet<string> {
   return whole;
 }
 
-/** All records that a reader gets if it continues at the offsets that the node suggests after damage. */
+/** Partitions and offsets of all records that a reader gets. */
 function readable(node: SimNode): ReadonlySet<string> {
   const read = new Set<string>();
-  for (let partition = 0; partition < PARTITIONS; partition++) {
-    const { startOffset, nextOffset } = node.broker.partition(KEPT, partition);
-    for (let at = startOffset; at < nextOffset; ) {
-      try {
-        const [value] = node.values(KEPT, partition, at, at + 1);
-        const text = new TextDecoder().decode(value);
-        expect(text.startsWith(`${partition}/${at}.`)).toBe(true);
-        read.add(`${partition}/${at}`);
-        at += 1;
-      } catch (error) {
-        if (!(error instanceof DamagedRecords)) throw error;
-        expect(error.nextOffset).toBeGreaterThan(at);
-        at = error.nextOffset ?? nextOffset;
-      }
-    }
-  }
+  for (let partition = 0; partition < PARTITIONS; partition++)
+    for (const text of node.texts(KEPT, partition)) read.add(text.replace(/\.+$/, ""));
   return read;
 }
+
+/** The checksums of all files, by name. */
+const contentsOf = (files: Files) =>
+  new Map(
+    files.list().map((name) => {
+      const bytes = new Uint8Array(files.size(name) ?? 0);
+      files.read(name, 0, bytes);
+      return [name, Bun.hash.crc32(bytes)];
+    }),
+  );
 
 /** Damages a data directory: corrupts a file that the node needs to start, or removes or truncates any file. */
 function damage(files: Files, prng: Prng): string {
@@ -129,12 +130,12 @@ function damage(files: Files, prng: Prng): string {
 
 test("an undamaged directory needs no repair, and is not changed", () => {
   const { node } = written(1);
-  const before = node.disk.files.list().sort();
+  const before = contentsOf(node.disk.files);
   const { problems, apply } = plan(node);
   apply();
 
   expect(problems).toEqual([]);
-  expect(node.disk.files.list().sort()).toEqual(before);
+  expect(contentsOf(node.disk.files)).toEqual(before);
 });
 
 /** Syncs all files, so that a power failure does not undo the damage. */
@@ -157,7 +158,17 @@ function repaired(node: SimNode, acts: number): void {
   }
 }
 
-test("after a repair, the node serves every valid record, refuses the damaged ones, and assigns no offset twice", () => {
+/** The plan of a repair; undefined if it refuses. */
+function planned(node: SimNode): RepairPlan | undefined {
+  try {
+    return plan(node);
+  } catch (error) {
+    if (error instanceof FatalError && error.message.includes("Cannot repair")) return undefined;
+    throw error;
+  }
+}
+
+test("after a repair, the node serves all records up to the cut but the reported ones, and assigns no offset twice", () => {
   let repairs = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
     const { node, ends } = written(seed);
@@ -166,23 +177,39 @@ test("after a repair, the node serves every valid record, refuses the damaged on
     const what = Array.from({ length: 1 + prng.below(2) }, () => damage(files, prng));
     settle(files);
     try {
-      const whole = wholeIn(files);
-      const { problems } = plan(node);
-      // The repair of a data directory must find problems if and only if the node cannot start on that directory.
-      expect(problems.length > 0).toBe(refusalOf(node) !== undefined);
-      if (problems.length === 0) continue;
+      const [whole, before] = [wholeIn(files), contentsOf(files)];
+      const found = planned(node);
+      expect(contentsOf(files)).toEqual(before);
+      // A directory on which no node can start has problems. One on which it can is never refused.
+      if (!found?.problems.length) {
+        expect(refusalOf(node) === undefined).toBe(found !== undefined);
+        continue;
+      }
+      const { lost, cutIndex, skippedOffsets } = found;
       repairs += 1;
       repaired(node, 1 + prng.below(100));
       expect(plan(node).problems).toEqual([]);
+      expect(inspectLog(files).problems).toEqual([]);
+      expect(skippedOffsets).toBe(cutIndex === null ? 0 : SKIPPED);
       const next = node.restarted(SMALL);
-      expect([...whole.difference(readable(next))]).toEqual([]);
-      for (const partition of ends.keys())
-        expect(next.broker.partition(KEPT, partition).bytes).toBeGreaterThanOrEqual(0);
+      const expected = new Set<string>();
+      for (const [partition, end] of ends.entries()) {
+        const { startOffset, nextOffset } = next.broker.partition(KEPT, partition);
+        if (cutIndex === null) expect(nextOffset).toBe(end);
+        expect(nextOffset - skippedOffsets).toBeWithin(0, end + 1);
+        for (let at = startOffset; at < nextOffset - skippedOffsets; at++)
+          expected.add(`${partition}/${at}`);
+      }
+      for (const { topic, partition, firstOffset, nextOffset } of lost)
+        for (let at = firstOffset; topic === "kept" && at < nextOffset; at++) {
+          expect(whole).not.toContain(`${partition}/${at}`);
+          expect(expected.delete(`${partition}/${at}`)).toBe(true);
+        }
+      expect(readable(next)).toEqual(expected);
       for (const [partition, end] of ends.entries())
         expect(next.produce(KEPT, "new", { partition })).toBeGreaterThanOrEqual(end);
       next.rest();
-      const again = next.restarted(SMALL);
-      expect(again.broker.partition(KEPT, 0).nextOffset).toBeGreaterThan(ends[0] ?? 0);
+      expect(readable(next.restarted(SMALL))).toEqual(expected.add("new"));
     } catch (error) {
       throw new Error(`Seed ${seed}, ${what.join(", ")}`, { cause: error });
     }
@@ -215,18 +242,38 @@ test.each(
   const node = written(1).node.restarted(options);
   for (let i = 0; i < 40; i++) node.produce(KEPT, "more".padEnd(2000, "."));
   node.rest();
-  const { openFrom } = readManifest(node.disk.files);
+  const { openFrom, segments, archives, open } = readManifest(node.disk.files);
   const { nextOffset } = node.broker.partition(KEPT, 0);
   hurt(node.disk.files);
+  settle(node.disk.files);
+  const copyOf = (files = node.disk.files) => files.copy(Number.POSITIVE_INFINITY);
+  const started = (files = node.disk.files) =>
+    SimNode.ready(new SimDisk({ prng: new Prng(1) }, files), options);
   const lossIn = (files: Files) => {
-    const { lost, lostEntries, skippedOffsets } = repairOf(files);
-    return { lost, lostEntries, skippedOffsets };
+    const { lost, cutIndex, lostEntries, skippedOffsets } = repairOf(files);
+    return { lost, cutIndex, lostEntries, skippedOffsets };
   };
+  const shownBy = (one: SimNode) => [one.broker.partition(KEPT, 0), readable(one)];
   const loss = lossIn(node.disk.files);
   expect(loss.lost.length + loss.skippedOffsets).toBeGreaterThan(0);
+  const used = new Set([...[...segments, ...archives].map(({ sequence }) => sequence), open[0]]);
+  const old = node.disk.files
+    .list()
+    .filter((name) => /\.(log|archive)$/.test(name) && used.has(parseFileName(name)?.sequence));
+  const straight = copyOf();
+  repairOf(straight).apply();
+  const keptIn = (files = straight) => files.quarantined().map((name) => name.split("/")[1]);
+  expect([...straight.list(), ...keptIn()]).toEqual(expect.arrayContaining(old));
+  const aside = keptIn().sort();
+  const reference = started(straight);
+  const shown = shownBy(reference);
+  expect(reference.produce(KEPT, "new")).toBeWithin(
+    Math.max(nextOffset, loss.skippedOffsets),
+    nextOffset + loss.skippedOffsets + 1,
+  );
 
   for (let acts = 1, isDone = false; !isDone; acts++) {
-    const files = node.disk.files.copy(Number.POSITIVE_INFINITY);
+    const files = copyOf();
     files.crashAfterPrimitives(acts);
     try {
       repairOf(files).apply();
@@ -236,11 +283,15 @@ test.each(
     }
     files.crashAfterPrimitives(Number.POSITIVE_INFINITY);
     files.crash();
-    if (manifestOf(files).openFrom === openFrom) expect(lossIn(files), `${acts}`).toEqual(loss);
-    repairOf(files).apply();
-    expect(repairOf(files).problems).toEqual([]);
-    const next = SimNode.ready(new SimDisk({ prng: new Prng(1) }, files), options);
-    expect(next.produce(KEPT, "new")).toBeGreaterThanOrEqual(nextOffset);
+    const manifest = manifestOf(files);
+    if (manifest.openFrom === openFrom || manifest.repair !== undefined) {
+      expect(() => started(files), `${acts}`).toThrow(FatalError);
+      expect(lossIn(files), `${acts}`).toEqual(loss);
+      repairOf(files).apply();
+    }
+    expect(repairOf(files).problems, `${acts}`).toEqual([]);
+    expect(keptIn(files).sort(), `${acts}`).toEqual(aside);
+    expect(shownBy(started(files)), `${acts}`).toEqual(shown);
   }
 });
 
@@ -257,22 +308,31 @@ function withLater(kept: number): { readonly files: Files; readonly later: reado
   return { files, later: files.list().filter(isLater) };
 }
 
-test.each(["removed", "removed with the manifest", "emptied"])(
-  "segments that are %s count as large, although all others are small",
-  (how) => {
-    const { files, later } = withLater(how === "emptied" ? Number.POSITIVE_INFINITY : 2);
-    for (const name of later)
-      if (how === "emptied") files.truncate(name, 0);
-      else files.remove(name);
-    if (how.endsWith("manifest")) files.remove(MANIFEST_FILE);
+test.each(["removed", "emptied"])("the log is cut before segments that are %s", (how) => {
+  const { files, later } = withLater(how === "emptied" ? Number.POSITIVE_INFINITY : 2);
+  const { lastIndex } = readManifest(files).segments.at(how === "emptied" ? -1 : 1)!;
+  for (const name of later)
+    if (how === "emptied") files.truncate(name, 0);
+    else files.remove(name);
 
-    const { skippedOffsets } = repairOf(files);
+  expect(repairOf(files)).toMatchObject({ cutIndex: lastIndex, lost: [], skippedOffsets: SKIPPED });
+});
 
-    expect(skippedOffsets).toBeGreaterThanOrEqual((64 << 20) / RECORD_BYTES_MIN);
-  },
-);
+/** Expects that a repair refuses, names the ways on, and changes nothing. */
+function expectRefusal(files: Files, why: string): void {
+  const before = contentsOf(files);
+  expect(() => repairOf(files).apply()).toThrow(new RegExp(`${why}.*ayder restore.*ayder export`));
+  expect(contentsOf(files)).toEqual(before);
+}
 
-test("the loss of the first entries of an unsealed segment is repaired", () => {
+test("a log that has lost its last segments and the manifest is not repaired", () => {
+  const { files, later } = withLater(2);
+  for (const name of [...later, MANIFEST_FILE, `${MANIFEST_FILE}.copy`]) files.remove(name);
+
+  expectRefusal(files, "the manifest is missing or damaged");
+});
+
+test("a log that has lost its first entries is not repaired", () => {
   const node = SimNode.ready(simDisk(1, { writesOnce: false }));
   const topic = node.topic("t");
   for (const text of ["one", "two"]) node.produce(topic, text);
@@ -280,13 +340,7 @@ test("the loss of the first entries of an unsealed segment is repaired", () => {
   const name = fileName(readManifest(files).open[0]!, "log");
   files.write(name, SEGMENT_DATA_START, new Uint8Array(200).fill(0xaa));
 
-  const { problems, apply } = plan(node);
-  apply();
-
-  expect(problems).toEqual([
-    expect.stringMatching(/^the entries before index \d+ cannot be read$/),
-  ]);
-  expect(node.restarted().values(topic, 0, 1, 2)).toHaveLength(1);
+  expectRefusal(files, "no entry of its log is intact");
 });
 
 test("a log without any intact entry is not repaired, because no node could start on it", () => {
@@ -331,20 +385,118 @@ test("damage that a running node recorded in the manifest is repaired, and the r
   expect(readable(node.restarted(SMALL))).toEqual(whole);
 });
 
-test("sorting keeps a placeholder, so its lost offsets do not look like the end", () => {
-  const limits = { ...SMALL.limits, segmentsKept: 0, sortLookMs: 0, sortKeysAgeMs: 0 };
-  const old = SimNode.ready(simDisk(1, { writesOnce: false }), { limits });
-  const topicId = old.topic("t", 20);
-  for (let i = 0; i < 500; i++) old.produce(topicId, "x".repeat(200), { partition: i % 20 });
-  old.rest();
-  const { files } = old.disk;
-  const { sequence = 0 } = readManifest(files).segments[1] ?? {};
-  for (const kind of ["log", "index"] as const) files.remove(fileName(sequence, kind));
-  const { lost, apply } = plan(old);
+test("a cut is refused below the entry at which files were last reclaimed, and not at it", () => {
+  const { node } = written(1);
+  const { files } = node.disk;
+  const { reclaimedAt = 0 } = readManifest(files);
+  for (let i = 0; i < 3; i++) node.produce(KEPT, "more");
+  node.rest();
+  expect(reclaimedAt).toBeGreaterThan(readManifest(files).base?.lastIndex ?? 0);
+
+  loseEntries(files, new Set([reclaimedAt + 1]));
+  expect(repairOf(files).cutIndex).toBe(reclaimedAt);
+  loseEntries(files, new Set([reclaimedAt]));
+  expectRefusal(files, "has since removed records");
+  expect(files.quarantined()).toEqual([]);
+});
+
+const JOBS = { limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 } };
+const JOB_COUNT = 60;
+const job = (offset: number): string => `${offset}`.padEnd(2000, ".");
+
+/** Creates a node whose topic 1, `jobs`, fills several segments. */
+function withJobs(): SimNode {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), JOBS);
+  const topic = node.topic("jobs");
+  for (let i = 0; i < JOB_COUNT; i++) node.produce(topic, job(i));
+  node.rest();
+  return node;
+}
+
+/** Removes the second segment, whose commands its delta still has. */
+const loseRecords = (files: Files): void =>
+  files.remove(fileName(readManifest(files).segments[1]!.sequence, "log"));
+
+/** Writes three jobs, and damages the entry of the first. */
+function loseEnd(node: SimNode): void {
+  const index = node.replica.appliedIndex + 1;
+  for (let i = 0; i < 3; i++) node.produce(1, "cut off");
+  node.rest();
+  loseEntries(node.disk.files, new Set([index]));
+}
+
+test("a queue counts its held and its unseen lost jobs at once, and never the skipped offsets", () => {
+  let node = withJobs();
+  const queue = { topic: "jobs", group: "g" };
+  const lease = (limit: number) =>
+    node.good(
+      node.broker.queues.lease({ ...queue, limit, leaseMs: 3_600_000, isWaiting: false }).leased,
+    ).messages;
+  const status = () => {
+    const shown = node.broker.queues.show("jobs", "g");
+    return shown.ok && shown.value.status;
+  };
+  const held = 20;
+  node.good(node.broker.queues.set({ ...queue, settings: {}, from: "earliest" }));
+  expect(lease(held)).toHaveLength(held);
+  loseEnd(node);
+  loseRecords(node.disk.files);
+
+  const { lost, apply } = plan(node);
   apply();
-  const node = old.restarted({ limits: { ...limits, sorts: true } });
-  node.until(() => node.replica.log.reclaimer.sorter.probe.segments > 2);
-  const { partition = 0, firstOffset: offset = 0 } = lost[0] ?? {};
-  const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
-  expect(() => node.wait(node.broker.read(request))).toThrow(DamagedRecords);
+  node = node.restarted(JOBS);
+
+  const [{ firstOffset, nextOffset }] = lost;
+  expect(held).toBeWithin(firstOffset + 1, nextOffset);
+  const count = nextOffset - firstOffset;
+  expect(status()).toMatchObject({ lost: count, leased: firstOffset });
+  const beforeOffset = node.produce(1, "new");
+  expect(beforeOffset).toBe(JOB_COUNT + SKIPPED);
+  node.good(node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset }));
+  expect(lease(100).map(({ offset }) => offset)).toEqual([beforeOffset]);
+  // Each job counts once. A worker may still finish the deleted ones that it holds.
+  runFor(node, 5000);
+  expect(status()).toMatchObject({ lost: JOB_COUNT - firstOffset, leased: firstOffset + 1 });
+});
+
+test("the size of a partition, and retention by size, leave out what is lost", () => {
+  let node = withJobs();
+  const jobBytes = node.broker.partition(1, 0).bytes / JOB_COUNT;
+  loseRecords(node.disk.files);
+  plan(node).apply();
+  node = node.restarted(JOBS);
+  const left = node.texts(1);
+  /** The size in jobs. A hole takes a few bytes. */
+  const size = () => node.broker.partition(1, 0).bytes / jobBytes;
+  const keep = (jobs: number) => {
+    const rule = { ttlMs: 0, maxBytes: jobs * jobBytes + 100 };
+    node.good(node.broker.setRetention({ topic: "jobs", partition: undefined, ...rule }));
+    node.broker.retentionPass.start();
+    runFor(node, 5000);
+  };
+
+  expect(left.length).toBeWithin(40, JOB_COUNT - 5);
+  expect(size()).toBeCloseTo(left.length, 1);
+  // These limits end before the hole, and behind it.
+  for (const jobs of [left.length, left.length - 5, 10]) {
+    keep(jobs);
+    expect(node.texts(1)).toEqual(left.slice(-jobs));
+    expect(size()).toBeCloseTo(jobs, 1);
+  }
+});
+
+test.each([0, 2 ** 31 + 5])("after a cut, a partition skips %d offsets if asked to", (skip) => {
+  let node = withJobs();
+  loseEnd(node);
+
+  const found = repairOf(node.disk.files, { skipOffsets: skip });
+  found.apply();
+  node = node.restarted(JOBS);
+
+  expect(found).toMatchObject({ lost: [], lostEntries: 3, skippedOffsets: skip });
+  expect(node.produce(1, "new")).toBe(JOB_COUNT + skip);
+  node.rest();
+  const jobs = Array.from({ length: JOB_COUNT }, (_, i) => job(i));
+  expect(node.restarted(JOBS).texts(1)).toEqual([...jobs, "new"]);
+  expect(inspectLog(node.disk.files).problems).toEqual([]);
 });

@@ -29,7 +29,7 @@ describe.each([0, 1])("a short segment before one with %p entries", (later) => {
     expect(() => [...backupOf(files, {})]).not.toThrow();
     const { replayed, log } = recoverFrom(files);
     expect([replayed.length, log.active.sequence]).toEqual([ENTRIES + later, 2]);
-    files.remove(MANIFEST_FILE);
+    for (const name of [MANIFEST_FILE, `${MANIFEST_FILE}.copy`]) files.remove(name);
     expect(repairOf(files)).toMatchObject({
       problems: ["manifest is missing or damaged"],
       skippedOffsets: 0,

@@ -73,7 +73,7 @@ test("a repair without the manifest brings no replaced entry back", () => {
   }
   cluster.pass(1000);
   old.kill();
-  files.remove(MANIFEST_FILE);
+  for (const name of [MANIFEST_FILE, `${MANIFEST_FILE}.copy`]) files.remove(name);
 
   const plan = repairOf(files);
   plan.apply();
@@ -91,7 +91,8 @@ test("an export shows no replaced record when the manifest and the next segment 
   for (let i = 0; i < 20; i++) cluster.produce(other, "x".repeat(5000));
   cluster.settle();
   old.kill();
-  for (const name of [MANIFEST_FILE, fileName(sequence, "log")]) files.remove(name);
+  for (const name of [MANIFEST_FILE, `${MANIFEST_FILE}.copy`, fileName(sequence, "log")])
+    files.remove(name);
 
   const found = Array.from(new Salvage(files).records()).filter(({ topic }) => topic === "t");
 

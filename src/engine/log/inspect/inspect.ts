@@ -117,8 +117,10 @@ export function inspectLog(directory: Files): DirectoryReport {
     if (fault !== undefined) problems.push(`${name}: ${fault}`);
   const compressed = compressedOf(files, [...segments, ...archives], problems);
   const durableIndex = Math.max(syncedIndex, state?.commitIndex ?? 0);
-  if (chain.index < durableIndex)
-    problems.push(`the log ends at index ${chain.index}, but index ${durableIndex} was durable`);
+  // After a repair, an archive may have the last entries.
+  const lastIndex = Math.max(chain.index, manifest?.compacted?.index ?? 0);
+  if (lastIndex < durableIndex)
+    problems.push(`the log ends at index ${lastIndex}, but index ${durableIndex} was durable`);
   // A start stops at its first problem, and would only repeat one of those above.
   if (problems.length === 0) problems.push(...startProblems(files));
   return {

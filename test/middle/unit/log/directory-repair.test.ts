@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import { FatalError } from "../../../../src/base/lib/fatal.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { RepairPlan } from "../../../../src/engine/lifecycle/repair.ts";
+import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import type { Files } from "../../../../src/engine/log/disk.ts";
 import { fileName, parseFileName } from "../../../../src/engine/log/format/files.ts";
 import { manifestOf, readManifest } from "../../../../src/engine/log/format/manifest.ts";
@@ -499,4 +500,19 @@ test.each([0, 2 ** 31 + 5])("after a cut, a partition skips %d offsets if asked 
   const jobs = Array.from({ length: JOB_COUNT }, (_, i) => job(i));
   expect(node.restarted(JOBS).texts(1)).toEqual([...jobs, "new"]);
   expect(inspectLog(node.disk.files).problems).toEqual([]);
+});
+
+test("a log that ends in an archive after a repair without loss is ordinary", () => {
+  const node = withJobs();
+  const { files } = node.disk;
+  files.write(fileName(readManifest(files).open[0]!, "log"), 16, new Uint8Array([0xaa]));
+
+  const found = plan(node);
+  found.apply();
+
+  expect(found).toMatchObject({ lost: [], cutIndex: null });
+  expect(readManifest(files).compacted?.index).toBe(node.replica.appliedIndex);
+  expect(inspectLog(files).problems).toEqual([]);
+  expect(() => [...backupOf(files, {})]).not.toThrow();
+  expect(node.restarted(JOBS).texts(1)).toHaveLength(JOB_COUNT);
 });

@@ -58,6 +58,8 @@ const DRAWS: Record<string, number> = {
   compressedFiles: cluster.zstd,
   storedTransfers: cluster.zstd,
   sortedArchives: cluster.sorting,
+  // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.
+  repairs: 1,
 };
 
 test("every feature of the product has a draw", () => {

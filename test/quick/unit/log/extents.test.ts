@@ -31,7 +31,7 @@ describe.each([0, 1])("a short segment before one with %p entries", (later) => {
     expect([replayed.length, log.active.sequence]).toEqual([ENTRIES + later, 2]);
     for (const name of [MANIFEST_FILE, `${MANIFEST_FILE}.copy`]) files.remove(name);
     expect(repairOf(files)).toMatchObject({
-      problems: ["manifest is missing or damaged"],
+      problems: ["manifest is missing"],
       skippedOffsets: 0,
     });
   });

@@ -3,4 +3,4 @@
 // `quarantine/`.
 
 export { type LiveNode, Node, type NodeOptions, type NodeTuning } from "./node.ts";
-export { planRepair, type RepairReport } from "./repair.ts";
+export { type LeftOutItem, planRepair, type RepairReport } from "./repair.ts";

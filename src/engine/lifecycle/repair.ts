@@ -1,36 +1,47 @@
 // The repair of a single node's data directory. Lost records become holes, and a command that cannot be read ends the log. The
 // files are the business of `log/repair/`; this decides which commands tell the state about the loss (ADR 28).
 
-import { ByteWriter, viewOf } from "../../base/lib/bytes.ts";
+import { ByteWriter, decodeText, viewOf } from "../../base/lib/bytes.ts";
 import { putChunk } from "../../base/model/chunk-codec.ts";
 import {
   CHUNK_COMMAND_BYTES,
   COMMAND,
-  type CommandCursor,
+  CommandCursor,
   type ControlCommand,
   encodeCommand,
 } from "../../base/model/command-codec.ts";
 import { FEATURE } from "../../base/model/features.ts";
-import { KEYED_NO_TOPIC, KEYED_TABLE, NO_KEY } from "../../base/model/keyed-commands.ts";
+import {
+  KEYED_NO_TOPIC,
+  KEYED_TABLE,
+  NO_KEY,
+  topicConfigured,
+} from "../../base/model/keyed-commands.ts";
 import { GATHERS } from "../../base/model/queue.ts";
 import { putMessageSettled, SETTLED } from "../../base/model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import { bytesLost, logMarked } from "../../base/model/repair-commands.ts";
-import { ABORTED_LATE, rangeSet } from "../../base/model/transaction-commands.ts";
+import {
+  ABORTED_LATE,
+  NO_LOG_TAG,
+  rangeSet,
+  transactionSet,
+} from "../../base/model/transaction-commands.ts";
 import { isKvCommand } from "../kv/mod.ts";
 import {
+  BehindCut,
   type EntryPart,
   type Files,
   finishRepair,
   type Hole,
   Holes,
   holeChunks,
-  type LeftOutItem,
-  leftOutAfter,
+  type KeyChange,
   PlainFiles,
   partitionKey,
   Rebuild,
   readMetadata,
+  type SalvagedRecords,
   Survey,
   startProblems,
   type Wanted,
@@ -46,6 +57,18 @@ export interface LostRecords {
   readonly nextOffset: number;
 }
 
+/** A deletion behind the cut: of a whole topic, or of a partition's records below an offset. */
+interface Deletion {
+  readonly topic: string;
+  readonly partition?: number;
+  readonly beforeOffset?: number;
+}
+
+/** Something from behind the cut to write again. Of `records`, that applies to the offsets which `isLeftOut` accepts. */
+export type LeftOutItem =
+  | { readonly records: SalvagedRecords; readonly isLeftOut: (offset: number) => boolean }
+  | { readonly change: KeyChange };
+
 /** What a repair finds, and would do. */
 export interface RepairReport {
   readonly nodeId: string;
@@ -56,7 +79,9 @@ export interface RepairReport {
   readonly cutIndex: number | null;
   /** The entries behind the cut that are known to have been durable. */
   readonly lostEntries: number;
-  /** The transactions of Kafka that are open at the cut. */
+  /** The known deletions that the cut undoes. */
+  readonly undoneDeletions: readonly Deletion[];
+  /** The transactions of Kafka that are open at the cut, or have lost a record. */
   readonly abortedTransactions: number;
   /** The offsets that every partition skips after a cut. */
   readonly skippedOffsets: number;
@@ -123,7 +148,11 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   const skippedOffsets = isCut ? (options.skipOffsets ?? SKIP_OFFSETS) : 0;
   const changes = new Changes(state);
   changes.noteHoles(holes);
-  if (isCut) changes.noteCut(skippedOffsets, options.randomId());
+  const behind = isCut ? new BehindCut(unsettled(files, survey, holes), end.index) : undefined;
+  if (behind !== undefined) {
+    changes.noteTopics(behind);
+    changes.noteCut(skippedOffsets, options.randomId());
+  }
   const rebuild = new Rebuild(files, metadata, survey, holes);
   const report: RepairReport = {
     nodeId: metadata.meta.nodeId,
@@ -131,7 +160,8 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
     lost: changes.lost,
     cutIndex: isCut ? end.index : null,
     lostEntries: Math.max(0, survey.durableIndex - end.index),
-    abortedTransactions: isCut ? state.transactions.openCount : 0,
+    undoneDeletions: changes.undone,
+    abortedTransactions: isCut ? state.transactions.openCount : changes.broken.size,
     skippedOffsets,
     lastWholeMs: end.timestampMs,
     hasBucket:
@@ -139,19 +169,7 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
       [...state.topics()].some(({ id }) => state.packs.nextNumber(id) > 0),
     folder: rebuild.folder,
   };
-  const save = (): readonly string[] => {
-    if (!isCut || options.save === undefined) return [];
-    const settled = survey.files.filter(
-      (one) => one.source !== "entries" && !holes.unstable.has(one),
-    );
-    const hidden = new Set(settled.map(({ name }) => name));
-    const rest = {
-      list: () => files.list().filter((name) => !hidden.has(name)),
-      size: files.size.bind(files),
-      read: files.read.bind(files),
-    };
-    return options.save(leftOutAfter(rest, end.index, (...place) => isUnread(state, ...place)));
-  };
+  const save = (): readonly string[] => (behind && options.save?.(leftOutOf(behind, state))) ?? [];
   const { parts } = changes;
   const level = Math.max(state.featureLevel, parts.length > 0 ? FEATURE.repairs : 0);
   if (level > state.featureLevel) parts.unshift(partOf({ kind: "featureLevel", level }));
@@ -159,6 +177,28 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
     if (report.problems.length > 0) rebuild.run({ level, parts, save, report });
   };
   return { ...report, apply };
+}
+
+/** The files without those whose records are all committed before the cut. */
+function unsettled(files: Files, survey: Survey, { unstable }: Holes) {
+  const settled = survey.files.filter((one) => one.source !== "entries" && !unstable.has(one));
+  const hidden = new Set(settled.map(({ name }) => name));
+  return {
+    list: () => files.list().filter((name) => !hidden.has(name)),
+    size: files.size.bind(files),
+    read: files.read.bind(files),
+  };
+}
+
+function* leftOutOf(behind: BehindCut, state: TopicsState): Generator<LeftOutItem> {
+  for (const records of behind.salvage.records()) {
+    const { topicId, partition } = records;
+    // Records of a topic whose name belongs to an older one again must not join that.
+    const topic = state.byId(topicId)?.name;
+    const isLeftOut = (offset: number): boolean => isUnread(state, topicId, partition, offset);
+    yield { records: { ...records, topic }, isLeftOut };
+  }
+  for (const change of behind.keys()) yield { change };
 }
 
 function applyTo(state: TopicsState, command: CommandCursor): void {
@@ -206,6 +246,9 @@ function* without([first, to]: Span, others: Iterable<Span>): Generator<Span> {
 class Changes {
   readonly parts: EntryPart[] = [];
   readonly lost: LostRecords[] = [];
+  readonly undone: Deletion[] = [];
+  /** The numbers of the open transactions that have lost a record. */
+  readonly broken = new Set<number>();
   readonly #state: TopicsState;
 
   constructor(state: TopicsState) {
@@ -238,7 +281,7 @@ class Changes {
     }
   }
 
-  /** Returns the offsets whose records are lost. Aborted ones are no loss. */
+  /** Returns the offsets of the committed records that are lost. */
   #noteHole(topic: Topic, partition: number, { from, to, isLost }: Hole): Span[] {
     const ranges = topic.ranges.get(partition);
     // The ranges of transactions stay as they are. The hole in the file hides nothing that they would show.
@@ -252,7 +295,40 @@ class Changes {
       const firstOffset = isNext ? (this.lost.pop() as LostRecords).firstOffset : first;
       this.lost.push({ topic: topic.name, partition, firstOffset, nextOffset });
     }
-    return lost;
+    const open = (ranges?.after(from).toArray() ?? []).filter(
+      ({ first, number }) => first < to && ranges?.open.has(number) === true,
+    );
+    for (const { number } of open) this.#break(number);
+    const spans = open.map(({ first, next }): Span => [first, next]);
+    return lost.flatMap((span) => [...without(span, spans)]);
+  }
+
+  /** The leader aborts a transaction with the tag of another log, and fences its producer. */
+  #break(number: number): void {
+    const head = this.#state.transactions.get(number)?.head;
+    if (head !== undefined && !this.broken.has(number))
+      this.#add(transactionSet({ ...head, logTag: NO_LOG_TAG }));
+    this.broken.add(number);
+  }
+
+  /** Makes the topics and partitions again that were added behind the cut, so that they skip offsets too. */
+  noteTopics({ topics }: BehindCut): void {
+    const state = this.#state;
+    for (const [topicId, { created, configured, isDeleted, starts }] of topics) {
+      const known = state.byId(topicId);
+      if (known !== undefined && isDeleted) this.undone.push({ topic: known.name });
+      for (const [partition, beforeOffset] of known === undefined || isDeleted ? [] : starts)
+        if (beforeOffset > (known?.startOffset[partition] ?? Infinity))
+          this.undone.push({ topic: known?.name ?? "", partition, beforeOffset });
+      if (created === undefined || isDeleted || state.byName(created.name) !== known) continue;
+      if (created.partitions <= (known?.partitions ?? 0)) continue;
+      const bytes = encodeCommand(created);
+      const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
+      if (cursor.next()) state.apply(cursor);
+      this.#add(created);
+      if (known === undefined && configured !== undefined)
+        this.#add(topicConfigured(topicId, decodeText(configured.text)));
+    }
   }
 
   /** Counts the lost jobs that a queue holds, or has not seen yet. */

@@ -92,7 +92,7 @@ export {
 export { type RecoveredLog, type RecoveryOptions, recover } from "./recovery/recovery.ts";
 export { readMetadata } from "./repair/damaged-metadata.ts";
 export { type Hole, Holes, holeChunks, type Wanted } from "./repair/holes.ts";
-export { type KeyChange, type LeftOutItem, leftOutAfter } from "./repair/left-out.ts";
+export { BehindCut, type KeyChange } from "./repair/left-out.ts";
 export { finishRepair, Rebuild } from "./repair/rebuild.ts";
 export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/salvage.ts";
 export { Survey } from "./repair/survey.ts";

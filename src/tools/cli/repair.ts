@@ -4,8 +4,8 @@
 import { join, resolve } from "node:path";
 import { lockDirectory } from "../../adapters/io/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
-import { planRepair, type RepairReport } from "../../engine/lifecycle/mod.ts";
-import type { Files, KeyChange, LeftOutItem } from "../../engine/log/mod.ts";
+import { type LeftOutItem, planRepair, type RepairReport } from "../../engine/lifecycle/mod.ts";
+import type { Files, KeyChange } from "../../engine/log/mod.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { linesOf as recordLines, textOrBase64 } from "./export.ts";
 import { reportFailure } from "./failure.ts";
@@ -84,7 +84,7 @@ function save(files: Files, items: Iterable<LeftOutItem>): string[] {
   for (const item of items) {
     if ("records" in item)
       for (const line of recordLines(item.records, item.isLeftOut)) text += `${line}\n`;
-    else text += `${JSON.stringify("change" in item ? factsOf(item.change) : item)}\n`;
+    else text += `${JSON.stringify(factsOf(item.change))}\n`;
     if (text.length >= WRITE_CHARS) flush();
   }
   flush();
@@ -121,6 +121,17 @@ function linesOf(plan: Omit<RepairReport, "folder">, { style }: Voice): readonly
       : tableOf(["lost records of", "partition", "from offset", "to offset"], rows, style)),
     ...more(lost),
     ...(cutIndex === null ? [] : cutLines(plan)),
+    ...plan.undoneDeletions
+      .slice(0, LINES_MAX)
+      .map(({ topic, partition, beforeOffset }) =>
+        partition === undefined
+          ? `The deleted topic ${topic} comes back: delete it again. Records of a later topic of that name are saved for a topic recovered-N`
+          : `The deleted records of ${topic}, partition ${partition}, below offset ${beforeOffset} come back: delete them again`,
+      ),
+    ...more(plan.undoneDeletions),
+    ...(plan.abortedTransactions === 0
+      ? []
+      : [`${plan.abortedTransactions} open transactions are aborted, and their producers fenced`]),
     ...(plan.hasBucket && (cutIndex !== null || lost.length > 0)
       ? [
           `The backup in the bucket may have what is lost here. Try ayder restore first: ayder restore s3://BUCKET/PREFIX --list shows how far it reaches`,
@@ -132,7 +143,7 @@ function linesOf(plan: Omit<RepairReport, "folder">, { style }: Voice): readonly
 
 const cutLines = (plan: Omit<RepairReport, "folder">): readonly string[] => [
   `The log goes back to index ${plan.cutIndex}, written at ${new Date(plan.lastWholeMs).toISOString()}. All later changes are lost, of which ${plan.lostEntries} entries are known`,
-  "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not",
-  `The log gets a new id. Transactional producers are fenced, and ${plan.abortedTransactions} open transactions are aborted`,
+  "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not, and timers can fire again",
+  "The log gets a new id, and all transactional producers are fenced",
   `Every partition skips ${plan.skippedOffsets} offsets, so that none is used twice`,
 ];

@@ -135,11 +135,15 @@ test.skipIf(!hasMinio())(
     // No file is reclaimed behind the cut.
     await using quiet = await place.start("data", { ...ENV, RF_LOCAL_BYTES: "1GiB" });
     await Bun.sleep(2000);
+    await createTopic(quiet.url, "twice", 1);
     await ask(quiet.url, "/kv/config/old", "to be deleted");
     await produce(quiet.url, { topic: "orders", partition: 0 }, "in the lost entry");
     const later = await produce(quiet.url, { topic: "orders", partition: 0 }, "behind the cut");
     await ask(quiet.url, "/kv/config/new", "set later");
     await call(quiet.url, "/kv/config/old", { method: "DELETE" });
+    await call(quiet.url, "/broker/topics/twice", { method: "DELETE" });
+    await createTopic(quiet.url, "twice", 1);
+    await produce(quiet.url, { topic: "twice" }, "of the second");
     await createTopic(quiet.url, "young", 3);
     await produce(quiet.url, { topic: "young", partition: 1 }, "in a new topic");
     const logIdOf = async (url: string) =>
@@ -158,6 +162,7 @@ test.skipIf(!hasMinio())(
     expect(plan).toMatchObject({
       code: 0,
       lost: [],
+      undone_deletions: [{ topic: "twice" }],
       cut_index: later.batchId - 2,
       skipped_offsets: 1e9,
     });
@@ -173,7 +178,11 @@ test.skipIf(!hasMinio())(
     const kept = records.filter(({ partition }) => partition === 0).map(({ value }) => value);
     expect(await valuesOf(node.url, 0)).toEqual([...kept, "behind the cut"]);
     expect((await readAll(node.url, "orders", 0)).at(-1)?.offset).toBe(kept.length + 1e9);
-    expect(await readAll(node.url, "young", 1)).toMatchObject([{ value: "in a new topic" }]);
+    expect(await readAll(node.url, "young", 1)).toMatchObject([
+      { value: "in a new topic", offset: 1e9 },
+    ]);
+    expect(await readAll(node.url, "twice", 0)).toEqual([]);
+    expect(JSON.stringify(await ask(node.url, "/broker/topics"))).toContain("recovered-");
     expect(await ask(node.url, "/kv/config/new")).toMatchObject({ value: btoa("set later") });
     expect((await call(node.url, "/kv/config/old")).status).toBe(404);
     expect(await ask(node.url, "/broker/groups/orders/workers")).toMatchObject({

@@ -2,7 +2,18 @@
 // start and end offsets only rise.
 
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
+import {
+  KEYED_TABLE,
+  keyedPlaceOf,
+  keyedTableOf,
+  keyedValueOf,
+} from "../../../base/model/keyed-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import {
+  ABORTED_LATE,
+  decodeRange,
+  type TransactionRange,
+} from "../../../base/model/transaction-commands.ts";
 import { FileError, type Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
@@ -31,6 +42,8 @@ export class TopicTally {
   /** End offsets by partition, as `topicId * PARTITIONS_PER_TOPIC_MAX + partition`. */
   readonly #ends = new Map<number, number>();
   readonly #floors = new Map<number, number>();
+  /** The ranges that repairs have aborted, by partition. They may overlap. */
+  readonly #holes = new Map<number, TransactionRange[]>();
   readonly #cursor = new CommandCursor();
   #isWhole = true;
 
@@ -67,6 +80,10 @@ export class TopicTally {
       return;
     }
     this.packed.take(item);
+    if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.transactionRange) {
+      const range = decodeRange(keyedPlaceOf(item).key, keyedValueOf(item));
+      if (range.number === ABORTED_LATE) this.#holes.getOrInsert(keyOf(item), []).push(range);
+    }
     if (!CONTROLS.has(item.kind)) return;
     const command = item.control();
     switch (command?.kind) {
@@ -104,7 +121,12 @@ export class TopicTally {
         const key = topic.topicId * PARTITIONS_PER_TOPIC_MAX + partition;
         const end = this.#ends.get(key) ?? 0;
         written += end;
-        records += Math.max(0, end - (this.#floors.get(key) ?? 0));
+        let from = this.#floors.get(key) ?? 0;
+        const holes = (this.#holes.get(key) ?? []).sort((left, right) => left.first - right.first);
+        for (const { first, next } of [...holes, { first: end, next: end }]) {
+          records += Math.max(0, first - from);
+          from = Math.max(from, next);
+        }
       }
       return { ...topic, records, written };
     });

@@ -1,8 +1,13 @@
-// What lies behind the cut of a repair, and can be written again: topics, committed records, and the last change of each key.
+// What the intact commands behind the cut of a repair say: of topics, of their committed records, and of keys.
 
-import { COMMAND, type CommandCursor } from "../../../base/model/command-codec.ts";
+import {
+  COMMAND,
+  type CommandCursor,
+  type ControlCommand,
+} from "../../../base/model/command-codec.ts";
+import { KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
 import { KvReader } from "../../../base/model/kv-codec.ts";
-import { Salvage, type SalvageableFiles, type SalvagedRecords } from "./salvage.ts";
+import { Salvage, type SalvageableFiles } from "./salvage.ts";
 
 /** The last change of a key. */
 export interface KeyChange {
@@ -16,54 +21,70 @@ export interface KeyChange {
   readonly expiresMs: number;
 }
 
-/** One thing to write again. Of `records`, that applies to the offsets which `isLeftOut` accepts. */
-export type LeftOutItem =
-  | { readonly topic: string; readonly partitions: number }
-  | { readonly records: SalvagedRecords; readonly isLeftOut: (offset: number) => boolean }
-  | { readonly change: KeyChange };
+type Of<Kind> = Extract<ControlCommand, { kind: Kind }>;
 
-/**
- * Yields what came after an index, in the order in which it can be written.
- * @param isLeftOut Whether a reader of the repaired log lacks a record.
- */
-export function* leftOutAfter(
-  files: SalvageableFiles,
-  cutIndex: number,
-  isLeftOut: (topicId: number, partition: number, offset: number) => boolean,
-): Generator<LeftOutItem> {
-  const namespaces = new Map<number, string>();
-  const topics = new Map<number, { topic: string; partitions: number } | undefined>();
-  const changes = new Map<string, Omit<KeyChange, "namespace"> & { readonly index: number }>();
-  const kv = new KvReader();
-  const onCommand = (item: CommandCursor, index: number): void => {
-    if (item.kind === COMMAND.chunk) return;
-    if (!kv.read(item)) {
+/** What has happened to a topic. */
+interface TopicChanges {
+  /** Its creation, or its last extension. */
+  created?: Of<"topicCreated">;
+  configured?: { readonly text: Uint8Array; readonly index: number };
+  isDeleted?: true;
+  /** The raised start offsets, by partition. */
+  readonly starts: Map<number, number>;
+}
+
+/** The part of a log after an index. */
+export class BehindCut {
+  /** By topic id. */
+  readonly topics = new Map<number, TopicChanges>();
+  /** Its records include earlier ones. */
+  readonly salvage: Salvage;
+  readonly #namespaces = new Map<number, string>();
+  readonly #keys = new Map<string, Omit<KeyChange, "namespace"> & { readonly index: number }>();
+  readonly #kv = new KvReader();
+
+  /** Reads all commands. Throws `FileError`. */
+  constructor(files: SalvageableFiles, cutIndex: number) {
+    const onCommand = (item: CommandCursor, index: number): void => {
+      if (item.kind === COMMAND.chunk) return;
+      if (this.#kv.read(item)) return index > cutIndex ? this.#noteKey(index) : undefined;
       const command = item.control();
       if (command?.kind === "namespaceCreated" || command?.kind === "namespaceRemoved")
-        namespaces.set(command.namespaceId, command.name);
-      if (command?.kind === "topicDeleted") topics.set(command.topicId, undefined);
-      if (command?.kind !== "topicCreated" || index <= cutIndex || command.mode !== 0) return;
-      const known = topics.get(command.topicId);
-      const partitions = Math.max(command.partitions, known?.partitions ?? 0);
-      if (known !== undefined || !topics.has(command.topicId))
-        topics.set(command.topicId, { topic: command.name, partitions });
-    } else if (index > cutIndex) {
-      const { namespaceId, bytes, deadlineMs: expiresMs } = kv;
-      const key = bytes.slice(kv.keyStart, kv.keyEnd);
-      const value = kv.isPut ? bytes.slice(kv.valueStart, kv.valueEnd) : undefined;
-      const name = `${namespaceId} ${key.toHex()}`;
-      if (index >= (changes.get(name)?.index ?? 0))
-        changes.set(name, { namespaceId, key, value, expiresMs, index });
-    }
-  };
-  const salvage = new Salvage(files, { onCommand });
-  salvage.look();
-  for (const topic of topics.values()) if (topic !== undefined) yield topic;
-  for (const records of salvage.records()) {
-    const { topicId, partition } = records;
-    yield { records, isLeftOut: (offset) => isLeftOut(topicId, partition, offset) };
+        this.#namespaces.set(command.namespaceId, command.name);
+      else if (command !== undefined && index > cutIndex) this.#noteTopic(command, index);
+    };
+    this.salvage = new Salvage(files, { onCommand });
+    this.salvage.look();
   }
-  // A namespace that was removed and made again has two ids.
-  for (const change of [...changes.values()].sort((left, right) => left.index - right.index))
-    yield { change: { ...change, namespace: namespaces.get(change.namespaceId) } };
+
+  /** The commands come in no certain order. */
+  #noteTopic(command: ControlCommand, index: number): void {
+    if (!("topicId" in command)) return;
+    const topic = this.topics.getOrInsertComputed(command.topicId, () => ({ starts: new Map() }));
+    if (command.kind === "topicDeleted") topic.isDeleted = true;
+    else if (command.kind === "topicCreated") {
+      if (command.partitions > (topic.created?.partitions ?? 0)) topic.created = command;
+    } else if (command.kind === "floorRaised") {
+      const { partition, startOffset } = command;
+      topic.starts.set(partition, Math.max(startOffset, topic.starts.get(partition) ?? 0));
+    } else if (command.kind === "keyedSet" && command.table === KEYED_TABLE.topicConfigured)
+      if (index >= (topic.configured?.index ?? 0))
+        topic.configured = { text: command.value.slice(), index };
+  }
+
+  #noteKey(index: number): void {
+    const { namespaceId, bytes, deadlineMs: expiresMs, ...kv } = this.#kv;
+    const key = bytes.slice(kv.keyStart, kv.keyEnd);
+    const value = kv.isPut ? bytes.slice(kv.valueStart, kv.valueEnd) : undefined;
+    const name = `${namespaceId} ${key.toHex()}`;
+    if (index >= (this.#keys.get(name)?.index ?? 0))
+      this.#keys.set(name, { namespaceId, key, value, expiresMs, index });
+  }
+
+  /** The last change of each key, in log order: a namespace that was removed and made again has two ids. */
+  keys(): KeyChange[] {
+    return [...this.#keys.values()]
+      .sort((left, right) => left.index - right.index)
+      .map((change) => ({ ...change, namespace: this.#namespaces.get(change.namespaceId) }));
+  }
 }

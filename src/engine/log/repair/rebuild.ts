@@ -108,7 +108,8 @@ export class Rebuild {
     const manifest: Manifest = {
       ...{ ...old, segments, archives, base, compacted, nextSequence },
       ...{ openFrom: nextSequence, open: [], incoming: unused, damage: INTERRUPTED },
-      ...(count > 0 && { reclaimedAt: survey.end.index }),
+      // A later cut before the new entries would skip the same offsets again.
+      reclaimedAt: Math.max(survey.end.index, segments.at(-1)?.lastIndex ?? 0),
       // The files were found clean at a later entry, before which a transaction may have committed that is aborted here.
       ...(survey.isCut && { clean: undefined }),
       repair: { folder: this.folder, aside: [...saved, ...namesOf(files, aside)], report },

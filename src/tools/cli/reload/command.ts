@@ -108,7 +108,7 @@ class Loader {
   async provide(name: string, partitions: number): Promise<void> {
     const found = await this.#find(`/broker/topics/${name}`);
     if (Number(found?.["partitions"] ?? 0) < partitions)
-      await this.#ask("/broker/topics", { name, partitions });
+      await this.#ask("/broker/topics", { name, partitions, mode: found?.["mode"] ?? "sealed" });
   }
 
   async take(line: number, saved: SavedRecord | SavedKey): Promise<void> {

@@ -13,6 +13,7 @@ import { StoredTopic } from "../../../../src/engine/log/backup/stored-topic.ts";
 import { openBackup } from "../../../../src/engine/log/backup/verify.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
+import { bytesIn } from "../../../support/log/hurts.ts";
 import { repairOf } from "../../../support/log/repair.ts";
 import { SIM_ZSTD } from "../../../support/sim/bucket.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
@@ -398,4 +399,26 @@ test("a full disk refuses a batch, but not the commit", () => {
   producer.end(true);
 
   expect(node.texts(topic)).toEqual(["stored"]);
+});
+
+test("a transaction that has lost a record to a hole cannot commit the rest", () => {
+  let node = SimNode.ready(simDisk(1, { writesOnce: false }), OPTIONS);
+  const topic = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  for (const value of ["the debit", "the credit"]) producer.write(topic, 0, [value]);
+  node.rest();
+  const { files } = node.disk;
+  const name = files
+    .list()
+    .find((one) => one.endsWith(".log") && bytesIn(files, one).includes("debit"));
+  files.write(name, bytesIn(files, name).indexOf("debit"), Uint8Array.of(0));
+
+  const plan = repairOf(files);
+  plan.apply();
+  node = node.restarted(OPTIONS);
+
+  expect(plan).toMatchObject({ cutIndex: null, abortedTransactions: 1 });
+  expect(() => producer.end(true)).toThrow("producerFenced");
+  node.until(() => node.replica.state.transactions.openCount === 0);
+  expect(node.broker.recordCount(topic, 0, 0, 2)).toBe(0);
 });

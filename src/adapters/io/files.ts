@@ -28,6 +28,9 @@ export const LOCK_NAME = "lock";
 const ROOM_NAME = "room";
 /** The space that is reserved for writes on a copy-on-write file system: enough for thousands of small writes and their overhead. */
 const ROOM_BYTES = 16 << 20;
+/** The part that only small files get, a piece at a time: whatever has filled the disk may take each piece that is freed. */
+const SMALL_ROOM_BYTES = 256 << 10;
+const ROOM_PIECE_BYTES = 16 << 10;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
 const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
@@ -204,9 +207,11 @@ export class NodeFiles implements Files {
   keepRoom(bytes: number): number {
     if (!this.#writesInPlace && this.#roomBytes < ROOM_BYTES && this.freeBytes() >= 8 * ROOM_BYTES)
       this.#growRoom(ROOM_BYTES);
-    const wanted = this.#roomForWrites + Math.ceil(bytes / RANDOM_BYTES_MAX) * RANDOM_BYTES_MAX;
-    if (this.#roomBytes < wanted && this.freeBytes() >= 2 * bytes) this.#growRoom(wanted);
-    return this.#roomBytes - this.#roomForWrites;
+    const below = this.#roomForWrites + SMALL_ROOM_BYTES;
+    const wanted = below + Math.ceil(bytes / RANDOM_BYTES_MAX) * RANDOM_BYTES_MAX;
+    const fits = bytes > 0 && this.freeBytes() >= 2 * (bytes + SMALL_ROOM_BYTES);
+    if (this.#roomBytes < wanted && fits) this.#growRoom(wanted);
+    return Math.max(0, this.#roomBytes - below);
   }
 
   #growRoom(bytes: number): void {
@@ -225,7 +230,11 @@ export class NodeFiles implements Files {
   }
 
   giveRoom(purpose: RoomPurpose): boolean {
-    const kept = purpose === "freeing" ? this.#roomForWrites : 0;
+    const kept = {
+      writing: 0,
+      freeing: this.#roomForWrites + SMALL_ROOM_BYTES,
+      "small file": Math.max(this.#roomForWrites, this.#roomBytes - ROOM_PIECE_BYTES),
+    }[purpose];
     if (this.#roomBytes <= kept) return false;
     if (kept === 0) this.remove(ROOM_NAME);
     else this.truncate(ROOM_NAME, kept);

@@ -91,8 +91,8 @@ export interface Files {
   giveRoom(purpose: RoomPurpose): boolean;
 }
 
-/** A write to the log gets all reserved space. Work that frees space gets only its own part. */
-export type RoomPurpose = "writing" | "freeing";
+/** A write to the log gets all reserved space. Work that frees space gets only its own part, and a small file one piece. */
+export type RoomPurpose = "writing" | "freeing" | "small file";
 
 /** The operations needed to read files that do not change. */
 export type ReadableFiles = Pick<Files, "read" | "size">;

@@ -105,11 +105,13 @@ for (const { name, act, lost } of damages)
 
     await using node = await startNode({ dataDir, env });
     const read = await consume(node.url);
-    expect(read).toEqual([...read.keys()]);
+    expect(read).toEqual([...new Set(read)].sort((left, right) => left - right));
     expect(read.length < RECORDS).toBe(lost > 0);
     expect(read.length).toBeGreaterThanOrEqual(RECORDS - lost);
     const next = await produce(node.url, { topic: TOPIC }, "new");
-    expect(next).toMatchObject({ status: 200, offset: read.length + (lost > 0 ? SKIPPED : 0) });
+    // A lost record leaves a hole, and a lost entry ends the log.
+    const isCut = report.output.includes("The log goes back");
+    expect(next).toMatchObject({ status: 200, offset: isCut ? read.length + SKIPPED : RECORDS });
     await node.kill("SIGKILL");
     await using again = await startNode({ dataDir, env });
     expect(await consume(again.url)).toEqual(read);

@@ -52,12 +52,18 @@ function decode(name: string, bytes: Uint8Array | undefined): Version | undefine
   return { bytes, revision, value };
 }
 
+/** Whether an older release has written both first files, as after a rollback by hand. Copies are then those of another past. */
+function hasLeftovers(files: ReadableFiles): boolean {
+  const isOld = (name: string): boolean => decode(name, readWhole(files, name))?.revision === 0;
+  return files.size(copyOf(META_FILE)) !== undefined && isOld(META_FILE) && isOld(MANIFEST_FILE);
+}
+
 function versionsOf(
   files: ReadableFiles,
   name: string,
 ): Record<"first" | "copy" | "newest", Version | undefined> {
   const first = decode(name, readWhole(files, name));
-  const copy = decode(name, readWhole(files, copyOf(name)));
+  const copy = hasLeftovers(files) ? undefined : decode(name, readWhole(files, copyOf(name)));
   return { first, copy, newest: (copy?.revision ?? -1) > (first?.revision ?? -1) ? copy : first };
 }
 
@@ -74,6 +80,7 @@ const keepsCopies = (files: ReadableFiles): boolean =>
 
 /** Replaces a file atomically: after a crash it has either the old or the new content. A small file's copy follows. */
 export function replaceFile(files: Files, name: string, bytes: Uint8Array): void {
+  if (SMALL_FILES.includes(name) && hasLeftovers(files)) removeCopies(files);
   const hasCopy = SMALL_FILES.includes(name) && files.size(copyOf(name)) !== undefined;
   const isKeptTwice = hasCopy || (SMALL_FILES.includes(name) && keepsCopies(files));
   const content = name === STATE_FILE ? bytes : revised(files, name, bytes, isKeptTwice);
@@ -104,21 +111,19 @@ export function writeSlot(files: Files, name: string, position: number, bytes: U
 
 function replaceOne(files: Files, name: string, bytes: Uint8Array): void {
   const temporary = `${name}.tmp`;
-  const write = (): void => {
-    files.remove(temporary);
-    files.create(temporary);
-    files.write(temporary, 0, bytes);
-    files.sync(temporary);
-    files.rename(temporary, name);
-  };
-  try {
-    write();
-  } catch (error) {
-    // No file can be removed before a new manifest is written.
-    const isFull = error instanceof FileError && error.kind === "no_space";
-    if (!isFull || !files.giveRoom("freeing")) throw error;
-    write();
-  }
+  for (;;)
+    try {
+      files.remove(temporary);
+      files.create(temporary);
+      files.write(temporary, 0, bytes);
+      files.sync(temporary);
+      files.rename(temporary, name);
+      break;
+    } catch (error) {
+      // No file can be removed before a new manifest is written.
+      const isFull = error instanceof FileError && error.kind === "no_space";
+      if (!isFull || !files.giveRoom("small file")) throw error;
+    }
   files.syncDirectory();
 }
 
@@ -155,7 +160,8 @@ function addCopies(files: Files): string[] {
 
 /** Removes the copies that an earlier log has left, before a directory begins anew. */
 export function removeCopies(files: Files): void {
-  for (const name of SMALL_FILES.map(copyOf))
+  // That of `meta.json` goes last, because it shows that the others are leftovers.
+  for (const name of SMALL_FILES.map(copyOf).toReversed())
     if (files.size(name) !== undefined) files.remove(name);
 }
 
@@ -174,7 +180,11 @@ export function damagedSmallFiles(files: ReadableFiles): string[] {
       problems.push(`${name} is ${name === STATE_FILE ? "missing or damaged" : how}`);
     } else if (first !== newest) problems.push(`${name} is damaged, or older than its copy`);
     else if (copy !== undefined && isCut(first)) problems.push(`${name} is damaged`);
-    if (copy === undefined ? files.size(copyOf(name)) !== undefined : isCut(copy))
+    if (
+      copy === undefined
+        ? files.size(copyOf(name)) !== undefined && !hasLeftovers(files)
+        : isCut(copy)
+    )
       problems.push(`${copyOf(name)} is damaged`);
     return problems;
   });
@@ -185,6 +195,7 @@ export function damagedSmallFiles(files: ReadableFiles): string[] {
  * disk, where only the first file may remain. Leaves a pair alone if neither file is intact.
  */
 export function mendSmallFiles(files: Files, mended?: (name: string) => void): void {
+  if (hasLeftovers(files)) removeCopies(files);
   for (const name of SMALL_FILES) {
     const second = copyOf(name);
     if (files.size(second) === undefined) continue;

@@ -20,12 +20,12 @@ export const PLANTED = {
   accept_torn_entry: {
     violation:
       /The slice from \d+ has more in it|The record at \d+ is broken|has write \d+ in part/,
-    hint: 24,
+    hint: 107,
   },
   forget_directory_sync: { violation: /Topic \w+ \(\d+\) is gone/, hint: 1 },
   reuse_slab_early: {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
-    hint: 53,
+    hint: 63,
   },
   truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 70 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },

@@ -1,7 +1,7 @@
 // A real node whose `manifest`, `meta.json` and `state` are damaged, while their copies are intact.
 
 import { expect, test } from "bun:test";
-import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { startNode } from "../../support/process/node.ts";
@@ -26,4 +26,22 @@ test("a node mends its small files from their copies, and serves all records", a
   await next.kill("SIGTERM");
   for (const name of ["manifest", "meta.json", "state"])
     expect(readFileSync(path(name))).toEqual(readFileSync(path(`${name}.copy`)));
+}, 60_000);
+
+test("copies that a rollback by hand has left do not count", async () => {
+  const [dataDir, snapshot] = [testDirectory(), testDirectory()];
+  await using old = await startNode({ dataDir, env: { RF_FEATURE_LEVEL_MAX: "5" } });
+  await createTopic(old.url, "orders", 1);
+  await produceBatch(old.url, { topic: "orders" }, ["a"]);
+  await old.kill("SIGTERM");
+  cpSync(dataDir, snapshot, { recursive: true });
+  await using upgraded = await startNode({ dataDir });
+  await produceBatch(upgraded.url, { topic: "orders" }, ["b"]);
+  await upgraded.kill("SIGTERM");
+  for (const name of readdirSync(dataDir)) if (/^\d/.test(name)) rmSync(join(dataDir, name));
+  cpSync(snapshot, dataDir, { recursive: true });
+
+  await using node = await startNode({ dataDir, env: { RF_FEATURE_LEVEL_MAX: "5" } });
+  expect(await readAll(node.url, "orders", 0)).toHaveLength(1);
+  expect(readdirSync(dataDir).filter((name) => name.endsWith(".copy"))).toEqual([]);
 }, 60_000);

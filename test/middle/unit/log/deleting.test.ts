@@ -92,3 +92,16 @@ test("deleting a topic ends disk_full without a free byte, each time", () => {
     expect(pass(node, 10_000).produce(kept, "one")).toBe(offset);
   }
 });
+
+test("deleting keys ends disk_full when no next segment fits, and a larger write follows", () => {
+  const node = SimNode.ready(simDisk(), { limits });
+  const topic = node.topic("t");
+  for (let i = 0; i < 100; i++) node.transactKeys([`${i}`, VALUE]);
+  pass(node).disk.files.freeBytesLimit = 14 * SEGMENT;
+  while (node.refusedProduce(topic, VALUE) === "none" || node.refusedProduce(topic, "x") === "none")
+    pass(node, 100);
+  pass(node).disk.files.freeBytesLimit = 0;
+  pass(node).transactKeys(...Array.from({ length: 100 }, (_, i) => [`${i}`] as const));
+  expect(pass(node, 10_000).replica.log.isFull).toBe(false);
+  expect(node.refusedProduce(topic, "x".repeat(14_000))).toBe("none");
+});

@@ -125,3 +125,11 @@ test("corruption that the file system reports is damage, by name or by number", 
   expect(asReadError({ code: errnoName(117) }, "read").kind).toBe("damaged");
   expect(asReadError({ code: "UNKNOWN", errno: -117 }, "read").kind).toBe("damaged");
 });
+
+test("small files still get room, a piece at a time, after other work has had its part", () => {
+  files.keepRoom(65_536);
+  expect(files.giveRoom("freeing")).toBe(true);
+  let pieces = 0;
+  while (files.giveRoom("small file")) pieces += 1;
+  expect(pieces).toBe(16);
+});

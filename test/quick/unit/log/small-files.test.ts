@@ -155,6 +155,8 @@ test("there are no copies and no revisions below format 7, and they come with it
   const old = files.copy(0);
   raiseFormat(files, 7);
   expect(present(files)).toEqual(ALL);
+  // With the first manifest of before too, that would be a rollback by hand.
+  replaceFile(files, "manifest", files.map("manifest")!.slice());
   files.putBack("meta.json", old);
   expect(readMeta(files)?.format).toBe(7);
 });

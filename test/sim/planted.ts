@@ -27,7 +27,7 @@ export const PLANTED = {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
     hint: 63,
   },
-  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 70 },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 857 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
   archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 140 },
   archive_forgets_records: {

@@ -31,6 +31,8 @@ const ROOM_BYTES = 16 << 20;
 /** The part that only small files get, a piece at a time: whatever has filled the disk may take each piece that is freed. */
 const SMALL_ROOM_BYTES = 256 << 10;
 const ROOM_PIECE_BYTES = 16 << 10;
+/** The file grows by at most so much in one job, for which a vote may wait. */
+const ROOM_STEP_BYTES = 8 << 20;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
 const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
@@ -210,7 +212,8 @@ export class NodeFiles implements Files {
     const below = this.#roomForWrites + SMALL_ROOM_BYTES;
     const wanted = below + Math.ceil(bytes / RANDOM_BYTES_MAX) * RANDOM_BYTES_MAX;
     const fits = bytes > 0 && this.freeBytes() >= 2 * (bytes + SMALL_ROOM_BYTES);
-    if (this.#roomBytes < wanted && fits) this.#growRoom(wanted);
+    if (this.#roomBytes < wanted && fits)
+      this.#growRoom(Math.min(wanted, this.#roomBytes + ROOM_STEP_BYTES));
     return Math.max(0, this.#roomBytes - below);
   }
 

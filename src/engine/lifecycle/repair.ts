@@ -47,7 +47,7 @@ import {
   type Wanted,
   withDamage,
 } from "../log/mod.ts";
-import { type Topic, TopicsState } from "../topics/mod.ts";
+import { modeNumber, type Topic, TopicsState } from "../topics/mod.ts";
 
 /** Lost records of one partition: `[firstOffset, nextOffset)`. */
 export interface LostRecords {
@@ -311,17 +311,20 @@ class Changes {
     this.broken.add(number);
   }
 
-  /** Makes the topics and partitions again that were added behind the cut, so that they skip offsets too. */
+  /** Adds every partition that an intact command behind the cut names, so that it skips offsets too. */
   noteTopics({ topics }: BehindCut): void {
     const state = this.#state;
-    for (const [topicId, { created, configured, isDeleted, starts }] of topics) {
+    for (const [topicId, { partitions, configured, isDeleted, starts, ...later }] of topics) {
       const known = state.byId(topicId);
       if (known !== undefined && isDeleted) this.undone.push({ topic: known.name });
       for (const [partition, beforeOffset] of known === undefined || isDeleted ? [] : starts)
         if (beforeOffset > (known?.startOffset[partition] ?? Infinity))
           this.undone.push({ topic: known?.name ?? "", partition, beforeOffset });
-      if (created === undefined || isDeleted || state.byName(created.name) !== known) continue;
-      if (created.partitions <= (known?.partitions ?? 0)) continue;
+      const facts = known ? { ...known, mode: modeNumber(known.mode) } : later.created;
+      if (facts === undefined || isDeleted || state.byName(facts.name) !== known) continue;
+      if (partitions <= (known?.partitions ?? 0)) continue;
+      const { name, mode, createdMs } = facts;
+      const created = { kind: "topicCreated", topicId, partitions, name, mode, createdMs } as const;
       const bytes = encodeCommand(created);
       const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
       if (cursor.next()) state.apply(cursor);

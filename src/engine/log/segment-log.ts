@@ -238,8 +238,6 @@ export class SegmentLog {
     const { active } = this.segments;
     const file = this.#file;
     assert(file !== undefined, "The active segment must be open");
-    // The small segment of a full disk stays empty if the write does not fit.
-    if (!this.#hasRoom(bytes) && active.fileBytes < this.#limits.segmentBytes) return false;
     assert(this.#hasRoom(bytes), `A write of ${bytes} bytes must fit a prepared segment`);
     assert(
       write.firstIndex === active.chain.index + 1,

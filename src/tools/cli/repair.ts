@@ -145,5 +145,5 @@ const cutLines = (plan: Omit<RepairReport, "folder">): readonly string[] => [
   `The log goes back to index ${plan.cutIndex}, written at ${new Date(plan.lastWholeMs).toISOString()}. All later changes are lost, of which ${plan.lostEntries} entries are known`,
   "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not, and timers can fire again",
   "The log gets a new id, and all transactional producers are fenced",
-  `Every partition skips ${plan.skippedOffsets} offsets, so that none is used twice`,
+  `Every partition skips ${plan.skippedOffsets} offsets, so that none is used twice. A topic whose creation is lost is gone, and begins at 0 if it is made again`,
 ];

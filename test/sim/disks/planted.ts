@@ -19,7 +19,7 @@ export const DISK_PLANTED = {
   // Entries do not wait for compression, which wants a free segment beside its result.
   catching_up_starves_compression: {
     violation: /does not become a voter on an equal disk, by entries/,
-    hint: 3,
+    hint: 6,
     features: only(DISK_FEATURES, ["zstd", "peers"]),
     plant: () => [
       replace(Compressor.prototype, { gain: () => DiskBytes.NONE }),
@@ -63,7 +63,7 @@ export const DISK_PLANTED = {
   },
   rewrites_without_budget: {
     violation: /is full by background work/,
-    hint: 7,
+    hint: 51,
     features: only(DISK_FEATURES, ["bucket", "keys"]),
     plant: () => [
       replace(DiskSpace.prototype, {

@@ -25,7 +25,8 @@ type Of<Kind> = Extract<ControlCommand, { kind: Kind }>;
 
 /** What has happened to a topic. */
 interface TopicChanges {
-  /** Its creation, or its last extension. */
+  /** The partitions that its commands name. */
+  partitions: number;
   created?: Of<"topicCreated">;
   configured?: { readonly text: Uint8Array; readonly index: number };
   isDeleted?: true;
@@ -46,7 +47,10 @@ export class BehindCut {
   /** Reads all commands. Throws `FileError`. */
   constructor(files: SalvageableFiles, cutIndex: number) {
     const onCommand = (item: CommandCursor, index: number): void => {
-      if (item.kind === COMMAND.chunk) return;
+      if (item.kind === COMMAND.chunk) {
+        if (index > cutIndex) this.#widen(item.topicId, item.partition + 1);
+        return;
+      }
       if (this.#kv.read(item)) return index > cutIndex ? this.#noteKey(index) : undefined;
       const command = item.control();
       if (command?.kind === "namespaceCreated" || command?.kind === "namespaceRemoved")
@@ -57,14 +61,26 @@ export class BehindCut {
     this.salvage.look();
   }
 
+  #widen(topicId: number, partitions: number): TopicChanges {
+    const topic = this.topics.getOrInsertComputed(topicId, () => ({
+      partitions,
+      starts: new Map(),
+    }));
+    topic.partitions = Math.max(topic.partitions, partitions);
+    return topic;
+  }
+
   /** The commands come in no certain order. */
   #noteTopic(command: ControlCommand, index: number): void {
     if (!("topicId" in command)) return;
-    const topic = this.topics.getOrInsertComputed(command.topicId, () => ({ starts: new Map() }));
+    const named = command.kind === "progressed" ? command.partition + 1 : 0;
+    const topic = this.#widen(
+      command.topicId,
+      "partitions" in command ? command.partitions : named,
+    );
     if (command.kind === "topicDeleted") topic.isDeleted = true;
-    else if (command.kind === "topicCreated") {
-      if (command.partitions > (topic.created?.partitions ?? 0)) topic.created = command;
-    } else if (command.kind === "floorRaised") {
+    else if (command.kind === "topicCreated") topic.created = command;
+    else if (command.kind === "floorRaised") {
       const { partition, startOffset } = command;
       topic.starts.set(partition, Math.max(startOffset, topic.starts.get(partition) ?? 0));
     } else if (command.kind === "keyedSet" && command.table === KEYED_TABLE.topicConfigured)

@@ -117,9 +117,14 @@ export class DiskSpace {
     return this.has(DiskBytes.NONE);
   }
 
-  /** The size that `room` should get: the margin, which has two manifests, and as much to work in. It never fills the disk. */
+  /**
+   * The size that `room` should get: the margin, which has two manifests, and as much to work in. With a large state it also has
+   * the segment that must follow the one with the deletions of keys. It never fills the disk.
+   */
   get #roomBytes(): number {
-    const bytes = 2 * this.margin(2 * this.#options.segments.all().length).count;
+    const { baseBytes, segmentBytes, segments } = this.#options;
+    const next = baseBytes() >= segmentBytes ? segmentBytes : 0;
+    const bytes = 2 * this.margin(2 * segments.all().length).count + next;
     return this.#usable < this.reserve.count + 2 * bytes ? 0 : bytes;
   }
 

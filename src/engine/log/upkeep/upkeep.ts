@@ -11,12 +11,7 @@ import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
-import {
-  encodeSegmentHeader,
-  SEGMENT_DATA_START,
-  type SegmentHeader,
-  sealedBytes,
-} from "../format/segment.ts";
+import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
 import type { DiskJob } from "../jobs.ts";
@@ -46,9 +41,6 @@ import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
 import { DiskSpace } from "./space.ts";
 import { WriteSizes } from "./write-sizes.ts";
-
-/** If no segment fits, deleted keys are freed with one that is so many times smaller. The file `room` holds that much. */
-const SMALL_SHARES = 64;
 
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
@@ -380,11 +372,9 @@ export class Upkeep {
     if (!this.space.isFull || this.space.isOut || this.#underived.length > 0) return false;
     if (!segments.hasActive || this.#deadKeys.segment !== segments.active) return false;
     // Without a next segment, a sealed log would take no further deletion.
+    if (this.#spare === undefined && this.#preparing === undefined)
+      this.space.claim(this.#segmentRoom);
     this.#prepareSpare(true);
-    if (this.#spare === undefined && this.#preparing === undefined && !this.#isFreeing) {
-      const bytes = sealedBytes(2 * SEGMENT_DATA_START + this.#limits.segmentBytes / SMALL_SHARES);
-      if (this.space.claim(new DiskBytes(bytes))) this.#prepare(bytes);
-    }
     return this.#spare !== undefined && this.#isSpareNamed;
   }
 
@@ -426,13 +416,9 @@ export class Upkeep {
     if ((space.isFull && !isNeeded) || !space.has(this.#segmentRoom)) return;
     // A follower that catches up would otherwise take the room in which its files can be compressed.
     if (!space.has(this.#segmentRoom.times(2)) && this.#isFreeing) return;
-    this.#prepare(this.#limits.segmentBytes);
-  }
-
-  #prepare(segmentBytes: number): void {
     const header = newSegmentHeader(
       this.manifest.allocate(),
-      { segmentBytes, randomSalt: this.#randomSalt },
+      { segmentBytes: this.#limits.segmentBytes, randomSalt: this.#randomSalt },
       this.#clusterId,
     );
     this.#preparing = header;

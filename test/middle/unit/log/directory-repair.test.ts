@@ -516,3 +516,17 @@ test("a log that ends in an archive after a repair without loss is ordinary", ()
   expect(() => [...backupOf(files, {})]).not.toThrow();
   expect(node.restarted(JOBS).texts(1)).toHaveLength(JOB_COUNT);
 });
+
+test("a partition whose addition is the lost entry skips offsets too", () => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }));
+  const topic = node.topic("t");
+  node.topic("t", 2);
+  const lost = new Set([node.replica.appliedIndex]);
+  for (const text of ["one", "two"]) node.produce(topic, text, { partition: 1 });
+  node.rest();
+  loseEntries(node.disk.files, lost);
+
+  repairOf(node.disk.files).apply();
+
+  expect(node.restarted().produce(topic, "new", { partition: 1 })).toBe(1e9);
+});

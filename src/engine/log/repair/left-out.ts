@@ -51,7 +51,10 @@ export class BehindCut {
         if (index > cutIndex) this.#widen(item.topicId, item.partition + 1);
         return;
       }
-      if (this.#kv.read(item)) return index > cutIndex ? this.#noteKey(index) : undefined;
+      if (this.#kv.read(item)) {
+        if (index > cutIndex) this.#noteKey(index);
+        return;
+      }
       const command = item.control();
       if (command?.kind === "namespaceCreated" || command?.kind === "namespaceRemoved")
         this.#namespaces.set(command.namespaceId, command.name);

@@ -67,6 +67,10 @@ export class DeadlineHeap {
     return this.#addresses[place] as number;
   }
 
+  deadlineAt(place: number): number {
+    return this.#times[place] as number;
+  }
+
   /** Addresses of the items whose deadline has passed, soonest first, at most `max`. */
   due(nowMs: number, max: number): readonly number[] {
     const due: number[] = [];

@@ -169,6 +169,8 @@ export class Broker {
         wakeReaders(this.replica, topicId);
         queues.topicChanged(topicId);
       },
+      recordsAdded: (topicId) => queues.topicChanged(topicId),
+      turn: () => queues.turn(),
       keyChanged: (namespaceId, index) => this.#keyChanges.note(namespaceId, index),
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),
       relayed: (nodeId, message) => relay.told(nodeId, message),

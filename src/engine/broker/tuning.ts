@@ -130,7 +130,7 @@ export interface BrokerTuning {
   readonly queueCountedPerStep: number;
   /** Maximum number of delayed or keyed records ahead of all work queues that the leader remembers for their counts. */
   readonly queueForeseenMax: number;
-  /** Milliseconds for which a work queue skips a message whose change is not applied yet. */
+  /** Milliseconds for which a work queue skips a message whose change is not applied yet, or waits for something outside itself. */
   readonly queuePostponedMs: number;
   /** Milliseconds between two notes of the log's index, which tell the age of leases, and the number of notes. */
   readonly stallMarkMs: number;

@@ -3,11 +3,10 @@
 // follower the entries that it lacks. The simulator runs this same class.
 
 import type { Logger } from "../../base/lib/logger.ts";
-import type { KafkaAddresses, Membership } from "../../base/model/cluster.ts";
+import type { Membership } from "../../base/model/cluster.ts";
 import { isAlone, isMember } from "../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { ProduceSink } from "../../base/model/produce.ts";
-import type { RelayMessage } from "../../base/model/relayed.ts";
 import type { Vitals } from "../../base/model/vitals.ts";
 import type { KvState } from "../kv/mod.ts";
 import {
@@ -28,6 +27,7 @@ import { ClusterSettings } from "./cluster-settings.ts";
 import { Compaction } from "./compaction.ts";
 import { Consensus } from "./consensus.ts";
 import { Elections } from "./elections.ts";
+import { NO_EVENTS, type ReplicaEvents } from "./events.ts";
 import { Followers } from "./followers.ts";
 import { Gate } from "./gate.ts";
 import { Healing } from "./healing/healing.ts";
@@ -61,22 +61,6 @@ const UNKNOWN = refuse(
 );
 
 const ignore = (): void => undefined;
-
-/** Callbacks by which the replica notifies the broker. */
-export interface ReplicaEvents {
-  /** Called periodically, so that the broker can do its background work. */
-  readonly tick: () => void;
-  /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */
-  readonly topicChanged: (topicId: number) => void;
-  /** Called when the applied log entry at `index` has changed a namespace of keys. */
-  readonly keyChanged: (namespaceId: number, index: number) => void;
-  /** Called when another node has sent the names of topics that its Kafka clients want. */
-  readonly topicsWanted: (names: readonly string[], partitions: number) => void;
-  /** Called when another node has passed on a request of a Kafka client, or has answered one. */
-  readonly relayed: (nodeId: string, message: RelayMessage) => void;
-  /** Called when another node has sent the address of its Kafka listener. */
-  readonly advertised: (nodeId: string, address: KafkaAddresses) => void;
-}
 
 /** The engine of one node: its log, its state and Raft, driven by `turn` and `tick`. */
 export class Replica {
@@ -113,14 +97,7 @@ export class Replica {
   /** Number of elections that this node has won. */
   elections = 0;
   /** Callbacks to the broker, which installs them. */
-  events: ReplicaEvents = {
-    tick: ignore,
-    topicChanged: ignore,
-    keyChanged: ignore,
-    advertised: ignore,
-    topicsWanted: ignore,
-    relayed: ignore,
-  };
+  events: ReplicaEvents = NO_EVENTS;
   /** Called when this replica's log files were replaced, or its data directory got a new id: the caller must open a new replica. */
   onReplaced: () => void = ignore;
   readonly #options: ReplicaOptions;
@@ -209,6 +186,7 @@ export class Replica {
       this.#floorsVersion += 1;
       this.events.topicChanged(topicId);
     };
+    this.#applier.onRecords = (topicId) => this.events.recordsAdded(topicId);
     this.#applier.onKeyChange = (namespace, index) => {
       this.events.keyChanged(namespace.id, index);
       this.readers.grant(namespaceWaitKey(namespace.id), index + 1);
@@ -331,6 +309,8 @@ export class Replica {
     this.#complete();
     this.turns.enter("apply");
     this.#applyCommitted();
+    this.turns.enter("queues");
+    this.events.turn();
     this.turns.enter("submit");
     this.writes.submit(this.gate.isEstablished, this.appliedIndex);
     if (hasPeers) {

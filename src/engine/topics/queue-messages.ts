@@ -98,6 +98,16 @@ export class QueueMessages {
     return this.#due.due(nowMs, max).map((address) => this.#table.read(address));
   }
 
+  /** When `advance` will next move a message; infinite if time changes nothing. */
+  get nextMoveMs(): number {
+    return Math.min(this.#leased.soonestMs, this.#waiting.soonestMs, this.#postponed.soonestMs);
+  }
+
+  /** The time before which `ready` finds no message. */
+  get nextReadyMs(): number {
+    return Math.min(this.nextMoveMs, this.#due.soonestMs);
+  }
+
   /** Moves up to `max` messages of each state whose time is over to their next state. Returns how many it moved. */
   advance(nowMs: number, max: number): number {
     return (
@@ -136,6 +146,11 @@ export class QueueMessages {
     const address = this.#table.find(this.#queueId, partition, offset);
     this.#leaveHeap(address);
     this.#postponed.add(untilMs, address);
+  }
+
+  /** Shows all hidden messages to lease requests again. */
+  endPostponements(): void {
+    this.#move(this.#postponed, this.#due, Infinity, this.#postponed.size);
   }
 
   /** The messages that workers have, or all others, in no particular order. The queue must not change meanwhile. */

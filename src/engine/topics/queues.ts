@@ -92,6 +92,8 @@ export class QueueTable {
   /** Messages of deleted work queues, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<void>[] = [];
   readonly #settlements: Settlements;
+  /** Called when a command has changed or deleted a queue, in the middle of its entry. */
+  onChange: (queue: Queue) => void = () => undefined;
 
   constructor(tuning: TopicsTuning) {
     this.#messages = new MessageTable(tuning);
@@ -128,6 +130,11 @@ export class QueueTable {
     for (const queue of queues?.values() ?? []) if (queue.group !== REDRIVEN_QUEUE) yield queue;
   }
 
+  /** Like `all`, with the queues in which redrives keep their marks. */
+  every(): Iterable<Queue> {
+    return this.#byId.values();
+  }
+
   /**
    * Whether a queue message that is no longer leased was settled under the lease `tag`. Returns true when this node does
    * not know, so that a worker that repeats its request does not get an error for finished work.
@@ -146,6 +153,15 @@ export class QueueTable {
     if (queue === undefined) return;
     if (command.kind === COMMAND.messageHeld) this.#hold(queue, command, isSaved);
     else this.#settle(queue, command, isSaved);
+    this.onChange(queue);
+  }
+
+  /** Moves a queue's position in a partition, unless the queue was deleted. */
+  advance(queueId: number, partition: number, position: QueuePosition): void {
+    const queue = this.#byId.get(queueId);
+    if (queue === undefined) return;
+    queue.advance(partition, position);
+    this.onChange(queue);
   }
 
   #hold(queue: Queue, command: CommandCursor, isSaved: boolean): void {
@@ -192,6 +208,9 @@ export class QueueTable {
     const known = this.#byId.get(queueId);
     if (known !== undefined) {
       known.settings = settings;
+      // A key may have been resumed.
+      known.messages.endPostponements();
+      this.onChange(known);
       return;
     }
     const queue = new Queue(command, topicName, this.#messages);
@@ -199,6 +218,7 @@ export class QueueTable {
     assert(!ofTopic.has(group), `Queue ${group} must be created only once`);
     this.#byId.set(queueId, queue);
     this.#byName.set(topicId, ofTopic.set(group, queue));
+    this.onChange(queue);
   }
 
   /** Deletes a work queue. Its memory is freed by later calls of `sweep`. */
@@ -211,6 +231,7 @@ export class QueueTable {
     ofTopic?.delete(group);
     if (ofTopic?.size === 0) this.#byName.delete(topicId);
     this.#forgotten.push(messages.drain());
+    this.onChange(queue);
   }
 
   /** Deletes all work queues of a topic. */

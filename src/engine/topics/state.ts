@@ -293,7 +293,7 @@ export class TopicsState {
         return undefined;
       }
       case "queueAdvanced":
-        this.queues.byId(command.queueId)?.advance(command.partition, command);
+        this.queues.advance(command.queueId, command.partition, command);
         return undefined;
       case "queueDeleted":
         this.queues.delete(command.queueId);

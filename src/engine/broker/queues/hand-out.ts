@@ -49,6 +49,8 @@ interface Plan {
   added: number;
   /** Number of new records that were set aside or skipped. A gathered record counts as a fraction. */
   looks: number;
+  /** Whether it has left readable records that the queue has not seen. */
+  isBehind: boolean;
   /** Resolves when more records for the work queue have been read from the disk. */
   reading: Promise<void> | undefined;
   /** The first wait for the bucket. It keeps no other partition from being read. */
@@ -59,6 +61,17 @@ interface Plan {
 export function pauseAfter({ attemptsMax, backoffMs }: QueueSettings, attempt: number): number {
   if (attempt >= attemptsMax) return 0;
   return Math.min(backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0, PAUSE_MS_MAX);
+}
+
+/** What one attempt to lease has done. */
+export interface Handed {
+  readonly messages: readonly LeasedMessage[];
+  /** Whether it has changed the queue, which it can do without leasing a message. */
+  readonly isChanged: boolean;
+  /** Whether readable records remain that the queue has not seen. */
+  readonly isBehind: boolean;
+  /** Set if records must be read first. Resolves when more messages may be available. */
+  readonly reading: Promise<void> | undefined;
 }
 
 /** What the selection of messages depends on. */
@@ -83,6 +96,7 @@ const newPlan = (heldBelow: number | undefined, isDraining = false): Plan => ({
   leased: 0,
   added: 0,
   looks: 0,
+  isBehind: false,
   reading: undefined,
   cold: undefined,
 });
@@ -112,22 +126,8 @@ export class HandOut {
     this.#giveUp = giveUp;
   }
 
-  /**
-   * Leases up to `limit` messages of a work queue to a worker, and records the leases in the next Raft log entry.
-   * The result's `isChanged` says whether the call changed the queue's state. It can be true even if no message was leased.
-   * If records must first be read from disk, the result contains the promise `reading`. That promise resolves when more
-   * messages may be available.
-   */
-  lease(
-    queue: Queue,
-    topic: Topic,
-    limit: number,
-    leaseMs: number,
-  ): {
-    readonly messages: readonly LeasedMessage[];
-    readonly isChanged: boolean;
-    readonly reading: Promise<void> | undefined;
-  } {
+  /** Leases up to `limit` messages of a work queue to a worker, and records the leases in the next Raft log entry. */
+  lease(queue: Queue, topic: Topic, limit: number, leaseMs: number): Handed {
     const plan = newPlan(undefined, this.#countScattered(queue, topic) > 0);
     this.#again(queue, topic, limit, plan);
     for (const partition of this.#inTurn(queue, topic)) {
@@ -137,7 +137,7 @@ export class HandOut {
     }
     const isChanged = plan.decided.length + plan.lost.length + plan.next.size > 0;
     const messages = isChanged ? this.#write(queue, topic, leaseMs, plan) : [];
-    return { messages, isChanged, reading: plan.reading ?? plan.cold };
+    return { messages, isChanged, isBehind: plan.isBehind, reading: plan.reading ?? plan.cold };
   }
 
   /** Holds some of a partition's new records below an offset, without leasing them. Returns a promise if more must be read first. */
@@ -218,7 +218,8 @@ export class HandOut {
         if (this.#changes.isBusy(queue, message)) continue;
         if (message.offset < (topic.startOffset[message.partition] ?? 0)) plan.lost.push(message);
         else if (message.attempts >= queue.settings.attemptsMax) this.#giveUp(queue, message);
-        else if (!isKeyPaused(queue, message.keyHash)) {
+        else if (isKeyPaused(queue, message.keyHash)) queue.messages.postpone(message, Infinity);
+        else {
           plan.decided.push({ message, isNew: false, isLeased: true });
           plan.leased += 1;
         }
@@ -228,10 +229,11 @@ export class HandOut {
 
   /** Selects messages for leasing from a partition's records that the queue has not read yet. */
   #first(queue: Queue, topic: Topic, partition: number, limit: number, plan: Plan): void {
+    const endOffset = plan.heldBelow ?? topic.nextOffset[partition] ?? 0;
+    if (queue.nextOf(partition) >= endOffset) return;
     const { queueLooksMax } = this.#tuning;
     const room = this.#changes.roomFor(queue);
     const { nextOffset } = this.#changes.positionOf(queue, partition);
-    const endOffset = plan.heldBelow ?? topic.nextOffset[partition] ?? 0;
     let offset = this.#unseenOffset(queue, topic, partition);
     /** The newest decision about each key that the partition's new records have. */
     const keys = new Map<number, Decided>();
@@ -255,6 +257,7 @@ export class HandOut {
       else if (plan.added < room) this.#decide(queue, partition, offset, record, keys, plan);
       else break;
     }
+    plan.isBehind ||= offset < endOffset;
     if (offset <= nextOffset) return;
     plan.next.set(partition, offset);
     if (offset === endOffset) this.#unseen.forget(queue.id, partition);

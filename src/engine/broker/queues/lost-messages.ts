@@ -11,70 +11,72 @@ import {
 import type { Replica } from "../../replica/mod.ts";
 import type { Looks, Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { Agenda } from "./agenda.ts";
 import type { Gathering } from "./key-backlog.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);
 
+interface Parts {
+  readonly replica: Replica;
+  readonly agenda: Agenda;
+  readonly changes: QueueChanges;
+  readonly gathering: Gathering;
+}
+
 /** Settles the lost messages of all work queues, in small steps on the leader. */
 export class LostMessages {
-  readonly #replica: Replica;
-  readonly #changes: QueueChanges;
-  readonly #gathering: Gathering;
+  readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
   /** The queues that may have lost messages, in the order of their turns. */
   readonly #suspects = new Set<Queue>();
-  /** Whether this node has led since before every deletion that it has not looked at. */
-  #isUpToDate = false;
 
-  constructor(replica: Replica, changes: QueueChanges, gathering: Gathering, tuning: BrokerTuning) {
-    this.#replica = replica;
-    this.#changes = changes;
-    this.#gathering = gathering;
+  constructor(parts: Parts, tuning: BrokerTuning) {
+    this.#parts = parts;
     this.#tuning = tuning;
-    replica.leadership.onEnd(() => this.#drop());
+    parts.replica.leadership.onEnd(() => this.#suspects.clear());
   }
 
-  /** Notes that records of a topic may have been deleted, or that a redrive has passed letters in it. */
-  suspect(topicId: number): void {
-    if (!this.#isUpToDate) return;
-    const { queues } = this.#replica.state;
-    const marks = queues.byName(topicId, REDRIVEN_QUEUE);
-    for (const queue of [...queues.all(topicId), ...(marks ? [marks] : [])])
-      this.#suspects.add(queue);
+  /** Looks at a queue in one of the next ticks. */
+  note(queue: Queue): void {
+    this.#suspects.add(queue);
   }
 
   tick(): void {
-    const { state, gate } = this.#replica;
-    if (gate.refusal !== undefined || !this.#changes.mayReturn) return;
-    if (!this.#isUpToDate) {
-      this.#isUpToDate = true;
-      for (const { id } of state.topics()) this.suspect(id);
-    }
-    if (this.#suspects.size === 0) return;
+    const { replica, agenda, changes } = this.#parts;
+    const { state, gate } = replica;
+    if (this.#suspects.size === 0 || gate.refusal !== undefined || !changes.mayReturn) return;
     const looks = { left: this.#tuning.queueCountedPerStep };
-    for (const queue of [...this.#suspects]) {
+    for (const queue of this.#suspects) {
       if (looks.left <= 0) break;
       this.#suspects.delete(queue);
       const topic = state.byId(queue.topicId);
       if (topic === undefined || state.queues.byId(queue.id) !== queue) continue;
+      let isDone = true;
       for (let partition = 0; partition < topic.partitions; partition++)
-        if (!this.#sweep(queue, topic, partition, looks)) this.#suspects.add(queue);
-      looks.left -= 1;
+        isDone = this.#sweep(queue, topic, partition, looks) && isDone;
+      looks.left -= 1 + (topic.partitions >> 3);
+      if (!isDone && looks.left <= 0) this.#suspects.add(queue);
+      else if (!isDone) agenda.retryLater(queue);
     }
+  }
+
+  /** Stops looking at a deleted queue. */
+  forget(queue: Queue): void {
+    this.#suspects.delete(queue);
   }
 
   /** Settles the lost messages of a partition. Returns whether none is left. */
   #sweep(queue: Queue, topic: Topic, partition: number, looks: Looks): boolean {
-    const { state, time, writes } = this.#replica;
-    const changes = this.#changes;
+    const { replica, changes, gathering } = this.#parts;
+    const { state, time, writes } = replica;
     const isMarks = queue.group === REDRIVEN_QUEUE;
     const passed = isMarks ? state.groups.get(topic.id, partition, GROUP) + 1 : 0;
     const floor = Math.max(topic.startOffset[partition] ?? 0, passed);
+    if (floor === 0) return true;
     if (!isMarks && changes.positionOf(queue, partition).nextOffset < floor) {
       writes.together(QUEUE_ADVANCED_BYTES, () => changes.advance(queue, partition, floor, topic));
     }
-    if (floor === 0) return true;
     const offsets = queue.messages.offsetsOf(partition);
     const oldest = offsets.oldest(looks);
     for (let at = oldest; at < floor && looks.left > 0; at = offsets.seek(at + 1, floor, looks)) {
@@ -82,7 +84,7 @@ export class LostMessages {
       looks.left -= 8;
       // A worker that has the message may still finish it.
       if (message === undefined || message.leasedUntilMs > time.now()) continue;
-      if (message.attempts === GATHERS) this.#gathering.open(queue, message).catch(() => undefined);
+      if (message.attempts === GATHERS) gathering.open(queue, message).catch(() => undefined);
       else if (!changes.isBusy(queue, message)) {
         writes.together(MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES, () =>
           changes.settle(queue, message, isMarks ? SETTLED.done : SETTLED.lost),
@@ -90,11 +92,5 @@ export class LostMessages {
       }
     }
     return oldest >= floor;
-  }
-
-  /** This node is no longer the leader. */
-  #drop(): void {
-    this.#suspects.clear();
-    this.#isUpToDate = false;
   }
 }

@@ -2,7 +2,7 @@
 // only reads them.
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
-import type { HeldMessage } from "../../../base/model/queue.ts";
+import { type HeldMessage, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
@@ -16,6 +16,7 @@ import { partsByName } from "../owned.ts";
 import type { RecordBatch, RecordSet } from "../record-batch.ts";
 import type { RecordRead, RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { Agenda } from "./agenda.ts";
 import { Foreseen } from "./foreseen.ts";
 import { describeAll } from "./unseen.ts";
 
@@ -30,9 +31,17 @@ export interface MessageCounts {
   readonly uncounted: number;
 }
 
+interface Parts {
+  readonly replica: Replica;
+  readonly agenda: Agenda;
+  readonly records: RecordReads;
+  readonly shares: Shares;
+}
+
 /** Counts the messages of all work queues. */
 export class QueueCounts {
   readonly #replica: Replica;
+  readonly #agenda: Agenda;
   readonly #records: RecordReads;
   readonly #tuning: BrokerTuning;
   readonly #shares: Shares;
@@ -41,15 +50,14 @@ export class QueueCounts {
   readonly #foreseen = new Map<number, Foreseen>();
   /** The foreseen records of deleted queues, whose memory is freed in small steps. */
   #forgotten: Iterator<void>[] = [];
-  /** The queues that the current round of background steps has not finished with, the next one last. */
-  #round: Queue[] = [];
+  /** The queues whose counts may be out of date, in the order of their turns. */
+  readonly #noted = new Set<Queue>();
   /** The disk read of a step. There is one at a time. */
   #reading: Promise<void> | undefined;
-  /** Called with a queue that was deleted. */
-  onDeleted: (queue: Queue) => void = () => undefined;
 
-  constructor(replica: Replica, records: RecordReads, tuning: BrokerTuning, shares: Shares) {
+  constructor({ replica, agenda, records, shares }: Parts, tuning: BrokerTuning) {
     this.#replica = replica;
+    this.#agenda = agenda;
     this.#records = records;
     this.#tuning = tuning;
     this.#table = new MessageTable(replica.state.tuning);
@@ -107,39 +115,39 @@ export class QueueCounts {
     return foreseen;
   }
 
-  /** Does a step of the work on all queues. */
-  tick(): void {
-    if (!this.#replica.isLeading || this.#reading !== undefined) return;
-    const budget = { left: this.#tuning.queueCountedPerStep };
-    if (this.#round.length === 0) this.#beginRound();
-    for (let left = budget.left; left > 0 && this.#forgotten.length > 0; left--)
-      if (this.#forgotten[0]?.next().done === true) this.#forgotten.shift();
-    this.#continueRound(budget);
+  /** Brings a queue's counts up to date in the next ticks. */
+  note(queue: Queue): void {
+    if (queue.group !== REDRIVEN_QUEUE) this.#noted.add(queue);
   }
 
-  #beginRound(): void {
-    const { queues } = this.#replica.state;
-    this.#round = [...queues.all()];
-    for (const [id, foreseen] of this.#foreseen) {
-      if (queues.byId(id) !== undefined) continue;
-      this.#foreseen.delete(id);
-      this.#forgotten.push(foreseen.drain());
-      this.onDeleted(foreseen.queue);
-    }
+  /** Frees the memory of a deleted queue in the next ticks. */
+  forget(queue: Queue): void {
+    const foreseen = this.#foreseen.get(queue.id);
+    if (foreseen !== undefined) this.#forgotten.push(foreseen.drain());
+    this.#foreseen.delete(queue.id);
+    this.#noted.delete(queue);
+  }
+
+  /** Does a step of the work on the noted queues. */
+  tick(): void {
+    const budget = { left: this.#tuning.queueCountedPerStep };
+    for (let left = budget.left; left > 0 && this.#forgotten.length > 0; left--)
+      if (this.#forgotten[0]?.next().done === true) this.#forgotten.shift();
     // Hash tables never shrink, so a table that was large is replaced once it is empty.
     const isIdle = this.#table.size === 0 && this.#forgotten.length === 0;
     if (isIdle && this.#table.memoryBytes > 16 * this.#replica.state.tuning.queuePageBytes)
       this.#renewTable();
+    this.#work(budget);
   }
 
-  #continueRound(budget: Looks): void {
-    while (budget.left > 0 && this.#reading === undefined) {
-      const queue = this.#round.pop();
-      if (queue === undefined) return;
+  #work(budget: Looks): void {
+    for (const queue of this.#noted) {
+      if (budget.left <= 0 || this.#reading !== undefined) return;
+      this.#noted.delete(queue);
       const more = this.step(queue, budget);
-      if (more instanceof Promise) void more.then(() => this.#continueRound(budget));
+      if (more instanceof Promise) void more.then(() => this.#work(budget));
       // A queue with a long backlog takes turns with the others.
-      if (more !== false && budget.left > 0) this.#round.push(queue);
+      if (more !== false) this.#noted.add(queue);
     }
   }
 
@@ -161,7 +169,12 @@ export class QueueCounts {
     );
     budget.left -= done + 1;
     budget.left -= topic.partitions >> 3;
-    if (nowMs < foreseen.restsUntilMs) return done >= max;
+    const nextMoveMs = Math.min(queue.messages.nextMoveMs, foreseen.messages.nextMoveMs);
+    this.#agenda.wakeAt(queue, nextMoveMs);
+    if (nowMs < foreseen.restsUntilMs) {
+      this.#agenda.wakeAt(queue, foreseen.restsUntilMs);
+      return done >= max;
+    }
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
     const requests: RecordRead[] = [];
     for (let partition = 0; partition < topic.partitions; partition++) {
@@ -169,9 +182,11 @@ export class QueueCounts {
       if (offset < (topic.nextOffset[partition] ?? 0))
         requests.push({ topicId: topic.id, partition, offset, maxRecords, maxBytes });
     }
-    if (requests.length === 0 || !this.#limit.fits(this.#shares.ownerOfName(topic.name)))
-      return done >= max;
-    return this.#reading ?? this.#readAhead(foreseen, requests, budget) ?? true;
+    if (requests.length === 0) return done >= max;
+    if (this.#limit.fits(this.#shares.ownerOfName(topic.name)))
+      return this.#reading ?? this.#readAhead(foreseen, requests, budget) ?? true;
+    this.#agenda.retryLater(queue);
+    return done >= max;
   }
 
   #readAhead(
@@ -183,6 +198,7 @@ export class QueueCounts {
     const { queueReadAheadMax, queuePostponedMs } = this.#tuning;
     const rest = (): void => {
       foreseen.restsUntilMs = this.#replica.writes.entryMs + queuePostponedMs;
+      this.#agenda.wake(queue);
     };
     const take = (batches: RecordSet["batches"]): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
@@ -210,6 +226,7 @@ export class QueueCounts {
       const resume = (found: RecordBatch): void => {
         foreseen.restsUntilMs = 0;
         take([found]);
+        this.#agenda.wake(queue);
       };
       return void batch.then(resume, rest);
     }
@@ -233,7 +250,7 @@ export class QueueCounts {
     for (const foreseen of this.#foreseen.values()) foreseen.drain();
     this.#foreseen.clear();
     this.#forgotten = [];
-    this.#round = [];
+    this.#noted.clear();
     this.#renewTable();
   }
 }

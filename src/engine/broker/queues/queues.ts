@@ -34,6 +34,7 @@ import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { Agenda } from "./agenda.ts";
 import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
@@ -137,6 +138,7 @@ export class Queues {
   readonly #controls: Pick<Controls, "submit">;
   readonly #members: GroupMembers;
   readonly #tuning: BrokerTuning;
+  readonly #agenda: Agenda;
   readonly #changes: QueueChanges;
   readonly #unseen: UnseenRecords;
   readonly #counts: QueueCounts;
@@ -172,11 +174,9 @@ export class Queues {
     this.#changes = new QueueChanges(replica, shares, tuning.queueMessagesMax);
     const read: ReadRecords = (request) => records.read(request);
     this.#unseen = new UnseenRecords(records, tuning);
-    this.#counts = new QueueCounts(replica, records, tuning, shares);
-    this.#counts.onDeleted = ({ id }) => {
-      for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++)
-        this.#unseen.forget(id, partition);
-    };
+    const agenda = new Agenda(replica, tuning);
+    this.#agenda = agenda;
+    this.#counts = new QueueCounts({ replica, agenda, records, shares }, tuning);
     this.#deadLetters = new DeadLetters(replica, this.#changes, read, rules);
     const changes = this.#changes;
     const gathering = new Gathering(replica, changes, read, tuning);
@@ -185,8 +185,8 @@ export class Queues {
     };
     const parts = { replica, changes, unseen: this.#unseen, gathering, giveUp };
     const handOut = new HandOut(parts, tuning);
-    this.#lines = new WorkerLines(replica, handOut, tuning);
-    this.#lost = new LostMessages(replica, changes, gathering, tuning);
+    this.#lines = new WorkerLines(replica, agenda, handOut, tuning);
+    this.#lost = new LostMessages({ replica, agenda, changes, gathering }, tuning);
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, lines: this.#lines, search: this.#search };
@@ -338,29 +338,24 @@ export class Queues {
     readonly group: string;
     readonly settlements: readonly Settlement[];
   }): Promise<Result<readonly SettlementOutcome[], Refusal>> {
-    return this.#settledFind(request.topic, request.group).then((found) => {
-      if (!found.ok) return found;
-      const { queue } = found.value;
-      return this.#settling.settle(queue, request.settlements).then((outcomes) => {
-        // A settled message, or the next message with the same key, may now be available to waiting workers.
-        this.#lines.serve(queue.id);
-        return outcomes;
-      });
-    });
+    return this.#settledFind(request.topic, request.group).then((found) =>
+      found.ok ? this.#settling.settle(found.value.queue, request.settlements) : found,
+    );
   }
 
   /** Gives dead letters back to the queues in which they died. */
   resend(request: RedriveRequest): Promise<Result<Redriven, Refusal>> {
     return this.#redrive.run(request).finally(() => {
-      for (const { topicId } of this.#replica.state.queues.all()) this.#lost.suspect(topicId);
-      this.#lost.suspect(this.#replica.state.byName(request.topic)?.id ?? 0);
-      this.#lines.serveAll();
+      // The marks of the letters that it has passed can go.
+      const { state } = this.#replica;
+      for (const queue of state.queues.ofTopic(state.byName(request.topic)?.id ?? 0))
+        this.#agenda.wake(queue);
     });
   }
 
-  /** Notes that records of a topic may have been deleted. */
+  /** Notes that the entry being applied has added or deleted records of a topic. */
   topicChanged(topicId: number): void {
-    this.#lost.suspect(topicId);
+    this.#agenda.topicChanged(topicId);
   }
 
   /** The first offset of a partition that retention must keep for a queue; infinite if there is none. It can be too low for a while. */
@@ -398,8 +393,6 @@ export class Queues {
   /** Settles a work queue message in the log entry being built, which must have space for the settlement. */
   settleHeld({ queue, message }: HeldInQueue): void {
     this.#changes.settle(queue, message, SETTLED.done);
-    const serve = (): void => this.#lines.serve(queue.id);
-    this.#replica.callbacks.add(this.#replica.writes.openIndex, serve, serve);
   }
 
   /** Whether a group of a topic is a work queue. */
@@ -526,10 +519,32 @@ export class Queues {
     return found.ok ? succeed(this.#search.lettersOf(found.value.queue)) : found;
   }
 
-  /** Leases messages that have become due to waiting workers, and frees the memory of deleted work queues. */
+  /** Lets the queues work that have had an event. */
+  turn(): void {
+    this.#agenda.take(this.#work);
+  }
+
+  readonly #work = (queue: Queue): void => {
+    this.#lines.serve(queue);
+    if (this.#replica.state.queues.byId(queue.id) !== queue) this.#forget(queue);
+    else if (this.#replica.isLeading) {
+      this.#lost.note(queue);
+      this.#counts.note(queue);
+    }
+  };
+
+  #forget(queue: Queue): void {
+    this.#lost.forget(queue);
+    this.#counts.forget(queue);
+    for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++)
+      this.#unseen.forget(queue.id, partition);
+  }
+
+  /** Wakes the queues whose time has come, and does a step of the background work that events have left. */
   tick(): void {
+    this.#agenda.tick();
+    this.#lines.refuseIfClosed();
     this.#lost.tick();
-    this.#lines.serveAll();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueLooksMax);
   }
@@ -537,7 +552,7 @@ export class Queues {
   /** This node is no longer the leader: the workers that wait for messages must ask the new leader. */
   #drop(): void {
     this.#unseen.clear();
-    this.#lines.serveAll();
+    this.#lines.refuseIfClosed();
   }
 }
 

@@ -35,6 +35,14 @@ export class Rates {
     return this.left(queue) ?? 0;
   }
 
+  /** Milliseconds until `allowed` may rise from 0 by itself; infinite in a pause. */
+  waitMs(queue: Queue): number {
+    const { rate, isPaused } = queue.settings;
+    const [oldest] = this.#granted.get(queue) ?? [];
+    if (isPaused === true || rate === undefined || oldest === undefined) return Infinity;
+    return oldest.lastMs + rate.perMs - this.#replica.clock.monotonicMs();
+  }
+
   /** What is left of the last `allowed`; undefined without a rate, and in a pause. */
   left(queue: Queue): number | undefined {
     const { rate, isPaused } = queue.settings;

@@ -1,12 +1,13 @@
-// The workers that ask a work queue for messages, on the leader. They wait in FIFO order; a new message wakes only the first one.
+// The workers that ask a work queue for messages, on the leader. They wait in FIFO order, and only `serve` gives them messages.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { ColdFailure, isColdWait } from "../../../base/model/cold-reads.ts";
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
-import { type Replica, topicRecordsKey } from "../../replica/mod.ts";
+import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { Agenda } from "./agenda.ts";
 import type { HandOut } from "./hand-out.ts";
 import { Rates } from "./rates.ts";
 
@@ -41,23 +42,19 @@ interface Worker {
   readsLeft: number;
 }
 
-/** The workers that wait for messages of one work queue, in FIFO order. */
-interface Line {
-  readonly workers: Set<Worker>;
-  /** Cancels the work queue's wait for new records in its topic. */
-  unwatch: (() => void) | undefined;
-}
-
 /** The waiting workers of all work queues. */
 export class WorkerLines {
   readonly #replica: Replica;
+  readonly #agenda: Agenda;
   readonly #handOut: HandOut;
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
-  readonly #lines = new Map<number, Line>();
+  /** The workers of each queue that has any, the first to come first. */
+  readonly #lines = new Map<Queue, Set<Worker>>();
 
-  constructor(replica: Replica, handOut: HandOut, tuning: BrokerTuning) {
+  constructor(replica: Replica, agenda: Agenda, handOut: HandOut, tuning: BrokerTuning) {
     this.#replica = replica;
+    this.#agenda = agenda;
     this.#handOut = handOut;
     this.#rates = new Rates(replica);
     this.#tuning = tuning;
@@ -69,8 +66,8 @@ export class WorkerLines {
   }
 
   /** Number of workers that wait for messages of a queue. */
-  sizeOf({ id }: Queue): number {
-    return this.#lines.get(id)?.workers.size ?? 0;
+  sizeOf(queue: Queue): number {
+    return this.#lines.get(queue)?.size ?? 0;
   }
 
   /** Puts a worker at the end of a queue's line. `leave` ends its wait with no message. */
@@ -78,85 +75,70 @@ export class WorkerLines {
     queue: Queue,
     request: LeaseRequest,
   ): { readonly leased: Promise<Leased>; readonly leave: () => void } {
-    const { id } = queue;
     const { promise: leased, resolve, reject } = Promise.withResolvers<Leased>();
     const worker = { request, resolve, reject, readsLeft: this.#tuning.queueReadsMax };
-    const line = this.#lines.get(id) ?? { workers: new Set(), unwatch: undefined };
-    this.#lines.set(id, line);
-    line.workers.add(worker);
-    this.serve(id);
+    this.#lines.getOrInsertComputed(queue, () => new Set()).add(worker);
+    this.#agenda.wake(queue);
     const leave = (): void => {
-      if (!line.workers.delete(worker)) return;
-      resolve(succeed({ topicId: 0, messages: [], rateLeft: this.#rates.left(queue) }));
-      this.#close(id, line);
+      if (this.#remove(queue, worker)) resolve(this.#reply(queue, []));
     };
     return { leased, leave };
   }
 
-  /** Serves the waiting workers of every queue. */
-  serveAll(): void {
-    for (const queueId of [...this.#lines.keys()]) this.serve(queueId);
-  }
-
-  /** Leases available messages to a queue's waiting workers, in FIFO order. */
-  serve(queueId: number): void {
-    const line = this.#lines.get(queueId);
+  /** Leases messages to a queue's workers until one gets none, and arranges the event after which that one may get some. */
+  serve(queue: Queue): void {
+    const line = this.#lines.get(queue);
     if (line === undefined) return;
-    const { state, callbacks } = this.#replica;
-    const queue = state.queues.byId(queueId);
-    const topic = queue === undefined ? undefined : state.byId(queue.topicId);
-    const gate = this.#replica.gate.refusal;
-    for (const worker of line.workers) {
-      const { request, resolve } = worker;
-      const refusal =
-        gate ??
-        (queue === undefined || topic === undefined || topic.isBeingDeleted
-          ? noSuchQueue(request.topic, request.group)
-          : undefined);
-      if (refusal !== undefined || queue === undefined || topic === undefined) {
-        line.workers.delete(worker);
-        resolve(fail(refusal ?? noSuchQueue(request.topic, request.group)));
-        continue;
-      }
-      const limit = Math.min(request.limit, this.#rates.allowed(queue));
-      // The workers that wait are served again at each tick.
-      if (limit === 0) this.#answerImpatient(queue, line);
-      if (limit === 0 || this.#readsFirst(queue, topic, worker)) break;
-      const leaseMs = request.leaseMs ?? queue.settings.leaseMs;
-      const handed = this.#handOut.lease(queue, topic, limit, leaseMs);
-      const { messages, isChanged, reading } = handed;
-      if (messages.length > 0) {
-        this.#rates.count(queue, messages.length);
-        line.workers.delete(worker);
-        const answer = succeed({ topicId: topic.id, messages, rateLeft: this.#rates.left(queue) });
-        callbacks.add(
-          this.#replica.writes.openIndex,
-          () => resolve(answer),
-          (lost) => resolve(fail(lost)),
-        );
-        continue;
-      }
-      const again = (): void => this.serve(queueId);
-      // The work queue may have more messages to lease. Try again once its next records are read from disk, or its delayed messages are logged.
-      if (reading !== undefined) {
-        if (isColdWait(reading)) this.#watch(queue, line);
-        reading.then(again, (error: unknown) => {
-          // The workers behind the first would each wait for the bucket as long again.
-          for (const failed of error instanceof ColdFailure ? line.workers : [worker])
-            if (line.workers.delete(failed)) failed.reject(error);
-          again();
-        });
-        // The entry may make messages of other partitions available.
-        if (isChanged && isColdWait(reading))
-          callbacks.add(this.#replica.writes.openIndex, again, again);
-      } else if (isChanged) callbacks.add(this.#replica.writes.openIndex, again, again);
-      else this.#wait(queue, line);
-      break;
+    const { state, gate, writes } = this.#replica;
+    const topic = state.queues.byId(queue.id) === queue ? state.byId(queue.topicId) : undefined;
+    if (gate.refusal !== undefined || topic === undefined || topic.isBeingDeleted) {
+      this.#refuse(queue, gate.refusal ?? noSuchQueue(queue.topicName, queue.group));
+      return;
     }
-    this.#close(queueId, line);
+    for (const worker of line) {
+      const { leaseMs = queue.settings.leaseMs, limit: wanted } = worker.request;
+      const limit = Math.min(wanted, this.#rates.allowed(queue));
+      if (limit === 0) {
+        // The rate goes by the monotonic clock, and the log's clock may run at half its speed.
+        this.#agenda.wakeAt(queue, writes.entryMs + this.#rates.waitMs(queue) / 2);
+        this.#answerImpatient(queue, line);
+        return;
+      }
+      if (this.#readsFirst(queue, topic, worker)) return;
+      const handed = this.#handOut.lease(queue, topic, limit, leaseMs);
+      if (handed.messages.length > 0) {
+        this.#grant(queue, worker, handed.messages);
+        continue;
+      }
+      this.#agenda.wakeAt(queue, queue.messages.nextReadyMs);
+      if (handed.isBehind) this.#agenda.retryLater(queue);
+      if (handed.reading !== undefined) this.#await(queue, worker, handed.reading);
+      // Otherwise the change wakes the queue when it is applied, and may leave a message for this worker.
+      else if (!handed.isChanged) this.#answerImpatient(queue, line);
+      return;
+    }
   }
 
-  /** Starts a disk read that fills a worker's request, one partition at a time, and serves the queue after it. Returns whether it did. */
+  /** Refuses all workers if this node takes no writes now. */
+  refuseIfClosed(): void {
+    const refusal = this.#lines.size > 0 ? this.#replica.gate.refusal : undefined;
+    if (refusal !== undefined) for (const queue of this.#lines.keys()) this.#refuse(queue, refusal);
+  }
+
+  /** Answers a worker once the entry with its leases is applied. */
+  #grant(queue: Queue, worker: Worker, messages: readonly LeasedMessage[]): void {
+    const { callbacks, writes } = this.#replica;
+    this.#rates.count(queue, messages.length);
+    this.#remove(queue, worker);
+    const reply = this.#reply(queue, messages);
+    callbacks.add(
+      writes.openIndex,
+      () => worker.resolve(reply),
+      (lost) => worker.resolve(fail(lost)),
+    );
+  }
+
+  /** Starts a disk read that fills a worker's request, one partition at a time, and wakes the queue after it. Returns whether it did. */
   #readsFirst(queue: Queue, topic: Topic, worker: Worker): boolean {
     const { limit } = worker.request;
     const reading =
@@ -167,39 +149,42 @@ export class WorkerLines {
     const failed = (): void => {
       worker.readsLeft = 0;
     };
-    void reading.catch(failed).then(() => this.serve(queue.id));
+    void reading.catch(failed).then(() => this.#agenda.wake(queue));
     return true;
   }
 
-  /** Handles a work queue without available messages: long-polling workers wait for new records, and the others get an empty reply. */
-  #wait(queue: Queue, line: Line): void {
-    this.#answerImpatient(queue, line);
-    if (line.workers.size > 0) this.#watch(queue, line);
+  /** Wakes a queue after the read for which its first worker waits. If the read fails, that worker gets the error. */
+  #await(queue: Queue, first: Worker, reading: Promise<void>): void {
+    const failed = (error: unknown): void => {
+      // The workers behind the first would each wait for the bucket as long again.
+      for (const worker of error instanceof ColdFailure ? (this.#lines.get(queue) ?? []) : [first])
+        if (this.#remove(queue, worker)) worker.reject(error);
+    };
+    void reading.catch(failed).then(() => this.#agenda.wake(queue));
   }
 
-  #answerImpatient(queue: Queue, line: Line): void {
-    for (const worker of line.workers) {
-      if (worker.request.isWaiting) continue;
-      line.workers.delete(worker);
-      worker.resolve(
-        succeed({ topicId: queue.topicId, messages: [], rateLeft: this.#rates.left(queue) }),
-      );
-    }
+  /** Gives an empty reply to the workers that do not wait. */
+  #answerImpatient(queue: Queue, line: ReadonlySet<Worker>): void {
+    for (const worker of line)
+      if (!worker.request.isWaiting && this.#remove(queue, worker))
+        worker.resolve(this.#reply(queue, []));
   }
 
-  /** Watches a work queue's topic, and leases messages to the waiting workers when new records arrive. */
-  #watch(queue: Queue, line: Line): void {
-    if (line.unwatch !== undefined) return;
-    line.unwatch = this.#replica.readers.add(topicRecordsKey(queue.topicId), 0, () => {
-      line.unwatch = undefined;
-      this.serve(queue.id);
-    });
+  #refuse(queue: Queue, refusal: Refusal): void {
+    for (const worker of this.#lines.get(queue) ?? [])
+      if (this.#remove(queue, worker)) worker.resolve(fail(refusal));
   }
 
-  #close(queueId: number, line: Line): void {
-    if (line.workers.size > 0) return;
-    line.unwatch?.();
-    this.#lines.delete(queueId);
+  #reply(queue: Queue, messages: readonly LeasedMessage[]): Leased {
+    return succeed({ topicId: queue.topicId, messages, rateLeft: this.#rates.left(queue) });
+  }
+
+  /** Returns false if the worker has been answered already. */
+  #remove(queue: Queue, worker: Worker): boolean {
+    const line = this.#lines.get(queue);
+    if (line?.delete(worker) !== true) return false;
+    if (line.size === 0) this.#lines.delete(queue);
+    return true;
   }
 }
 

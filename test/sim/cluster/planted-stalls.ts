@@ -29,6 +29,7 @@ import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { SORTING_BUGS } from "./planted-sorting.ts";
 import { STEERING_BUGS } from "./planted-steering.ts";
+import { WAKE_BUGS } from "./planted-wakes.ts";
 import { replace, type Stall } from "./replace.ts";
 
 /** The bugs by name. */
@@ -134,6 +135,7 @@ export const STALLS = {
   },
   ...READER_BUGS,
   ...STEERING_BUGS,
+  ...WAKE_BUGS,
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
   ...COMPRESSION_BUGS,

@@ -16,6 +16,8 @@ import type { ClusterWorld } from "./world.ts";
 const GROUPS = ["work", "keyed"];
 /** Milliseconds after which the worker that drains the queues at the end retries an unanswered request. */
 const AGAIN_MS = 2000;
+/** For how long that worker meets the queues' rates and pauses. */
+const STEERED_MS = 3000;
 
 /** A queue message that a simulated worker has leased. */
 interface Taken {
@@ -49,6 +51,9 @@ export class QueueCalls {
   readonly #prng: Prng;
   readonly #taken: Taken[] = [];
   #busyUntilMs = 0;
+  #liftMs: number | undefined;
+  /** The waiting requests of the worker that drains the queues, by queue. It asks only once, so only an event ends its wait. */
+  readonly #drains = new Map<string, { readonly broker: unknown; readonly leave: () => void }>();
 
   constructor(world: ClusterWorld, clients: Clients, prng: Prng) {
     this.#world = world;
@@ -209,30 +214,47 @@ export class QueueCalls {
     });
   }
 
-  /** Whether every message of all work queues is settled. If not, a simulated worker leases and acknowledges more messages. */
+  /** Whether every message of all work queues is settled. If not, workers lease and acknowledge more messages. */
   isDrained(): boolean {
+    const { ledger, now } = this.#world;
+    if (now < this.#busyUntilMs || !ledger.queues.isSettled()) {
+      this.attend();
+      return false;
+    }
+    for (const { leave } of this.#drains.values()) leave();
+    return true;
+  }
+
+  /** Keeps a worker waiting at every queue. After a while, an operator lifts the rates and pauses. */
+  attend(): void {
     const { ledger, nodes, now } = this.#world;
-    if (now < this.#busyUntilMs) return false;
-    if (ledger.queues.isSettled()) return true;
     const leader = nodes.find(({ replica }) => replica?.isLeading === true);
-    if (leader === undefined) return false;
+    if (now < this.#busyUntilMs || leader === undefined) return;
     this.#busyUntilMs = now + AGAIN_MS;
+    this.#liftMs ??= now + STEERED_MS;
     for (const topic of ledger.topics.values())
       for (const group of topic.isAlive ? GROUPS : []) {
         const queue = ledger.queues.byName(topic.id, group);
-        const lifted = queue && this.steering.lift(leader, queue);
+        const lifted = queue && now >= this.#liftMs ? this.steering.lift(leader, queue) : undefined;
         if (lifted !== undefined) this.#againAfter(leader, lifted, () => 0);
         else if (queue !== undefined) this.#drain(leader, topic.name, group);
       }
-    return false;
   }
 
   #drain(node: ClusterNode, topic: string, group: string): void {
     const { broker } = node;
+    const name = `${topic} ${group}`;
+    if (broker === undefined || this.#drains.get(name)?.broker === broker) return;
     // Keep the lease short: if the leader changes before the messages are settled, they are delivered again only after it expires.
-    const request = { topic, group, limit: 1000, leaseMs: 10_000, isWaiting: false };
+    const request = { topic, group, limit: 1000, leaseMs: 10_000, isWaiting: true };
+    const asked = broker.queues.lease(request);
+    const drain = { broker, leave: asked.leave };
+    this.#drains.set(name, drain);
     let pauseMs = 100;
-    const answer = broker?.queues.lease(request).leased.then((leased) => {
+    const ended = asked.leased.finally(() => {
+      if (this.#drains.get(name) === drain) this.#drains.delete(name);
+    });
+    const answer = ended.then((leased) => {
       if (!leased.ok || leased.value.messages.length === 0) return succeed([]);
       // Lease again without a pause: with the simulation's small random limits, a reply may hold only one queue message.
       pauseMs = 0;
@@ -241,7 +263,7 @@ export class QueueCalls {
       );
       return broker.queues.settle({ topic, group, settlements });
     });
-    if (answer !== undefined) this.#againAfter(node, answer, () => pauseMs);
+    this.#againAfter(node, answer, () => pauseMs);
   }
 
   #againAfter(node: ClusterNode, answer: Promise<unknown>, pauseMs: () => number): void {

@@ -23,6 +23,7 @@ const LOST_ENTRY = /had entry \d+, which was agreed on, and has it no more/;
 const NO_QUORUM = /to be committed, and too few of/;
 const STALE_LEADER = /leads term \d+ without entry|which lacks it, could lead/;
 const STORED_AGAIN = /stores e\d+ again, whose period ends/;
+const DUE_JOB = /Job .* has been due for/;
 const LOST_GROUP = /generation \d+ was assigned by|answers k\d+ of a stable group/;
 
 const SIGHTINGS: Record<ClusterBug, Sighting> = {
@@ -141,6 +142,10 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   steering_start_forgotten: [11, /is leased for \d+ ms, and its limit is/, ["queues", "steering"]],
   steering_rate_per_request: [8, /hands out \d+ jobs in/, ["queues", "steering"]],
   steering_pause_ignored: [7, /is handed out in a pause/, ["queues", "steering"]],
+  wake_by_record_forgotten: [7, DUE_JOB, ["queues"]],
+  wake_by_time_forgotten: [1, DUE_JOB, ["queues"]],
+  wake_by_rate_forgotten: [3, DUE_JOB, ["queues", "steering"]],
+  wake_of_timer_late: [2, /Timer .* has been due for/, ["schedules"]],
   schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],
   schedule_pending_ignored: [3, /fires \S+ for \d+ again/, ["schedules"]],
   schedule_survives_topic: [2, /has \d+ schedules, not/, ["schedules"]],

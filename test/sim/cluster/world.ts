@@ -36,6 +36,7 @@ import { ClusterNode, DISK_BYTES, urlOf } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { IdempotentProducers } from "./producers.ts";
+import { Promptness } from "./promptness.ts";
 import { Recovery } from "./recovery.ts";
 import { ScheduleCalls } from "./schedules.ts";
 import { SetReads } from "./set-reads.ts";
@@ -51,6 +52,7 @@ const SETTLE_MS_MAX = 240_000;
 /** Number of simulation events after which a fault-free cluster that has not settled counts as being in an endless loop. */
 const SETTLE_EVENTS_MAX = 120_000;
 const CHECKS_DISK_FACTOR = 0.02;
+const ATTENDED_MS = 200;
 const MENDING_MS = 200;
 const COMPACTING_MS = 1000;
 /** Maximum number of attempts at the simulation's final check, which is repeated after a node has found and repaired damage. */
@@ -97,6 +99,7 @@ export class ClusterWorld {
   readonly watches: Watches;
   readonly hoarders: Hoarders;
   readonly budgets = new Budgets(this);
+  readonly promptness = new Promptness(this);
   readonly recovery: Recovery;
   readonly faults: ClusterFaults;
   readonly scheduler: Prng;
@@ -493,6 +496,13 @@ export class ClusterWorld {
       WRITE_MS_MAX,
       "A healed cluster takes no write",
     );
+    // The last records meet workers that already wait.
+    const attendedMs = this.now + (this.plan.features.queues > 0 ? ATTENDED_MS : 0);
+    const isAttended = (): boolean => {
+      this.clients.queues.attend();
+      return this.now >= attendedMs;
+    };
+    this.until(isAttended, SETTLE_MS_MAX, "Time stands still");
     this.clients.isClosing = true;
     this.until(() => this.clients.isIdle, SETTLE_MS_MAX, "A client gets no answer");
     this.until(() => this.producers.isIdle, SETTLE_MS_MAX, "A producer gets no answer");

@@ -44,6 +44,8 @@ export class Sorts {
   readonly #prng: Prng;
   /** The last entry that the bucket has got, in a log object or as part of a checkpoint. */
   #uploadedIndex: number | undefined;
+  /** Without a complete checkpoint each leader begins the backup anew, and needs no earlier entry. */
+  #hasCheckpoint = false;
 
   constructor(world: ClusterWorld, prng: Prng) {
     this.#world = world;
@@ -53,6 +55,7 @@ export class Sorts {
     const { onChange } = store;
     store.onChange = (key, bytes) => {
       onChange(key, bytes);
+      this.#hasCheckpoint ||= parseCheckpointKey(key) !== undefined && key.endsWith("done");
       const index = parseLogKey(key)?.last ?? parseCheckpointKey(key)?.index;
       if (index !== undefined) this.#uploadedIndex = Math.max(this.#uploadedIndex ?? 0, index);
     };
@@ -99,7 +102,7 @@ export class Sorts {
       claim(!isLeftBehind(index), `${takes}, and member ${nodeId} ends at ${index}`);
     }
     claim(
-      !isLeftBehind(this.#uploadedIndex),
+      !this.#hasCheckpoint || !isLeftBehind(this.#uploadedIndex),
       `${takes}, and the bucket ends at ${this.#uploadedIndex}`,
     );
     const youngMs = replica.time.now() - (world.plan.limits.sortKeysAgeMs ?? 0);

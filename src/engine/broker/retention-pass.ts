@@ -1,7 +1,9 @@
 // Enforces retention rules on the leader. Once a second, a retention pass finds partitions whose oldest records exceed
-// their limits, and proposes higher start offsets. A pass runs in short steps, so that it never blocks the thread, however
-// many partitions there are. Applying a log entry never compares record times with a clock.
+// their limits, and proposes higher start offsets. It visits only the topics that have changed, or whose oldest record has
+// reached its age. A pass runs in short steps, so that it never blocks the thread, however many partitions there are.
+// Applying a log entry never compares record times with a clock.
 
+import type { Agenda } from "../../base/lib/agenda.ts";
 import type { Result } from "../../base/lib/result.ts";
 import type { ControlCommand } from "../../base/model/command-codec.ts";
 import type { Refusal } from "../../base/model/errors.ts";
@@ -33,12 +35,16 @@ interface Searched {
   readonly search: FloorSearch;
 }
 
-/** The state of one retention pass over all partitions. */
+/** The state of one retention pass. */
 interface Pass {
   readonly limitsOf: LimitsOf;
-  readonly topics: readonly Topic[];
+  readonly topicIds: ArrayLike<number>;
+  /** Learns when each topic needs its next visit. Undefined if the limits are not the configured ones. */
+  readonly agenda: Agenda | undefined;
   topicAt: number;
   partitionAt: number;
+  /** The earliest time at which one of the present topic's partitions before `partitionAt` may have work. */
+  dueMs: number;
   readonly walk: FloorWalk;
   readonly searches: Searched[];
   /** The finished searches that have found a higher start offset. */
@@ -64,7 +70,7 @@ interface RetentionParts {
 
 type FloorRaised = Extract<ControlCommand, { kind: "floorRaised" }>;
 
-/** Enforces retention by raising the start offsets of partitions. Runs one pass over all partitions at a time. */
+/** Enforces retention by raising the start offsets of partitions. Runs one pass at a time. */
 export class RetentionPass {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
@@ -72,7 +78,8 @@ export class RetentionPass {
   readonly #rocket: RocketTopics;
   readonly #queues: RetentionParts["queues"];
   readonly #packed: PackedRetention;
-  #oldest = new Map<number, Oldest>();
+  readonly #agenda: Agenda;
+  readonly #oldest = new Map<number, Oldest>();
   #pass: Pass | undefined;
   /** Requested retention passes that are queued behind the running pass. Each function starts its pass. */
   readonly #asked: (() => void)[] = [];
@@ -87,6 +94,7 @@ export class RetentionPass {
     this.#tuning = tuning;
     this.#controls = controls;
     this.#rocket = rocket;
+    this.#agenda = replica.state.newAgenda();
     this.#packed = new PackedRetention(replica, controls, tuning);
   }
 
@@ -102,9 +110,11 @@ export class RetentionPass {
 
   /** Starts a retention pass with the configured rules, unless one is in progress. */
   start(): void {
-    const { state } = this.#replica;
-    if (this.#pass === undefined && this.#replica.isLeading)
+    const { state, isLeading } = this.#replica;
+    if (!isLeading) this.#agenda.wakeAll();
+    else if (this.#pass === undefined)
       this.#begin(
+        this.#agenda,
         (topic, partition) => state.ruleOf(topic, partition),
         (job) => this.#packed.want(job),
         () => undefined,
@@ -116,7 +126,7 @@ export class RetentionPass {
     const jobs: PackedJob[] = [];
     const term = this.#replica.leadership.term();
     const passed = new Promise<void>((end) => {
-      const begin = (): void => this.#begin(limitsOf, (job) => jobs.push(job), end);
+      const begin = (): void => this.#begin(undefined, limitsOf, (job) => jobs.push(job), end);
       if (this.#pass === undefined) begin();
       else this.#asked.push(begin);
     });
@@ -124,22 +134,18 @@ export class RetentionPass {
   }
 
   /** @param end Called when the retention pass is over. */
-  #begin(limitsOf: LimitsOf, defer: Pass["defer"], end: () => void): void {
-    const { log, state } = this.#replica;
+  #begin(agenda: Pass["agenda"], limitsOf: LimitsOf, defer: Pass["defer"], end: () => void): void {
+    const { log, state, time } = this.#replica;
     this.#rocket.trim(limitsOf);
-    const topics = [...state.topics()].filter(({ mode }) => mode === "sealed");
-    // Remove deleted topics from the cache of each partition's oldest record.
-    this.#oldest = new Map(
-      topics.flatMap(({ id }) => {
-        const known = this.#oldest.get(id);
-        return known === undefined ? [] : [[id, known]];
-      }),
-    );
+    const all = (): number[] => Array.from(state.topics(), ({ id }) => id);
+    const topicIds = agenda?.take(time.now(), () => [...all(), ...this.#oldest.keys()]) ?? all();
     this.#pass = {
       limitsOf,
-      topics,
+      topicIds,
+      agenda,
       topicAt: 0,
       partitionAt: 0,
+      dueMs: Infinity,
       walk: new FloorWalk(log.reader, log.segments),
       searches: [],
       floors: [],
@@ -158,11 +164,13 @@ export class RetentionPass {
     const pass = this.#pass;
     if (pass === undefined || pass.isWaiting) return;
     if (!this.#replica.isLeading) {
+      // The pass has taken topics from the agenda that it will not visit.
+      this.#agenda.wakeAll();
       this.#end(pass);
       return;
     }
-    if (pass.topicAt < pass.topics.length) this.#look(pass);
-    if (pass.topicAt < pass.topics.length) return;
+    if (pass.topicAt < pass.topicIds.length) this.#look(pass);
+    if (pass.topicAt < pass.topicIds.length) return;
     if (!pass.walk.isDone) this.#walk(pass);
     if (!pass.walk.isDone || pass.isWaiting) return;
     this.#conclude(pass);
@@ -190,33 +198,43 @@ export class RetentionPass {
     const nowMs = this.#replica.time.now();
     const { partitionsPerStepMax } = this.#tuning;
     for (let looked = 0; looked < partitionsPerStepMax; ) {
-      const topic = pass.topics[pass.topicAt];
-      if (topic === undefined) return;
-      // Most topics have one retention rule for all partitions, so look it up only once.
-      const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
-      const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
-      while (!hasNone && pass.partitionAt < topic.partitions && looked < partitionsPerStepMax) {
-        const partition = pass.partitionAt++;
-        looked += 1;
-        const rule = common ?? pass.limitsOf(topic, partition);
-        const isSized = this.#replica.compaction.isSizeKnown(topic, partition);
-        const limits = isSized ? rule : { ...rule, maxBytes: 0 };
-        if (!this.#mayHaveWork(topic, partition, limits, nowMs)) continue;
-        const keptOffset = this.#queues.keptOffset(topic.id, partition);
-        // Records that a queue keeps are not overdue.
-        if (keptOffset === Number.POSITIVE_INFINITY)
-          pass.overdueMs = Math.max(
-            pass.overdueMs,
-            this.#overdue(topic, partition, limits.ttlMs, nowMs),
-          );
-        const search = searchOf(topic, partition, limits, nowMs, keptOffset);
-        this.#search(pass, topic, partition, search);
+      const topicId = pass.topicIds[pass.topicAt];
+      if (topicId === undefined) return;
+      const topic = this.#replica.state.byId(topicId);
+      if (topic === undefined) this.#oldest.delete(topicId);
+      else if (topic.mode === "sealed") {
+        // Most topics have one retention rule for all partitions, so look it up only once.
+        const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
+        const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
+        for (; !hasNone && pass.partitionAt < topic.partitions; looked++) {
+          if (looked >= partitionsPerStepMax) return;
+          const partition = pass.partitionAt++;
+          this.#lookAt(pass, topic, partition, common ?? pass.limitsOf(topic, partition), nowMs);
+        }
       }
-      if (!hasNone && pass.partitionAt < topic.partitions) return;
+      if (pass.dueMs <= nowMs) pass.agenda?.wake(topicId);
+      else pass.agenda?.wakeAt(topicId, pass.dueMs);
       looked += 1;
       pass.topicAt += 1;
       pass.partitionAt = 0;
+      pass.dueMs = Infinity;
     }
+  }
+
+  #lookAt(pass: Pass, topic: Topic, partition: number, rule: RetentionRule, nowMs: number): void {
+    // By the whole rule: no event tells when the size of a compacted partition has been measured.
+    pass.dueMs = Math.min(pass.dueMs, this.#dueMs(topic, partition, rule));
+    const isSized = this.#replica.compaction.isSizeKnown(topic, partition);
+    const limits = isSized ? rule : { ...rule, maxBytes: 0 };
+    if (this.#dueMs(topic, partition, limits) > nowMs) return;
+    const keptOffset = this.#queues.keptOffset(topic.id, partition);
+    // Records that a queue keeps are not overdue.
+    if (keptOffset === Number.POSITIVE_INFINITY)
+      pass.overdueMs = Math.max(
+        pass.overdueMs,
+        this.#overdue(topic, partition, limits.ttlMs, nowMs),
+      );
+    this.#search(pass, topic, partition, searchOf(topic, partition, limits, nowMs, keptOffset));
   }
 
   #search(
@@ -244,22 +262,17 @@ export class RetentionPass {
     });
   }
 
-  /** Whether a partition may have records that exceed its retention limits, as far as that is known without reading the log. */
-  #mayHaveWork(
-    topic: Topic,
-    partition: number,
-    { ttlMs, maxBytes }: RetentionRule,
-    nowMs: number,
-  ): boolean {
+  /** From when on a partition may exceed its retention limits if it does not change, as far as that is known without reading the log. */
+  #dueMs(topic: Topic, partition: number, { ttlMs, maxBytes }: RetentionRule): number {
     const startOffset = topic.startOffset[partition] ?? 0;
     const nextOffset = topic.nextOffset[partition] ?? 0;
-    if (startOffset >= nextOffset || (ttlMs === 0 && maxBytes === 0)) return false;
+    if (startOffset >= nextOffset || (ttlMs === 0 && maxBytes === 0)) return Infinity;
     const bytes = storedBytesOf(topic, partition);
     const isOver = maxBytes > 0 && bytes > maxBytes;
     const oldest = this.#oldest.get(topic.id);
-    if (oldest?.offset[partition] !== startOffset) return ttlMs > 0 || isOver;
-    const isOld = ttlMs > 0 && (oldest.appendedMs[partition] ?? 0) <= nowMs - ttlMs;
-    return isOld || (isOver && oldest.endOffset[partition] !== nextOffset);
+    if (oldest?.offset[partition] !== startOffset) return ttlMs > 0 || isOver ? 0 : Infinity;
+    if (isOver && oldest.endOffset[partition] !== nextOffset) return 0;
+    return ttlMs > 0 ? (oldest.appendedMs[partition] ?? 0) + ttlMs : Infinity;
   }
 
   /** Milliseconds by which a partition's oldest record has outlived its retention time (`ttl_ms`), as far as its age is known. */
@@ -298,6 +311,8 @@ export class RetentionPass {
   }
 
   #remember(topic: Topic, partition: number, search: FloorSearch): void {
+    // The topic's next visit sets its due time by this, or forgets it if it was deleted during the search.
+    this.#agenda.wake(topic.id);
     let oldest = this.#oldest.get(topic.id);
     if (oldest === undefined || oldest.offset.length < topic.partitions) {
       const { partitions } = topic;

@@ -83,7 +83,7 @@ export class Compaction {
     const { state } = this.#parts;
     const found: Marked[] = [];
     if (state.featureLevel < FEATURE.keyCompaction) return found;
-    for (const topic of state.topics()) {
+    for (const topic of state.compactedTopics()) {
       const { isCompacted } = topic.settings;
       if (topic.mode !== "sealed" || (!isCompacted && topic.marks.size === 0)) continue;
       for (let partition = 0; partition < topic.partitions; partition++) {

@@ -2,6 +2,7 @@
 // entries, in log order; `fold` loads items of saved state (snapshots and deltas), which describe the same changes without
 // the records.
 
+import { Agenda } from "../../base/lib/agenda.ts";
 import { assert } from "../../base/lib/assert.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
@@ -55,11 +56,13 @@ export class TopicsState {
   readonly hookEvents = new Map<number, HookEvents>();
   readonly packs = new PackTable(this.keyed);
   readonly producers = new ProducerTable();
-  readonly transactions = new TransactionTable();
+  readonly transactions = new TransactionTable((topicId) => this.touch(topicId));
   readonly ids: IdTable;
   readonly schedules: ScheduleTable;
   readonly #byId = new Map<number, Topic>();
   readonly #byName = new Map<string, Topic>();
+  readonly #compacted = new Set<Topic>();
+  readonly #agendas: Agenda[] = [];
   topicIdMax = 0;
   /** Number of topic deletions and changes of settings that were applied to this in-memory state. */
   topicsChanged = 0;
@@ -114,6 +117,26 @@ export class TopicsState {
     return this.#byId.values();
   }
 
+  /** The topics that are compacted by key or have marks, and perhaps some that no longer are. */
+  compactedTopics(): ReadonlySet<Topic> {
+    return this.#compacted;
+  }
+
+  /**
+   * Returns a new agenda of topic ids. From now on, a topic is woken in it when it is created or deleted, and at each change of
+   * its offsets, sizes, rules, settings, groups, queues or transactions.
+   */
+  newAgenda(): Agenda {
+    const agenda = new Agenda();
+    this.#agendas.push(agenda);
+    return agenda;
+  }
+
+  /** Wakes a topic in all agendas. */
+  touch(topicId: number): void {
+    for (const agenda of this.#agendas) agenda.wake(topicId);
+  }
+
   /** A group's committed offset for HTTP readers: at most that of the last record, which a Kafka client may exceed. -1: none. */
   committedIn(topicId: number, partition: number, group: Uint8Array): number {
     const nextOffset = this.#byId.get(topicId)?.writtenOffset[partition] ?? 0;
@@ -154,6 +177,7 @@ export class TopicsState {
     topic.bytesTotal[partition] = (topic.bytesTotal[partition] ?? 0) + bytes;
     if ((topic.reservedOffset[partition] ?? 0) < baseOffset + count)
       topic.reservedOffset[partition] = baseOffset + count;
+    this.touch(topicId);
     return topic;
   }
 
@@ -183,14 +207,26 @@ export class TopicsState {
         return undefined;
       case COMMAND.messageHeld:
       case COMMAND.messageSettled:
+        this.#touchQueue(command.topicId);
         this.queues.apply(command, false);
         return undefined;
       default: {
         const control = command.control();
         assert(control !== undefined, `Command kind ${command.kind} must be known`);
+        if ("topicId" in control) this.#touchKnown(control.topicId);
+        else if ("queueId" in control) this.#touchQueue(control.queueId);
         return this.#control(control);
       }
     }
+  }
+
+  #touchKnown(topicId: number): void {
+    if (this.#byId.has(topicId)) this.touch(topicId);
+  }
+
+  #touchQueue(queueId: number): void {
+    const queue = this.queues.byId(queueId);
+    if (queue !== undefined) this.touch(queue.topicId);
   }
 
   /** Loads one item from a full or incremental snapshot of the state. Items of deleted topics are skipped. */
@@ -254,6 +290,7 @@ export class TopicsState {
   #moveGroup(command: CommandCursor): void {
     if (!this.#byId.has(command.topicId)) return;
     const { kind, topicId, partition, committedOffset, committedHour } = command;
+    this.touch(topicId);
     const group = command.bytes.subarray(command.groupStart, command.bodyEnd);
     if (kind !== COMMAND.groupCommitted) this.groups.remove(topicId, partition, group);
     if (kind !== COMMAND.groupDeleted)
@@ -384,10 +421,12 @@ export class TopicsState {
       const marks = decodeMarks(command.value);
       this.transactions.release(topic, command.partition, marks.releasedTo);
       topic.marks.set(command.partition, marks);
+      this.#compacted.add(topic);
     }
     if (command.table !== KEYED_TABLE.topicConfigured) return undefined;
     topic.settingsText = command.kind === "keyedSet" ? decodeText(command.value) : "";
     topic.settings = parseSettings(topic.settingsText);
+    if (topic.settings.isCompacted) this.#compacted.add(topic);
     this.topicsChanged += 1;
     return topic;
   }
@@ -425,6 +464,7 @@ export class TopicsState {
     this.#byName.set(topic.name, topic);
     this.#partitionCount += topic.partitions;
     this.topicIdMax = Math.max(this.topicIdMax, topic.id);
+    this.touch(topic.id);
     return topic;
   }
 
@@ -434,6 +474,7 @@ export class TopicsState {
     if (topic === undefined) return undefined;
     this.#byId.delete(topicId);
     this.#byName.delete(topic.name);
+    this.#compacted.delete(topic);
     this.topicsChanged += 1;
     this.#partitionCount -= topic.partitions;
     this.groups.forget(topicId);
@@ -452,6 +493,7 @@ export class TopicsState {
     const rule: RetentionRule = { ttlMs: command.ttlMs, maxBytes: command.maxBytes };
     if (command.topicId === RETENTION_ALL_TOPICS) {
       this.#allTopicsRule = rule;
+      for (const agenda of this.#agendas) agenda.wakeAll();
       return;
     }
     const topic = this.#byId.get(command.topicId);

@@ -84,6 +84,12 @@ export class TransactionTable {
   readonly #committed = new Set<LoggedTransaction>();
   readonly #topics = new Set<Topic>();
   readonly #sum = new PrintSum();
+  readonly #touch: (topicId: number) => void;
+
+  /** @param touch Called when a topic's ranges or stable ends change. */
+  constructor(touch: (topicId: number) => void) {
+    this.#touch = touch;
+  }
 
   get(number: number): LoggedTransaction | undefined {
     return this.#byNumber.get(number);
@@ -163,6 +169,7 @@ export class TransactionTable {
     for (const { topic, partition } of partitions.values()) {
       topic.ranges.get(partition)?.open.delete(head.number);
       renewStableEnd(topic, partition);
+      this.#touch(topic.id);
       this.onEnded(topic, partition);
     }
   }
@@ -170,6 +177,7 @@ export class TransactionTable {
   /** Applies a command of the table `transactionRange`. */
   applyRange(command: KeyedCommand, topic: Topic): void {
     const { partition, key } = command;
+    this.#touch(topic.id);
     const ranges = topic.ranges.get(partition) ?? new Ranges(this.#byNumber);
     const range = command.kind === "keyedSet" ? decodeRange(key, command.value) : undefined;
     const old = range === undefined ? ranges.remove(numberIn(key)) : undefined;

@@ -1,5 +1,6 @@
 // Shows the monitor the topics, groups, queues and members of a node, and carries its reports to the other nodes.
 
+import type { Agenda } from "../../base/lib/agenda.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import { hourOf, hoursBetween } from "../../base/model/group-commands.ts";
@@ -57,6 +58,8 @@ export interface QueueFinding extends Reader {
   /** Ready jobs that neither a pause nor the rate holds. */
   readonly free: number;
   readonly stall: Stall | undefined;
+  /** Whether it has no job and no letter, so that only a change of its topic can change this finding. */
+  readonly isEmpty: boolean;
 }
 
 /** One step of a survey. `looks` is its cost: a group in a partition is one look. */
@@ -64,6 +67,7 @@ export type Finding = (
   | TopicFinding
   | GroupFinding
   | QueueFinding
+  | { readonly kind: "deleted"; readonly topicId: number }
   | { readonly kind: "nothing" }
 ) & { readonly looks: number };
 
@@ -72,17 +76,37 @@ const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => su
 /** The monitor's view of one broker. */
 export class Survey {
   readonly broker: Broker;
+  /** The topics of the next survey. The state wakes those that change; the monitor wakes those that it wants to see again. */
+  readonly agenda: Agenda;
+  /** What all findings of the last survey depended on. */
+  #circumstances = "";
 
   constructor(broker: Broker) {
     this.broker = broker;
+    this.agenda = broker.replica.state.newAgenda();
   }
 
-  /** Yields each topic, followed by its groups and queues, and then the groups that have never committed. The state may change between any two steps. */
-  *findings(): Generator<Finding, void> {
-    const { state } = this.broker.replica;
+  /**
+   * Yields each topic of the agenda, followed by its groups and queues, and then the groups that have never committed. The state
+   * may change between any two steps.
+   * @param known The topics that the caller remembers, so that it hears of their deletion.
+   */
+  *findings(known: () => Iterable<number>): Generator<Finding, void> {
+    const { state, time, raft, isLeading } = this.broker.replica;
     this.broker.stalls.mark();
-    for (const topic of state.topics()) {
-      const { id: topicId, name, partitions } = topic;
+    const nowMs = time.now();
+    // Only a leader knows the counts of queues, and groups age by the hour.
+    const circumstances = `${isLeading && raft.term} ${hourOf(nowMs)}`;
+    if (circumstances !== this.#circumstances) this.agenda.wakeAll();
+    this.#circumstances = circumstances;
+    const all = (): number[] => [...known(), ...Array.from(state.topics(), ({ id }) => id)];
+    for (const topicId of this.agenda.take(nowMs, all)) {
+      const topic = state.byId(topicId);
+      if (topic === undefined) {
+        yield { kind: "deleted", topicId, looks: 1 };
+        continue;
+      }
+      const { name, partitions } = topic;
       const isSealed = topic.mode === "sealed";
       const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
       const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
@@ -177,18 +201,26 @@ export class Survey {
     const position = 2 * passed - queue.messages.size;
     const status = shown?.ok ? shown.value.status : undefined;
     const seen = status && this.broker.stalls.look(queue, topic, status, position);
+    const unredriven = dead - queue.total("redrivenCount");
+    // An open transaction in the dead-letter topic can hide letters.
+    const mayHaveLetters = unredriven > 0 && (kept > 0 || (letters?.ranges.size ?? 0) > 0);
+    const hasJobs =
+      queue.messages.size > 0 ||
+      topic.nextOffset.some((end, at) => queue.nextOf(at) < end) ||
+      (status !== undefined && status.ready + status.leased > 0);
     return {
       kind: "queue",
       topicId: topic.id,
       topic: topic.name,
       name: queue.group,
       position,
-      letters: Math.min(kept, dead - queue.total("redrivenCount")),
+      letters: Math.min(kept, unredriven),
       dropped: deadLetter === "" ? dead : 0,
       lost: queue.total("lostCount"),
       status,
       free: seen?.free ?? 0,
       stall: seen?.stall,
+      isEmpty: !hasJobs && !mayHaveLetters,
       looks: 10 + topic.partitions + (seen?.looks ?? 0),
     };
   }

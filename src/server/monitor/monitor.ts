@@ -89,7 +89,10 @@ export class Monitor {
     survey?.hear((vitals, nodeId) => this.#reports.set(nodeId, { vitals, atMs: nowMs }));
     const { ready = false, hasLeader = false } = broker?.status() ?? {};
     if (survey !== undefined && ready) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
-    else this.#rounds = undefined;
+    else {
+      this.#rounds = undefined;
+      survey?.agenda.wakeAll();
+    }
     const isNew = this.#rounds?.tick(nowMs, hasLeader) === true;
     if (survey !== undefined && (isNew || nowMs - this.#reportedMs >= REPORT_MS_MAX))
       this.#report(survey, wallMs);
@@ -238,7 +241,7 @@ export class Monitor {
 
   #ownRates(): Vitals["rates"] {
     const rates: [number, number, number][] = [];
-    for (const [id, { isRocket, writes, reads }] of this.#rounds?.topics ?? [])
+    for (const { id, isRocket, writes, reads } of this.#rounds?.totals.busy ?? [])
       if (reads > 0 || (isRocket && writes > 0))
         rates.push([id, isRocket ? rounded(writes) : 0, rounded(reads)]);
     if (rates.length <= RATES_MAX) return rates;

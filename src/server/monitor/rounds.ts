@@ -1,9 +1,10 @@
-// Goes through all topics, groups and queues in rounds, a few at each tick, and keeps their rates, their lag and their problems.
+// Goes through topics, groups and queues in rounds, a few at each tick, and keeps their rates, their lag and their problems.
+// A round visits the topics that have changed, and those of which the round before found something that time alone can change:
+// a rate, a problem, or records that wait for a consumer. All other topics rest, and only their lag counts.
 
 import { decodeText } from "../../base/lib/bytes.ts";
 import type { Problem } from "../../base/model/vitals.ts";
 import type {
-  Finding,
   GroupFinding,
   QueueFinding,
   Stall,
@@ -38,6 +39,7 @@ const TROUBLES = {
 
 /** A topic's records per second. Writes are those of the cluster, unless `isRocket`; reads are those of this node. */
 export interface TopicRates {
+  readonly id: number;
   readonly topic: string;
   readonly isRocket: boolean;
   bytes: number;
@@ -47,7 +49,15 @@ export interface TopicRates {
   written: number;
   read: number;
   atMs: number;
+}
+
+/** What the rounds remember of a topic. Each `round` is that of the last look. */
+interface Known extends TopicRates {
   round: number;
+  /** The lag of its groups that have committed. */
+  lag: number;
+  groups?: Map<string, { pace: Pace; round: number }>;
+  queues?: Map<string, { pace: Pace; lost: Rise; dropped: Rise; round: number }>;
 }
 
 /** Tells by how much a counter has risen, until it has stood still for an hour. */
@@ -69,21 +79,42 @@ class Rise {
   }
 }
 
-const newTotals = () => ({ writes: 0, reads: 0, lag: 0, readyJobs: 0, problems: [] as Problem[] });
+/** The results of a round. */
+interface Totals {
+  writes: number;
+  reads: number;
+  lag: number;
+  readyJobs: number;
+  problems: Problem[];
+  /** The topics that have a rate. */
+  readonly busy: TopicRates[];
+}
+
+const newTotals = (): Totals => ({
+  writes: 0,
+  reads: 0,
+  lag: 0,
+  readyJobs: 0,
+  problems: [],
+  busy: [],
+});
 
 /** The rounds over one broker's state. */
 export class Rounds {
-  readonly topics = new Map<number, TopicRates>();
+  readonly topics = new Map<number, Known>();
   /** The results of the last complete round. */
   totals = newTotals();
   #next = newTotals();
   readonly #survey: Survey;
   readonly #traffic: Traffic;
-  readonly #groups = new Map<string, { pace: Pace; round: number }>();
-  readonly #queues = new Map<string, { pace: Pace; lost: Rise; dropped: Rise; round: number }>();
+  /** The sums over `topics`: the groups that are followed, and the lag. */
+  #groupCount = 0;
+  #lag = 0;
   #steps: Iterator<number> | undefined;
   #round = 0;
   #beganMs = -Infinity;
+  /** When the round before this one began. A topic that it left out had not changed until then. */
+  #restedMs = -Infinity;
   #nowMs = 0;
   /** A clock that stands still while consumers cannot commit for lack of a leader. */
   #servedMs = 0;
@@ -91,6 +122,7 @@ export class Rounds {
   constructor(survey: Survey, traffic: Traffic) {
     this.#survey = survey;
     this.#traffic = traffic;
+    traffic.onRecords = (topicId) => survey.agenda.wake(topicId);
   }
 
   /** Does a bounded step. Returns whether it has completed a round. */
@@ -112,35 +144,54 @@ export class Rounds {
 
   /** One round. Yields the cost of each step. */
   *#walk(): Generator<number, void> {
-    this.#beganMs = this.#nowMs;
+    [this.#restedMs, this.#beganMs] = [this.#beganMs, this.#nowMs];
     this.#round += 1;
-    for (const finding of this.#survey.findings()) {
-      this.#take(finding);
+    const visited: Known[] = [];
+    for (const finding of this.#survey.findings(() => this.topics.keys())) {
+      if (finding.kind === "topic") visited.push(this.#topic(finding));
+      else if (finding.kind === "deleted") this.#forget(finding.topicId);
+      else if (finding.kind !== "nothing") this.#reader(finding);
+      if (this.#next.problems.length >= 2 * PROBLEMS_MAX) this.#cutProblems();
       yield finding.looks;
     }
-    const tables: Map<unknown, { round: number }>[] = [this.topics, this.#groups, this.#queues];
-    for (const table of tables)
-      for (const [key, { round }] of table) {
-        if (round !== this.#round) table.delete(key);
-        yield 0.25;
-      }
+    for (const { groups, queues } of visited)
+      for (const table of [groups, queues])
+        for (const [name, { round }] of table ?? []) {
+          if (round !== this.#round && table?.delete(name) && table === groups)
+            this.#groupCount -= 1;
+          yield 0.25;
+        }
     this.#cutProblems();
+    this.#next.lag += this.#lag;
     this.totals = this.#next;
     this.#next = newTotals();
   }
 
-  #take(finding: Finding): void {
-    if (finding.kind === "topic") this.#topic(finding);
-    else if (finding.kind === "group") this.#group(finding);
-    else if (finding.kind === "queue") this.#queue(finding);
-    if (this.#next.problems.length >= 2 * PROBLEMS_MAX) this.#cutProblems();
+  #reader(finding: GroupFinding | QueueFinding): void {
+    const known = this.topics.get(finding.topicId);
+    // A group may read a topic that was created during this round.
+    if (known === undefined) return;
+    if (finding.kind === "group") this.#group(finding, known);
+    else this.#queue(finding, known);
+  }
+
+  #forget(topicId: number): void {
+    const known = this.topics.get(topicId);
+    this.topics.delete(topicId);
+    this.#lag -= known?.lag ?? 0;
+    this.#groupCount -= known?.groups?.size ?? 0;
+  }
+
+  /** The next round visits this topic, even if it does not change. */
+  #again(topicId: number): void {
+    this.#survey.agenda.wake(topicId);
   }
 
   #cutProblems(): void {
     this.#next.problems = worstFirst(this.#next.problems).slice(0, PROBLEMS_MAX);
   }
 
-  #topic({ topicId, topic, bytes, written: logged, heldBy, refused }: TopicFinding): void {
+  #topic({ topicId, topic, bytes, written: logged, heldBy, refused }: TopicFinding): Known {
     if (refused !== undefined) {
       const { code, message: cause = code } = refused.refusal;
       const message = `Schedule ${shortened(refused.name)} of ${topic} is due and cannot fire. ${cause}.`;
@@ -158,9 +209,10 @@ export class Rounds {
       // A topic that the last round has not seen is new, so all its records are recent.
       const from = this.#round === 1 ? { written, read } : { written: 0, read: 0 };
       const [isRocket, atMs] = [logged === undefined, this.#nowMs - ROUND_MS_MIN];
-      rates = { topic, isRocket, bytes, writes: 0, reads: 0, ...from, atMs, round: 0 };
+      const figures = { bytes, writes: 0, reads: 0, lag: 0, atMs, round: 0 };
+      rates = { id: topicId, topic, isRocket, ...figures, ...from };
       this.topics.set(topicId, rates);
-    }
+    } else if (rates.round < this.#round - 1) rates.atMs = this.#restedMs;
     const elapsedMs = this.#nowMs - rates.atMs;
     rates.writes = averaged(rates.writes, written - rates.written, elapsedMs);
     rates.reads = averaged(rates.reads, read - rates.read, elapsedMs);
@@ -171,17 +223,32 @@ export class Rounds {
     rates.round = this.#round;
     this.#next.writes += rates.writes;
     this.#next.reads += rates.reads;
+    this.#lag -= rates.lag;
+    rates.lag = 0;
+    const isBusy = rates.writes + rates.reads > 0;
+    if (isBusy) this.#next.busy.push(rates);
+    if (isBusy || heldBy !== undefined || refused !== undefined) this.#again(topicId);
+    return rates;
   }
 
-  #group(group: GroupFinding): void {
+  #group(group: GroupFinding, ofTopic: Known): void {
     const { topicId, topic, name, lag, ownLag, idleHours, readMs } = group;
-    this.#next.lag += lag;
-    if (idleHours > IDLE_HOURS_MAX) return;
-    const key = `${topicId} ${name}`;
-    const known = this.#groups.get(key);
-    if (known === undefined && this.#groups.size >= GROUPS_MAX) return;
+    // Every round finds the groups that have never committed, whether it visits their topics or not.
+    if (readMs !== undefined) this.#next.lag += lag;
+    else {
+      ofTopic.lag += lag;
+      this.#lag += lag;
+    }
+    const isFollowed = idleHours <= IDLE_HOURS_MAX;
+    // The log tells neither the offsets of a rocket topic, nor when a group without commits has left.
+    if ((isFollowed && lag > 0) || ofTopic.isRocket || readMs !== undefined) this.#again(topicId);
+    if (!isFollowed) return;
+    const known = ofTopic.groups?.get(name);
+    if (known === undefined && this.#groupCount >= GROUPS_MAX) return;
+    if (known === undefined) this.#groupCount += 1;
     const { pace } = known ?? { pace: new Pace(idleHours > 1) };
-    this.#groups.set(key, { pace, round: this.#round });
+    ofTopic.groups ??= new Map();
+    ofTopic.groups.set(name, { pace, round: this.#round });
     const { groupMembers } = this.#survey.broker;
     const hasMembers = (): boolean =>
       readMs !== undefined || groupMembers.count(topicId, name).members > 0;
@@ -201,21 +268,23 @@ export class Rounds {
     this.#next.problems.push(problem(code, { topic, group: name }, message));
   }
 
-  #queue(queue: QueueFinding): void {
+  #queue(queue: QueueFinding, ofTopic: Known): void {
     const { topicId, topic, name, letters, status, free, stall } = queue;
-    const key = `${topicId} ${name}`;
     const from = this.#round === 1 ? queue : { lost: 0, dropped: 0 };
-    const known = this.#queues.get(key) ?? {
+    const known = ofTopic.queues?.get(name) ?? {
       pace: new Pace(false),
       lost: new Rise(from.lost),
       dropped: new Rise(from.dropped),
       round: 0,
     };
     known.round = this.#round;
-    this.#queues.set(key, known);
+    ofTopic.queues ??= new Map();
+    ofTopic.queues.set(name, known);
+    if (!queue.isEmpty) this.#again(topicId);
     const say = (code: Parameters<typeof problem>[0], what: string): void => {
       const message = `Queue ${shortened(name)} of ${topic} ${what}.`;
       this.#next.problems.push(problem(code, { topic, queue: name }, message));
+      this.#again(topicId);
     };
     const lost = known.lost.to(queue.lost, this.#nowMs);
     const dropped = known.dropped.to(queue.dropped, this.#nowMs);

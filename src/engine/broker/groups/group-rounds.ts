@@ -152,6 +152,7 @@ export class GroupRounds {
     } else this.#after = name;
     // Ayder 0.1.0 did not store when a consumer group was last used, so such a group's idle time begins now.
     for (const one of unknown) state.groups.setHour(topicId, one.partition, one.name, hour);
+    if (unknown.length > 0) state.touch(topicId);
     for (const one of inUse) this.used(topicId, one.partition, one.name);
     const groups = idle.filter(({ name, partitions }) =>
       this.#end(topicId, name, partitions),

@@ -97,6 +97,7 @@ export class Firings {
     if (refusal !== undefined) {
       this.counts.refusals += 1;
       this.#refused.set(topic, { name, refusal, atMs: nowMs });
+      this.#replica.state.touch(topic.id);
     }
     if (refusal !== undefined || !after.ok) return;
     const fits = (count: number): boolean =>

@@ -225,6 +225,10 @@ export class Survey {
     };
   }
 
+  get isReady(): boolean {
+    return this.broker.replica.isReady;
+  }
+
   get leaderId(): string | undefined {
     return this.broker.replica.raft.leaderId;
   }
@@ -264,6 +268,7 @@ export class Survey {
   /** Passes on the reports that have arrived since the last call. */
   hear(take: (vitals: Vitals, nodeId: string) => void): void {
     const { peerVitals } = this.broker.replica;
+    if (peerVitals.size === 0) return;
     for (const [nodeId, vitals] of peerVitals) {
       take(vitals, nodeId);
       for (const [topicId, group] of vitals.newReaders ?? [])

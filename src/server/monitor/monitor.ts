@@ -74,6 +74,7 @@ export class Monitor {
 
   constructor(sources: MonitorSources) {
     this.#sources = sources;
+    sources.traffic.onRecords = (topicId) => this.#survey?.agenda.wake(topicId);
   }
 
   /** Does a bounded step of work. Call it many times a second. */
@@ -87,8 +88,8 @@ export class Monitor {
     }
     const survey = this.#survey;
     survey?.hear((vitals, nodeId) => this.#reports.set(nodeId, { vitals, atMs: nowMs }));
-    const { ready = false, hasLeader = false } = broker?.status() ?? {};
-    if (survey !== undefined && ready) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
+    const hasLeader = survey?.leaderId !== undefined;
+    if (survey?.isReady === true) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
     else {
       this.#rounds = undefined;
       survey?.agenda.wakeAll();

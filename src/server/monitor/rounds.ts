@@ -1,6 +1,6 @@
 // Goes through topics, groups and queues in rounds, a few at each tick, and keeps their rates, their lag and their problems.
 // A round visits the topics that have changed, and those of which the round before found something that time alone can change:
-// a rate, a problem, or records that wait for a consumer. All other topics rest, and only their lag counts.
+// a problem, or records that wait for a consumer. All other topics rest: their lag stays, and their rates fade.
 
 import { decodeText } from "../../base/lib/bytes.ts";
 import type { Problem } from "../../base/model/vitals.ts";
@@ -87,7 +87,7 @@ interface Totals {
   readyJobs: number;
   problems: Problem[];
   /** The topics that have a rate. */
-  readonly busy: TopicRates[];
+  readonly busy: Known[];
 }
 
 const newTotals = (): Totals => ({
@@ -122,7 +122,6 @@ export class Rounds {
   constructor(survey: Survey, traffic: Traffic) {
     this.#survey = survey;
     this.#traffic = traffic;
-    traffic.onRecords = (topicId) => survey.agenda.wake(topicId);
   }
 
   /** Does a bounded step. Returns whether it has completed a round. */
@@ -161,6 +160,11 @@ export class Rounds {
             this.#groupCount -= 1;
           yield 0.25;
         }
+    for (const known of this.totals.busy) {
+      if (known.round === this.#round || !this.topics.has(known.id)) continue;
+      this.#advance(known, known.written, known.read);
+      yield 0.1;
+    }
     this.#cutProblems();
     this.#next.lag += this.#lag;
     this.totals = this.#next;
@@ -212,23 +216,27 @@ export class Rounds {
       const figures = { bytes, writes: 0, reads: 0, lag: 0, atMs, round: 0 };
       rates = { id: topicId, topic, isRocket, ...figures, ...from };
       this.topics.set(topicId, rates);
-    } else if (rates.round < this.#round - 1) rates.atMs = this.#restedMs;
+    } else if (rates.atMs < this.#restedMs) rates.atMs = this.#restedMs;
+    this.#advance(rates, written, read);
+    rates.bytes = bytes;
+    rates.round = this.#round;
+    this.#lag -= rates.lag;
+    rates.lag = 0;
+    if (heldBy !== undefined || refused !== undefined) this.#again(topicId);
+    return rates;
+  }
+
+  /** Moves a topic's rates to the present, at which its counters have these values. */
+  #advance(rates: Known, written: number, read: number): void {
     const elapsedMs = this.#nowMs - rates.atMs;
     rates.writes = averaged(rates.writes, written - rates.written, elapsedMs);
     rates.reads = averaged(rates.reads, read - rates.read, elapsedMs);
-    rates.bytes = bytes;
     rates.written = written;
     rates.read = read;
     rates.atMs = this.#nowMs;
-    rates.round = this.#round;
     this.#next.writes += rates.writes;
     this.#next.reads += rates.reads;
-    this.#lag -= rates.lag;
-    rates.lag = 0;
-    const isBusy = rates.writes + rates.reads > 0;
-    if (isBusy) this.#next.busy.push(rates);
-    if (isBusy || heldBy !== undefined || refused !== undefined) this.#again(topicId);
-    return rates;
+    if (rates.writes + rates.reads > 0) this.#next.busy.push(rates);
   }
 
   #group(group: GroupFinding, ofTopic: Known): void {

@@ -26,6 +26,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   // Keep the interval short enough for at least one round of background work per timer tick.
   upkeepIntervalMs: [0, 200],
   idleFrameMs: [0, 500],
+  restAfterMs: [0, 100],
   roomIntervalMs: [0, 100],
   scrubIntervalMsMin: [200],
 

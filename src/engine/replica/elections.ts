@@ -28,7 +28,9 @@ export class Elections {
 
   /** Counts a tick towards the election timeout, unless this node starts an election at once or waits for the bootstrap node's election. */
   tick(): void {
-    const { membership, raft, self } = this.#consensus;
+    const { membership, raft, self, transport } = this.#consensus;
+    // A leader that can have no peers sends no heartbeats, and cannot lose its quorum.
+    if (transport.hasNoPeers && raft.role === "leader") return;
     // The only voter needs no other vote, and so does not wait for its election timeout.
     const isAloneAndIdle = raft.role === "follower" && isAlone(membership, self.nodeId);
     const next = isAloneAndIdle ? "stand" : raft.term > 0 ? "tick" : this.#beforeFirst();

@@ -99,8 +99,9 @@ export class Gate {
   /** Logs when the disk is full and records are refused, and when they are accepted again. */
   logRoom(): void {
     const { log, logger } = this.#consensus;
-    const { isFull, counts } = log;
+    const { isFull } = log;
     if (isFull === this.#wasFull) return;
+    const { counts } = log;
     this.#wasFull = isFull;
     const fields = { free_bytes: counts.freeBytes, reserve_bytes: counts.reserveBytes };
     if (isFull) logger.warn("disk_full", fields);

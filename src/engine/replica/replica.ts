@@ -46,6 +46,7 @@ import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
 import { Transfers } from "./transfers.ts";
 import { TurnWatch } from "./turn-watch.ts";
+import { UpkeepTimes } from "./upkeep-times.ts";
 import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
 import { Writes } from "./writes.ts";
 
@@ -108,16 +109,12 @@ export class Replica {
   readonly #holds: MemberHolds;
   readonly #inbox: Inbox;
   readonly #elections: Elections;
-  readonly #scrubPassMs: number;
+  readonly #times: UpkeepTimes;
   #appliedChain: ChainEnd;
   #isAskingReady = false;
   #isDetached = false;
   /** A counter that grows whenever a topic is created, changed or deleted, so also when a partition's start offset rises. */
   #floorsVersion = 0;
-  #lastUpkeepMs = Number.NEGATIVE_INFINITY;
-  #lastRoomMs = Number.NEGATIVE_INFINITY;
-  #nextScrubMs = 0;
-  #positionSavedMs = 0;
 
   /** Recovers the node's log and state from disk, and blocks until that is done. Throws `FatalError`, `FileError`. */
   constructor(options: ReplicaOptions) {
@@ -174,7 +171,7 @@ export class Replica {
     this.#holds = new MemberHolds(consensus);
     this.#inbox = new Inbox(this, this.#incarnations, intake);
     this.#elections = new Elections(consensus, options);
-    this.#scrubPassMs = limits.scrubPassMs ?? LOG_TUNING.scrubPassMs;
+    this.#times = new UpkeepTimes(consensus, limits.scrubPassMs ?? LOG_TUNING.scrubPassMs);
     this.#connect();
   }
 
@@ -442,58 +439,55 @@ export class Replica {
     this.turns.begin("elections");
     this.#elections.tick();
     const now = this.clock.monotonicMs();
-    const isDue = now - this.#lastUpkeepMs >= this.consensus.tuning.upkeepIntervalMs;
-    if (isDue && !this.log.jobs.isEnding) {
-      this.#lastUpkeepMs = now;
-      this.#upkeep(now);
-    }
+    if (this.#times.takesRound(now)) this.#upkeep(now);
     this.reads.tick();
     this.turn();
     this.turns.end();
   }
 
   #upkeep(now: number): void {
-    if (now - this.#lastRoomMs >= this.consensus.tuning.roomIntervalMs) {
-      this.#lastRoomMs = now;
+    const checksRoom = this.#times.takesRoomCheck(now);
+    if (checksRoom) {
       this.log.askRoom();
       this.log.reader.shrink();
       this.disk.shrink();
       this.settings.tellOutlook();
     }
+    const keepsFiles = !this.#times.isResting(now, this.appliedIndex) || checksRoom;
+    // The timeouts of peers run also while the log rests.
+    const keepsCluster = keepsFiles || !this.isReady || !this.consensus.transport.hasNoPeers;
     this.gate.logRoom();
-    this.time.tick(now);
+    if (keepsCluster) {
+      this.time.tick(now);
+      this.#holds.tick(now);
+    }
+    if (keepsFiles) this.#keepFiles(now);
+    this.turns.enter("keys");
+    this.events.tick();
+    if (keepsCluster) this.#keepCluster(now);
+  }
+
+  #keepFiles(now: number): void {
     this.turns.enter("log upkeep");
     this.log.maintain(this.appliedIndex, this.kv.deadBytes);
     this.turns.enter("reclaiming");
-    this.#holds.tick(now);
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
     this.log.reclaim(now, floors, this.settings.fileForms);
     this.compaction.tick(now);
-    this.turns.enter("keys");
-    this.events.tick();
+  }
+
+  #keepCluster(now: number): void {
     this.turns.enter("upkeep");
     if (this.gate.isEstablished) this.settings.raiseLevel(this.appliedIndex);
     this.writes.appendIdleFrame(now);
     this.members.tick();
     this.#incarnations.tick(now);
     this.healing.tick();
-    this.#scrubWhenDue(now);
-    if (now - this.#positionSavedMs >= this.consensus.tuning.positionSaveMs) {
-      this.#positionSavedMs = now;
-      this.consensus.savePosition();
-    }
+    if (this.#times.takesScrub(now)) this.log.scrub();
+    if (this.#times.takesPositionSave(now)) this.consensus.savePosition();
     this.transfers.tick(now);
     if (this.isRemoved) this.gate.isReady = false;
     else if (!this.isReady && !this.gate.isStopping && !this.#isAskingReady) this.#askReady();
-  }
-
-  /** Scrubs sealed segments again and again, to find damage while peers still have the same entries. */
-  #scrubWhenDue(now: number): void {
-    if (now < this.#nextScrubMs) return;
-    if (this.#nextScrubMs > 0) this.log.scrub();
-    const passMs = this.#scrubPassMs;
-    this.#nextScrubMs =
-      now + Math.max(this.consensus.tuning.scrubIntervalMsMin, passMs / this.log.counts.segments);
   }
 
   /** Asks the leader for its commit index. This node is ready for reads once it has applied the log up to that index. */

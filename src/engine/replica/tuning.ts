@@ -17,6 +17,8 @@ export interface ReplicaTuning {
   readonly upkeepIntervalMs: number;
   /** Milliseconds without a write after which the log gets a write without entries, which records that the last write is durable. */
   readonly idleFrameMs: number;
+  /** Milliseconds without entries and jobs after which the upkeep of the log's files runs only with each check of the free space. */
+  readonly restAfterMs: number;
   /** Milliseconds between two checks of the free disk space. */
   readonly roomIntervalMs: number;
   /** Milliseconds between two steps of the leader's work on the marks of compacted partitions. */
@@ -136,6 +138,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   rangesPerCycleMin: 64,
   rangesReleasedMax: 5000,
   compactionWaitMsMax: 600_000,
+  restAfterMs: 2000,
   roomIntervalMs: 1000,
   scrubIntervalMsMin: 1000,
 

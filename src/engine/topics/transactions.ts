@@ -103,6 +103,11 @@ export class TransactionTable {
     return bytes;
   }
 
+  /** Whether there is no transaction and no range. */
+  get isEmpty(): boolean {
+    return this.#byNumber.size === 0 && this.#topics.size === 0;
+  }
+
   get openCount(): number {
     return this.#byNumber.size - this.#committed.size;
   }

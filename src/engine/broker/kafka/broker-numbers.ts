@@ -73,6 +73,8 @@ export class BrokerNumbers {
   #proposedIndex = 0;
   #rows: readonly Advertised[] = [];
   #rowsVersion = 0;
+  /** The state in which the log last had this node's addresses. */
+  #stored: { readonly index: number; readonly membership: Replica["membership"] } | undefined;
 
   constructor(replica: Replica, tuning: BrokerTuning) {
     this.#replica = replica;
@@ -85,6 +87,7 @@ export class BrokerNumbers {
     if (this.#own !== undefined && isSame(this.#own, addresses)) return;
     this.#own = { host: addresses.host, port: addresses.port, listeners: addresses.listeners };
     this.#toldMs = Number.NEGATIVE_INFINITY;
+    this.#stored = undefined;
     this.tick();
   }
 
@@ -166,11 +169,16 @@ export class BrokerNumbers {
     // Once the log has this level, the leader knows the message.
     if (!isReady || state.featureLevel < FEATURE.kafka) return;
     if (this.#asked.size > 0) this.#propose();
+    const { appliedIndex: index, membership } = this.#replica;
+    if (this.#stored?.index === index && this.#stored.membership === membership) return;
     const now = clock.monotonicMs();
     this.#readyMs ??= now;
     const own = this.#ownOrNone();
     if (own === undefined || raft.leaderId === undefined) return;
-    if (this.#isStored(self.nodeId, own)) return;
+    if (this.#isStored(self.nodeId, own)) {
+      this.#stored = { index, membership };
+      return;
+    }
     if (now - this.#toldMs < this.#tuning.advertiseAgainMs) return;
     this.#toldMs = now;
     if (raft.leaderId === self.nodeId) this.told(self.nodeId, own);

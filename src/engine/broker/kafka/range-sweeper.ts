@@ -44,7 +44,8 @@ export class RangeSweeper {
   }
 
   tick(): void {
-    const { gate, writes } = this.#replica;
+    const { gate, state, writes } = this.#replica;
+    if (state.transactions.isEmpty) return;
     if (gate.refusal !== undefined || this.#step.size > 0) return;
     let left = this.#tuning.rangesSweptMax;
     for (const change of this.#changes()) {

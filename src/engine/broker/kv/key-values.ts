@@ -417,6 +417,7 @@ export class KeyValues {
     const replica = this.#replica;
     const { expiredPerLookMax, expiryIntervalMs, sweptPerTickMax } = this.#tuning;
     replica.kv.sweep(sweptPerTickMax);
+    if (replica.kv.namespaceCount === 0) return;
     this.budget.warnIfOver();
     const nowMs = replica.clock.monotonicMs();
     if (!replica.isLeading || nowMs - this.#lastLookMs < expiryIntervalMs) return;

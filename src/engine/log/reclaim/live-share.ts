@@ -112,6 +112,11 @@ export class LiveShares {
     return this.#seen;
   }
 
+  /** Whether `step` has begun with files that it has not finished. */
+  get isCounting(): boolean {
+    return this.#pending.length > 0;
+  }
+
   /**
    * Continues computing the live size of each segment. Returns true if all sizes are known, as of the start of the computation.
    * @param seen A text that changes whenever the segments or the start offsets change.

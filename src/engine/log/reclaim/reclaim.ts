@@ -74,6 +74,12 @@ export class Reclaimer {
     this.#passMs = Number.NEGATIVE_INFINITY;
   }
 
+  /** Whether the next steps have something to continue. Otherwise they only look for new work. */
+  get hasWork(): boolean {
+    const isAsked = this.#isHurried || this.wantsBase || !this.purge.isDone;
+    return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
+  }
+
   /** Whether at most half of a file is live, so that each byte of a rewrite frees one. */
   isSparse(file: LiveSegment): boolean {
     return 2 * this.#shares.of(file).keptBytes <= file.position;

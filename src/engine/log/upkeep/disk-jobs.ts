@@ -16,6 +16,8 @@ type Done = (error: FileError | undefined, result: JobResult | undefined) => Log
 export class DiskJobs {
   /** Whether the log is about to be closed. Work that takes many jobs then starts no further one. */
   isEnding = false;
+  /** Number of jobs that were begun, without the regular checks of the free space. */
+  begunCount = 0;
   readonly #disk: Disk;
   readonly #jobs = new Map<number, Done>();
   /** The id (token) of the next disk job. Ids start at 1, because log appends use 0. */
@@ -54,6 +56,7 @@ export class DiskJobs {
       this.#postponed.push(() => this.run(job, done));
       return;
     }
+    if (job.kind !== "free_bytes") this.begunCount += 1;
     const token = this.#nextToken++;
     this.#jobs.set(token, done);
     this.#disk.run(job, token);

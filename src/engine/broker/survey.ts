@@ -68,7 +68,7 @@ export type Finding = (
   | GroupFinding
   | QueueFinding
   | { readonly kind: "deleted"; readonly topicId: number }
-  | { readonly kind: "nothing" }
+  | { readonly kind: "members"; readonly topicId: number; readonly name: string }
 ) & { readonly looks: number };
 
 const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => sum + one, 0);
@@ -87,16 +87,22 @@ export class Survey {
   }
 
   /**
-   * Yields each topic of the agenda, followed by its groups and queues, and then the groups that have never committed. The state
-   * may change between any two steps.
+   * Yields the groups that have members; then each topic of the agenda, followed by its groups and queues; and then the groups
+   * that have never committed. The state may change between any two steps.
    * @param known The topics that the caller remembers, so that it hears of their deletion.
    */
   *findings(known: () => Iterable<number>): Generator<Finding, void> {
-    const { state, time, raft, isLeading } = this.broker.replica;
+    const { replica } = this.broker;
+    const { state, time } = replica;
     this.broker.stalls.mark();
+    // Kafka's members read without naming their group.
+    for (const { topicId, group: name } of this.broker.groupMembers.groups()) {
+      this.broker.newReaders.note(topicId, name);
+      yield { kind: "members", topicId, name, looks: 2 };
+    }
     const nowMs = time.now();
     // Only a leader knows the counts of queues, and groups age by the hour.
-    const circumstances = `${isLeading && raft.term} ${hourOf(nowMs)}`;
+    const circumstances = `${replica.isLeading && replica.raft.term} ${hourOf(nowMs)}`;
     if (circumstances !== this.#circumstances) this.agenda.wakeAll();
     this.#circumstances = circumstances;
     const all = (): number[] => [...known(), ...Array.from(state.topics(), ({ id }) => id)];
@@ -121,12 +127,7 @@ export class Survey {
   }
 
   *#newGroups(): Generator<Finding, void> {
-    const { groupMembers, newReaders, replica } = this.broker;
-    // Kafka's members read without naming their group.
-    for (const { topicId, group } of groupMembers.groups()) {
-      newReaders.note(topicId, group);
-      yield { kind: "nothing", looks: 2 };
-    }
+    const { newReaders, replica } = this.broker;
     for (const { topicId, group: name, firstMs, lastMs } of newReaders.all()) {
       const topic = replica.state.byId(topicId);
       if (topic === undefined || (topic.mode !== "sealed" && !replica.isLeading)) continue;

@@ -22,6 +22,8 @@ export interface Look {
 
 /** The recent progress of one group or queue. */
 export class Pace {
+  /** Whether the last look found it abandoned. Only progress or members can change that. */
+  isAbandoned = false;
   #position: number | undefined;
   /** Since when records have waited without any progress; undefined if none wait. */
   #waitingSinceMs: number | undefined;
@@ -39,6 +41,7 @@ export class Pace {
   /** Takes the next look, and says what is wrong. `stuck`: it has stopped although it has members. */
   judge(look: Look): "stopped" | "stuck" | "growing" | undefined {
     const { nowMs, position, lag } = look;
+    this.isAbandoned = false;
     const hasMoved = position !== (this.#position ?? position);
     this.#position = position;
     if (hasMoved) {
@@ -50,7 +53,10 @@ export class Pace {
     this.#noteLag(look, hasMoved);
     const stillMs = nowMs - (this.#waitingSinceMs ?? nowMs);
     if (stillMs >= Math.max(STILL_MS_MIN, 2 * this.#usualMs)) {
-      if (!look.hasMembers()) return stillMs < ABANDONED_MS ? "stopped" : undefined;
+      if (!look.hasMembers()) {
+        this.isAbandoned = stillMs >= ABANDONED_MS;
+        return this.isAbandoned ? undefined : "stopped";
+      }
       if (stillMs >= STUCK_MS_MIN && stillMs < Infinity) return "stuck";
     }
     const usualLag = (look.writesPerSecond * Math.max(BEHIND_MS_MIN, 2 * this.#usualMs)) / 1000;

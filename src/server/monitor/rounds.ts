@@ -56,7 +56,7 @@ interface Known extends TopicRates {
   round: number;
   /** The lag of its groups that have committed. */
   lag: number;
-  groups?: Map<string, { pace: Pace; round: number }>;
+  groups?: Map<string, { pace: Pace; hasLag: boolean; round: number }>;
   queues?: Map<string, { pace: Pace; lost: Rise; dropped: Rise; round: number }>;
 }
 
@@ -149,7 +149,8 @@ export class Rounds {
     for (const finding of this.#survey.findings(() => this.topics.keys())) {
       if (finding.kind === "topic") visited.push(this.#topic(finding));
       else if (finding.kind === "deleted") this.#forget(finding.topicId);
-      else if (finding.kind !== "nothing") this.#reader(finding);
+      else if (finding.kind === "members") this.#members(finding.topicId, finding.name);
+      else this.#reader(finding);
       if (this.#next.problems.length >= 2 * PROBLEMS_MAX) this.#cutProblems();
       yield finding.looks;
     }
@@ -179,6 +180,11 @@ export class Rounds {
     else this.#queue(finding, known);
   }
 
+  /** Members change the verdict on a group with lag, and the topic does not tell when they join. */
+  #members(topicId: number, name: string): void {
+    if (this.topics.get(topicId)?.groups?.get(name)?.hasLag === true) this.#again(topicId);
+  }
+
   #forget(topicId: number): void {
     const known = this.topics.get(topicId);
     this.topics.delete(topicId);
@@ -186,7 +192,7 @@ export class Rounds {
     this.#groupCount -= known?.groups?.size ?? 0;
   }
 
-  /** The next round visits this topic, even if it does not change. */
+  /** The next survey of topics includes this one, even if it does not change. */
   #again(topicId: number): void {
     this.#survey.agenda.wake(topicId);
   }
@@ -247,20 +253,24 @@ export class Rounds {
       ofTopic.lag += lag;
       this.#lag += lag;
     }
-    const isFollowed = idleHours <= IDLE_HOURS_MAX;
     // The log tells neither the offsets of a rocket topic, nor when a group without commits has left.
-    if ((isFollowed && lag > 0) || ofTopic.isRocket || readMs !== undefined) this.#again(topicId);
-    if (!isFollowed) return;
+    if (ofTopic.isRocket || readMs !== undefined) this.#again(topicId);
+    if (idleHours > IDLE_HOURS_MAX) return;
     const known = ofTopic.groups?.get(name);
-    if (known === undefined && this.#groupCount >= GROUPS_MAX) return;
+    if (known === undefined && this.#groupCount >= GROUPS_MAX) {
+      // It gets the next place that becomes free.
+      if (lag > 0) this.#again(topicId);
+      return;
+    }
     if (known === undefined) this.#groupCount += 1;
     const { pace } = known ?? { pace: new Pace(idleHours > 1) };
     ofTopic.groups ??= new Map();
-    ofTopic.groups.set(name, { pace, round: this.#round });
+    ofTopic.groups.set(name, { pace, hasLag: lag > 0, round: this.#round });
     const { groupMembers } = this.#survey.broker;
     const hasMembers = (): boolean =>
       readMs !== undefined || groupMembers.count(topicId, name).members > 0;
     const verdict = this.#judge(pace, group, ownLag, hasMembers);
+    if (ownLag > 0 && !pace.isAbandoned) this.#again(topicId);
     // Somebody who only looks at a topic under a new name is no consumer.
     if (verdict === undefined || (readMs ?? Infinity) < STUCK_MS_MIN) return;
     const what = {

@@ -121,6 +121,27 @@ test("a topic that is created again has neither the lag nor the due time of its 
   expect(node.texts(id)).toEqual(["new"]);
 });
 
+test("a topic rests once its lagging group is abandoned, and wakes when the group has a member", () => {
+  const { node, broker, monitor, second, pass } = scene();
+  const topicId = node.topic("t");
+  for (const text of ["a", "b"]) node.produce(topicId, text);
+  node.good(commitOne(broker, { topic: "t", group: "g", partition: 0, offset: 0 }));
+  const said = (): string[] =>
+    monitor.problems().flatMap(({ group, message }) => (group ? message : []));
+  pass(10);
+  expect([second().monitor, said()]).toEqual([1, ["Group g has stopped: 1 record waits in t."]]);
+  for (let i = 0; i < 3600; i++) {
+    node.clock.pass(1000);
+    monitor.tick(node.clock.monotonic, node.clock.wall);
+  }
+  expect([second().monitor, said(), monitor.cluster?.lag]).toEqual([0, [], 1]);
+
+  spyOn(broker.groupMembers, "groups").mockReturnValue([{ topicId, group: "g" }]);
+  spyOn(broker.groupMembers, "count").mockReturnValue({ members: 1, protocol: "kafka" });
+  second();
+  expect(said()).toEqual(["Group g has members, but commits nothing: 1 record waits in t."]);
+});
+
 test("a new leader deletes and counts what has not changed since it followed, also after a re-sync", () => {
   const { cluster, topic, leader } = clusterWithTopic();
   const [next] = cluster.followers();

@@ -102,6 +102,28 @@ test("retention wakes a topic when its oldest record is due by the log's clock, 
   expect(node.texts(id)).toEqual([]);
 });
 
+test("records behind a transaction lose their protection from retention when it is aborted", () => {
+  const { node, broker, second, pass } = scene();
+  const id = node.topic("t");
+  node.good(broker.setRetention(rule("t", 1000)));
+  const producer = new SimTransactor(() => node, "tx");
+  producer.write(id, 0, ["open"]);
+  node.produce(id, "behind");
+  pass(3);
+  expect([second().retention, broker.partition(id, 0).startOffset]).toEqual([0, 0]);
+  producer.end(false);
+  second();
+  expect(broker.partition(id, 0).startOffset).toBe(2);
+});
+
+test("the monitor visits a resting topic once an hour, because its groups age by the hour", () => {
+  const { node, second, pass } = scene();
+  node.topic("t");
+  pass(2);
+  node.clock.pass(HOUR_MS);
+  expect([second().monitor, second().monitor]).toEqual([1, 0]);
+});
+
 test("a topic that is created again has neither the lag nor the due time of its predecessor", () => {
   const { node, broker, monitor, second, pass } = scene();
   const old = node.topic("t");

@@ -29,7 +29,6 @@ export type { RecordBatch, RecordSet } from "./record-batch.ts";
 export type { ColdRead, ColdRecords, RecordRead } from "./record-reads.ts";
 export { hashState } from "./state-hash.ts";
 export {
-  type Finding,
   type GroupFinding,
   type QueueFinding,
   Survey,

@@ -63,7 +63,7 @@ export interface QueueFinding extends Reader {
 }
 
 /** One step of a survey. `looks` is its cost: a group in a partition is one look. */
-export type Finding = (
+type Finding = (
   | TopicFinding
   | GroupFinding
   | QueueFinding

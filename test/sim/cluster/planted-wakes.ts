@@ -1,7 +1,7 @@
 // Planted bugs by which a leader forgets that something has become due.
 
-import { Agenda } from "../../../src/engine/broker/queues/agenda.ts";
 import { Rates } from "../../../src/engine/broker/queues/rates.ts";
+import { Wakeups } from "../../../src/engine/broker/queues/wakeups.ts";
 import { ScheduleTable } from "../../../src/engine/topics/schedules.ts";
 import { replace, type Stall } from "./replace.ts";
 
@@ -11,11 +11,11 @@ const { takeDue } = ScheduleTable.prototype;
 export const WAKE_BUGS = {
   /** New records do not wake a queue. */
   wake_by_record_forgotten: {
-    plant: () => [replace(Agenda.prototype, { topicChanged: () => undefined })],
+    plant: () => [replace(Wakeups.prototype, { topicChanged: () => undefined })],
   },
   /** Neither does the end of a lease or of a delay. */
   wake_by_time_forgotten: {
-    plant: () => [replace(Agenda.prototype, { wakeAt: () => undefined })],
+    plant: () => [replace(Wakeups.prototype, { wakeAt: () => undefined })],
   },
   /** A queue that has reached its rate sleeps until something else happens. */
   wake_by_rate_forgotten: {

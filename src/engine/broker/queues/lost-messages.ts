@@ -11,15 +11,15 @@ import {
 import type { Replica } from "../../replica/mod.ts";
 import type { Looks, Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Agenda } from "./agenda.ts";
 import type { Gathering } from "./key-backlog.ts";
 import type { QueueChanges } from "./queue-changes.ts";
+import type { Wakeups } from "./wakeups.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);
 
 interface Parts {
   readonly replica: Replica;
-  readonly agenda: Agenda;
+  readonly wakeups: Wakeups;
   readonly changes: QueueChanges;
   readonly gathering: Gathering;
 }
@@ -43,7 +43,7 @@ export class LostMessages {
   }
 
   tick(): void {
-    const { replica, agenda, changes } = this.#parts;
+    const { replica, wakeups, changes } = this.#parts;
     const { state, gate } = replica;
     if (this.#suspects.size === 0 || gate.refusal !== undefined || !changes.mayReturn) return;
     const looks = { left: this.#tuning.queueCountedPerStep };
@@ -57,7 +57,7 @@ export class LostMessages {
         isDone = this.#sweep(queue, topic, partition, looks) && isDone;
       looks.left -= 1 + (topic.partitions >> 3);
       if (!isDone && looks.left <= 0) this.#suspects.add(queue);
-      else if (!isDone) agenda.retryLater(queue);
+      else if (!isDone) wakeups.retryLater(queue);
     }
   }
 

@@ -16,9 +16,9 @@ import { partsByName } from "../owned.ts";
 import type { RecordBatch, RecordSet } from "../record-batch.ts";
 import type { RecordRead, RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Agenda } from "./agenda.ts";
 import { Foreseen } from "./foreseen.ts";
 import { describeAll } from "./unseen.ts";
+import type { Wakeups } from "./wakeups.ts";
 
 /** The unsettled messages of a work queue by state. */
 export interface MessageCounts {
@@ -33,7 +33,7 @@ export interface MessageCounts {
 
 interface Parts {
   readonly replica: Replica;
-  readonly agenda: Agenda;
+  readonly wakeups: Wakeups;
   readonly records: RecordReads;
   readonly shares: Shares;
 }
@@ -41,7 +41,7 @@ interface Parts {
 /** Counts the messages of all work queues. */
 export class QueueCounts {
   readonly #replica: Replica;
-  readonly #agenda: Agenda;
+  readonly #wakeups: Wakeups;
   readonly #records: RecordReads;
   readonly #tuning: BrokerTuning;
   readonly #shares: Shares;
@@ -55,9 +55,9 @@ export class QueueCounts {
   /** The disk read of a step. There is one at a time. */
   #reading: Promise<void> | undefined;
 
-  constructor({ replica, agenda, records, shares }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, records, shares }: Parts, tuning: BrokerTuning) {
     this.#replica = replica;
-    this.#agenda = agenda;
+    this.#wakeups = wakeups;
     this.#records = records;
     this.#tuning = tuning;
     this.#table = new MessageTable(replica.state.tuning);
@@ -170,9 +170,9 @@ export class QueueCounts {
     budget.left -= done + 1;
     budget.left -= topic.partitions >> 3;
     const nextMoveMs = Math.min(queue.messages.nextMoveMs, foreseen.messages.nextMoveMs);
-    this.#agenda.wakeAt(queue, nextMoveMs);
+    this.#wakeups.wakeAt(queue, nextMoveMs);
     if (nowMs < foreseen.restsUntilMs) {
-      this.#agenda.wakeAt(queue, foreseen.restsUntilMs);
+      this.#wakeups.wakeAt(queue, foreseen.restsUntilMs);
       return done >= max;
     }
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
@@ -185,7 +185,7 @@ export class QueueCounts {
     if (requests.length === 0) return done >= max;
     if (this.#limit.fits(this.#shares.ownerOfName(topic.name)))
       return this.#reading ?? this.#readAhead(foreseen, requests, budget) ?? true;
-    this.#agenda.retryLater(queue);
+    this.#wakeups.retryLater(queue);
     return done >= max;
   }
 
@@ -198,7 +198,7 @@ export class QueueCounts {
     const { queueReadAheadMax, queuePostponedMs } = this.#tuning;
     const rest = (): void => {
       foreseen.restsUntilMs = this.#replica.writes.entryMs + queuePostponedMs;
-      this.#agenda.wake(queue);
+      this.#wakeups.wake(queue);
     };
     const take = (batches: RecordSet["batches"]): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
@@ -226,7 +226,7 @@ export class QueueCounts {
       const resume = (found: RecordBatch): void => {
         foreseen.restsUntilMs = 0;
         take([found]);
-        this.#agenda.wake(queue);
+        this.#wakeups.wake(queue);
       };
       return void batch.then(resume, rest);
     }

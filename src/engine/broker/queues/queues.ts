@@ -34,7 +34,6 @@ import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { Agenda } from "./agenda.ts";
 import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
@@ -49,6 +48,7 @@ import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
 import { Steering, steeringRefusal } from "./steering.ts";
 import { type ReadRecords, UnseenRecords } from "./unseen.ts";
+import { Wakeups } from "./wakeups.ts";
 import { type Leased, type LeaseRequest, noSuchQueue, WorkerLines } from "./worker-lines.ts";
 
 /** A request to make a consumer group a work queue, or to change the queue's settings. */
@@ -138,7 +138,7 @@ export class Queues {
   readonly #controls: Pick<Controls, "submit">;
   readonly #members: GroupMembers;
   readonly #tuning: BrokerTuning;
-  readonly #agenda: Agenda;
+  readonly #wakeups: Wakeups;
   readonly #changes: QueueChanges;
   readonly #unseen: UnseenRecords;
   readonly #counts: QueueCounts;
@@ -174,9 +174,9 @@ export class Queues {
     this.#changes = new QueueChanges(replica, shares, tuning.queueMessagesMax);
     const read: ReadRecords = (request) => records.read(request);
     this.#unseen = new UnseenRecords(records, tuning);
-    const agenda = new Agenda(replica, tuning);
-    this.#agenda = agenda;
-    this.#counts = new QueueCounts({ replica, agenda, records, shares }, tuning);
+    const wakeups = new Wakeups(replica, tuning);
+    this.#wakeups = wakeups;
+    this.#counts = new QueueCounts({ replica, wakeups, records, shares }, tuning);
     this.#deadLetters = new DeadLetters(replica, this.#changes, read, rules);
     const changes = this.#changes;
     const gathering = new Gathering(replica, changes, read, tuning);
@@ -185,8 +185,8 @@ export class Queues {
     };
     const parts = { replica, changes, unseen: this.#unseen, gathering, giveUp };
     const handOut = new HandOut(parts, tuning);
-    this.#lines = new WorkerLines(replica, agenda, handOut, tuning);
-    this.#lost = new LostMessages({ replica, agenda, changes, gathering }, tuning);
+    this.#lines = new WorkerLines(replica, wakeups, handOut, tuning);
+    this.#lost = new LostMessages({ replica, wakeups, changes, gathering }, tuning);
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, lines: this.#lines, search: this.#search };
@@ -349,13 +349,13 @@ export class Queues {
       // The marks of the letters that it has passed can go.
       const { state } = this.#replica;
       for (const queue of state.queues.ofTopic(state.byName(request.topic)?.id ?? 0))
-        this.#agenda.wake(queue);
+        this.#wakeups.wake(queue);
     });
   }
 
   /** Notes that the entry being applied has added or deleted records of a topic. */
   topicChanged(topicId: number): void {
-    this.#agenda.topicChanged(topicId);
+    this.#wakeups.topicChanged(topicId);
   }
 
   /** The first offset of a partition that retention must keep for a queue; infinite if there is none. It can be too low for a while. */
@@ -521,7 +521,7 @@ export class Queues {
 
   /** Lets the queues work that have had an event. */
   turn(): void {
-    this.#agenda.take(this.#work);
+    this.#wakeups.take(this.#work);
   }
 
   readonly #work = (queue: Queue): void => {
@@ -542,7 +542,7 @@ export class Queues {
 
   /** Wakes the queues whose time has come, and does a step of the background work that events have left. */
   tick(): void {
-    this.#agenda.tick();
+    this.#wakeups.tick();
     this.#lines.refuseIfClosed();
     this.#lost.tick();
     this.#counts.tick();

@@ -7,9 +7,9 @@ import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Agenda } from "./agenda.ts";
 import type { HandOut } from "./hand-out.ts";
 import { Rates } from "./rates.ts";
+import type { Wakeups } from "./wakeups.ts";
 
 /** A worker's request to lease messages from a work queue. */
 export interface LeaseRequest {
@@ -45,16 +45,16 @@ interface Worker {
 /** The waiting workers of all work queues. */
 export class WorkerLines {
   readonly #replica: Replica;
-  readonly #agenda: Agenda;
+  readonly #wakeups: Wakeups;
   readonly #handOut: HandOut;
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
   /** The workers of each queue that has any, the first to come first. */
   readonly #lines = new Map<Queue, Set<Worker>>();
 
-  constructor(replica: Replica, agenda: Agenda, handOut: HandOut, tuning: BrokerTuning) {
+  constructor(replica: Replica, wakeups: Wakeups, handOut: HandOut, tuning: BrokerTuning) {
     this.#replica = replica;
-    this.#agenda = agenda;
+    this.#wakeups = wakeups;
     this.#handOut = handOut;
     this.#rates = new Rates(replica);
     this.#tuning = tuning;
@@ -78,7 +78,7 @@ export class WorkerLines {
     const { promise: leased, resolve, reject } = Promise.withResolvers<Leased>();
     const worker = { request, resolve, reject, readsLeft: this.#tuning.queueReadsMax };
     this.#lines.getOrInsertComputed(queue, () => new Set()).add(worker);
-    this.#agenda.wake(queue);
+    this.#wakeups.wake(queue);
     const leave = (): void => {
       if (this.#remove(queue, worker)) resolve(this.#reply(queue, []));
     };
@@ -100,7 +100,7 @@ export class WorkerLines {
       const limit = Math.min(wanted, this.#rates.allowed(queue));
       if (limit === 0) {
         // The rate goes by the monotonic clock, and the log's clock may run at half its speed.
-        this.#agenda.wakeAt(queue, writes.entryMs + this.#rates.waitMs(queue) / 2);
+        this.#wakeups.wakeAt(queue, writes.entryMs + this.#rates.waitMs(queue) / 2);
         this.#answerImpatient(queue, line);
         return;
       }
@@ -110,8 +110,8 @@ export class WorkerLines {
         this.#grant(queue, worker, handed.messages);
         continue;
       }
-      this.#agenda.wakeAt(queue, queue.messages.nextReadyMs);
-      if (handed.isBehind) this.#agenda.retryLater(queue);
+      this.#wakeups.wakeAt(queue, queue.messages.nextReadyMs);
+      if (handed.isBehind) this.#wakeups.retryLater(queue);
       if (handed.reading !== undefined) this.#await(queue, worker, handed.reading);
       // Otherwise the change wakes the queue when it is applied, and may leave a message for this worker.
       else if (!handed.isChanged) this.#answerImpatient(queue, line);
@@ -149,7 +149,7 @@ export class WorkerLines {
     const failed = (): void => {
       worker.readsLeft = 0;
     };
-    void reading.catch(failed).then(() => this.#agenda.wake(queue));
+    void reading.catch(failed).then(() => this.#wakeups.wake(queue));
     return true;
   }
 
@@ -160,7 +160,7 @@ export class WorkerLines {
       for (const worker of error instanceof ColdFailure ? (this.#lines.get(queue) ?? []) : [first])
         if (this.#remove(queue, worker)) worker.reject(error);
     };
-    void reading.catch(failed).then(() => this.#agenda.wake(queue));
+    void reading.catch(failed).then(() => this.#wakeups.wake(queue));
   }
 
   /** Gives an empty reply to the workers that do not wait. */

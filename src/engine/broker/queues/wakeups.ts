@@ -11,7 +11,7 @@ import type { Queue } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 
 /** The queues that have had an event, and the times at which the others get one. */
-export class Agenda {
+export class Wakeups {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #woken = new Set<Queue>();

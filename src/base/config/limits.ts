@@ -73,8 +73,11 @@ export const KEY_LIST_DEFAULT = 100;
 export const KEY_LIST_MAX = 1000;
 /** Maximum number of writes that wait to be committed, over all connections: one HTTP/2 connection can carry many of them. */
 export const WAITERS_MAX = 100_000;
-/** Maximum number of long polls and tails (streaming reads) that may wait for records at the same time. */
-export const TAIL_READERS_MAX = 10_000;
+/** Bounds of the default number of readers that may wait at the same time. Half of them may be tails and watches. */
+export const WAITING_READERS_MIN = 20_000;
+export const WAITING_READERS_MAX = 100_000;
+/** Bytes of memory that a waiting reader takes, with its connection. */
+export const WAITING_READER_BYTES = 10_240;
 /** Milliseconds between two keep-alives of server-sent events: proxies close silent streams after 30 s or more. */
 export const TAIL_KEEP_ALIVE_MS = 15_000;
 /** Milliseconds between two keep-alives of an NDJSON or raw record stream: HTTP libraries often have read timeouts of 5 or 10 s. */
@@ -87,6 +90,14 @@ export const TAIL_PIECE_BYTES = 131_072;
 export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
+/** Milliseconds that the turns of one lane of readers may take in a pass of the event loop, and those of waits that have expired. */
+export const LOOK_PASS_MS = 3;
+export const EXPIRED_PASS_MS = 1;
+/** A lane in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
+export const LOOK_PASS_SHARE = 1 / 4;
+export const LOOK_PASS_MS_MAX = 8;
+/** A reader of more partitions takes its turns in the lane of wide readers. */
+export const NARROW_PARTITIONS_MAX = 32;
 /** Maximum number of reply chunks for consumers that are read from disk at the same time. */
 export const READS_ON_DISK_MAX = 4;
 /** Maximum number of partitions that one page or stream reads from the bucket. Each needs a block in the cache. */
@@ -212,7 +223,7 @@ export const GROUPS_SHOWN_DEFAULT = 100;
 export const GROUP_LIST_MAX = 1000;
 /** Maximum number of HTTP threads: the id of a waiting write has three bits for its thread. */
 export const HTTP_THREADS_MAX = 7;
-/** Maximum number of client connections to one node: each takes about 2 KiB of memory when idle, and a file descriptor. */
+/** Maximum number of client connections to one node, unless more readers may wait. Each takes about 2 KiB of memory when idle, and a file descriptor. */
 export const CONNECTIONS_MAX = 20_000;
 /** Maximum number of messages of a work queue in one request. */
 export const LEASED_MESSAGES_MAX = 1000;

@@ -17,7 +17,7 @@ import {
   KEY_BYTES_MIN,
   MESSAGE_BYTES_MAX,
 } from "./limits.ts";
-import { memoryNotices } from "./memory-plan.ts";
+import { memoryNotices, waitingReadersOf } from "./memory-plan.ts";
 import { type OidcConfig, oidcOf } from "./oidc.ts";
 import { ConfigSchema, factsOf, type Settings, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
@@ -65,6 +65,8 @@ export interface Config {
   /** Memory of the machine, or the memory limit of the container, in bytes. */
   readonly memoryBytes: number;
   readonly inflightBytesMax: number;
+  /** Maximum number of long polls and streams that may wait for records at the same time. */
+  readonly waitingReadersMax: number;
   /** Maximum number of processes that may run queries at the same time. */
   readonly queryProcessesMax: number;
   /** Maximum memory of one query process in bytes. */
@@ -200,6 +202,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
         settings.RF_BODY_BYTES_MAX,
         Math.min(INFLIGHT_BYTES_MAX, Math.floor(memoryBytes * INFLIGHT_MEMORY_SHARE)),
       ),
+    waitingReadersMax: settings.RF_WAITING_READERS_MAX ?? waitingReadersOf(memoryBytes),
     ...queriesOf(settings, memoryBytes),
     ...sizesOf(settings, values),
     idempotencyTtlMs: settings.RF_IDEMPOTENCY_TTL_MS,

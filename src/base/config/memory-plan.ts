@@ -11,6 +11,9 @@ import {
   TAIL_BUFFER_BYTES,
   UNVERIFIED_REQUESTS_MAX,
   unverifiedBytes,
+  WAITING_READER_BYTES,
+  WAITING_READERS_MAX,
+  WAITING_READERS_MIN,
 } from "./limits.ts";
 
 const MIB = 1 << 20;
@@ -45,6 +48,7 @@ interface MemorySettings {
   readonly scheduleBytesMax: number;
   readonly rocket: { readonly bytesMax: number };
   readonly inflightBytesMax: number;
+  readonly waitingReadersMax: number;
   readonly idempotencyKeysMax: number;
   readonly httpThreads: number;
   readonly bucket?: { readonly memoryBytes: number } | undefined;
@@ -66,6 +70,13 @@ const withReserves = (config: MemorySettings, bytes: number): number =>
 export const rewriteBytesOf = ({ segmentBytes, memoryBytes }: MemorySettings): number =>
   Math.floor(Math.min(2 * segmentBytes, memoryBytes / 6));
 
+/** The default number of readers that may wait: those that fit into a sixteenth of the memory, within bounds. */
+export const waitingReadersOf = (memoryBytes: number): number =>
+  Math.min(
+    WAITING_READERS_MAX,
+    Math.max(WAITING_READERS_MIN, Math.floor(memoryBytes / 16 / WAITING_READER_BYTES)),
+  );
+
 /** The memory of a node and its shares. */
 export interface MemoryPlan {
   /** Memory of the machine, or the memory limit of the container. */
@@ -85,6 +96,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
     ),
     queues: withReserves(config, QUEUE_BYTES),
     schedules: withReserves(config, config.scheduleBytesMax),
+    waiting_readers: withReserves(config, config.waitingReadersMax * WAITING_READER_BYTES),
     producers: PRODUCER_BYTES,
     key_map: KEY_MAP_BYTES,
     rewrite: rewriteBytesOf(config),
@@ -97,8 +109,8 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
 
 /**
  * Warns about settings that allow more memory than there is. Groups, queues, producers, transactions, rewrites and the key map are left out:
- * no setting lowers their limits, so the operator of a small node could not remove the warning. So are schedules,
- * which most nodes do not use.
+ * no setting lowers their limits, so the operator of a small node could not remove the warning. So are schedules
+ * and waiting readers, of which most nodes have few.
  * @param queryBytes The value of `RF_QUERY_BYTES`, if it is set.
  */
 export function memoryNotices(

@@ -196,6 +196,12 @@ export const ConfigSchema = v.object({
     64 * 1024 * MIB,
     "Memory in bytes for the request bodies in flight. Beyond it, the node refuses requests with `overloaded` before it reads their body. Kafka's requests wait instead, and one that is larger than this limit closes its connection. Replies that clients have not read yet may take as much again. Default: 1/16 of the memory of the machine or container, at most 256 MiB and at least RF_BODY_BYTES_MAX.",
   ),
+  RF_WAITING_READERS_MAX: wholeNumber(
+    undefined,
+    2,
+    1_000_000,
+    "How many long polls, leases, Kafka fetches, tails and watches may wait for records at the same time. Tails and watches get at most half. A request that need not wait does not count. The node takes as many connections, and at least 20,000. Default: as many as fit into 1/16 of the memory of the machine or container at 10 KiB each, from 20,000 to 100,000.",
+  ),
   RF_QUERY_PROCESSES: wholeNumber(
     4,
     1,

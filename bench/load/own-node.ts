@@ -6,6 +6,7 @@ import { freePort } from "./servers.ts";
 /** A running node. Disposing of it stops it and keeps its data. */
 export interface OwnNode extends AsyncDisposable {
   readonly pid: number;
+  readonly port: number;
   /** Sends a request and returns the text of its reply. Throws unless it succeeds. */
   readonly call: (method: string, path: string, body?: unknown) => Promise<string>;
 }
@@ -27,6 +28,7 @@ export async function startOwnNode(
   }
   return {
     pid: child.pid,
+    port,
     call: async (method, path, body) => {
       const reply = await fetch(url + path, {
         method,

@@ -42,12 +42,18 @@ export class ConnectionLimit {
   #nextLookMs = 0;
   #nextSayMs = 0;
 
-  constructor(listener: ListenerPort, logger: Logger, now: () => number = () => performance.now()) {
+  /** @param readersMax How many readers may wait, each on its own connection. */
+  constructor(
+    listener: ListenerPort,
+    logger: Logger,
+    readersMax: number,
+    now: () => number = () => performance.now(),
+  ) {
     this.#listener = listener;
     this.#logger = logger;
     this.#now = now;
     const share = Math.floor(listener.descriptorsMax * limits.CONNECTION_DESCRIPTORS_SHARE);
-    this.connectionsMax = Math.min(limits.CONNECTIONS_MAX, share);
+    this.connectionsMax = Math.min(Math.max(limits.CONNECTIONS_MAX, readersMax), share);
     if (share < FEW_CONNECTIONS)
       logger.warn("few_descriptors", {
         descriptors: listener.descriptorsMax,

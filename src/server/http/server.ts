@@ -228,7 +228,9 @@ export class HttpServer implements NodeListener {
     const listener = this.#findListener(port);
     this.#listener = listener;
     if (listener === undefined) return;
-    const connections = new ConnectionLimit(listener, this.#logger);
+    const { config, longPolls } = this.#services;
+    const connections = new ConnectionLimit(listener, this.#logger, config.waitingReadersMax);
+    longPolls.connectionsMax = connections.connectionsMax;
     this.#connections = connections;
     this.#endLooks = this.#every(limits.CONNECTION_LOOK_MS, () => connections.look());
   }

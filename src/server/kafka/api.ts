@@ -47,8 +47,6 @@ export interface ConnectionCall extends Call {
   keep(bytes: number): boolean;
   /** The connection begins its next request only after `ms`. */
   rest(ms: number): void;
-  /** Resolves when a request that has waited may go through its lists again. See `LongLists`. */
-  turn(): Promise<void>;
   /** Calls `task` once the reply has left, unless the next request has begun by then. */
   afterReply(task: () => void): void;
   /** Ends a request whose handler has returned `ANSWERS_ITSELF`. */

@@ -4,7 +4,7 @@
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
-import { type Account, type Budget, type Held, PUBLIC_GRANT } from "../serving/mod.ts";
+import { type Account, type Budget, type Held, laneOf, PUBLIC_GRANT } from "../serving/mod.ts";
 import { ANSWERS_ITSELF } from "./api.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
@@ -78,9 +78,7 @@ export class Connection implements Line {
   /** What the running request keeps while it waits. */
   #keptBytes = 0;
   /** How far the next request has come on its way in. */
-  #stage: "new" | "counted" | "due" | "admitted" = "new";
-  /** The size of the request that began last. */
-  #size = 0;
+  #stage: "new" | "counted" | "in line" | "due" | "admitted" = "new";
   readonly #pace = new Pace();
   #afterReply: (() => void) | undefined;
   #unsent: { readonly output: Output; readonly held: Held } | undefined;
@@ -195,9 +193,11 @@ export class Connection implements Line {
       this.#stage = "counted";
     }
     if (this.#stage === "counted") {
-      if (!isProduce && !longLists.admits(size, this.#retry)) return this.#wait();
-      this.#stage = "due";
+      if (key === FETCH.key) this.#takeTurn(size);
+      else if (isProduce || longLists.admits(size, this.#retry)) this.#stage = "due";
+      else return this.#wait();
     }
+    if (this.#stage === "in line") return false;
     if (this.#stage === "due") {
       if (size > tuning.SMALL_REQUEST_BYTES) {
         const { admission } = serving;
@@ -212,6 +212,23 @@ export class Connection implements Line {
     }
     if (!input.isWhole) return false;
     return isProduce && writes.isBehindFor(this.scope) ? this.#wait() : true;
+  }
+
+  /** A Fetch waits for its turn before it reserves memory, which writes need too. */
+  #takeTurn(size: number): void {
+    const { looking } = this.shared.serving;
+    const turn = looking.take(laneOf(size / tuning.FETCH_PARTITION_BYTES));
+    const begin = (): void => {
+      this.#stage = "due";
+      if (!this.#input.isWhole && !this.isClosed) looking.spend();
+    };
+    this.#stage = "in line";
+    if (turn === undefined) begin();
+    else
+      void turn.then(() => {
+        begin();
+        this.pump();
+      });
   }
 
   #checkSize(size: number, mayBeProduce: boolean): void {
@@ -241,7 +258,6 @@ export class Connection implements Line {
     const { session, shared } = this;
     const isProduce = this.#input.nextKey === PRODUCE.key;
     const size = this.#input.take(reader);
-    this.#size = size;
     this.#stage = "new";
     this.#afterReply = undefined;
     this.#hasMoved = true;
@@ -303,10 +319,6 @@ export class Connection implements Line {
 
   rest(ms: number): void {
     this.#pace.rest(ms);
-  }
-
-  turn(): Promise<void> {
-    return this.shared.longLists.turn(this.#size);
   }
 
   afterReply(task: () => void): void {

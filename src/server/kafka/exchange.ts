@@ -30,7 +30,6 @@ export interface Line {
   letNextBegin(exchange: Exchange, batches: number): void;
   keep(bytes: number): boolean;
   rest(ms: number): void;
-  turn(): Promise<void>;
   afterReply(task: () => void): void;
   answered(exchange: Exchange): void;
   hangUp(fault?: Dismissed): void;
@@ -120,10 +119,6 @@ export class Exchange implements ConnectionCall {
 
   rest(ms: number): void {
     this.#line.rest(ms);
-  }
-
-  turn(): Promise<void> {
-    return this.#line.turn();
   }
 
   afterReply(task: () => void): void {

@@ -34,15 +34,12 @@ export function afterKnownHole(
 }
 
 /** Notes the hole that a reply has passed. If no record follows it, the reply gets the batches for all that is known of it. */
-export function withKnownHole(
-  { signal: connection, broker }: Call,
-  wanted: Wanted,
-  reply: PartitionReply,
-): PartitionReply {
+export function withKnownHole(call: Call, wanted: Wanted, reply: PartitionReply): PartitionReply {
   const { topic, index, askedOffset: from, offset, holeForm } = wanted;
   const to = reply.holeEnd ?? offset;
   if (holeForm === "marker" || topic === undefined || reply.error !== CODE.none || to === from)
     return reply;
+  const { signal: connection, broker } = call;
   const holes = known.get(connection) ?? new Map<string, Hole>();
   const name = nameOf(topic.id, index);
   known.set(connection, holes);

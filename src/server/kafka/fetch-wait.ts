@@ -4,7 +4,7 @@ import { limits } from "../../base/config/mod.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { AT } from "../../base/model/batches/layout.ts";
 import { plainBytesOf } from "../../base/model/batches/whole.ts";
-import { type HeldTopic, Overtaken } from "../serving/mod.ts";
+import { type HeldTopic, type Lane, Overtaken, type Subscribe } from "../serving/mod.ts";
 import type { Call, ConnectionCall } from "./api.ts";
 import { type HoleForm, MARKER_BYTES } from "./batches/batch-writer.ts";
 import { CODE } from "./codes.ts";
@@ -37,26 +37,47 @@ const WATCH_BYTES = 256;
 /** The bytes of a record in a batch besides its key, value and headers, at least. */
 const RECORD_BYTES_MIN = 7;
 
+/** What a Fetch waits for. */
+export interface Wait {
+  readonly minBytes: number;
+  /** Its end, as `performance.now()`. */
+  readonly untilMs: number;
+  /** The memory of the request. If there is no room for it, it does not wait. */
+  readonly keptBytes: number;
+  readonly lane: Lane;
+}
+
+/** Whether a request that has no records may wait for them now. */
+export const mayWait = ({ serving, signal }: Call, { minBytes, untilMs }: Wait): boolean =>
+  minBytes > 0 && untilMs > performance.now() && !serving.lifecycle.isStopping && !signal.aborted;
+
+/** Waits for a record, or for the end of the wait. Resolves to false at once if there is no room, and then the connection pauses. */
+export async function waitOnce(call: ConnectionCall, watch: Watch, wait: Wait): Promise<boolean> {
+  const { serving, grant, signal } = call;
+  const leftMs = Math.max(1, wait.untilMs - performance.now());
+  const hasWaited =
+    call.keep(wait.keptBytes + watch.bytes) &&
+    (await serving.longPolls.wait(grant.scope, signal, leftMs, watch.begin, wait.lane)).ok;
+  if (!hasWaited) call.rest(Math.min(leftMs, REST_MS));
+  return hasWaited;
+}
+
 /**
- * Waits until a request has an error or `minBytes` of records, or until `untilMs`, a `performance.now()`.
+ * Waits until a request has an error or enough bytes of records, or until its wait ends.
  * @param look Finds the request's partitions.
- * @param keptBytes The memory of the request. If there is no room for it, it does not wait.
  */
 export async function waitForBytes(
   call: ConnectionCall,
   look: () => Wanted[],
-  minBytes: number,
-  untilMs: number,
-  keptBytes: number,
+  wait: Wait,
 ): Promise<Wanted[]> {
-  const { longPolls, lifecycle } = call.serving;
+  const { minBytes } = wait;
   /** For each partition, the offset up to which its records are counted in `missing`. */
   const countedTo: number[] = [];
   let missing = minBytes;
   for (;;) {
     const wanted = look();
-    const leftMs = untilMs - performance.now();
-    if (leftMs <= 0 || missing <= 0 || lifecycle.isStopping || call.signal.aborted) return wanted;
+    if (missing <= 0 || !mayWait(call, wait)) return wanted;
     if (wanted.length === 0 || !wanted.every(isFound)) return wanted;
     if (wanted.reduce((sum, one) => sum + bytesAtLeast(one), 0) >= minBytes) return wanted;
     let hasCounted = false;
@@ -71,15 +92,9 @@ export async function waitForBytes(
     // Records may have come during the count.
     if (hasCounted) continue;
     const watch = watchOf(call, wanted);
-    const { scope } = call.grant;
     // The partitions as they are now take more memory than the request, and are found anew after the wait.
     wanted.length = 0;
-    const hasRoom = call.keep(keptBytes + watch.bytes);
-    if (!hasRoom || !(await longPolls.wait(scope, call.signal, leftMs, watch.begin)).ok) {
-      call.rest(Math.min(leftMs, REST_MS));
-      return look();
-    }
-    await call.turn();
+    if (!(await waitOnce(call, watch, wait))) return look();
   }
 }
 
@@ -126,22 +141,51 @@ async function bytesFrom(call: Call, one: Found, from: number, enough: number): 
   return bytes;
 }
 
-type Subscribe = (wake: () => void) => () => void;
+/** `begin` calls `wake` when one of some partitions gets a record. `bytes` is its memory. */
+interface Watch {
+  readonly bytes: number;
+  readonly begin: Subscribe;
+}
 
-/** `begin` calls `wake` when one of the partitions gets a record, and returns a function that cancels the call. `bytes` is its memory. */
-function watchOf({ broker }: Call, wanted: readonly Found[]): { bytes: number; begin: Subscribe } {
-  const all: Subscribe[] = [];
-  let bytes = 0;
+/** Some partitions of a topic. */
+interface Watched {
+  readonly topic: HeldTopic;
+  readonly partitions: readonly { readonly index: number }[];
+}
+
+function watchOf(call: Call, wanted: readonly Found[]): Watch {
   if (wanted.length <= WATCHED_PARTITIONS_MAX)
-    for (const { topic, index, nextOffset } of wanted)
-      all.push((wake) => topic.onRecords(index, nextOffset, wake));
-  else
-    for (const [id, own] of Map.groupBy(wanted, ({ topic }) => topic.id)) {
-      const partitions = new Uint8Array(own[0]?.topic.partitions ?? 0);
-      for (const { index } of own) partitions[index] = 1;
-      bytes += partitions.length;
-      all.push(onTopic(broker, id, partitions));
-    }
+    return joined(
+      wanted.map(
+        ({ topic, index, nextOffset }) =>
+          (wake) =>
+            topic.onRecords(index, nextOffset, wake),
+      ),
+      0,
+    );
+  const byTopic = Map.groupBy(wanted, ({ topic }) => topic);
+  return watchOfTopics(
+    call,
+    Array.from(byTopic, ([topic, partitions]) => ({ topic, partitions })),
+  );
+}
+
+/** Watches partitions for records that come from now on, with a byte for each partition of their topics. */
+export function watchOfTopics({ broker }: Call, watched: readonly Watched[]): Watch {
+  const byId = new Map<number, Uint8Array>();
+  let bytes = 0;
+  for (const { topic, partitions } of watched) {
+    if (!byId.has(topic.id)) bytes += topic.partitions;
+    const marks = byId.getOrInsertComputed(topic.id, () => new Uint8Array(topic.partitions));
+    for (const { index } of partitions) marks[index] = 1;
+  }
+  return joined(
+    Array.from(byId, ([id, marks]) => onTopic(broker, id, marks)),
+    bytes,
+  );
+}
+
+function joined(all: readonly Subscribe[], bytes: number): Watch {
   const begin: Subscribe = (wake) => {
     const cancels = all.map((subscribe) => subscribe(wake));
     return () => {

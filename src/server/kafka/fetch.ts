@@ -1,13 +1,14 @@
 // Fetch: waits for records, and returns them as batches that begin at the offsets asked for.
 
 import { limits } from "../../base/config/mod.ts";
-import { ColdPartitions, type HeldTopic, waitMsOf } from "../serving/mod.ts";
+import { ColdPartitions, type HeldTopic, laneOf, waitMsOf } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import type { HoleForm } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
 import { afterKnownHole, withKnownHole } from "./fetch-holes.ts";
 import { PARTITION, type PartitionReply, readPage } from "./fetch-page.ts";
+import { quietReplies } from "./fetch-quiet.ts";
 import { isFound, type Wanted, waitForBytes } from "./fetch-wait.ts";
 import { confirmLead, failed, type Located, NamedTopic } from "./locate.ts";
 import { holeFormOf } from "./markers.ts";
@@ -68,7 +69,7 @@ const unfinished = new WeakMap<AbortSignal, { places: string; cold: ColdPartitio
 
 type Asked = Request["topics"][number]["partitions"][number];
 
-function wantedOf({ signal }: Call, at: Located, asked: Asked, holeForm: HoleForm): Wanted {
+function wantedOf(signal: AbortSignal, at: Located, asked: Asked, holeForm: HoleForm): Wanted {
   const { index, offset: askedOffset, maxBytes } = asked;
   const { error, topic, startOffset, nextOffset, writtenOffset, bytes } = at;
   const isOutside =
@@ -93,20 +94,30 @@ function wantedOf({ signal }: Call, at: Located, asked: Asked, holeForm: HoleFor
   };
 }
 
-/** Returns a function that finds a request's partitions anew. A topic that is created again during the request is not its topic. */
-function lookFor(call: Call, { topics, isolation }: Request): () => Wanted[] {
-  const first: (HeldTopic | undefined)[] = [];
-  return () => {
-    const holeForm = holeFormOf(call, isolation);
-    const wanted: Wanted[] = [];
-    for (const [i, { name, id, partitions }] of topics.entries()) {
+/** Returns a function that finds a request's topics anew, and remembers in `first` those that it has found first. */
+const finderOf =
+  (call: Call, { topics }: Request, first: (HeldTopic | undefined)[]) =>
+  (): NamedTopic[] =>
+    topics.map(({ name, id }, i) => {
       const named = new NamedTopic(call, call.version >= BY_ID ? id : name);
       first[i] ??= named.held;
+      return named;
+    });
+
+/** Returns a function that finds a request's partitions anew. A topic that is created again during the request is not its topic. */
+function lookFor(call: Call, request: Request, first: (HeldTopic | undefined)[]): () => Wanted[] {
+  const { topics, isolation } = request;
+  const find = finderOf(call, request, first);
+  return () => {
+    const { signal } = call;
+    const holeForm = holeFormOf(call, isolation);
+    const wanted: Wanted[] = [];
+    for (const [i, named] of find().entries()) {
       const refusal = first[i]?.refusal;
-      for (const asked of partitions) {
+      for (const asked of topics[i]?.partitions ?? []) {
         const at = named.locate(asked.index, asked.leaderEpoch);
         const isReplaced = refusal !== undefined && at.topic !== undefined;
-        wanted.push(wantedOf(call, isReplaced ? failed(codeOf(refusal)) : at, asked, holeForm));
+        wanted.push(wantedOf(signal, isReplaced ? failed(codeOf(refusal)) : at, asked, holeForm));
       }
     }
     return wanted;
@@ -134,10 +145,22 @@ function keptBytesOf({ topics }: Request): number {
 async function partitionsOf(call: ConnectionCall, request: Request): Promise<PartitionReply[]> {
   const waitMsMax = waitMsOf(call.grant, limits.LONG_POLL_MS_MAX);
   const untilMs = performance.now() + Math.min(request.waitMs, waitMsMax);
-  const look = lookFor(call, request);
+  const lane = laneOf(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0));
+  const wait = { minBytes: request.minBytes, untilMs, keptBytes: keptBytesOf(request), lane };
+  const first: (HeldTopic | undefined)[] = [];
+  if (lane === "wide") {
+    const find = finderOf(call, request, first);
+    const findSame = () => find().map((named, i) => (first[i]?.refusal ? undefined : named));
+    const quiet = await quietReplies(call, request.topics, findSame, wait);
+    if (quiet !== undefined) {
+      unfinished.delete(call.signal);
+      return quiet;
+    }
+  }
+  const look = lookFor(call, request, first);
   if (knowsLaterLeader(call, request) && !(await confirmLead(call)))
     return look().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
-  let wanted = await waitForBytes(call, look, request.minBytes, untilMs, keptBytesOf(request));
+  let wanted = await waitForBytes(call, look, wait);
   // These errors make a consumer reset its offset, so a deposed leader must not give them.
   const resets: readonly number[] = [CODE.offsetOutOfRange, CODE.unknownTopicOrPartition];
   if (wanted.some(({ error }) => resets.includes(error))) {
@@ -187,6 +210,8 @@ const rankOf = ({ error }: PartitionReply): number =>
 
 /** Kafka's order: unknown topics follow the others, and unknown partitions come last. Neighbours of one topic share an entry. */
 function ordered(topics: readonly { id: Uint8Array; partitions: PartitionReply[] }[]) {
+  if (topics.every(({ partitions }) => partitions.every((reply) => rankOf(reply) === 0)))
+    return topics.filter(({ partitions }) => partitions.length > 0);
   const entries: (typeof topics)[number][] = [];
   for (const rank of [0, 1, 2])
     for (const { id, partitions } of topics)

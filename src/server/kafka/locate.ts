@@ -3,7 +3,7 @@
 import { HeldTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
-import { leaderEpochOf } from "./epochs.ts";
+import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
 import { listedTopic, topicFinder } from "./topics.ts";
 
 /** Longest wait in milliseconds until a majority confirms that the node's state is current. */
@@ -35,12 +35,14 @@ export const failed = (error: number): Located => ({
 export class NamedTopic {
   /** Undefined if the reader may not or cannot read it here. */
   readonly held: HeldTopic | undefined;
+  readonly #broker: Call["broker"];
   readonly #error: number;
   readonly #epoch: number;
 
   constructor(call: Call, nameOrId: string | Uint8Array) {
     const { broker } = call;
     const name = typeof nameOrId === "string" ? nameOrId : topicFinder(broker)(nameOrId)?.name;
+    this.#broker = broker;
     this.#epoch = leaderEpochOf(broker);
     this.#error = errorOf(call, name);
     const isOpen = name !== undefined && this.#error === CODE.none;
@@ -51,13 +53,27 @@ export class NamedTopic {
   /** @param epoch The leader epoch that the client knows. A client that sends 0 knows none. */
   locate(partition: number, epoch: number): Located {
     const topic = this.held;
-    if (this.#error !== CODE.none) return failed(this.#error);
-    if (epoch > 0 && epoch < this.#epoch) return failed(CODE.fencedLeaderEpoch);
-    if (topic === undefined || partition < 0 || partition >= topic.partitions)
-      return failed(CODE.unknownTopicOrPartition);
-    const { startOffset, nextOffset, bytes } = topic.partition(partition);
-    const writtenOffset = topic.writtenOffset(partition);
+    const error = this.#errorOf(partition, epoch);
+    if (error !== CODE.none || topic === undefined) return failed(error);
+    // No wait lies between the constructor and here, so the handle need not check its topic for each partition.
+    const { startOffset, nextOffset, bytes } = this.#broker.partition(topic.id, partition);
+    const writtenOffset = this.#broker.writtenOffset(topic.id, partition);
     return { error: CODE.none, topic, startOffset, nextOffset, writtenOffset, bytes };
+  }
+
+  /** Whether `locate` would find a partition whose stable end is `offset`, and the client knows no later leader. It is much faster. */
+  endsAt(partition: number, epoch: number, offset: number): boolean {
+    const topic = this.held;
+    if (topic === undefined || this.#errorOf(partition, epoch) !== CODE.none) return false;
+    const isKnown = epoch <= this.#epoch || this.#epoch === NO_EPOCH;
+    return isKnown && this.#broker.partition(topic.id, partition).nextOffset === offset;
+  }
+
+  #errorOf(partition: number, epoch: number): number {
+    if (this.#error !== CODE.none) return this.#error;
+    if (epoch > 0 && epoch < this.#epoch) return CODE.fencedLeaderEpoch;
+    const exists = partition >= 0 && partition < (this.held?.partitions ?? 0);
+    return exists ? CODE.none : CODE.unknownTopicOrPartition;
   }
 }
 

@@ -1,5 +1,5 @@
-// Requests with long lists, such as a Fetch for a thousand partitions, share a budget in each pass of the event loop. A write needs
-// several passes, and would otherwise wait in each of them for all such requests.
+// Requests with long lists, such as a commit for a thousand partitions, share a budget in each pass of the event loop. A write needs
+// several passes, and would otherwise wait in each of them for all such requests. Fetches take the turns of readers instead.
 
 import { PASS_LIST_BYTES, SHORT_LIST_BYTES } from "./tuning.ts";
 
@@ -18,16 +18,6 @@ export class LongLists {
     if (this.#bytes === 0) setImmediate(this.#beginPass);
     this.#bytes += bytes;
     return true;
-  }
-
-  /** Resolves when `admits` has counted a request of this size. */
-  turn(bytes: number): Promise<void> {
-    return new Promise((resolve) => {
-      const retry = (): void => {
-        if (this.admits(bytes, retry)) resolve();
-      };
-      retry();
-    });
   }
 
   readonly #beginPass = (): void => {

@@ -115,7 +115,7 @@ async function createMissing(
   const creating = call.broker.wantedTopics.create(wanted, config.kafka?.partitions ?? 1);
   if (creating === undefined) {
     const last = wanted.at(-1) ?? "";
-    await longPolls.wait(call.grant.scope, call.signal, LEADER_CREATES_MS, (wake) =>
+    await longPolls.pause(call.signal, LEADER_CREATES_MS, (wake) =>
       call.broker.onTopic(last, wake),
     );
     return errors;

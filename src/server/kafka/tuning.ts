@@ -66,10 +66,12 @@ export const EAGER_WAITERS_MAX = 256;
 export const PARKED_SHARE_LEFT = 0.9;
 /** Milliseconds after which a request with a long list lets others go first. */
 export const STEP_MS = 5;
-/** Bytes of requests other than Produce that begin or wake in one pass of the event loop, about 5,000 partitions of fetches. */
+/** Bytes of requests other than Produce and Fetch that begin in one pass of the event loop. */
 export const PASS_LIST_BYTES = 131_072;
 /** A request of up to this many bytes does not count towards them, so heartbeats and logins never wait. */
 export const SHORT_LIST_BYTES = 1024;
+/** About the bytes of one partition in a Fetch, by which its size tells its width before it is decoded. */
+export const FETCH_PARTITION_BYTES = 32;
 /** Most topics that one step of a request creates or changes. Each step has a log entry of its own. */
 export const STEP_TOPICS = 1000;
 /** Such a step also ends after about this many characters of names and settings. */

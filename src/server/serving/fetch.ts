@@ -9,6 +9,8 @@ import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
+import type { Subscribe } from "./long-polls.ts";
+import { type Lane, readerLane } from "./look-turns.ts";
 import type { ServingParts } from "./parts.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
@@ -95,13 +97,23 @@ export function fetchRecords<T>(
   const endMs = waitMs === 0 ? 0 : performance.now() + Math.min(waitMs, limits.LONG_POLL_MS_MAX);
   const wantedRecords = Math.min(request.minCount ?? (lingerMs === undefined ? 1 : limit), limit);
   const poll: Poll<T> = { request, answer, endMs, wantedRecords, lingerEndMs: undefined };
-  if (confirmMs === undefined) return begin(services, poll);
+  if (confirmMs === undefined) return beginInTurn(services, poll);
   // Confirm that this node is up to date before looking up the topic: another node may already have a topic that is missing
   // here.
   return services.broker
     .readBarrier(confirmMs)
-    .then((confirmed) => (confirmed.ok ? begin(services, poll) : confirmed));
+    .then((confirmed) => (confirmed.ok ? beginInTurn(services, poll) : confirmed));
 }
+
+/** The request of a member is also its heartbeat, so it takes no turn before it has joined. */
+function beginInTurn<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
+  const lane = laneOfPoll(services, poll);
+  const turn = lane === "member" ? undefined : services.looking.take(lane);
+  return turn === undefined ? begin(services, poll) : turn.then(() => begin(services, poll));
+}
+
+const laneOfPoll = <T>({ broker }: ServingParts, { request }: Poll<T>): Lane =>
+  request.joining === undefined ? readerLane(broker, request.topic, request.partition) : "member";
 
 /** Starts a consume request. If it has `since`, first converts that time to offsets. */
 function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
@@ -246,6 +258,8 @@ function waitForMore<T>(
   const { broker } = services;
   const { request, endMs, wantedRecords } = poll;
   if (available >= wantedRecords || endMs === 0) return undefined;
+  // A short page is better than a refusal.
+  if (available > 0 && !services.longPolls.hasRoom(request.grant.scope)) return undefined;
   const { lingerMs } = request;
   if (available > 0 && lingerMs !== undefined) poll.lingerEndMs ??= performance.now() + lingerMs;
   const untilMs = Math.min(endMs, poll.lingerEndMs ?? endMs);
@@ -276,19 +290,13 @@ function wait<T>(
   poll: Poll<T>,
   known: Known,
   untilMs: number,
-  subscribe: (wake: () => void) => () => void,
+  subscribe: Subscribe,
 ): Promise<Result<T, Refusal>> | undefined {
   if (poll.endMs === 0 || services.lifecycle.isStopping) return undefined;
   const { signal } = poll.request.client;
   const leftMs = untilMs - performance.now();
   if (leftMs <= 0 || signal.aborted) return undefined;
   return services.longPolls
-    .wait(poll.request.grant.scope, signal, leftMs, subscribe)
-    .then(async (over) => {
-      if (!over.ok) return over;
-      // One record can wake thousands of long polls, each of which checks all partitions, so run the check through the read
-      // scheduler. The outcome is wrapped in an object so that the scheduler does not await it.
-      const seen = await services.reading.run(() => ({ outcome: look(services, poll, known) }));
-      return seen.outcome;
-    });
+    .wait(poll.request.grant.scope, signal, leftMs, subscribe, laneOfPoll(services, poll))
+    .then((over) => (over.ok ? look(services, poll, known) : over));
 }

@@ -44,28 +44,16 @@ const cursor = new RecordCursor();
  */
 export async function leaseMessages<T>(
   services: ServingParts,
-  { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
+  request: LeaseRequest,
   begin: (outcomes: readonly SettlementOutcome[] | undefined) => LeaseVisitor<T>,
 ): Promise<Result<T, Refusal>> {
-  const { broker, lifecycle, longPolls, deadlines, config } = services;
-  const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
-  const crowded = waitMs > 0 ? longPolls.refusalOf(scope) : undefined;
-  if (crowded !== undefined) return fail(crowded);
+  const { broker, deadlines } = services;
+  const { topic, group, acks, signal } = request;
   const settlements = acks.map((lease) => ({ kind: "ack" as const, lease }));
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
   const settling =
     settlements.length > 0 ? broker.queues.settle({ topic, group, settlements }) : undefined;
-  const { leased, leave } = broker.queues.lease({
-    topic,
-    group,
-    limit,
-    leaseMs,
-    isWaiting: waitMs > 0,
-  });
-  const end = longPolls.begin(scope, signal, waitMs, leave);
-  const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
-  const timeMsMax = waitMs + config.writeTimeoutMs + coldMs;
-  const answer = await deadlines.bound(leased, timeMsMax).finally(end);
+  const answer = await leaseOrWait(services, request);
   const settled = settling && (await deadlines.bound(settling));
   if (!answer.ok) return answer;
   const { topicId, messages, rateLeft } = answer.value;
@@ -88,6 +76,46 @@ export async function leaseMessages<T>(
     throw error;
   }
   return visitor.finish(rateLeft);
+}
+
+type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
+
+/**
+ * Leases the messages that are ready, and waits only if there are none. Without room to wait, a request with acknowledgements gets
+ * their outcomes and no message. Any other is refused, because its worker would ask again at once after an empty reply.
+ */
+function leaseOrWait(
+  services: ServingParts,
+  { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
+): Leasing["leased"] {
+  const { lifecycle, longPolls, deadlines, config } = services;
+  const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
+  const ask = (isWaiting: boolean): Leasing =>
+    services.broker.queues.lease({ topic, group, limit, leaseMs, isWaiting });
+  let leasing = ask(false);
+  let [mayWait, isCounted] = [waitMs > 0, false];
+  const leave = (): void => {
+    mayWait = false;
+    leasing.leave();
+  };
+  const end = longPolls.begin(signal, waitMs, leave, "expired");
+  const leased = leasing.leased.then((ready) => {
+    if (!mayWait || !ready.ok || ready.value.messages.length > 0) return ready;
+    if (acks.length > 0 && !longPolls.hasRoom(scope)) return ready;
+    const crowded = longPolls.refusalOf(scope);
+    if (crowded !== undefined) return fail(crowded);
+    leasing = ask(true);
+    isCounted = true;
+    longPolls.countPoll(scope, 1);
+    return leasing.leased;
+  });
+  const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
+  return deadlines.bound(leased, waitMs + config.writeTimeoutMs + coldMs).finally(() => {
+    end();
+    // After the deadline, nobody would send the worker its messages.
+    leave();
+    if (isCounted) longPolls.countPoll(scope, -1);
+  });
 }
 
 function hasColdRecords(topic: HeldTopic | undefined): boolean {

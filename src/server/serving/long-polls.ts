@@ -1,6 +1,6 @@
 // Long polls: a request waits until there is data, the wait times out, the client disconnects, or the node stops.
 
-import { limits } from "../../base/config/mod.ts";
+import { type Config, limits } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
@@ -8,6 +8,7 @@ import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
 import type { Lifecycle } from "./lifecycle.ts";
+import type { Lane, LookTurns } from "./look-turns.ts";
 
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
 export interface ClientSignal {
@@ -16,75 +17,147 @@ export interface ClientSignal {
   removeEventListener(type: "abort", listener: () => void): void;
 }
 
+/** Asks the broker to call `wake` once, asynchronously, and returns a function that cancels the call. */
+export type Subscribe = (wake: () => void) => () => void;
+
+interface Parts {
+  readonly alarms: Alarms;
+  readonly lifecycle: Lifecycle;
+  readonly shares: Shares;
+  readonly looking: LookTurns;
+}
+
+const SETTING = "RF_WAITING_READERS_MAX";
+
 /** Counts and limits the readers that wait for records: long polls and streams. */
 export class LongPolls {
-  /** Number of open tails (streaming reads). */
-  streams = 0;
-  readonly #budget: Budget;
-  readonly #alarms: Alarms;
-  readonly #lifecycle: Lifecycle;
+  /** The most connections that the node takes. Set when that is known. */
+  connectionsMax = Infinity;
+  readonly #readers: Budget;
+  /** Streams count here too. They get half of the places, so that workers and consumers always have room. */
+  readonly #streams: Budget;
+  readonly #parts: Parts;
 
-  constructor(alarms: Alarms, lifecycle: Lifecycle, shares: Shares) {
-    this.#budget = new Budget(shares, { name: "waiting_readers", max: limits.TAIL_READERS_MAX });
-    this.#alarms = alarms;
-    this.#lifecycle = lifecycle;
+  constructor(parts: Parts, { waitingReadersMax: max }: Pick<Config, "waitingReadersMax">) {
+    this.#parts = parts;
+    this.#readers = new Budget(parts.shares, { name: "waiting_readers", max, setting: SETTING });
+    // Few file descriptors can allow fewer connections than readers, and most streams have a connection of their own.
+    const streamsMax = (): number =>
+      Math.ceil(Math.min(max, Math.max(limits.WAITING_READERS_MIN, this.connectionsMax)) / 2);
+    this.#streams = new Budget(parts.shares, {
+      name: "streams",
+      setting: SETTING,
+      get max() {
+        return streamsMax();
+      },
+    });
+  }
+
+  /** Number of open tails and watches. */
+  get streams(): number {
+    return this.#streams.total;
   }
 
   /** Number of waiting long polls. */
   get polls(): number {
-    return this.#budget.total - this.streams;
+    return this.#readers.total - this.streams;
+  }
+
+  /** Whether another request of a scope may wait. */
+  hasRoom(scope: Scope): boolean {
+    return this.#readers.limit.fits(scope);
   }
 
   /** The refusal when too many requests already wait for records; undefined when another of the scope may. */
   refusalOf(scope: Scope): Refusal | undefined {
-    const { limit } = this.#budget;
-    if (limit.fits(scope)) return undefined;
+    if (this.hasRoom(scope)) return undefined;
+    const { limit } = this.#readers;
     return overloaded(limit, scope, `More than ${limit.table.max} readers wait for records`);
+  }
+
+  /** Like `refusalOf`, for a tail or a watch. */
+  streamRefusalOf(scope: Scope): Refusal | undefined {
+    const { limit } = this.#streams;
+    if (limit.fits(scope)) return this.refusalOf(scope);
+    return overloaded(limit, scope, `More than ${limit.table.max} tails and watches are open`);
   }
 
   /** Counts a stream that opens (1) or ends (-1). */
   countStream(scope: Scope, change: 1 | -1): void {
-    this.streams += change;
-    this.#budget.add(scope, change);
+    this.#streams.add(scope, change);
+    this.#readers.add(scope, change);
   }
 
-  /**
-   * Long poll: waits until there may be new data, the wait times out, the client disconnects, or the node stops.
-   * @param subscribe Asks the broker to call `wake`, and returns a function that cancels the call.
-   */
+  /** Counts a long poll that begins (1) or ends (-1) its wait in the broker. */
+  countPoll(scope: Scope, change: 1 | -1): void {
+    this.#readers.add(scope, change);
+  }
+
+  /** Long poll: waits until there may be new data, the wait times out, the client disconnects, or the node stops. Resolves in a turn. */
   wait(
     scope: Scope,
-    signal: AbortSignal,
+    signal: ClientSignal,
     waitMs: number,
-    subscribe: (wake: () => void) => () => void,
+    subscribe: Subscribe,
+    lane: Lane = "narrow",
   ): Promise<Result<undefined, Refusal>> {
     const refusal = this.refusalOf(scope);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
-    if (this.#lifecycle.isStopping) return Promise.resolve(succeed(undefined));
+    const { lifecycle, looking } = this.#parts;
+    if (lifecycle.isStopping) return Promise.resolve(succeed(undefined));
     const { promise, resolve } = Promise.withResolvers<Result<undefined, Refusal>>();
+    const ends: (() => void)[] = [() => this.countPoll(scope, -1)];
+    const leave = (isInTurn: boolean): void => {
+      if (ends.length === 0) return;
+      for (const end of ends.splice(0)) end();
+      if (isInTurn) resolve(succeed(undefined));
+      else looking.enter(lane, () => resolve(succeed(undefined)));
+    };
+    this.countPoll(scope, 1);
+    ends.push(
+      this.begin(signal, waitMs, leave, lane === "member" ? lane : "expired"),
+      subscribe(() => leave(false)),
+    );
+    return promise;
+  }
+
+  /** Like `wait`, for a request that is no reader, such as one for the leader. It is not counted or refused, and takes no turn. */
+  pause(signal: ClientSignal, waitMs: number, subscribe?: Subscribe): Promise<void> {
+    if (this.#parts.lifecycle.isStopping) return Promise.resolve();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const ends: (() => void)[] = [];
     const wake = (): void => {
       for (const end of ends.splice(0)) end();
-      resolve(succeed(undefined));
+      resolve();
     };
-    ends.push(this.begin(scope, signal, waitMs, wake), subscribe(wake));
+    ends.push(this.begin(signal, waitMs, wake));
+    if (subscribe !== undefined) ends.push(subscribe(wake));
     return promise;
   }
 
   /**
-   * Counts a long poll whose waiting the broker does. Calls `leave` when the wait times out, the client disconnects, or the node stops.
-   * @returns a function that must be called once, when the poll is over.
+   * Calls `leave` when a wait times out, its client disconnects, or the node stops.
+   * @param lane Where a timeout takes its turn, if it does. Thousands can fall into one tick.
+   * @returns a function that must be called once, when the wait is over.
    */
-  begin(scope: Scope, signal: ClientSignal, waitMs: number, leave: () => void): () => void {
-    const ends =
-      waitMs > 0 ? [this.#alarms.after(waitMs, leave), this.#lifecycle.onStop(leave)] : [];
-    if (signal.aborted) queueMicrotask(leave);
-    signal.addEventListener("abort", leave);
-    this.#budget.add(scope, 1);
+  begin(
+    signal: ClientSignal,
+    waitMs: number,
+    leave: (isInTurn: boolean) => void,
+    lane?: Lane,
+  ): () => void {
+    const { alarms, lifecycle, looking } = this.#parts;
+    const leaveNow = (): void => leave(false);
+    const expire = (): void => {
+      if (lane === undefined) leave(false);
+      else ends.push(looking.enter(lane, () => leave(true)));
+    };
+    const ends = waitMs > 0 ? [alarms.after(waitMs, expire), lifecycle.onStop(leaveNow)] : [];
+    if (signal.aborted) queueMicrotask(leaveNow);
+    signal.addEventListener("abort", leaveNow);
     return () => {
-      this.#budget.add(scope, -1);
       // The signal can outlive the request: Kafka's belongs to the connection.
-      signal.removeEventListener("abort", leave);
+      signal.removeEventListener("abort", leaveNow);
       for (const end of ends) end();
     };
   }

@@ -34,7 +34,8 @@ export { type HeldSet, HeldTopic, Overtaken, outcomeOf, type SetRead } from "./h
 export { tokenRights } from "./holders.ts";
 export { type HookFault, Hooks } from "./hooks.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
-export type { ClientSignal } from "./long-polls.ts";
+export type { ClientSignal, Subscribe } from "./long-polls.ts";
+export { type Lane, laneOf, readerLane } from "./look-turns.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { ServingParts } from "./parts.ts";
 export { readChunk } from "./query-records.ts";

@@ -13,6 +13,7 @@ import type { Completions } from "./completions.ts";
 import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
+import type { LookTurns } from "./look-turns.ts";
 import type { ReadTurns } from "./read-turns.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
@@ -34,6 +35,7 @@ export interface ServingParts {
   readonly deadlines: WriteDeadlines;
   readonly lifecycle: Lifecycle;
   readonly longPolls: LongPolls;
+  readonly looking: LookTurns;
   readonly reading: ReadTurns;
   readonly traffic: Traffic;
   /** The processes that run queries, joins and SQL statements. */

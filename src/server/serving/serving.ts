@@ -14,6 +14,7 @@ import { Completions } from "./completions.ts";
 import { Hooks } from "./hooks.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
+import { LookTurns } from "./look-turns.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import type { ServingParts } from "./parts.ts";
 import { ReadTurns } from "./read-turns.ts";
@@ -62,7 +63,8 @@ export class Serving implements ServingParts {
   readonly completions = new Completions();
   readonly deadlines: WriteDeadlines;
   readonly lifecycle = new Lifecycle();
-  readonly longPolls = new LongPolls(this.alarms, this.lifecycle, this.shares);
+  readonly looking = new LookTurns();
+  readonly longPolls: LongPolls;
   readonly reading = new ReadTurns(() => this.completions.waitingWrites > 0);
   readonly traffic = new Traffic();
   readonly queries: QueryProcesses;
@@ -82,6 +84,7 @@ export class Serving implements ServingParts {
     this.audit = new Audit(logger, this.alarms);
     this.hooks = new Hooks(config.hooks);
     this.shares.configure(this.authority.sharers);
+    this.longPolls = new LongPolls(this, config);
     this.admission = new Admission(config, this.shares);
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);

@@ -135,6 +135,21 @@ export const LISTENER_ROWS: readonly Row[] = [
     },
   },
   {
+    tables: ["streams"],
+    async use(scene) {
+      expect((await scene.http("a", "HEAD", "/broker/tail/a.t/0")).status).toBe(200);
+      hangUp(scene);
+    },
+    fills: {
+      async http(scene) {
+        const limit = lowered(scene, "streams", 20);
+        for (let i = 0; i < 20; i++) begin(scene, "GET /broker/tail/b.t/0");
+        await untilUsed(limit, 20);
+        await expectRefused(scene, "streams", "GET", "/broker/tail/b.t/0");
+      },
+    },
+  },
+  {
     tables: ["kafka_waiting_bytes"],
     env: SMALL_MEMORY,
     use: waitsForRecord,

@@ -4,7 +4,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Held } from "../../serving/mod.ts";
+import type { Held, Lane } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The end of a streamed reply, with the last bytes that tell the client the reason. */
@@ -29,6 +29,8 @@ export interface StreamSource {
   end(reason: string): StreamEnd;
   /** Returns the next chunk of the stream. Each call scans a limited number of records, because the client may have disconnected. */
   next(): Promise<NextPiece>;
+  /** Where the stream takes its turn when it is woken. By default among the narrow readers. */
+  readonly lane?: Lane;
   /** Milliseconds without data after which the stream sends a keep-alive. */
   readonly keepAliveMs: number;
   /** Returns the bytes of a keep-alive message for an idle stream. */
@@ -39,7 +41,10 @@ export interface StreamSource {
   cutOff(): void;
 }
 
-type Services = Pick<HttpServices, "alarms" | "lifecycle" | "replyMemory" | "longPolls">;
+type Services = Pick<
+  HttpServices,
+  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "looking"
+>;
 type Controller = ReadableStreamDefaultController<Uint8Array>;
 
 /**
@@ -138,18 +143,28 @@ class LiveStream {
     this.#cancelStall = alarms.after(limits.TAIL_STALL_MS, cutOff);
   }
 
-  /** Waits until the stream's source may have something to send. Returns false when `leftMs` have passed instead. */
+  /** Waits until the stream's source may have something to send. Returns false when `leftMs` have passed instead. Resolves in a turn. */
   #wait(leftMs: number): Promise<boolean> {
-    const { alarms, lifecycle } = this.#services;
+    const { alarms, lifecycle, looking } = this.#services;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const ends: (() => void)[] = [];
-    const finish = (isWoken: boolean): void => {
+    const finish = (): void => {
       for (const end of ends.splice(0)) end();
-      resolve(isWoken);
     };
-    this.#wake = () => finish(true);
+    const expire = (): void => {
+      finish();
+      resolve(false);
+    };
+    this.#wake = () => {
+      if (ends.length === 0) return;
+      finish();
+      looking.enter(this.#source.lane ?? "narrow", () => resolve(true));
+    };
     ends.push(
-      alarms.after(leftMs, () => finish(false)),
+      alarms.after(leftMs, () => {
+        const leave = looking.enter("expired", expire);
+        if (ends.length > 0) ends.push(leave);
+      }),
       lifecycle.onStop(this.#wake),
       this.#source.subscribe(this.#wake),
     );

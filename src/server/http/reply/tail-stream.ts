@@ -12,6 +12,8 @@ import {
   type HeldSet,
   type HeldTopic,
   holdTopic,
+  type Lane,
+  laneOf,
   outcomeOf,
   partitionsOf,
   readGate,
@@ -106,6 +108,10 @@ export class TailSource implements StreamSource {
     if (this.#isPastEnd || refusal?.code === "topic_not_found") return undefined;
     const { partition } = this.#request;
     return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
+  }
+
+  get lane(): Lane {
+    return laneOf(this.#offsets.length);
   }
 
   get keepAliveMs(): number {

@@ -57,7 +57,7 @@ function open(
   const from = firstBatch(request, first, lastSyncedBatchId + 1);
   if (!from.ok) return from;
   const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
-  const crowded = services.longPolls.refusalOf(grant.scope);
+  const crowded = services.longPolls.streamRefusalOf(grant.scope);
   if (crowded !== undefined) return fail(crowded);
   const begin = (found: KeyChangesFound): Outcome => {
     const isGone = isMissing(found, from.value);

@@ -10,6 +10,7 @@ import {
   offsetRemoved,
   outcomeOf,
   partitionsOf,
+  readerLane,
   readGate,
   sinceOf,
 } from "../../serving/mod.ts";
@@ -125,9 +126,10 @@ async function tail(
   if (encoding === "raw" && !wantsLines)
     return fail(invalidParameter("encoding", "raw", "needs Accept: application/x-ndjson"));
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
+  await services.looking.take(readerLane(services.broker, path.topic, path.partition));
   const start = await startOf(services, call, path, query);
   if (!start.ok) return retryLater(call.request, start);
-  const crowded = services.longPolls.refusalOf(call.grant.scope);
+  const crowded = services.longPolls.streamRefusalOf(call.grant.scope);
   if (crowded !== undefined) return retryLater(call.request, fail(crowded));
   const headers = {
     ...EVENT_HEADERS,

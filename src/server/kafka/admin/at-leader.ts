@@ -106,8 +106,7 @@ async function carryOut<Request, Reply>(
     if (reply !== undefined && !isRefused) return reply;
     // A re-sync has begun. The client finds the coordinator sooner by itself.
     if (declared.isCoordinated && call.broker.featureLevel < level) break;
-    if (!(await longPolls.wait(call.grant.scope, call.signal, AGAIN_MS, () => () => undefined)).ok)
-      break;
+    await longPolls.pause(call.signal, AGAIN_MS);
   } while (leftMs() > 0 && !call.signal.aborted && !lifecycle.isStopping);
   reply ??= await here();
   if (leftMs() > 0) return reply;
@@ -136,7 +135,7 @@ async function askLeader(
   let isOver = false;
   let reply: string | undefined;
   let isSent = false;
-  await call.serving.longPolls.wait(call.grant.scope, call.signal, Math.max(1, waitMs), (wake) => {
+  await call.serving.longPolls.pause(call.signal, Math.max(1, waitMs), (wake) => {
     const request = { key, version, body, rights: grant.rights, ...asOneAccess(grant) };
     const cancel = broker.relay.ask(request, (answer) => {
       reply = answer;

@@ -34,6 +34,7 @@ export class WireWriter {
    * of `buffers` is taken over.
    */
   lend(piece: Uint8Array): void {
+    if (piece.length === 0) return;
     if (piece.length >= (this.length < COPIED_BYTES_MAX ? POOLED_BYTES_MIN : LENT_BYTES_MIN)) {
       this.#lent.push({ at: this.length, piece });
       this.lentBytes += piece.length;

@@ -152,6 +152,37 @@ test("many wide fetches begin and wake over several passes of the event loop", a
   expect(most).toBeWithin(partitions, (readers / 3) * partitions);
 });
 
+test("a wide fetch without records gets what its partitions get in narrow ones", async () => {
+  await using scene = await startScene();
+  const client = await scene.kafka("b");
+  const create = (partitions: number) =>
+    scene.http("dev", "POST", "/broker/topics", { name: "b.wide", partitions });
+  await create(64);
+  await client.produce("b.wide", 1, [{}, {}]);
+  const ends = Array.from({ length: 64 }, (_, index) => ({ index, offset: index === 1 ? 2 : 0 }));
+  const ask = async (partitions: readonly object[], waitMs: number) => {
+    const asked = { ...waitingFetch(), waitMs, topics: [{ name: "b.wide", partitions }] };
+    return only((await client.ask(FETCH, asked)).topics).partitions;
+  };
+  const odd = [{ index: 64 }, { index: 0, offset: 1 }, { index: 0, leaderEpoch: 1 }, { index: 1 }];
+
+  for (const partitions of [ends, ...odd.map((one) => [one, ...ends])]) {
+    const narrow = await Array.fromAsync(partitions, (one) => ask([one], 0));
+    expect(await ask(partitions, 60)).toEqual(narrow.flat());
+  }
+
+  using looks = spyOn(NamedTopic.prototype, "locate");
+  await ask(ends, 60);
+  expect(looks).toHaveBeenCalledTimes(ends.length);
+  const waiting = ask(ends, 50_000);
+  await waitUntil("it waits", () => scene.node.serving.longPolls.polls === 1);
+  await scene.http("dev", "DELETE", "/broker/topics/b.wide");
+  await create(64);
+  expect((await waiting).map(({ error }) => error)).toEqual(
+    Array(64).fill(CODE.unknownTopicOrPartition),
+  );
+});
+
 test("a listener that stops gives up the ranges that its readers have shared", async () => {
   const before = heldBytes();
   {

@@ -40,7 +40,6 @@ async function startScene() {
     grant: ADMIN_GRANT,
     signal: left.signal,
     keep: () => true,
-    turn: () => Promise.resolve(),
   } as unknown as ConnectionCall;
   const stop = async (): Promise<void> => {
     await node.stop();
@@ -80,7 +79,7 @@ function during({ serving, broker }: Scene, wait: Wait, change: () => void): Pro
   const [owner, ...methods] = {
     turn: [serving.reading, "run"],
     disk: [broker, "read", "readSet"],
-    poll: [serving.longPolls, "begin"],
+    poll: [serving.longPolls, "countPoll"],
     log: [serving.deadlines, "bound"],
   }[wait] as [Record<string, (...all: unknown[]) => unknown>, ...string[]];
   const originals = Object.fromEntries(methods.map((name) => [name, owner[name]!.bind(owner)]));

@@ -34,7 +34,7 @@ function limited(descriptorsMax: number, lookMs = 0) {
       return world.works;
     },
   };
-  return { limit: new ConnectionLimit(listener, logger, () => world.nowMs), world, events };
+  return { limit: new ConnectionLimit(listener, logger, 100, () => world.nowMs), world, events };
 }
 
 test("the node stops accepting connections at the limit, continues below it, and logs this once in ten seconds", () => {

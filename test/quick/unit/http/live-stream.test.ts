@@ -11,6 +11,7 @@ import {
   type StreamSource,
 } from "../../../../src/server/http/reply/live-stream.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
+import { LookTurns } from "../../../../src/server/serving/look-turns.ts";
 import { ReplyMemory } from "../../../../src/server/serving/reply-memory.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -51,7 +52,13 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     },
     ...own,
   };
-  const services = { alarms: { after }, replyMemory, longPolls: stats, lifecycle: new Lifecycle() };
+  const services = {
+    alarms: { after },
+    replyMemory,
+    longPolls: stats,
+    lifecycle: new Lifecycle(),
+    looking: new LookTurns(),
+  };
   const reader = openStream(
     services as unknown as Parameters<typeof openStream>[0],
     ALL_TOPICS,

@@ -1,0 +1,118 @@
+// Shares the thread between the requests of readers and all other work. A reader that finds no record still costs time for each of
+// its partitions, when it begins, wakes or times out. Each of these looks takes a turn, and the turns of one pass of the event loop
+// have a few milliseconds. Writes and heartbeats take no turn, so they wait no longer however many readers there are.
+
+import { limits } from "../../base/config/mod.ts";
+import type { BrokerApi } from "../../engine/broker/mod.ts";
+
+/**
+ * Each lane has its own line and its own time, so that no kind of reader holds up another. `member`: the members of HTTP groups,
+ * whose sessions end if they are answered late. `expired`: waits that have ended without news. That lane has least time, so on a
+ * busy node idle readers queue there, where a record still wakes them, and the other lines stay short.
+ */
+export type Lane = "narrow" | "wide" | "member" | "expired";
+
+/** The lane of a reader of so many partitions. */
+export const laneOf = (partitions: number): Lane =>
+  partitions > limits.NARROW_PARTITIONS_MAX ? "wide" : "narrow";
+
+/** The lane of a reader of one partition of a topic, or of all. */
+export const readerLane = (broker: BrokerApi, topic: string, partition: number | undefined): Lane =>
+  laneOf(partition === undefined ? (broker.topic(topic)?.partitions ?? 1) : 1);
+
+interface Line {
+  readonly waiting: Set<() => void>;
+  readonly passMs: number;
+  /** Milliseconds that its turns may still take in this pass. */
+  leftMs: number;
+}
+
+const lineOf = (passMs: number): Line => ({ waiting: new Set(), passMs, leftMs: passMs });
+
+/**
+ * Gives readers their turns, one at a time and in order within a lane. A turn lasts until no microtask is left, so it includes
+ * all that the reader does before its next real wait, such as encoding and sending its reply.
+ */
+export class LookTurns {
+  readonly #lanes: Readonly<Record<Lane, Line>> = {
+    narrow: lineOf(limits.LOOK_PASS_MS),
+    wide: lineOf(limits.LOOK_PASS_MS),
+    member: lineOf(limits.LOOK_PASS_MS),
+    expired: lineOf(limits.EXPIRED_PASS_MS),
+  };
+  readonly #lines = Object.values(this.#lanes);
+  #running: Line | undefined;
+  #startMs = 0;
+  /** When the first turn of this pass began, plus the time of its turns; undefined if there was none. */
+  #othersSinceMs: number | undefined;
+
+  /** Begins a turn. Returns a promise if the reader must wait for it. */
+  take(lane: Lane): Promise<void> | undefined {
+    const line = this.#lanes[lane];
+    if (this.#tryBegin(line)) return undefined;
+    return new Promise((resolve) => line.waiting.add(resolve));
+  }
+
+  /** Calls `look` in a turn, at once if there is time. Returns a function that gives up the place in the line. */
+  enter(lane: Lane, look: () => void): () => void {
+    const line = this.#lanes[lane];
+    const own = (): void => look();
+    if (this.#tryBegin(line)) look();
+    else line.waiting.add(own);
+    return () => void line.waiting.delete(own);
+  }
+
+  /** Makes the running turn the last of its lane in this pass, because most of its work comes later. */
+  spend(): void {
+    if (this.#running !== undefined) this.#running.leftMs = 0;
+  }
+
+  #tryBegin(line: Line): boolean {
+    if (this.#running !== undefined || line.leftMs <= 0 || line.waiting.size > 0) return false;
+    this.#begin(line);
+    return true;
+  }
+
+  #begin(line: Line): void {
+    this.#running = line;
+    this.#startMs = performance.now();
+    if (this.#othersSinceMs === undefined) setImmediate(this.#nextPass);
+    this.#othersSinceMs ??= this.#startMs;
+    queueMicrotask(this.#afterMicrotasks);
+  }
+
+  /** A tick that a microtask asks for runs after all other microtasks. */
+  readonly #afterMicrotasks = (): void => process.nextTick(this.#nextTurn);
+
+  #end(): void {
+    if (this.#running === undefined) return;
+    const usedMs = performance.now() - this.#startMs;
+    this.#running.leftMs -= usedMs;
+    this.#running = undefined;
+    if (this.#othersSinceMs !== undefined) this.#othersSinceMs += usedMs;
+  }
+
+  readonly #nextTurn = (): void => {
+    this.#end();
+    for (const line of this.#lines) {
+      if (line.leftMs <= 0) continue;
+      for (const look of line.waiting) {
+        line.waiting.delete(look);
+        this.#begin(line);
+        look();
+        return;
+      }
+    }
+  };
+
+  readonly #nextPass = (): void => {
+    this.#end();
+    // Where other work makes the passes long, a fixed time would starve the readers.
+    const othersMs = performance.now() - (this.#othersSinceMs ?? 0);
+    const shareMs = Math.min(othersMs * limits.LOOK_PASS_SHARE, limits.LOOK_PASS_MS_MAX);
+    for (const line of this.#lines)
+      line.leftMs = Math.max(line.passMs, line.waiting.size > 0 ? shareMs : 0);
+    this.#othersSinceMs = undefined;
+    this.#nextTurn();
+  };
+}

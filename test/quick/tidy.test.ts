@@ -131,7 +131,11 @@ describe("services", () => {
         found.push(`${file}: ${call}`);
     }
     // A produce asks in the turn in which it has found its topic, and saves the handle's allocation.
-    expect(found).toEqual(["kafka/produce.ts: broker.partition"]);
+    // So does a fetch, for which the handle would check its topic again with each of thousands of partitions.
+    expect([...new Set(found)].sort()).toEqual([
+      "kafka/locate.ts: broker.partition",
+      "kafka/produce.ts: broker.partition",
+    ]);
   });
 
   test("every module lies in a layer, and has a mod.ts and a row in ARCHITECTURE.md", async () => {

@@ -43,7 +43,7 @@ export class LookTurns {
   readonly #lines = Object.values(this.#lanes);
   #running: Line | undefined;
   #startMs = 0;
-  /** When the first turn of this pass began, plus the time of its turns; undefined if there was none. */
+  /** When the next pass was asked for, plus the time of the turns since; undefined if it was not. */
   #othersSinceMs: number | undefined;
 
   /** Begins a turn. Returns a promise if the reader must wait for it. */
@@ -68,16 +68,24 @@ export class LookTurns {
   }
 
   #tryBegin(line: Line): boolean {
-    if (this.#running !== undefined || line.leftMs <= 0 || line.waiting.size > 0) return false;
+    if (this.#running !== undefined || line.leftMs <= 0 || line.waiting.size > 0) {
+      this.#wantPass();
+      return false;
+    }
     this.#begin(line);
     return true;
+  }
+
+  /** The next pass renews the lanes' time. A few readers need that rarely, and save a pass of the event loop for each turn. */
+  #wantPass(): void {
+    if (this.#othersSinceMs !== undefined) return;
+    this.#othersSinceMs = performance.now();
+    setImmediate(this.#nextPass);
   }
 
   #begin(line: Line): void {
     this.#running = line;
     this.#startMs = performance.now();
-    if (this.#othersSinceMs === undefined) setImmediate(this.#nextPass);
-    this.#othersSinceMs ??= this.#startMs;
     queueMicrotask(this.#afterMicrotasks);
   }
 
@@ -85,11 +93,13 @@ export class LookTurns {
   readonly #afterMicrotasks = (): void => process.nextTick(this.#nextTurn);
 
   #end(): void {
-    if (this.#running === undefined) return;
+    const line = this.#running;
+    if (line === undefined) return;
     const usedMs = performance.now() - this.#startMs;
-    this.#running.leftMs -= usedMs;
+    line.leftMs -= usedMs;
     this.#running = undefined;
     if (this.#othersSinceMs !== undefined) this.#othersSinceMs += usedMs;
+    if (line.leftMs < line.passMs / 2) this.#wantPass();
   }
 
   readonly #nextTurn = (): void => {
@@ -113,6 +123,7 @@ export class LookTurns {
     for (const line of this.#lines)
       line.leftMs = Math.max(line.passMs, line.waiting.size > 0 ? shareMs : 0);
     this.#othersSinceMs = undefined;
+    if (this.#lines.some(({ waiting }) => waiting.size > 0)) this.#wantPass();
     this.#nextTurn();
   };
 }

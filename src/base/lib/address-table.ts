@@ -95,6 +95,12 @@ export class AddressTable {
     this.#size -= 1;
   }
 
+  /** Removes all addresses, and keeps the memory. */
+  clear(): void {
+    this.#slots.addresses.fill(EMPTY);
+    [this.#old, this.#used, this.#size] = [undefined, 0, 0];
+  }
+
   #place(slots: Slots, hash: number, address: number): void {
     let at = hash & slots.mask;
     while ((slots.addresses[at] as number) > EMPTY) at = (at + 1) & slots.mask;

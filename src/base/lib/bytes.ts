@@ -38,6 +38,33 @@ export function sameBytes(
   return true;
 }
 
+/** Orders `left[leftStart, leftEnd)` and `right[rightStart, rightEnd)` like `Buffer.compare`, but allocates nothing. */
+export function compareBytes(
+  left: Uint8Array,
+  leftStart: number,
+  leftEnd: number,
+  right: Uint8Array,
+  rightStart: number,
+  rightEnd: number,
+): number {
+  for (let i = leftStart, j = rightStart; i < leftEnd && j < rightEnd; i++, j++) {
+    const order = (left[i] as number) - (right[j] as number);
+    if (order !== 0) return order;
+  }
+  return leftEnd - leftStart - (rightEnd - rightStart);
+}
+
+/** Copies `from[start, end)` to `to` at `at`, and allocates nothing. */
+export function copyBytes(
+  from: Uint8Array,
+  start: number,
+  end: number,
+  to: Uint8Array,
+  at: number,
+): void {
+  Buffer.prototype.copy.call(from, to, at, start, end);
+}
+
 const ZEROS = new Uint8Array(1 << 16);
 
 /** Whether all bytes are zero. As fast as a comparison of memory. */
@@ -66,7 +93,8 @@ export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
 /** Decodes bytes into a text with one character per byte, so that different byte strings give different texts. */
 export const decodeLatin1 = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("latin1");
+  // Asking a small array for its `buffer` would allocate one.
+  Buffer.prototype.toString.call(bytes, "latin1");
 
 /** A byte buffer that grows when needed, for encoding log commands, state files and messages. */
 export class ByteWriter {
@@ -147,6 +175,6 @@ export class ByteWriter {
 const FREED_BYTES_MIN = 32_768;
 
 /** Frees the whole buffer of large bytes, which nothing else may use. Left to the garbage collector, hundreds of megabytes pile up. */
-export function free(bytes: Uint8Array): void {
-  if (bytes.length >= FREED_BYTES_MIN) (bytes.buffer as ArrayBuffer).transfer(0);
+export function free(bytes: Uint8Array | Uint32Array): void {
+  if (bytes.byteLength >= FREED_BYTES_MIN) (bytes.buffer as ArrayBuffer).transfer(0);
 }

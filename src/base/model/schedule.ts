@@ -99,6 +99,9 @@ const FLAG = { missedAll: 1, isNull: 2, hasNullHeaders: 4, isPaused: 8, hasEnd: 
 const PROGRESS_BYTES = 20;
 const FIELDS_AT = PROGRESS_BYTES + 12;
 
+/** A writer for each row would leave several times the row's size as garbage. */
+const rowWriter = new ByteWriter();
+
 /** Encodes a schedule with its progress. */
 export function encodeRow(row: ScheduleRow): Uint8Array {
   const { timing, record } = row;
@@ -109,7 +112,7 @@ export function encodeRow(row: ScheduleRow): Uint8Array {
     (record?.traits?.isNull === true ? FLAG.isNull : 0) |
     (record?.traits?.hasNullHeaders === true ? FLAG.hasNullHeaders : 0);
   const number = timing.kind === "at" ? timing.atMs : timing.kind === "every" ? timing.everyMs : 0;
-  const writer = new ByteWriter(128);
+  const writer = rowWriter.clear();
   writer.u64(row.dueMs);
   writer.u64(row.lastMs + 1).u32(row.late);
   writer.u8(KINDS.indexOf(timing.kind)).u8(flags);
@@ -120,7 +123,7 @@ export function encodeRow(row: ScheduleRow): Uint8Array {
     if (field !== undefined) writer.raw(field);
   }
   if (row.untilMs !== undefined) writer.u64(row.untilMs);
-  return writer.written();
+  return writer.bytes.slice(0, writer.length);
 }
 
 /** The inverse of `encodeRow`. The record is a view of `bytes`. */

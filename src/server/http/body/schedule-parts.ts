@@ -109,10 +109,12 @@ export function scheduleChangesOf(
   }
   const seen = new Set<string>();
   for (const { op, topic, name, part } of changes) {
-    const repeated = invalidParameter("name", name, "must not be repeated in one transaction");
-    if (seen.has(`${topic} ${name}`))
+    const id = `${topic} ${name}`;
+    if (seen.has(id)) {
+      const repeated = invalidParameter("name", name, "must not be repeated in one transaction");
       return failedPart(repeated, op === "set" ? "schedule" : "unschedule", part);
-    seen.add(`${topic} ${name}`);
+    }
+    seen.add(id);
   }
   return succeed(changes);
 }

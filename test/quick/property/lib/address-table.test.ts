@@ -87,3 +87,14 @@ test("deleting a missing address throws", () => {
 
   expect(() => table.remove(5, 2)).toThrow("Only an inserted address");
 });
+
+test("a cleared table is empty, also in the middle of a resize", () => {
+  for (let count = 45; count < 60; count++) {
+    const table = new AddressTable();
+    for (let i = 0; i < count; i++) table.insert(i, i);
+    table.clear();
+    table.insert(count - 1, 7);
+    const found = Array.from({ length: count }, (_, hash) => table.first(hash));
+    expect([table.size, found.filter((address) => address >= 0)]).toEqual([1, [7]]);
+  }
+});

@@ -4,6 +4,9 @@ import { expect, test } from "bun:test";
 import {
   align8,
   ByteWriter,
+  compareBytes,
+  copyBytes,
+  decodeLatin1,
   getU64,
   isZero,
   putU64,
@@ -63,4 +66,21 @@ test("a writer keeps its content when it grows", () => {
   expect(view.getUint32(4996, true)).toBe(999);
   expect(writer.clear().written()).toHaveLength(0);
   expect([align8(0), align8(1), align8(8), align8(9)]).toEqual([0, 8, 8, 16]);
+});
+
+test("parts of arrays are ordered like `Buffer.compare` orders them", () => {
+  const bytes = Uint8Array.of(1, 200, 1, 200, 3);
+  const parts = [0, 1, 2, 3].flatMap((start) => [0, 1, 2].map((n) => [start, start + n] as const));
+  for (const left of parts)
+    for (const right of parts)
+      expect(Math.sign(compareBytes(bytes, ...left, bytes, ...right))).toBe(
+        Buffer.compare(bytes.subarray(...left), bytes.subarray(...right)),
+      );
+});
+
+test("copying and decoding count from the start of a view, not of its buffer", () => {
+  const [from, to] = [Uint8Array.of(9, 65, 200, 66).subarray(1), new Uint8Array(5)];
+  copyBytes(from, 1, 3, to.subarray(1), 1);
+  expect([...to]).toEqual([0, 0, 200, 66, 0]);
+  expect(decodeLatin1(from)).toBe("A\u00c8B");
 });

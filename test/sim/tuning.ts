@@ -267,6 +267,7 @@ const LOG: Choices<LogTuning> = {
   segmentsKept: [],
   reclaimBytesPerSecond: [],
   mergeDeltasMax: [0, 2],
+  deltaKeyBytes: [1],
   underivedMax: [1],
   prepareJobBytes: [4096],
   // `drawTuning` draws these two together.

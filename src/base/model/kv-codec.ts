@@ -85,10 +85,16 @@ export class KvReader {
 
 /** The key of a `kvPut` or `kvDeleted` command, for sorting. */
 export function kvKeyOf(cursor: CommandCursor): Uint8Array {
-  const fixed = cursor.kind === COMMAND.kvPut ? KV_PUT_FIXED_BYTES : KV_DELETED_FIXED_BYTES;
-  const start = cursor.bodyStart + fixed;
-  return cursor.bytes.subarray(start, start + cursor.view.getUint16(cursor.bodyStart + 4, true));
+  return cursor.bytes.subarray(kvKeyStart(cursor), kvKeyEnd(cursor));
 }
+
+/** Where the key of a `kvPut` or `kvDeleted` command begins in the cursor's bytes. */
+export const kvKeyStart = ({ kind, bodyStart }: CommandCursor): number =>
+  bodyStart + (kind === COMMAND.kvPut ? KV_PUT_FIXED_BYTES : KV_DELETED_FIXED_BYTES);
+
+/** Where that key ends. */
+export const kvKeyEnd = (cursor: CommandCursor): number =>
+  kvKeyStart(cursor) + cursor.view.getUint16(cursor.bodyStart + 4, true);
 
 /** The key's compare-and-set version in a `kvPut` or `kvDeleted` command. */
 export const kvCasOf = (cursor: CommandCursor): number => getU64(cursor.view, cursor.bodyStart + 8);

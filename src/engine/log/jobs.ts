@@ -18,6 +18,8 @@ export interface DeriveJob {
   readonly lastIndex: number;
   /** The spacing of the index's points; by default that of production. */
   readonly pointSpacingBytes?: number;
+  /** The memory for the changes of keys; by default that of production. */
+  readonly deltaKeyBytes?: number;
 }
 
 /** A background job that merges a state snapshot (base) and the state deltas after it into a new snapshot. */

@@ -7,6 +7,8 @@ export interface LogTuning {
   readonly mergeBytesMin: number;
   /** When there are more incremental state snapshots (deltas) than this, they are merged into a new full snapshot whatever their size. */
   readonly mergeDeltasMax: number;
+  /** Memory for the keys of a delta, or a quarter of its segment if that is more. More keys take further passes over the segment. */
+  readonly deltaKeyBytes: number;
   /** This many of the newest sealed segments are not compacted, so that followers can still read their entries. */
   readonly segmentsKept: number;
   /** A hold on the log counts while the entries from it on have at most this many bytes. 0: no hold counts. */
@@ -131,6 +133,7 @@ export interface LogTuning {
 export const LOG_TUNING: LogTuning = Object.freeze({
   mergeBytesMin: 1 << 20,
   mergeDeltasMax: 64,
+  deltaKeyBytes: 16 << 20,
   segmentsKept: 2,
   holdBytesMax: 1 << 30,
   underivedMax: 2,

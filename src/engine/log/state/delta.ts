@@ -8,12 +8,12 @@ import {
   isMessage,
   putCommand,
 } from "../../../base/model/command-codec.ts";
-import { keyedIdentityOf } from "../../../base/model/keyed-commands.ts";
-import { kvKeyOf } from "../../../base/model/kv-codec.ts";
+import { keyedValueStart } from "../../../base/model/keyed-commands.ts";
+import { kvKeyEnd, kvKeyStart } from "../../../base/model/kv-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import type { Files } from "../disk.ts";
 import type { ChainEnd } from "../format/segment.ts";
-import { KeyItems } from "./key-items.ts";
+import { KeyItems, type KeyKind, type KeyMemory } from "./key-items.ts";
 import { MessageItems } from "./message-items.ts";
 import { compareItems, copyItem, isWindowItem, replaces, StateFileWriter } from "./state-file.ts";
 
@@ -22,14 +22,20 @@ export class DeltaBuilder {
   /** Whether a command concerns a watch of keys. */
   hasKeys = false;
   readonly #keyed = new Map<string, Uint8Array>();
-  readonly #keys = new KeyItems(kvKeyOf);
-  readonly #keyedValues = new KeyItems(keyedIdentityOf);
+  readonly #keys: KeyItems;
+  readonly #keyedValues: KeyItems;
   readonly #messages = new MessageItems();
   readonly #window = new ByteWriter(1 << 16);
   readonly #cursor = new CommandCursor();
   readonly #earlier = new CommandCursor();
   readonly #scratch = new ByteWriter();
   #topicIdMax = 0;
+
+  /** @param memory The limit for key-value changes, and again for keyed commands. */
+  constructor(memory?: KeyMemory) {
+    this.#keys = new KeyItems(KEYS, memory);
+    this.#keyedValues = new KeyItems(KEYED_VALUES, memory);
+  }
 
   addCommands(bytes: Uint8Array, view: DataView, start: number, end: number): void {
     const cursor = this.#cursor.reset(bytes, view, start, end);
@@ -102,6 +108,13 @@ export class DeltaBuilder {
 }
 
 const isKey = (kind: number): boolean => kind === COMMAND.kvPut || kind === COMMAND.kvDeleted;
+
+const KEYS: KeyKind = { has: isKey, keyStart: kvKeyStart, keyEnd: kvKeyEnd };
+const KEYED_VALUES: KeyKind = {
+  has: isKeyed,
+  keyStart: ({ bodyStart }) => bodyStart,
+  keyEnd: keyedValueStart,
+};
 
 const isOfNamespace = (kind: number): boolean =>
   kind === COMMAND.namespaceCreated || kind === COMMAND.namespaceRemoved;

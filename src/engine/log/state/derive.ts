@@ -1,5 +1,6 @@
 // Writes a sealed segment's index and file of state changes. The manifest does not list them yet, so the job can be interrupted at any point.
 
+import { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { Files } from "../disk.ts";
 import { fileName } from "../format/files.ts";
 import { GrowingIndex } from "../format/offset-index.ts";
@@ -7,12 +8,14 @@ import { type ChainEnd, ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import { verifySegment } from "../format/segment-scan.ts";
 
 import type { DeriveJob, JobResult } from "../jobs.ts";
+import { LOG_TUNING } from "../tuning.ts";
 import { DeltaBuilder } from "./delta.ts";
+import type { KeyMemory } from "./key-items.ts";
 
 /** Runs the job that writes a sealed segment's offset index and its file of state changes. Throws `FileError` if the segment is damaged. */
 export function deriveSegment(files: Files, job: DeriveJob): JobResult {
   const index = new GrowingIndex(job.pointSpacingBytes);
-  const delta = new DeltaBuilder();
+  const delta = new DeltaBuilder(keyMemoryOf(files, job));
   const end = verifySegment(files, job, (bytes, view, at, header, position) => {
     index.addEntry(bytes, view, at, header, position);
     const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
@@ -21,6 +24,19 @@ export function deriveSegment(files: Files, job: DeriveJob): JobResult {
   writeTables(files, job, index, delta, end);
   return { hasKeys: delta.hasKeys };
 }
+
+/** The limit grows with a large segment, which would otherwise need a hundred passes. */
+const keyMemoryOf = (files: Files, job: DeriveJob): KeyMemory => ({
+  bytesMax: Math.max(job.deltaKeyBytes ?? LOG_TUNING.deltaKeyBytes, job.validBytes / 4),
+  readAgain: (visit) => {
+    const cursor = new CommandCursor();
+    verifySegment(files, job, (bytes, view, at, header) => {
+      const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
+      for (cursor.reset(bytes, view, start, start + header.commandBytes); cursor.next(); )
+        visit(cursor);
+    });
+  },
+});
 
 /** Writes the index and the file of state changes of a segment that ends at `end`. Replaces files that an interrupted job has left. */
 export function writeTables(

@@ -10,7 +10,7 @@
 // Then each section in blocks: length u32 | checksum u32 | items. An item is a command (model/command-codec.ts).
 
 import { assert } from "../../../base/lib/assert.ts";
-import { ByteWriter, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
+import { ByteWriter, copyBytes, getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import {
   COMMAND,
@@ -87,7 +87,8 @@ export class StateFileWriter {
   /** Appends one item, which is an encoded command, to the current section of the state file. */
   item(bytes: Uint8Array, start: number, end: number): void {
     if (this.#block.length + end - start > BLOCK_BYTES) this.#flush();
-    this.#block.raw(bytes.subarray(start, end));
+    const at = this.#block.reserve(end - start);
+    copyBytes(bytes, start, end, this.#block.bytes, at);
   }
 
   /** Ends the state file's sorted section, and begins its section of idempotency keys. */

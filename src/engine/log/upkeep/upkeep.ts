@@ -484,6 +484,7 @@ export class Upkeep {
     const job: DiskJob = {
       kind: "derive_segment",
       pointSpacingBytes: this.#segments.pointSpacingBytes,
+      deltaKeyBytes: this.#tuning.deltaKeyBytes,
       sequence,
       salt,
       clusterId: this.#clusterId,

@@ -14,6 +14,7 @@ import { reserveFor } from "../engine/log/mod.ts";
 import type { Clock, Transport } from "../engine/replica/mod.ts";
 import { ALONE, noPeers } from "../engine/replica/mod.ts";
 import { BUILD } from "./build.ts";
+import { GarbageLimit } from "./garbage.ts";
 
 /** Raft timer ticks per heartbeat interval. Election timeouts are counted in ticks. */
 const TICKS_PER_HEARTBEAT = 3;
@@ -65,11 +66,17 @@ export function createNode(
 ): Node {
   const { cluster, kafka } = config;
   const tickMs = tickMsOf(config);
-  return new Node({
+  const garbage = new GarbageLimit();
+  const runTurn = (turn: () => void): void => {
+    turn();
+    const replica = node.live?.replica;
+    if (replica !== undefined) garbage.look(replica.kv.changes + replica.state.schedules.changes);
+  };
+  const node: Node = new Node({
     ...parts,
     ...events,
     nodeId,
-    requestTurn: setImmediate,
+    requestTurn: (turn) => void setImmediate(runTurn, turn),
     limits: {
       segmentBytes: config.segmentBytes,
       startSegmentBytes: Math.min(START_SEGMENT_BYTES, config.segmentBytes),
@@ -126,4 +133,5 @@ export function createNode(
     randomId,
     randomSalt: () => crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
   });
+  return node;
 }

@@ -32,7 +32,7 @@ const BUN: Heap = {
 /** Collects the main thread's garbage by the work done, so that its amount depends neither on the state nor on the machine's speed. */
 export class GarbageLimit {
   readonly #heap: Heap;
-  #lookedAt = 0;
+  #lookedAt: number | undefined;
   /** The smallest size of the heap since `collectAll`. The runtime's own collections may lower it. */
   #leastBytes = 0;
 
@@ -42,6 +42,8 @@ export class GarbageLimit {
 
   /** @param changes The applied changes of keys and schedules so far. A re-sync starts the count again. */
   look(changes: number): void {
+    // What a start has replayed does not count: a collection would delay the first request.
+    this.#lookedAt ??= changes;
     if (Math.abs(changes - this.#lookedAt) < LOOK_CHANGES) return;
     this.#lookedAt = changes;
     const { heapUsed, external } = this.#heap.sizes();

@@ -63,9 +63,14 @@ test("turns that change no key never look at the heap", () => {
   expect(calls).toEqual({ sizes: 0, young: 0, all: 0 });
 });
 
+test("the changes that a start has replayed cause no collection", () => {
+  const { calls } = new ModelHeap(1000 * MIB, 15 * MIB).turns(1, 1_000_000).turns(10, 1);
+  expect(calls).toEqual({ sizes: 0, young: 0, all: 0 });
+});
+
 test("a small heap is left to the runtime", () => {
   expect(new ModelHeap(40 * MIB, 15 * MIB).turns(100, 1000).calls).toEqual({
-    sizes: 20,
+    sizes: 19,
     young: 0,
     all: 0,
   });
@@ -73,7 +78,7 @@ test("a small heap is left to the runtime", () => {
 
 test("a heap of many objects gets no collection that blocks", () => {
   const { calls } = new ModelHeap(500 * MIB, 100 * MIB).turns(100, 1000);
-  expect(calls).toMatchObject({ young: 20, all: 0 });
+  expect(calls).toMatchObject({ young: 19, all: 0 });
 });
 
 test("the garbage stays small after a re-sync has restarted the count with a smaller state", () => {

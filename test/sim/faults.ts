@@ -84,6 +84,7 @@ export class Faults {
   watch({ disk, replica }: Node): void {
     const { primitive } = this.#world.plan.faults;
     watchSorts(replica, {
+      limits: this.#world.plan.limits,
       steps: () => {
         if (primitive && !this.#isHealed && this.#prng.chance(0.02))
           disk.crashAfterPrimitives(1 + this.#prng.below(12));

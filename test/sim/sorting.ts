@@ -1,6 +1,8 @@
 // The sorting of scattered segments as a feature of the simulators, and what must hold for every sort of any node.
 
 import type { Prng } from "../../src/base/lib/prng.ts";
+import { ENTRY_CHUNKS_MIN } from "../../src/engine/log/format/chunks.ts";
+import { ENTRY_HEADER_BYTES } from "../../src/engine/log/format/segment.ts";
 import type { LiveSegment } from "../../src/engine/log/live-segment.ts";
 import type { LogLimits } from "../../src/engine/log/mod.ts";
 import { ManifestOwner } from "../../src/engine/log/upkeep/manifest-owner.ts";
@@ -30,6 +32,8 @@ export function drawSorting(seed: Prng, { sorting }: Weights<"sorting">): Partia
 
 /** What a simulator does during the sorts of a node. */
 export interface SortObserver {
+  /** The node's limits, if they are drawn. */
+  readonly limits?: Pick<LogLimits, "archiveEntryBytes">;
   /** A sort begins that will remove the entries up to `lastIndex`. */
   readonly begins?: (lastIndex: number) => void;
   /** It takes its next step: a job, or the change of the manifest. */
@@ -89,8 +93,11 @@ export function watchSorts({ log }: Replica, observer: SortObserver): void {
   rewriter.replace = (olds, archive, ...rest) => {
     if (sorted === undefined || olds[0] !== sorted) return replaceFiles(olds, archive, ...rest);
     const [before, after] = reclaimedAtAround(() => replaceFiles(olds, archive, ...rest));
+    // Entries far smaller than those of production can part large chunks that shared one header.
+    const entryBytes = ENTRY_CHUNKS_MIN * (observer.limits?.archiveEntryBytes ?? Infinity);
+    const slackBytes = sorted.position > entryBytes ? ENTRY_HEADER_BYTES : 0;
     claim(
-      (archive?.position ?? 0) <= sorted.position,
+      (archive?.position ?? 0) <= sorted.position + slackBytes,
       `A sort makes ${archive?.position} bytes of ${sorted.position}`,
     );
     claim(

@@ -77,6 +77,7 @@ export class Sorts {
       run(job, token);
     };
     watchSorts(replica, {
+      limits: world.plan.limits,
       begins: (lastIndex) => this.#begins(node, replica, lastIndex),
       steps: () => {
         if (world.isHealed || !world.plan.faults.primitive || !this.#prng.chance(DEATH_CHANCE))

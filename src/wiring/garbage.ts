@@ -15,7 +15,7 @@ const OBJECT_BYTES_MAX = 96 * MIB;
 
 /** What `GarbageLimit` needs of the JavaScript runtime. */
 export interface Heap {
-  /** The bytes that survived the last collection, and how many of the heap's bytes are in buffers and strings. */
+  /** The bytes that survived the last collection, and how many of the heap's bytes are in buffers and strings. May throw. */
   sizes(): { readonly heapUsed: number; readonly external: number };
   /** Starts a collection of the young objects. */
   collectYoung(): void;
@@ -46,6 +46,14 @@ export class GarbageLimit {
     this.#lookedAt ??= changes;
     if (Math.abs(changes - this.#lookedAt) < LOOK_CHANGES) return;
     this.#lookedAt = changes;
+    try {
+      this.#collect();
+    } catch {
+      // Reading the sizes takes a file descriptor, and a burst of connections may have all.
+    }
+  }
+
+  #collect(): void {
     const { heapUsed, external } = this.#heap.sizes();
     this.#leastBytes = Math.min(this.#leastBytes, heapUsed);
     if (heapUsed < HEAP_BYTES_MIN) return;

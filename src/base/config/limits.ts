@@ -90,9 +90,9 @@ export const TAIL_PIECE_BYTES = 131_072;
 export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
-/** Milliseconds that the turns of one lane of readers may take in a pass of the event loop, and those of waits that have expired. */
+/** Milliseconds that the turns of one lane of readers may take in a pass of the event loop, and those of a lane of idle ones. */
 export const LOOK_PASS_MS = 3;
-export const EXPIRED_PASS_MS = 1;
+export const IDLE_PASS_MS = 1;
 /** A lane in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
 export const LOOK_PASS_SHARE = 1 / 4;
 export const LOOK_PASS_MS_MAX = 8;

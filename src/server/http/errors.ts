@@ -189,6 +189,7 @@ const RETRY_AFTER_S = 1;
 function headersOf(status: number, { fields }: Refusal): Record<string, string> {
   if (status === 401) return { "www-authenticate": "Bearer" };
   if (status !== 503 && status !== 429) return {};
-  const { retry_after: retryAfter = RETRY_AFTER_S } = fields ?? {};
-  return { "retry-after": String(retryAfter) };
+  const { retry_after: retryAfter = RETRY_AFTER_S, limit } = fields ?? {};
+  // The connections of refused streams would take the room that their limit keeps for others.
+  return { "retry-after": String(retryAfter), ...(limit === "streams" && { connection: "close" }) };
 }

@@ -52,12 +52,18 @@ export const mayWait = ({ serving, signal }: Call, { minBytes, untilMs }: Wait):
   minBytes > 0 && untilMs > performance.now() && !serving.lifecycle.isStopping && !signal.aborted;
 
 /** Waits for a record, or for the end of the wait. Resolves to false at once if there is no room, and then the connection pauses. */
-export async function waitOnce(call: ConnectionCall, watch: Watch, wait: Wait): Promise<boolean> {
+export async function waitOnce(
+  call: ConnectionCall,
+  watch: Watch,
+  wait: Wait,
+  hasRecords = false,
+): Promise<boolean> {
   const { serving, grant, signal } = call;
   const leftMs = Math.max(1, wait.untilMs - performance.now());
   const hasWaited =
     call.keep(wait.keptBytes + watch.bytes) &&
-    (await serving.longPolls.wait(grant.scope, signal, leftMs, watch.begin, wait.lane)).ok;
+    (await serving.longPolls.wait(grant.scope, signal, leftMs, watch.begin, wait.lane, hasRecords))
+      .ok;
   if (!hasWaited) call.rest(Math.min(leftMs, REST_MS));
   return hasWaited;
 }
@@ -92,9 +98,10 @@ export async function waitForBytes(
     // Records may have come during the count.
     if (hasCounted) continue;
     const watch = watchOf(call, wanted);
+    const hasRecords = wanted.some(({ count }) => count > 0);
     // The partitions as they are now take more memory than the request, and are found anew after the wait.
     wanted.length = 0;
-    if (!(await waitOnce(call, watch, wait))) return look();
+    if (!(await waitOnce(call, watch, wait, hasRecords))) return look();
   }
 }
 

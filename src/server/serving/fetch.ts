@@ -265,7 +265,7 @@ function waitForMore<T>(
   const untilMs = Math.min(endMs, poll.lingerEndMs ?? endMs);
   const { topicId } = wanted;
   const [only] = parts;
-  return wait(services, poll, wanted, untilMs, (wake) => {
+  const subscribe: Subscribe = (wake) => {
     if (poll.joined !== undefined) {
       const ends = [
         broker.onAnyRecord(topicId, wake),
@@ -281,7 +281,8 @@ function waitForMore<T>(
     const more = available === 0 && lingerMs !== undefined ? 1 : wantedRecords;
     const end = Math.max(only.nextOffset, only.endOffset);
     return topic.onRecords(only.partition, end + more - available - 1, wake);
-  });
+  };
+  return wait(services, poll, wanted, untilMs, subscribe, available > 0);
 }
 
 /** Waits for new records, then retries the consume request; undefined when the long poll is over. */
@@ -291,12 +292,20 @@ function wait<T>(
   known: Known,
   untilMs: number,
   subscribe: Subscribe,
+  hasRecords = false,
 ): Promise<Result<T, Refusal>> | undefined {
   if (poll.endMs === 0 || services.lifecycle.isStopping) return undefined;
   const { signal } = poll.request.client;
   const leftMs = untilMs - performance.now();
   if (leftMs <= 0 || signal.aborted) return undefined;
   return services.longPolls
-    .wait(poll.request.grant.scope, signal, leftMs, subscribe, laneOfPoll(services, poll))
+    .wait(
+      poll.request.grant.scope,
+      signal,
+      leftMs,
+      subscribe,
+      laneOfPoll(services, poll),
+      hasRecords,
+    )
     .then((over) => (over.ok ? look(services, poll, known) : over));
 }

@@ -98,7 +98,7 @@ function leaseOrWait(
     mayWait = false;
     leasing.leave();
   };
-  const end = longPolls.begin(signal, waitMs, leave, "expired");
+  const end = longPolls.begin(signal, waitMs, leave);
   const leased = leasing.leased.then((ready) => {
     if (!mayWait || !ready.ok || ready.value.messages.length > 0) return ready;
     if (acks.length > 0 && !longPolls.hasRoom(scope)) return ready;

@@ -8,7 +8,7 @@ import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import type { Lane, LookTurns } from "./look-turns.ts";
+import { type AnyLane, IDLE_LANES, type Lane, type LookTurns } from "./look-turns.ts";
 
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
 export interface ClientSignal {
@@ -42,8 +42,11 @@ export class LongPolls {
     this.#parts = parts;
     this.#readers = new Budget(parts.shares, { name: "waiting_readers", max, setting: SETTING });
     // Few file descriptors can allow fewer connections than readers, and most streams have a connection of their own.
-    const streamsMax = (): number =>
-      Math.ceil(Math.min(max, Math.max(limits.WAITING_READERS_MIN, this.connectionsMax)) / 2);
+    const streamsMax = (): number => {
+      const { connectionsMax } = this;
+      const least = Math.min(limits.WAITING_READERS_MIN / 2, (7 / 8) * connectionsMax);
+      return Math.ceil(Math.min(max / 2, Math.max(least, connectionsMax / 2)));
+    };
     this.#streams = new Budget(parts.shares, {
       name: "streams",
       setting: SETTING,
@@ -93,13 +96,17 @@ export class LongPolls {
     this.#readers.add(scope, change);
   }
 
-  /** Long poll: waits until there may be new data, the wait times out, the client disconnects, or the node stops. Resolves in a turn. */
+  /**
+   * Long poll: waits until there may be new data, the wait times out, the client disconnects, or the node stops. Resolves in a turn.
+   * @param hasRecords Whether it has some already, and waits for more.
+   */
   wait(
     scope: Scope,
     signal: ClientSignal,
     waitMs: number,
     subscribe: Subscribe,
     lane: Lane = "narrow",
+    hasRecords = false,
   ): Promise<Result<undefined, Refusal>> {
     const refusal = this.refusalOf(scope);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
@@ -115,7 +122,7 @@ export class LongPolls {
     };
     this.countPoll(scope, 1);
     ends.push(
-      this.begin(signal, waitMs, leave, lane === "member" ? lane : "expired"),
+      this.begin(signal, waitMs, leave, hasRecords ? lane : IDLE_LANES[lane]),
       subscribe(() => leave(false)),
     );
     return promise;
@@ -144,7 +151,7 @@ export class LongPolls {
     signal: ClientSignal,
     waitMs: number,
     leave: (isInTurn: boolean) => void,
-    lane?: Lane,
+    lane?: AnyLane,
   ): () => void {
     const { alarms, lifecycle, looking } = this.#parts;
     const leaveNow = (): void => leave(false);

@@ -7,10 +7,18 @@ import type { BrokerApi } from "../../engine/broker/mod.ts";
 
 /**
  * Each lane has its own line and its own time, so that no kind of reader holds up another. `member`: the members of HTTP groups,
- * whose sessions end if they are answered late. `expired`: waits that have ended without news. That lane has least time, so on a
- * busy node idle readers queue there, where a record still wakes them, and the other lines stay short.
+ * whose sessions end if they are answered late.
  */
-export type Lane = "narrow" | "wide" | "member" | "expired";
+export type Lane = "narrow" | "wide" | "member";
+
+/**
+ * The lanes of waits that have ended with nothing to deliver. They have least time, so on a busy node idle readers queue there,
+ * where a record still wakes them, and the other lines stay short.
+ */
+export const IDLE_LANES = { narrow: "idleNarrow", wide: "idleWide", member: "member" } as const;
+
+/** Any lane. */
+export type AnyLane = Lane | (typeof IDLE_LANES)[Lane];
 
 /** The lane of a reader of so many partitions. */
 export const laneOf = (partitions: number): Lane =>
@@ -34,11 +42,12 @@ const lineOf = (passMs: number): Line => ({ waiting: new Set(), passMs, leftMs: 
  * all that the reader does before its next real wait, such as encoding and sending its reply.
  */
 export class LookTurns {
-  readonly #lanes: Readonly<Record<Lane, Line>> = {
+  readonly #lanes: Readonly<Record<AnyLane, Line>> = {
     narrow: lineOf(limits.LOOK_PASS_MS),
     wide: lineOf(limits.LOOK_PASS_MS),
     member: lineOf(limits.LOOK_PASS_MS),
-    expired: lineOf(limits.EXPIRED_PASS_MS),
+    idleNarrow: lineOf(limits.IDLE_PASS_MS),
+    idleWide: lineOf(limits.IDLE_PASS_MS),
   };
   readonly #lines = Object.values(this.#lanes);
   #running: Line | undefined;
@@ -54,7 +63,7 @@ export class LookTurns {
   }
 
   /** Calls `look` in a turn, at once if there is time. Returns a function that gives up the place in the line. */
-  enter(lane: Lane, look: () => void): () => void {
+  enter(lane: AnyLane, look: () => void): () => void {
     const line = this.#lanes[lane];
     const own = (): void => look();
     if (this.#tryBegin(line)) look();

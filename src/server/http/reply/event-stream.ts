@@ -40,5 +40,7 @@ export function retryLater({ headers, method }: Request, outcome: Outcome): Outc
   if (headers.get("accept")?.toLowerCase().includes("text/event-stream") !== true) return outcome;
   // Repeat the client's id: by the standard, an event without one clears it on a new connection.
   const end = endText(outcome.error.code, headers.get("last-event-id") || undefined);
-  return succeed(new Response(`retry: ${RETRY_MS}\n${end}`, { headers: EVENT_HEADERS }));
+  // A client that waits for its next attempt should keep no connection from others.
+  const closing = { ...EVENT_HEADERS, connection: "close" };
+  return succeed(new Response(`retry: ${RETRY_MS}\n${end}`, { headers: closing }));
 }

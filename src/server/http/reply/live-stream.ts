@@ -162,7 +162,7 @@ class LiveStream {
     };
     ends.push(
       alarms.after(leftMs, () => {
-        const leave = looking.enter("expired", expire);
+        const leave = looking.enter("idleNarrow", expire);
         if (ends.length > 0) ends.push(leave);
       }),
       lifecycle.onStop(this.#wake),

@@ -99,6 +99,7 @@ test("tails and watches leave half of the room to workers and Kafka's consumers"
   expect(streams.map(({ status }) => status)).toEqual([200, 200]);
   for (const reply of refused)
     expect(await reply.json()).toMatchObject({ error: "overloaded", limit: "streams", max: 2 });
+  expect(refused.map(({ headers }) => headers.get("connection"))).toEqual(["close", "close"]);
   expect([(await leased).json.count, (await fetched).records.length]).toEqual([1, 1]);
   left.abort();
 });
@@ -127,4 +128,30 @@ test("writes and heartbeats are answered while no reader gets a turn", async () 
 
   turn.resolve();
   expect((await Promise.all(reads)).sort()).toEqual([1, 2, 3]);
+});
+
+test("replies with records or outcomes are sent while idle readers get no turn", async () => {
+  await using scene = await startSmall();
+  const { looking } = scene.node.serving;
+  const enter = looking.enter.bind(looking);
+  using turns = spyOn(looking, "enter").mockImplementation((lane, look) =>
+    lane.startsWith("idle") ? () => undefined : enter(lane, look),
+  );
+  const kafka = await scene.kafka("dev");
+  await produce(scene, "ready");
+  const [job] = (await lease(scene)).json.messages;
+
+  const leased = await lease(scene, { ack: [job.lease], wait_ms: 50 });
+  const path = "/broker/consume/a.t/g/0?offset=0&wait_ms=50000&linger_ms=50";
+  const consumed = await scene.http("dev", "GET", path);
+  const fetched = await kafka.fetch("a.t", 0, 0, { waitMs: 50, minBytes: 10_000 });
+
+  expect([leased.status, consumed.json.count, fetched.records.length]).toEqual([200, 1, 1]);
+  expect(turns.mock.calls.map(([lane]) => lane)).toEqual(["narrow", "narrow"]);
+});
+
+test("tails leave an eighth of few connections to others", async () => {
+  await using scene = await startScene({ env: { RF_BEARER_TOKENS: "dev" } });
+  scene.node.serving.longPolls.connectionsMax = 400;
+  expect(limitOf(scene, "streams").table.max).toBe(350);
 });

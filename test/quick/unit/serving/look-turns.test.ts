@@ -6,7 +6,7 @@ import { Shares } from "../../../../src/base/model/shares.ts";
 import type { Alarms } from "../../../../src/server/serving/alarms.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
 import { LongPolls } from "../../../../src/server/serving/long-polls.ts";
-import { type Lane, LookTurns } from "../../../../src/server/serving/look-turns.ts";
+import { type AnyLane, LookTurns } from "../../../../src/server/serving/look-turns.ts";
 
 let nowMs = 0;
 let clock: Disposable;
@@ -44,7 +44,7 @@ function passesOf(count: number, begin: (done: string[]) => void, othersMs = 0) 
   return promise;
 }
 
-function enter(turns: LookTurns, lane: Lane, count: number, done: string[]): void {
+function enter(turns: LookTurns, lane: AnyLane, count: number, done: string[]): void {
   for (let i = 0; i < count; i++) turns.enter(lane, () => void work(`${lane[0]}${i}`, done));
 }
 
@@ -57,11 +57,11 @@ test("each lane gets its own time in a pass, in order, and work in microtasks co
 
   const passes = await passesOf(12, (done) => {
     enter(turns, "wide", 7, done);
-    enter(turns, "expired", 4, done);
+    enter(turns, "idleWide", 4, done);
     enter(turns, "narrow", 1, done);
   });
 
-  expect(passes).toEqual(["w0 n0 w1 w2 e0", "w3 w4 w5 e1", "w6 e2", "e3"]);
+  expect(passes).toEqual(["w0 n0 w1 w2 i0", "w3 w4 w5 i1", "w6 i2", "i3"]);
 });
 
 test.each([
@@ -70,7 +70,7 @@ test.each([
 ])("after %d ms of other work, a lane with a line gets %d ms", async (othersMs, count) => {
   const turns = new LookTurns();
 
-  const passes = await passesOf(17, (done) => enter(turns, "expired", 17, done), othersMs);
+  const passes = await passesOf(17, (done) => enter(turns, "idleWide", 17, done), othersMs);
 
   expect(passes.slice(0, 3).map((pass) => pass.split(" ").length)).toEqual([1, count, count]);
 });

@@ -87,3 +87,14 @@ test("the garbage stays small after a re-sync has restarted the count with a sma
   heap.turns(50, 1000).peakBytes = 0;
   expect(heap.turns(500, 1000).peakBytes).toBeLessThan(80 * MIB);
 });
+
+test("a look that finds no file descriptor is left out", () => {
+  let looks = 0;
+  const sizes = () => {
+    looks += 1;
+    throw new Error("Failed to get memory usage");
+  };
+  const limit = new GarbageLimit({ sizes, collectYoung: sizes, collectAll: sizes });
+  for (const changes of [0, 5000, 10_000]) limit.look(changes);
+  expect(looks).toBe(2);
+});

@@ -245,6 +245,8 @@ export const JOB_SHOWN_BYTES_MAX = 1024;
 export const REDRIVEN_MESSAGES_MAX = 10_000;
 /** Share of the process's file descriptors that client connections may take: the log files need descriptors, too. */
 export const CONNECTION_DESCRIPTORS_SHARE = 0.75;
+/** No tail or watch opens while this share of the connections is in use. */
+export const CROWDED_CONNECTIONS_SHARE = 7 / 8;
 /** Milliseconds between two counts of the open client connections. Thousands may be opened or closed in between. */
 export const CONNECTION_LOOK_MS = 100;
 /**

@@ -38,6 +38,7 @@ export class ConnectionLimit {
   readonly #logger: Logger;
   readonly #now: () => number;
   #isFull = false;
+  #counted = 0;
   #shortages = 0;
   #nextLookMs = 0;
   #nextSayMs = 0;
@@ -66,11 +67,18 @@ export class ConnectionLimit {
     return this.#listener.connections();
   }
 
+  /** Whether few connections are left. */
+  isCrowded(): boolean {
+    this.look();
+    return this.#counted >= limits.CROWDED_CONNECTIONS_SHARE * this.connectionsMax;
+  }
+
   /** Counts the open client connections and enforces their limit. Must be called every `CONNECTION_LOOK_MS`. */
   look(): void {
     const startedMs = this.#now();
     if (startedMs < this.#nextLookMs) return;
     const connections = this.#listener.connections();
+    this.#counted = connections;
     const endedMs = this.#now();
     this.#nextLookMs = endedMs + (endedMs - startedMs) * LOOK_COST_FACTOR;
     if (this.#listener.shortages > this.#shortages)

@@ -230,7 +230,7 @@ export class HttpServer implements NodeListener {
     if (listener === undefined) return;
     const { config, longPolls } = this.#services;
     const connections = new ConnectionLimit(listener, this.#logger, config.waitingReadersMax);
-    longPolls.connectionsMax = connections.connectionsMax;
+    longPolls.isCrowded = () => connections.isCrowded();
     this.#connections = connections;
     this.#endLooks = this.#every(limits.CONNECTION_LOOK_MS, () => connections.look());
   }

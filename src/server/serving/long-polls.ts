@@ -1,6 +1,6 @@
 // Long polls: a request waits until there is data, the wait times out, the client disconnects, or the node stops.
 
-import { type Config, limits } from "../../base/config/mod.ts";
+import type { Config } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
@@ -31,8 +31,8 @@ const SETTING = "RF_WAITING_READERS_MAX";
 
 /** Counts and limits the readers that wait for records: long polls and streams. */
 export class LongPolls {
-  /** The most connections that the node takes. Set when that is known. */
-  connectionsMax = Infinity;
+  /** Whether the node has few connections left. Set when it can count them. */
+  isCrowded: () => boolean = () => false;
   readonly #readers: Budget;
   /** Streams count here too. They get half of the places, so that workers and consumers always have room. */
   readonly #streams: Budget;
@@ -41,19 +41,8 @@ export class LongPolls {
   constructor(parts: Parts, { waitingReadersMax: max }: Pick<Config, "waitingReadersMax">) {
     this.#parts = parts;
     this.#readers = new Budget(parts.shares, { name: "waiting_readers", max, setting: SETTING });
-    // Few file descriptors can allow fewer connections than readers, and most streams have a connection of their own.
-    const streamsMax = (): number => {
-      const { connectionsMax } = this;
-      const least = Math.min(limits.WAITING_READERS_MIN / 2, (7 / 8) * connectionsMax);
-      return Math.ceil(Math.min(max / 2, Math.max(least, connectionsMax / 2)));
-    };
-    this.#streams = new Budget(parts.shares, {
-      name: "streams",
-      setting: SETTING,
-      get max() {
-        return streamsMax();
-      },
-    });
+    const streams = { name: "streams", max: Math.ceil(max / 2), setting: SETTING };
+    this.#streams = new Budget(parts.shares, streams);
   }
 
   /** Number of open tails and watches. */
@@ -78,9 +67,11 @@ export class LongPolls {
     return overloaded(limit, scope, `More than ${limit.table.max} readers wait for records`);
   }
 
-  /** Like `refusalOf`, for a tail or a watch. */
+  /** Like `refusalOf`, for a tail or a watch. Open it in the same turn. */
   streamRefusalOf(scope: Scope): Refusal | undefined {
     const { limit } = this.#streams;
+    if (this.isCrowded())
+      return overloaded(limit, scope, "The node keeps its last connections for other requests");
     if (limit.fits(scope)) return this.refusalOf(scope);
     return overloaded(limit, scope, `More than ${limit.table.max} tails and watches are open`);
   }

@@ -57,9 +57,9 @@ function open(
   const from = firstBatch(request, first, lastSyncedBatchId + 1);
   if (!from.ok) return from;
   const isResumed = (request.headers.get("last-event-id") ?? "") !== "";
-  const crowded = services.longPolls.streamRefusalOf(grant.scope);
-  if (crowded !== undefined) return fail(crowded);
   const begin = (found: KeyChangesFound): Outcome => {
+    const crowded = services.longPolls.streamRefusalOf(grant.scope);
+    if (crowded !== undefined) return fail(crowded);
     const isGone = isMissing(found, from.value);
     if (isGone && !isFromStart) return fail(removed(from.value, found.firstIndex));
     if (request.method === "HEAD") return succeed(new Response(null, { headers: EVENT_HEADERS }));

@@ -150,8 +150,24 @@ test("replies with records or outcomes are sent while idle readers get no turn",
   expect(turns.mock.calls.map(([lane]) => lane)).toEqual(["narrow", "narrow"]);
 });
 
-test("tails leave an eighth of few connections to others", async () => {
-  await using scene = await startScene({ env: { RF_BEARER_TOKENS: "dev" } });
-  scene.node.serving.longPolls.connectionsMax = 400;
-  expect(limitOf(scene, "streams").table.max).toBe(350);
+test("watches that arrive together keep to the limit, and none opens on a crowded node", async () => {
+  await using scene = await startSmall();
+  const { reading, longPolls } = scene.node.serving;
+  const left = new AbortController();
+  const headers = { authorization: "Bearer dev" };
+  const open = () => fetch(`${scene.node.url}/kv/n?watch=true`, { headers, signal: left.signal });
+  using crowded = spyOn(longPolls, "isCrowded").mockReturnValueOnce(true);
+  expect(await (await open()).json()).toMatchObject({ error: "overloaded", limit: "streams" });
+
+  const turn = Promise.withResolvers<void>();
+  using reads = spyOn(reading, "run").mockImplementation((read) => turn.promise.then(read));
+  const replies = [open(), open(), open(), open()];
+  await waitUntil("all wait for their read", () => reads.mock.calls.length === 4);
+  turn.resolve();
+
+  expect((await Promise.all(replies)).map(({ status }) => status).sort()).toEqual([
+    200, 200, 503, 503,
+  ]);
+  expect(crowded).toHaveBeenCalledTimes(5);
+  left.abort();
 });

@@ -83,3 +83,12 @@ test("if counting the connections takes long, the node counts them less often", 
 
   expect(world.looks * 10).toBeLessThan(endMs / 80);
 });
+
+test("a node is crowded from seven eighths of its connections on", () => {
+  const { limit, world } = limited(1024);
+  const verdicts = [671, 672].map((connections) => {
+    world.connections = connections;
+    return limit.isCrowded();
+  });
+  expect(verdicts).toEqual([false, true]);
+});

@@ -169,7 +169,6 @@ export class Broker {
         wakeReaders(this.replica, topicId);
         queues.topicChanged(topicId);
       },
-      recordsAdded: (topicId) => queues.topicChanged(topicId),
       turn: () => queues.turn(),
       keyChanged: (namespaceId, index) => this.#keyChanges.note(namespaceId, index),
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),

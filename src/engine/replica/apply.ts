@@ -25,8 +25,6 @@ export class Applier {
   readers: WaitingReaders | undefined;
   /** Called when a command has created, changed or deleted a topic; not for new records. */
   onTopicChange: (topicId: number) => void = () => undefined;
-  /** Called when a partition has more readable records, in the middle of the entry. */
-  onRecords: (topicId: number) => void = () => undefined;
   /** Called when an applied log entry has changed a namespace of the key-value store. */
   onKeyChange: (namespace: Namespace, index: number) => void = () => undefined;
   /** Called when a log entry with a cluster membership is applied, with the membership and the entry's index. */
@@ -113,7 +111,7 @@ export class Applier {
 
   #grant(topic: Topic, partition: number): void {
     this.readers?.grantRecords(topic.id, partition, topic.nextOffset[partition] ?? 0);
-    this.onRecords(topic.id);
+    this.#state.queues.onRecords(topic.id);
   }
 }
 

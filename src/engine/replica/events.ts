@@ -11,8 +11,6 @@ export interface ReplicaEvents {
   readonly turn: () => void;
   /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */
   readonly topicChanged: (topicId: number) => void;
-  /** Called when a topic has more readable records, in the middle of the entry. */
-  readonly recordsAdded: (topicId: number) => void;
   /** Called when the applied log entry at `index` has changed a namespace of keys. */
   readonly keyChanged: (namespaceId: number, index: number) => void;
   /** Called when another node has sent the names of topics that its Kafka clients want. */
@@ -30,7 +28,6 @@ export const NO_EVENTS: ReplicaEvents = {
   tick: ignore,
   turn: ignore,
   topicChanged: ignore,
-  recordsAdded: ignore,
   keyChanged: ignore,
   advertised: ignore,
   topicsWanted: ignore,

@@ -183,7 +183,6 @@ export class Replica {
       this.#floorsVersion += 1;
       this.events.topicChanged(topicId);
     };
-    this.#applier.onRecords = (topicId) => this.events.recordsAdded(topicId);
     this.#applier.onKeyChange = (namespace, index) => {
       this.events.keyChanged(namespace.id, index);
       this.readers.grant(namespaceWaitKey(namespace.id), index + 1);

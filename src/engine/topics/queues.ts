@@ -94,6 +94,8 @@ export class QueueTable {
   readonly #settlements: Settlements;
   /** Called when a command has changed or deleted a queue, in the middle of its entry. */
   onChange: (queue: Queue) => void = () => undefined;
+  /** Called when a topic has more readable records, in the middle of their entry. */
+  onRecords: (topicId: number) => void = () => undefined;
 
   constructor(tuning: TopicsTuning) {
     this.#messages = new MessageTable(tuning);

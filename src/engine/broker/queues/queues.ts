@@ -353,7 +353,7 @@ export class Queues {
     });
   }
 
-  /** Notes that the entry being applied has added or deleted records of a topic. */
+  /** Notes that the entry being applied has changed a topic, and may have deleted records. */
   topicChanged(topicId: number): void {
     this.#wakeups.topicChanged(topicId);
   }

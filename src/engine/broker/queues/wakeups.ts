@@ -27,6 +27,7 @@ export class Wakeups {
     const { queues } = replica.state;
     // Entries are applied in a turn, just before `take`.
     queues.onChange = (queue) => void this.#woken.add(queue);
+    queues.onRecords = (topicId) => this.topicChanged(topicId);
     replica.leadership.onBegin(() => {
       for (const queue of queues.every()) this.wake(queue);
     });

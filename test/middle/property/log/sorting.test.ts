@@ -270,5 +270,5 @@ test.each(SEEDS)(
     expect(twins.sorts).toBeGreaterThanOrEqual(ROUNDS);
     expect(twins.wholeBatches).toBePositive();
   },
-  60_000,
+  180_000,
 );

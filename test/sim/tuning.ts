@@ -185,6 +185,7 @@ const BROKER: Choices<BrokerTuning> = {
   transactionMsMax: [],
   stagedBytesMax: [3000],
   transactionalIdsMax: [],
+  idTopicsMax: [1, 2],
   transactionalIdBytesMax: [],
   transactionalIdIdleMsMax: [],
   transactionGraceMs: [0, 500],

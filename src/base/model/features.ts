@@ -94,6 +94,8 @@ export const FEATURE = {
   sortedArchives: 6,
   /** Feature: a repair can give the log a new id, and state the bytes that a partition has lost (`repair-commands.ts`). */
   repairs: 6,
+  /** Feature: a transactional id names its topics and its rank among the ids of its name (ADR 24). */
+  idClaims: 6,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

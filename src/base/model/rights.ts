@@ -34,6 +34,8 @@ export interface Rights {
   /** The user's name, also for the short-lived tokens that it has made. */
   readonly user?: string | undefined;
   readonly isShortLived?: boolean;
+  /** The scope of a short-lived token's maker. */
+  readonly makerScope?: Scope;
   readonly topics: Readonly<Partial<Record<Access, Patterns>>>;
   /** The groups, queues and transactional ids that it may change. Undefined: all. */
   readonly groups?: Patterns | undefined;

@@ -64,7 +64,7 @@ export function intersection(one: Scope, other: Scope): Scope {
 export const shownScope = (scope: Scope): string => (scope === ALL_TOPICS ? "*" : scope);
 
 /** A longer scope is stored as a digest, which keeps keys short. */
-const STORED_CHARS_MAX = 300;
+export const STORED_CHARS_MAX = 300;
 /** No pattern has `@` or `:`, so the last mark in a full name begins its scope. */
 const MARK = "@scope:";
 

@@ -83,6 +83,7 @@ function ranksOf(scopes: readonly Scope[]) {
 export class Shares {
   /** Those that overlap the fewest others come first, so that a token for the topics of two teams does not join their shares. */
   #scopes: readonly Scope[] = [ALL_TOPICS];
+  #given: ReadonlySet<Scope> = new Set();
   readonly #owners = new Map<string, Scope>();
   readonly #limits = new Map<string, SharedLimit>();
   #sharers: ReadonlyMap<Scope, readonly Sharer[]> = new Map();
@@ -98,6 +99,7 @@ export class Shares {
   configure(given: readonly (Scope | Sharer)[]): void {
     const sharers = given.filter((one) => typeof one !== "string");
     const all = given.map((one) => (typeof one === "string" ? one : one.scope));
+    this.#given = new Set(all);
     this.#sharers = Map.groupBy(sharers, ({ scope }) => scope);
     this.#hosts = new Map(sharers.map(({ guests, scope }) => [guests, scope]));
     this.#topics.clear();
@@ -105,6 +107,11 @@ export class Shares {
     ranked.sort((one, other) => one.overlaps - other.overlaps || other.wider - one.wider);
     this.#scopes = [...ranked.map(({ scope }) => scope), ALL_TOPICS];
     this.#owners.clear();
+  }
+
+  /** Whether a configured token or user has exactly this scope, or its short-lived tokens do. */
+  isConfigured(scope: Scope): boolean {
+    return this.#given.has(scope) || this.#hosts.has(scope);
   }
 
   /** The scopes that have a reserve. `ALL_TOPICS` is always one: it owns what no other has. */

@@ -2,15 +2,17 @@
 //
 //   key:   the id, or its full name (`scopes.ts`), as UTF-8
 //   value: time u64 | producer id u64 | replaced producer id + 1 u64 | timeout u32 | epoch u16 | replaced epoch u16 |
-//          phase u8 | flags u8 | more | log tag | scope as UTF-8
+//          phase u8 | flags u8 | more | log tag | claim | scope as UTF-8
 //   more:  only with flag 1, from `FEATURE.loggedTransactions` on:
 //          transaction u64 | committed producer id + 1 u64 | committed epoch u16
 //   log tag: 8 bytes, only with flag 4, from `FEATURE.taggedIds` on
+//   claim: only with flag 32, from `FEATURE.idClaims` on:
+//          rank u32 | topics u16 | reach bytes u16 | each topic's id u32 | reach as UTF-8
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
 import { EPOCH_MAX } from "./producer-codec.ts";
-import { ALL_TOPICS, type Scope, storedScope } from "./scopes.ts";
+import { ALL_TOPICS, type Scope, STORED_CHARS_MAX, storedScope } from "./scopes.ts";
 
 /** The positions in this list are part of the file format. `none`: the epoch has had no transaction. */
 const PHASES = ["none", "open", "committed", "aborted"] as const;
@@ -21,8 +23,12 @@ const IS_STRICT = 2;
 const HAS_TAG = 4;
 const IS_FIRST = 8;
 const HAS_MOVED = 16;
+const HAS_CLAIM = 32;
+const IS_SHORT_LIVED = 64;
 const TAG_AT = MORE_AT + MORE_BYTES;
 const TAG_BYTES = 8;
+const CLAIM_AT = TAG_AT + TAG_BYTES;
+const CLAIM_TOPICS_AT = CLAIM_AT + 8;
 
 /** One run of a producer. */
 export interface ProducerEpoch {
@@ -32,6 +38,18 @@ export interface ProducerEpoch {
 
 /** Stands for no run. */
 export const NOBODY: ProducerEpoch = { producerId: -1, epoch: 0 };
+
+/** What sets an id apart from the others of its name. */
+export interface Claim {
+  /** Higher for a producer that has started later. */
+  readonly rank: number;
+  /** Whether its producer has a short-lived token. */
+  readonly isShortLived: boolean;
+  /** The ids of the topics that it has written, and no other id of its name since. */
+  readonly topics: Uint32Array;
+  /** The stored scope of the topics that its producer may write. */
+  readonly reach: string;
+}
 
 /** What the log knows of a transactional id. */
 export interface IdState extends ProducerEpoch {
@@ -56,6 +74,7 @@ export interface IdState extends ProducerEpoch {
   readonly isFirst: boolean;
   /** Set once a newer connection has added to the open transaction. The request that opened it may have been a late one. */
   readonly hasMoved?: true | undefined;
+  readonly claim?: Claim | undefined;
 }
 
 /** Whether two runs are the same. */
@@ -75,6 +94,9 @@ export const afterLoss = (state: IdState): IdState => ({
 
 /** The most that a user adds to the text of a scope. */
 export const USER_TEXT_BYTES_MAX = 251;
+
+/** The most that a claim with so many topics adds to the value of an id. */
+export const claimBytesMax = (topics: number): number => 8 + 4 * topics + STORED_CHARS_MAX;
 
 /** The text in `IdState.scope` of a scope, and of the user who has it. No scope has a space. */
 export function scopeTextOf(scope: Scope, user?: string): string {
@@ -105,7 +127,9 @@ export const placeOfId = (id: string): KeyedPlace => ({
  * @param logTag `logTagOf` this log, if the level has `FEATURE.taggedIds`.
  */
 export function encodeIdState(state: IdState, hasMore: boolean, logTag?: string): Uint8Array {
+  const claim = logTag === undefined ? undefined : state.claim;
   const flags =
+    (claim ? HAS_CLAIM | (claim.isShortLived ? IS_SHORT_LIVED : 0) : 0) |
     (hasMore ? HAS_MORE | (state.isStrict ? IS_STRICT : 0) : 0) |
     (logTag === undefined
       ? 0
@@ -124,6 +148,12 @@ export function encodeIdState(state: IdState, hasMore: boolean, logTag?: string)
       .u64(state.committed.producerId + 1)
       .u16(state.committed.epoch);
   if (logTag !== undefined) writer.raw(Uint8Array.fromHex(logTag));
+  if (claim !== undefined) {
+    const reach = encodeText(claim.reach);
+    writer.u32(claim.rank).u16(claim.topics.length).u16(reach.length);
+    for (const topicId of claim.topics) writer.u32(topicId);
+    writer.raw(reach);
+  }
   return writer.raw(encodeText(state.scope)).written();
 }
 
@@ -142,9 +172,25 @@ export const idTimeOf = (value: Uint8Array): number => getU64(viewOf(value), 0);
 
 /** The `IdState.scope` in the value of an id. */
 export function idScopeOf(value: Uint8Array): string {
-  const at =
-    (hasFlag(value, HAS_MORE) ? TAG_AT : MORE_AT) + (hasFlag(value, HAS_TAG) ? TAG_BYTES : 0);
+  const at = hasFlag(value, HAS_CLAIM)
+    ? claimPlacesOf(viewOf(value)).end
+    : (hasFlag(value, HAS_MORE) ? TAG_AT : MORE_AT) + (hasFlag(value, HAS_TAG) ? TAG_BYTES : 0);
   return at === value.length ? "" : decodeText(value.subarray(at));
+}
+
+function claimPlacesOf(view: DataView): { readonly reachAt: number; readonly end: number } {
+  const reachAt = CLAIM_TOPICS_AT + 4 * view.getUint16(CLAIM_AT + 4, true);
+  return { reachAt, end: reachAt + view.getUint16(CLAIM_AT + 6, true) };
+}
+
+function claimOf(value: Uint8Array, view: DataView): Claim {
+  const { reachAt, end } = claimPlacesOf(view);
+  return {
+    rank: view.getUint32(CLAIM_AT, true),
+    isShortLived: hasFlag(value, IS_SHORT_LIVED),
+    topics: new Uint32Array(new Uint8Array(value.subarray(CLAIM_TOPICS_AT, reachAt)).buffer),
+    reach: reachAt === end ? "" : decodeText(value.subarray(reachAt, end)),
+  };
 }
 
 /** Decodes the value of an id. */
@@ -169,5 +215,6 @@ export function decodeIdState(value: Uint8Array): IdState {
     isStrict: (flags & IS_STRICT) !== 0,
     isFirst: (flags & IS_FIRST) !== 0,
     hasMoved: (flags & HAS_MOVED) !== 0 || undefined,
+    claim: (flags & HAS_CLAIM) === 0 ? undefined : claimOf(value, view),
   };
 }

@@ -203,6 +203,8 @@ export interface BrokerTuning {
   /** Most ended transactional ids in a list. */
   readonly listedIdsMax: number;
   readonly transactionalIdBytesMax: number;
+  /** Number of topics that a transactional id remembers, if they take at most a sixteenth of a log entry. At least 1. */
+  readonly idTopicsMax: number;
   /** The leader forgets a transactional id after this time without a transaction. */
   readonly transactionalIdIdleMsMax: number;
 
@@ -346,6 +348,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   stagedIdsMax: 10_000,
   listedIdsMax: 20_000,
   transactionalIdBytesMax: 512,
+  idTopicsMax: 4096,
   transactionalIdIdleMsMax: 7 * 86_400_000,
 
   firingWorkMax: 1000,

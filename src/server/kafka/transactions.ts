@@ -54,6 +54,8 @@ export const senderOf = (
   scope: grant.scope,
   scopeName: grant.scopeName,
   user: grant.user,
+  produced: grant.produced,
+  maker: grant.maker,
   connectedMs,
   isVersionTwo,
 });

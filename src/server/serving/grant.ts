@@ -102,6 +102,17 @@ export class Grant {
     return this.rights.isShortLived === true ? undefined : this.rights.user;
   }
 
+  /** The topics that it may write. */
+  get produced(): Scope {
+    return this.topicsOf("produce");
+  }
+
+  /** Who has made a short-lived token; undefined for any other. */
+  get maker(): { readonly scope: Scope; readonly user: string | undefined } | undefined {
+    const { isShortLived, makerScope = this.scope, user } = this.rights;
+    return isShortLived === true ? { scope: makerScope, user } : undefined;
+  }
+
   /** Makes an idempotency key the client's own, so that the keys of different teams do not collide. */
   ownKey(name: string): string {
     return this.rights.keyPrefix + name;

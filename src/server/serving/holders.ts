@@ -46,8 +46,8 @@ export function shortLivedRights(
   if (!maker.allows(access) || (topics !== "*" && !hasName(maker.topicsOf(access), topics)))
     return undefined;
   const patterns = topics === "*" ? maker.patternsOf(access) : [topics];
-  const { user, groups } = maker.rights;
-  const common = { user, groups, isShortLived: true, topics: { [access]: patterns } };
+  const { user, groups, scope: makerScope } = maker.rights;
+  const common = { user, groups, isShortLived: true, makerScope, topics: { [access]: patterns } };
   const guests = guestScopeOf(maker.rights);
   const isLikeToken = user === undefined && (access === "read" || access === "write");
   return {

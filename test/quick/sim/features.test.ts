@@ -39,6 +39,7 @@ const DRAWS: Record<string, number> = {
   wideGroupNames: listeners.groups,
   taggedIds: cluster.txn,
   scopedIds: listeners.teams,
+  idClaims: cluster.txn,
   userIds: listeners.teams,
   queueSteering: cluster.steering,
   bucketClaims: cluster.bucket,

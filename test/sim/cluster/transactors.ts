@@ -10,7 +10,7 @@ import type { Refusal } from "../../../src/base/model/errors.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
 import { type EncodedBatch, emptyEncodedBatch } from "../../../src/base/model/produce.ts";
 import { encodeHeaders } from "../../../src/base/model/record.ts";
-import { scopeOf } from "../../../src/base/model/scopes.ts";
+import { ALL_TOPICS, scopeOf } from "../../../src/base/model/scopes.ts";
 import {
   decodeIdState,
   isSameRun,
@@ -83,6 +83,8 @@ interface Client {
 
 /** A producer in one epoch. */
 interface Run {
+  /** That of its client. */
+  readonly number: number;
   readonly sender: Transactor;
   readonly group: string;
   readonly timeoutMs: number;
@@ -222,14 +224,21 @@ export class Transactors {
     return this.#prng.u32() * 2 ** 21 + 1000;
   }
 
+  /** Teams that wrote the same topic under their one name would fence each other. */
+  #mayWrite(number: number | undefined, topicId: number): boolean {
+    return this.#start?.hasTeams !== true || topicId % this.#clients.length === number;
+  }
+
   *#live(number: number): Script {
     const { clients, ledger } = this.#world;
     let run: Run | undefined;
     while (!clients.isClosing) {
       yield 1 + this.#prng.below(PAUSE_MS_MAX);
-      const topics = [...ledger.topics.values()].filter(({ isAlive }) => isAlive);
-      if (topics.length === 0 || ledger.featureLevel < FEATURE.kafka) continue;
+      const alive = [...ledger.topics.values()].filter(({ isAlive }) => isAlive);
+      if (alive.length === 0 || ledger.featureLevel < FEATURE.kafka) continue;
       run ??= yield* this.#init(number);
+      const topics = alive.filter(({ id }) => this.#mayWrite(run?.number, id));
+      if (topics.length === 0) continue;
       const one = ledger.transactions.begin(run.sender);
       const ended: { isCommitted: boolean; next: Run } | undefined = yield* this.#transact(
         run,
@@ -260,6 +269,7 @@ export class Transactors {
       name,
       scope,
       scopeName: scope,
+      produced: ALL_TOPICS,
       producerId: -1,
       epoch: -1,
       connectedMs: 0,
@@ -286,6 +296,7 @@ export class Transactors {
     );
     const mayBeFenced = this.#clients[number]?.attempt !== before + 2;
     return {
+      number,
       sender: { ...sender, id, producerId, epoch },
       group,
       timeoutMs,
@@ -314,7 +325,8 @@ export class Transactors {
     if (answer.ok && run.committed !== undefined && this.#prng.chance(0.2)) yield run.committed;
     let batch: Request | undefined;
     for (let left = this.#prng.below(5); answer.ok && left > 0; left--) {
-      const isKeyed = ledger.compacted.id !== undefined && this.#prng.chance(0.4);
+      const { id } = ledger.compacted;
+      const isKeyed = id !== undefined && this.#mayWrite(run.number, id) && this.#prng.chance(0.4);
       batch = isKeyed ? this.#keyed(run, one) : this.#batch(run, one, this.#any(topics));
       answer = yield batch;
       if (this.#prng.chance(0.15)) yield 1 + this.#prng.below(PAUSE_MS_MAX);

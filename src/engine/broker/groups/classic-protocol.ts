@@ -69,6 +69,8 @@ export interface JoinRequest extends Identity {
   readonly canSkipAssignment: boolean;
   readonly clientId: string;
   readonly clientHost: string;
+  /** The user of its client; undefined for a token. */
+  readonly user?: string | undefined;
   readonly sessionMs: number;
   /** How long a rebalance waits for this member. */
   readonly rebalanceMs: number;
@@ -107,6 +109,7 @@ export interface Synced {
 export interface MemberView extends Identity {
   readonly clientId: string;
   readonly clientHost: string;
+  readonly user?: string | undefined;
   readonly sessionMs: number;
   /** When its session ends, unless it waits for an answer. */
   readonly deadlineMs: number;

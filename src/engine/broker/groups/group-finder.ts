@@ -20,6 +20,8 @@ type TopicName = string | undefined;
 export interface GroupUser {
   /** The owner of the groups that it creates. */
   readonly scope: Scope;
+  /** Its name, if it is a user. */
+  readonly user?: string | undefined;
   /** The topics that it may consume, or that it may read if it only looks. For a token these are its scope. */
   readonly topics: Scope;
   /** Whether its request changes nothing. */
@@ -59,10 +61,23 @@ export const readsAny = ({ group }: Namesake, topics: readonly TopicName[]): boo
 const isIdle = (group: Namesake["group"]): boolean =>
   Iterator.from(group.topics()).next().done === true;
 
+/** Whether a group without topics is a client's, whatever has become of the scope that created it. */
+function isHeir(client: GroupUser, one: Namesake, member: Identity | undefined): boolean {
+  const { group, scope: owner, isOrphan } = one;
+  if (!isIdle(group) || group.isVacant) return false;
+  const isMember = member !== undefined && member.memberId !== "" && group.has(member);
+  if (isMember && (isOrphan || overlap(client.scope, owner))) return true;
+  const users = group.members().flatMap(({ user }) => user ?? []);
+  if (client.user !== undefined && users.includes(client.user)) return true;
+  return isOrphan && users.length === 0 && overlap(client.topics, owner);
+}
+
 /** Whether a client covers all that the members of a group read. An empty list of topics covers nothing. */
-export function coversGroup(user: GroupUser, { group, scope: owner }: Namesake): boolean {
+export function coversGroup(user: GroupUser, one: Namesake, member?: Identity): boolean {
+  const { group, scope: owner } = one;
   if (user.scope === ALL_TOPICS) return true;
-  if (isIdle(group)) return governs(user, owner) || group.state === "Empty";
+  if (isIdle(group))
+    return governs(user, owner) || group.state === "Empty" || isHeir(user, one, member);
   return Iterator.from(group.topics()).every((topic) => hasTopic(user.topics, topic));
 }
 
@@ -73,8 +88,13 @@ function reaches(user: GroupUser, { group, scope: owner }: Namesake): boolean {
 }
 
 /** The groups of a plain name that a client can find. */
-export const reachedBy = (kafka: KafkaCoordinator, name: string, user: GroupUser): Namesake[] =>
-  kafka.namesakes(name).filter((one) => reaches(user, one));
+export const reachedBy = (
+  kafka: KafkaCoordinator,
+  name: string,
+  user: GroupUser,
+  member?: Identity,
+): Namesake[] =>
+  kafka.namesakes(name).filter((one) => reaches(user, one) || isHeir(user, one, member));
 
 /** Finds the group of a request. @param given A plain name or a full one. */
 export function findGroup(
@@ -92,10 +112,10 @@ export function findGroup(
   const user = isFull
     ? { scope: named, topics: intersection(own.topics, kafka.topicsOf(named)) }
     : own;
-  const reached = reachedBy(kafka, name, user);
+  const reached = reachedBy(kafka, name, user, hints.member);
   const exact = isFull && !hints.isJoining ? reached.find(({ id }) => id === given) : undefined;
   const found = exact ?? choose(reached, user, hints);
-  const isCovered = found === undefined || coversGroup(own, found);
+  const isCovered = found === undefined || coversGroup(own, found, hints.member);
   return { ...user, id: found?.id ?? fullName(name, user.scope), name, isCovered };
 }
 
@@ -115,6 +135,7 @@ function choose(
     seats.find(({ group }) => member !== undefined && group.has(member)) ??
     readers[0] ??
     active.find((one) => one.scope === scope) ??
+    active.find((one) => topics.length === 0 && isHeir(user, one, member)) ??
     active.find((one) => isNear(one) && topics.every((topic) => hasTopic(one.scope, topic))) ??
     reached.find((one) => one.scope === scope) ??
     (isJoining ? undefined : reached.find((one) => governs(user, one.scope)))

@@ -32,6 +32,8 @@ export interface Namesake {
   /** Its full name. */
   readonly id: string;
   readonly scope: Scope;
+  /** Whether no token or user has that scope any more. */
+  readonly isOrphan: boolean;
   readonly group: KafkaGroup;
 }
 
@@ -93,7 +95,9 @@ export class KafkaCoordinator {
   namesakes(plain: string): readonly Namesake[] {
     return [...(this.#namesakes.get(plain) ?? [])].flatMap((id) => {
       const group = this.group(id);
-      return group === undefined ? [] : { id, scope: this.scopeOf(id), group };
+      const scope = this.scopeOf(id);
+      const isOrphan = !this.#host.shares.isConfigured(scope);
+      return group === undefined ? [] : { id, scope, isOrphan, group };
     });
   }
 

@@ -178,7 +178,7 @@ export class KafkaGroups {
       return refused("inconsistentGroupProtocol");
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
     if (bytes > memberBytesMax) return refused("messageTooLarge");
-    const candidate = candidateOf(request);
+    const candidate = candidateOf({ ...request, user: own.user });
     if (candidate.row.length > GroupStore.valueBytesMax(replica)) return refused("messageTooLarge");
     const names = [...(candidate.topics ?? [undefined])];
     const hints = { member: request, topics: names, isJoining: true };

@@ -24,9 +24,16 @@ export interface IdUser {
   readonly scopeName: string;
   /** See `Grant.user`. */
   readonly user?: string | undefined;
+  /** The topics that it may write. Default: its scope. */
+  readonly produced?: Scope;
+  /** Set for a short-lived token. */
+  readonly maker?: Pick<IdUser, "scope" | "user"> | undefined;
 }
 
-type Owned = Pick<IdState, "scope">;
+/** The state of an id, and the key under which it is stored. */
+export type KeyedId = IdState & { readonly key: string };
+
+type Owned = Pick<IdState, "scope" | "claim">;
 
 /** The scope that has taken an id. */
 export const ownerOfId = (shares: Shares, { scope }: Owned): Scope =>
@@ -40,9 +47,21 @@ const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
 const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
   scope === scopeTextOf(user.scope, userIn(scope));
 
-/** Whether a token may fence the producer of an id, and end its transactions. */
+/** Whether an id may be that of a short-lived token's maker. Only a claim tells a token from a short-lived one with its scope. */
+export function isOfMaker(shares: Shares, user: IdUser, id: Owned): boolean {
+  const [{ maker, produced = user.scope }, { scope, claim }] = [user, id];
+  if (maker === undefined || claim?.isShortLived === true) return false;
+  if (maker.user !== undefined && maker.user === userIn(scope)) return true;
+  if (claim === undefined) return false;
+  const owner = ownerOfId(shares, id);
+  // An owner that is gone may have become the maker.
+  const isFormer = !shares.isConfigured(owner) && overlap(shares.restored(claim.reach), produced);
+  return owner === maker.scope || isFormer;
+}
+
+/** Whether a client owns an id, or covers its owner. It may then fence the id's producer. */
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
-  hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id));
+  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(shares, user, id);
 
 /**
  * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
@@ -53,7 +72,7 @@ function isRival(shares: Shares, user: IdUser, id: Owned): boolean {
   return overlap(user.scope, owner) && !mayUseId(shares, user, id) && !covers(owner, user.scope);
 }
 
-/** Whether a write of a token would widen an id to a scope in which another id of its name is a rival. */
+/** Without claims: whether a write of a token would widen an id to a scope in which another id of its name is a rival. */
 export const widensIntoRival = (
   shares: Shares,
   ids: Ids,
@@ -67,13 +86,19 @@ export const widensIntoRival = (
 
 interface Ids {
   get(key: string): IdState | undefined;
-  named(name: string): (IdState & { readonly key: string })[];
+  named(name: string): KeyedId[];
+}
+
+/** See `IdClaims`. */
+interface Claims {
+  readonly isOn: boolean;
+  inherits(user: IdUser, key: string, id: IdState): boolean;
+  mayHold(user: IdUser, key: string, id: IdState): boolean;
 }
 
 /** The key under which the id that a token means is stored, or will be. @param producerId The one in its request, or -1. */
 export function keyOfId(
-  shares: Shares,
-  ids: Ids,
+  { shares, ids, claims }: { readonly shares: Shares; readonly ids: Ids; readonly claims: Claims },
   name: string,
   user: IdUser,
   producerId: number,
@@ -88,24 +113,25 @@ export function keyOfId(
     const id = ids.get(key);
     if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
   }
-  const met = ids
-    .named(name)
-    .filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
+  const all = ids.named(name).filter((id) => !isOfMaker(shares, user, id));
+  const met = all.filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
   const exact =
     met.find((id) => hasScopeOf(user, id)) ??
     met.find((id) => user.user !== undefined && hasTaken(user, id));
-  // A token must not run beside a producer that it cannot fence. Only a wider one takes the place of the token's own id.
+  const inherited = exact ? undefined : all.find((id) => claims.inherits(user, id.key, id));
+  // Without claims, a token must not run beside a producer that it cannot fence. Only a wider one takes the place of its own id.
   const isInTheWay = (id: IdState): boolean =>
     !mayUseId(shares, user, id) &&
-    hasWritten(id) &&
+    (claims.isOn ? id.phase === "open" : hasWritten(id)) &&
     (exact === undefined ||
-      (exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
+      (!claims.isOn && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
   const meant =
-    met.find(isHeld) ??
+    all.find((id) => isHeld(id) && (met.includes(id) || claims.mayHold(user, id.key, id))) ??
+    inherited ??
     met.find(isInTheWay) ??
     exact ??
     met.find((id) => hasTaken(user, id)) ??
-    met.find((id) => isRival(shares, user, id)) ??
+    met.find((id) => !claims.isOn && isRival(shares, user, id)) ??
     met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);

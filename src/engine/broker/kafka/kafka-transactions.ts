@@ -25,6 +25,7 @@ import type { GroupCommits } from "../groups/group-commits.ts";
 import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { IdClaims } from "./id-claims.ts";
 import { type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
@@ -75,6 +76,7 @@ export class KafkaTransactions {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
   readonly #ids: TransactionalIds;
+  readonly #claims: IdClaims;
   readonly #staged: StagedTransactions;
   readonly #sweeper: RangeSweeper;
   #onTooOld: TooOldListener | undefined;
@@ -100,6 +102,7 @@ export class KafkaTransactions {
     this.#tuning = tuning;
     this.#ids = ids;
     this.logged = new LoggedTransactions({ ...parts, ids }, tuning);
+    this.#claims = new IdClaims({ ...parts, ids, logged: this.logged });
     this.#staged = new StagedTransactions({ ...parts, ids, ended: this.#ended }, tuning);
     this.#sweeper = new RangeSweeper(parts.replica, tuning);
     parts.replica.leadership.onBegin(() => {
@@ -148,7 +151,8 @@ export class KafkaTransactions {
   /** The stored id that a client means by a name. The other methods take that. Use it in the same turn. */
   keyOf(name: string, user: IdUser, producerId = -1): string {
     if (!this.#isScoped) return name;
-    return keyOfId(this.#parts.shares, this.#ids, name, user, producerId);
+    const parts = { shares: this.#parts.shares, ids: this.#ids, claims: this.#claims };
+    return keyOfId(parts, name, user, producerId);
   }
 
   #scopeOf(user: IdUser): string {
@@ -171,15 +175,17 @@ export class KafkaTransactions {
         return fail("invalidTransactionTimeout");
       const old = this.#stateOf(id);
       if (old === undefined && this.#ids.isFull(sender.scope)) return fail("coordinatorLoading");
-      if (old !== undefined && !mayUseId(this.#parts.shares, sender, old))
-        return fail("transactionalIdAuthorizationFailed");
       const isHolder = old !== undefined && sender.producerId >= 0;
+      if (old && !(isHolder ? this.#claims.mayHold(sender, id, old) : this.#mayTake(sender, old)))
+        return fail("transactionalIdAuthorizationFailed");
       const isBehind = isHolder && isSameRun(sender, old.replaced);
       if (isBehind && old.epoch < EPOCH_MAX) return succeed(old);
       if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
       if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
       // Operators fence with this request, so an id changes its owner only by a write.
-      const isOwn = old === undefined || old.scope === sender.scopeName;
+      const isFromGuest = old?.claim?.isShortLived === true && sender.maker === undefined;
+      const isOwn = old === undefined || old.scope === sender.scopeName || isFromGuest;
+      const claim = isHolder ? old.claim : this.#claims.renewedBy(sender, name, old);
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
       const named = this.#isScoped && isOfOther && scopeTextOf(stored);
       const scope = isOwn ? named || this.#scopeOf(sender) : old.scope;
@@ -189,11 +195,16 @@ export class KafkaTransactions {
       const history = { replaced, committed, transaction: 0, isStrict: true, isFirst: false };
       this.#replace(
         id,
-        { ...run, ...history, timeMs: 0, timeoutMs, phase: "none", scope },
+        { ...run, ...history, timeMs: 0, timeoutMs, phase: "none", scope, claim },
         "fenced",
       );
       return succeed(run);
     });
+  }
+
+  #mayTake(sender: Transactor, id: IdState): boolean {
+    if (!this.#claims.mayAbort(sender, sender.id)) return false;
+    return mayUseId(this.#parts.shares, sender, id) || this.#claims.inherits(sender, sender.id, id);
   }
 
   /** Fences the producers of the other ids that have a name, and a scope that the sender covers. */
@@ -201,6 +212,7 @@ export class KafkaTransactions {
     if (!this.#isScoped) return;
     for (const other of this.#ids.named(name)) {
       if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
+      if (!this.#claims.mayAbort(sender, other.key)) continue;
       if (other.phase === "open") this.#fence(other.key, { ...other, epoch: EPOCH_MAX }, "fenced");
       else if (other.epoch < EPOCH_MAX || other.replaced.producerId >= 0)
         this.#ids.write(other.key, { ...other, epoch: EPOCH_MAX, replaced: NOBODY });
@@ -237,13 +249,16 @@ export class KafkaTransactions {
     const { id } = sender;
     const isFirst = old.phase === "open" ? old.isFirst : isUnused(old);
     const hasMoved = old.phase === "open" ? old.hasMoved : undefined;
-    const state = { ...old, isFirst, hasMoved, scope: this.#scopeOf(sender) };
-    if (state.scope !== old.scope || old.phase === "none") {
+    const isNewOwner = this.#scopeOf(sender) !== old.scope;
+    const claim = isNewOwner || old.phase !== "open" ? this.#claims.heldBy(sender, old) : old.claim;
+    const state = { ...old, isFirst, hasMoved, claim, scope: this.#scopeOf(sender) };
+    // With claims, ids meet only where they write the same topic.
+    if (!this.#claims.isOn && (isNewOwner || old.phase === "none")) {
       if (this.#isScoped && widensIntoRival(this.#parts.shares, this.#ids, id, sender, old))
         return fail("transactionalIdAuthorizationFailed");
       this.#fenceNamesakes(sender, partsOfName(id).name);
-      if (state.transaction > 0) this.#ids.write(id, state);
     }
+    if (isNewOwner && state.transaction > 0) this.#ids.write(id, state);
     if (state.phase === "open")
       return state.transaction > 0 || this.#staged.has(id) ? DONE : fail("unknownProducerId");
     if (this.#isLogging) return this.logged.open(id, state) ? DONE : fail("coordinatorLoading");
@@ -295,9 +310,35 @@ export class KafkaTransactions {
     const firstSequence = sender.isVersionTwo && state.isStrict ? 0 : (lowest ?? Infinity);
     if (sequences.known.batches === 0 && batch.sequence > firstSequence)
       return this.#decide(() => fail("outOfOrderSequence"));
+    const claimed = this.#claims.has(state, batch.topicId) ? DONE : this.#claim(sender, batch);
+    if (!claimed.ok) return this.#decide(() => claimed);
+    running.topicIds.add(batch.topicId);
     batch.transaction = running.head.number;
     batch.mayLeaveGap = !state.isStrict && lowest === undefined;
     return this.logged.rangeRefusal(batch.topicId);
+  }
+
+  /** Gives a topic to the sender's id, whose transaction is open, unless a newer producer of its name has written it. */
+  #claim(sender: Transactor, { topicId }: EncodedBatch): Decision {
+    const { id: key } = sender;
+    const known = this.#ids.get(key) ?? LOST_ID;
+    const own = { ...known, claim: this.#claims.heldBy(sender, known), key };
+    const met = this.#claims.meet(sender, own, partsOfName(key).name, topicId);
+    if (met === "refused") return fail("transactionalIdAuthorizationFailed");
+    if (met === "fenced") {
+      this.#fence(key, own, "fenced");
+      return fail("producerFenced");
+    }
+    // In this order, every prefix of the log has the topic in some id.
+    for (const other of met)
+      if (this.#claims.isWriting(other, topicId)) this.#fence(other.key, other, "fenced");
+    this.#ids.write(key, this.#claims.withTopic(own, topicId));
+    for (const other of met)
+      this.#ids.write(
+        other.key,
+        this.#claims.withoutTopic(this.#ids.get(other.key) ?? other, topicId),
+      );
+    return DONE;
   }
 
   /** Notes a transactional batch that the listener has refused, so that the next one does not take its place. */
@@ -356,7 +397,7 @@ export class KafkaTransactions {
       const held = this.#held(sender);
       if (held.ok) return this.#end(sender, held.value, isCommit, freshId);
       const state = this.#ids.get(sender.id);
-      if (state === undefined || !mayUseId(this.#parts.shares, sender, state)) return held;
+      if (state === undefined || !this.#claims.mayHold(sender, sender.id, state)) return held;
       const isBehind = sender.isVersionTwo && isSameRun(sender, state.replaced);
       // The reply has the epoch that the sender has missed, by a lost reply or a timeout.
       if (isBehind && state.phase === (isCommit ? "committed" : "aborted"))
@@ -477,7 +518,7 @@ export class KafkaTransactions {
   /** The state of an id, if the sender holds it. */
   #held(sender: Transactor): Decision<IdState> {
     const state = this.#stateOf(sender.id);
-    if (state !== undefined && !mayUseId(this.#parts.shares, sender, state))
+    if (state !== undefined && !this.#claims.mayHold(sender, sender.id, state))
       return fail("transactionalIdAuthorizationFailed");
     if (state?.producerId !== sender.producerId) return fail("invalidProducerIdMapping");
     return state.epoch === sender.epoch && state.epoch < EPOCH_MAX

@@ -26,7 +26,12 @@ import {
   transactionRemoved,
   transactionSet,
 } from "../../../base/model/transaction-commands.ts";
-import { type IdState, NOBODY, USER_TEXT_BYTES_MAX } from "../../../base/model/transactional-id.ts";
+import {
+  claimBytesMax,
+  type IdState,
+  NOBODY,
+  USER_TEXT_BYTES_MAX,
+} from "../../../base/model/transactional-id.ts";
 import { partitionKey } from "../../log/mod.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
 import { nameOfPlace, rangeCountOf } from "../../topics/mod.ts";
@@ -59,6 +64,8 @@ export interface Running {
   readonly deadlineMs: number;
   /** A request to end it must come on a connection that was opened at this time or later. */
   connectedMs: number;
+  /** The topics that it has written. */
+  readonly topicIds: Set<number>;
   /** By group and partition. */
   readonly positions: Map<string, PendingPosition>;
   /** The space that its positions need in the entry that ends it. */
@@ -144,11 +151,12 @@ export class LoggedTransactions {
     const { clock, state, writes } = this.#parts.replica;
     const nowMs = clock.monotonicMs();
     this.#lastNumber = state.transactions.lastNumber;
-    for (const { head, groups } of state.transactions.open()) {
+    for (const { head, groups, partitions } of state.transactions.open()) {
       const timeoutMs = this.#parts.ids.get(head.id)?.timeoutMs ?? 0;
       const leftMs = Math.min(timeoutMs, head.startMs + timeoutMs - writes.entryMs);
       const graceMs = Math.max(leftMs, this.#tuning.transactionGraceMs);
       const running = this.#begin(head, this.isRestored(head) ? nowMs : nowMs + graceMs, nowMs);
+      for (const { topic } of partitions.values()) running.topicIds.add(topic.id);
       for (const positions of groups.values())
         for (const position of positions.values()) this.#hold(running, position);
     }
@@ -167,6 +175,7 @@ export class LoggedTransactions {
       scope: ownerOfId(shares, ids.get(head.id) ?? { scope: "" }),
       deadlineMs,
       connectedMs,
+      topicIds: new Set<number>(),
       positions,
       positionBytes: 0,
       lowest: new Map(),
@@ -290,7 +299,8 @@ export class LoggedTransactions {
     const replaced = new Set(positions.flatMap((one) => running.positions.get(nameOf(one)) ?? []));
     const grownBytes = bytes - sumOf([...replaced]);
     const ownerBytes = 2 * storedScope(running.scope).length + USER_TEXT_BYTES_MAX;
-    const idBytes = this.#tuning.transactionalIdBytesMax + ownerBytes;
+    const idBytes =
+      this.#tuning.transactionalIdBytesMax + ownerBytes + claimBytesMax(this.#parts.ids.topicsMax);
     const endBytes = running.positionBytes + grownBytes + 2 * idBytes;
     if (gate.sizeRefusal(Math.max(bytes, endBytes) + OVERHEAD_BYTES) !== undefined) return false;
     // Counted before it is taken, so that one large request does not use up the reserves of others.

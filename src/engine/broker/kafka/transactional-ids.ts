@@ -20,7 +20,7 @@ import {
 import type { Pending, Replica } from "../../replica/mod.ts";
 import type { IdRing } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { ownerOfId } from "./id-owners.ts";
+import { type KeyedId, ownerOfId } from "./id-owners.ts";
 import { SettledTime } from "./settled-time.ts";
 
 /** Reads and writes the states of transactional ids. */
@@ -87,6 +87,11 @@ export class TransactionalIds {
     return this.#isLogged ? transactionalIdsMax : Math.min(transactionalIdsMax, stagedIdsMax);
   }
 
+  /** Number of topics that an id remembers. */
+  get topicsMax(): number {
+    return Math.min(this.#tuning.idTopicsMax, this.#replica.log.writeBytesMax >> 6);
+  }
+
   /** Whether new ids of a scope come faster than old ones go, and must wait. */
   isFull(scope: Scope): boolean {
     const { forgottenPerTickMax, transactionalIdsBytesMax } = this.#tuning;
@@ -105,7 +110,7 @@ export class TransactionalIds {
   }
 
   /** The ids that scopes have under a name, with their keys. The plain name comes first. */
-  named(name: string): (IdState & { readonly key: string })[] {
+  named(name: string): KeyedId[] {
     const suffixes = new Set(["", ...this.#replica.state.ids.suffixes(), ...this.#suffixes.keys()]);
     return [...suffixes].flatMap((suffix) => {
       const key = fullName(name, suffix);

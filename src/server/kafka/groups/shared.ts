@@ -29,6 +29,7 @@ export function codeOfGroup(error: TransactionError | undefined, knowsFenced = f
 /** A client as groups know it. @param need `read` only looks at groups; any other right changes them. */
 export const groupUserOf = ({ grant }: Call, need: Access): GroupUser => ({
   scope: grant.scope,
+  user: grant.user,
   topics: grant.topicsOf(need === "full" ? "consume" : need),
   isLooking: need === "read",
 });

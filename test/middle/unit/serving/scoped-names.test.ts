@@ -27,6 +27,9 @@ const env = {
   RF_BEARER_TOKENS: `dev,a@write=a.*,a2@write=a.*+a.t,wide@write=a.*+c.*,exact@write=a.t,prefix@write=a.t*,b@write=b.*,c@write=c.*,bc@write=b.*+c.*,b-admin@admin=b.*,both@read=a.*+b.*,long@write=b.t+${LONG}`,
 };
 
+/** Below level 6, ids do not know their topics, and scopes keep their producers apart. */
+const BY_SCOPES = { env, featureLevelMax: 5 };
+
 const clients = (scene: Scene, ...tokens: string[]) =>
   Promise.all(tokens.map(scene.kafka)) as Promise<
     [KafkaClient, KafkaClient, KafkaClient, KafkaClient]
@@ -243,7 +246,7 @@ describe("transactional ids", () => {
   test.each(["c", "b"])(
     "that a token cannot fence stop it, also if it could take the narrower one of %s",
     async (token) => {
-      await using scene = await startScene({ env });
+      await using scene = await startScene(BY_SCOPES);
       const [wide, narrow, bc] = await clients(scene, "wide", token, "bc");
       const taken = [await take(wide, "sink"), await take(narrow, "sink"), await take(bc, "sink")];
       expect(taken).toEqual([0, 0, 53]);
@@ -253,7 +256,7 @@ describe("transactional ids", () => {
   test.each(["sink", "sink@scope:a.*"])(
     "are not widened as %s to the scope of another producer",
     async (name) => {
-      await using scene = await startScene({ env });
+      await using scene = await startScene(BY_SCOPES);
       const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
       await take(a, "sink");
       const first = await transactor(() => wide, name);
@@ -278,7 +281,7 @@ describe("transactional ids", () => {
   });
 
   test("store no batch of a widened token beside another producer", async () => {
-    await using scene = await startScene({ env });
+    await using scene = await startScene(BY_SCOPES);
     const [a, wide, bc] = await clients(scene, "a", "wide", "bc");
     let client = a;
     const first = await transactor(() => client, "sink", { isVersionTwo: true });
@@ -290,7 +293,7 @@ describe("transactional ids", () => {
   });
 
   test("that a write widens under their full name fence their namesakes", async () => {
-    await using scene = await startScene({ env });
+    await using scene = await startScene(BY_SCOPES);
     const [a, c, wide] = await clients(scene, "a", "c", "wide");
     const first = await transactor(() => a, "sink");
     expect([await first.open("a.t"), await take(c, "sink")]).toEqual([0, 0]);
@@ -300,7 +303,7 @@ describe("transactional ids", () => {
   });
 
   test("that have had no transaction never run beside a later producer", async () => {
-    await using scene = await startScene({ env });
+    await using scene = await startScene(BY_SCOPES);
     const [wide, a, bc] = await clients(scene, "wide", "a", "bc");
     const first = await transactor(() => wide, "sink");
     const second = await transactor(() => a, "sink");
@@ -313,7 +316,7 @@ describe("transactional ids", () => {
   test.each(["a b c", "b a c", "b c a"])(
     "are all fenced by a covering token, if they came as %s",
     async (order) => {
-      await using scene = await startScene({ env });
+      await using scene = await startScene(BY_SCOPES);
       const producers: Record<string, Awaited<ReturnType<typeof transactor>>> = {};
       for (const token of [...order.split(" "), "wide"]) {
         const client = await scene.kafka(token);
@@ -357,7 +360,7 @@ describe("transactional ids", () => {
   });
 
   test("of overlapping tokens both go on after an operator's fencing", async () => {
-    await using scene = await startScene({ env });
+    await using scene = await startScene(BY_SCOPES);
     const [a, bc, wide, dev] = await clients(scene, "a", "bc", "wide", "dev");
     // Release 0.4.0 lets two such ids arise.
     using _ = spyOn(idOwners, "widensIntoRival").mockReturnValue(false);
@@ -371,6 +374,43 @@ describe("transactional ids", () => {
     ]);
 
     for (const by of [dev, wide, bc]) expect(await take(by, "sink")).toBe(0);
+  });
+
+  test("of overlapping tokens meet only at a topic, which the newer one gets", async () => {
+    await using scene = await startScene({ env });
+    await scene.http("dev", "POST", "/broker/topics", { name: "c.t" });
+    const [wide, bc] = await clients(scene, "wide", "bc");
+    const [older, newer] = [
+      await transactor(() => wide, "sink"),
+      await transactor(() => bc, "sink"),
+    ];
+    const write = async (one, topic: string, sequence = 0) =>
+      (await one.open(topic)) || one.send(sequence, "v", 0, topic);
+
+    expect([await write(older, "a.t"), await write(older, "c.t")]).toEqual([0, 0]);
+    expect([await write(newer, "b.t"), await write(newer, "c.t")]).toEqual([0, 53]);
+    expect([await older.end(true), await write(newer, "c.t"), await newer.end(true)]).toEqual([
+      0, 0, 0,
+    ]);
+    expect([await write(older, "a.t", 1), await write(older, "c.t", 1)]).toEqual([0, 47]);
+    expect(await older.end(true)).toBe(CODE.producerFenced);
+  });
+
+  test("from level 5 give their open transaction to a narrower token that may write its topics", async () => {
+    const options = { ...BY_SCOPES };
+    await using scene = await startScene(options);
+    let wide = await scene.kafka("wide");
+    const old = await transactor(() => wide, "sink");
+    expect([await old.open("a.t"), await old.send(0, "v", 0, "a.t")]).toEqual([0, 0]);
+
+    options.featureLevelMax = 6;
+    await scene.restart();
+
+    await waitUntil("the level has risen", () => scene.node.broker.featureLevel === 6);
+    wide = await scene.kafka("wide");
+    const [c, exact] = await clients(scene, "c", "exact");
+    expect([await take(c, "sink"), await take(exact, "sink")]).toEqual([53, 0]);
+    expect(await old.end(true)).toBe(CODE.producerFenced);
   });
 
   test("that were taken below feature level 4 stay with their tokens", async () => {

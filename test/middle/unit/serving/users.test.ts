@@ -170,6 +170,43 @@ describe("scopes", () => {
     expect(await second.end(true)).toBe(CODE.producerFenced);
   });
 
+  test("a renamed user with only produce fences its predecessor, and goes on as it", async () => {
+    await using scene = await start();
+    const use = (more: object) => scene.node.serving.useTokens(holders({ ...USERS, ...more }));
+    use({ blue: { produce: "a.t" }, green: { produce: "a.t" } });
+    const [blue, green] = await clients(scene, "blue", "green");
+    let client = blue;
+    const old = await transactor(() => client, "id");
+    expect([await old.open("a.t"), await old.send(0, "one", 0, "a.t")]).toEqual([0, 0]);
+
+    client = green;
+    expect(await old.send(1, "two", 0, "a.t")).toBe(0);
+    expect([await take(blue, "id"), await old.end(true)]).toEqual([0, CODE.producerFenced]);
+  });
+
+  test.each([
+    [{ write: ["a.*", "more"] }, { write: "a.*" }],
+    [{ consume: "in" }, { consume: "in", write: "b.*" }],
+  ])("a group without topics stays with its user when %j becomes %j", async (before, after) => {
+    await using scene = await start();
+    const use = (p: object) => scene.node.serving.useTokens(holders({ ...USERS, p }));
+    use(before);
+    const [p, other, a] = await clients(scene, "p", "p", "a");
+    const worker = joining("workers", [], { protocolType: "connect" });
+    const { self, beat } = await member(p, worker);
+
+    use(after);
+
+    const second = other.ask(JOIN_GROUP, worker, 3);
+    await waitUntil("a rebalance begins", async () => (await beat()) === CODE.rebalanceInProgress);
+    const { members } = await p.ask(JOIN_GROUP, { ...worker, memberId: self.memberId }, 3);
+    expect([members.length, (await second).generation]).toEqual([2, 2]);
+    const stranger = await a.ask(JOIN_GROUP, worker, 3);
+    expect(stranger.error || stranger.generation).toBe(
+      before.write ? CODE.groupAuthorizationFailed : 1,
+    );
+  });
+
   test("a user that moves to other topics leaves its old team the name of its id", async () => {
     await using scene = await start();
     const use = (u: object) => scene.node.serving.useTokens(holders({ ...USERS, u }));

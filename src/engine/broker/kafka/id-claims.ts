@@ -1,0 +1,138 @@
+// Decides by topics what scopes cannot decide about a transactional id: who takes it over when rights change, and which of two
+// producers with one name may write a topic. Under each name, a topic belongs to the id that has written it last. ADR 24 has the rule.
+
+import { FEATURE } from "../../../base/model/features.ts";
+import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
+import { hasName, NO_TOPICS, overlap, storedScope } from "../../../base/model/scopes.ts";
+import type { Shares } from "../../../base/model/shares.ts";
+import type { Claim, IdState } from "../../../base/model/transactional-id.ts";
+import type { Replica } from "../../replica/mod.ts";
+import { type IdUser, isOfMaker, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
+import type { LoggedTransactions } from "./logged-transactions.ts";
+import type { TransactionalIds } from "./transactional-ids.ts";
+
+interface Parts {
+  readonly replica: Replica;
+  readonly shares: Shares;
+  readonly ids: TransactionalIds;
+  readonly logged: LoggedTransactions;
+}
+
+/** What a producer's first write of a topic leads to: it is fenced or refused, or it takes the topic from some ids. */
+type Meeting = "fenced" | "refused" | readonly KeyedId[];
+
+/** That of an id from a lower feature level, which is older than all others. */
+const NO_CLAIM: Claim = { rank: 0, isShortLived: false, topics: new Uint32Array(0), reach: "" };
+
+/** The claims of transactional ids to topics. */
+export class IdClaims {
+  readonly #parts: Parts;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  get isOn(): boolean {
+    return this.#parts.replica.state.featureLevel >= FEATURE.idClaims;
+  }
+
+  /** The topics that an id's open transaction has written. */
+  #opened(key: string): Iterable<number> {
+    return this.#parts.logged.running.get(key)?.topicIds ?? [];
+  }
+
+  /** Whether a client may write each of some topics. Deleted ones are left out. */
+  #verdicts({ scope, produced = scope }: IdUser, topicIds: Iterable<number>): boolean[] {
+    const { state } = this.#parts.replica;
+    const topics = [...topicIds].flatMap((id) => state.byId(id) ?? []);
+    return topics.map(({ name }) => hasName(produced, name));
+  }
+
+  /** Whether a client may write all topics of an id's open transaction, and so may abort it. */
+  mayAbort(user: IdUser, key: string): boolean {
+    return !this.isOn || this.#verdicts(user, this.#opened(key)).every(Boolean);
+  }
+
+  #mayInherit(user: IdUser, { claim }: IdState): boolean {
+    return this.isOn && (user.maker === undefined || claim?.isShortLived === true);
+  }
+
+  /** Whether a new producer may take an id that it does not own: it may write the topics that the id is writing, or else has written. */
+  inherits(user: IdUser, key: string, id: IdState): boolean {
+    if (!this.#mayInherit(user, id)) return false;
+    const opened = this.#verdicts(user, this.#opened(key));
+    const verdicts = opened.length > 0 ? opened : this.#verdicts(user, id.claim?.topics ?? []);
+    return verdicts.length > 0 && verdicts.every(Boolean);
+  }
+
+  /** Whether a client may go on as the producer of an id, whose producer id it knows. */
+  mayHold(user: IdUser, key: string, id: IdState): boolean {
+    const { shares } = this.#parts;
+    if (mayUseId(shares, user, id)) return true;
+    if (!this.#mayInherit(user, id) || !this.mayAbort(user, key)) return false;
+    const verdicts = this.#verdicts(user, [...this.#opened(key), ...(id.claim?.topics ?? [])]);
+    if (verdicts.length > 0) return verdicts.includes(true);
+    const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
+    const { produced = user.scope } = user;
+    return ![reach, produced].includes(NO_TOPICS) && overlap(reach, produced);
+  }
+
+  /** The claim of an id once a client is its producer; undefined below the feature level. */
+  heldBy(user: IdUser, id: IdState | undefined): Claim | undefined {
+    if (!this.isOn) return undefined;
+    const reach = storedScope(user.produced ?? user.scope);
+    return { ...(id?.claim ?? NO_CLAIM), isShortLived: user.maker !== undefined, reach };
+  }
+
+  /** Like `heldBy`, for a new producer, which is newer than all others of its name. */
+  renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
+    const claim = this.heldBy(user, id);
+    const ranks = claim && this.#parts.ids.named(name).map((one) => one.claim?.rank ?? 0);
+    return claim && { ...claim, rank: Math.max(0, ...(ranks ?? [])) + 1 };
+  }
+
+  /** Whether an id may write a topic without meeting another. */
+  has({ claim }: IdState, topicId: number): boolean {
+    return !this.isOn || claim?.topics.includes(topicId) === true;
+  }
+
+  /** Decides on a producer's write to a topic that its id does not have. */
+  meet(user: IdUser, own: KeyedId, name: string, topicId: number): Meeting {
+    const others = this.#parts.ids.named(name).filter(({ key }) => key !== own.key);
+    const isOlder = ({ claim }: IdState): boolean => (claim?.rank ?? 0) < (own.claim?.rank ?? 0);
+    // The maker could not write the topic afterwards.
+    if (
+      others.some(
+        (one) => isOfMaker(this.#parts.shares, user, one) && isOlder(one) && one.epoch < EPOCH_MAX,
+      )
+    )
+      return "refused";
+    const holders = others.filter((one) => this.has(one, topicId) || this.isWriting(one, topicId));
+    if (!holders.every(isOlder)) return "fenced";
+    const mayTake = (one: KeyedId): boolean =>
+      !this.isWriting(one, topicId) || this.mayAbort(user, one.key);
+    return holders.every(mayTake) ? holders : "refused";
+  }
+
+  /** Whether an id's open transaction has written a topic. */
+  isWriting({ key }: KeyedId, topicId: number): boolean {
+    return this.#parts.logged.running.get(key)?.topicIds.has(topicId) === true;
+  }
+
+  /** An id that has gained a topic. It forgets deleted ones, and the oldest if it has too many. */
+  withTopic(id: IdState, topicId: number): IdState {
+    const { replica, ids } = this.#parts;
+    const claim = id.claim ?? NO_CLAIM;
+    const kept = claim.topics.filter((one) => replica.state.byId(one) !== undefined);
+    const topics = Uint32Array.of(...kept, topicId).slice(-ids.topicsMax);
+    return { ...id, claim: { ...claim, topics } };
+  }
+
+  /** An id that has lost a topic. */
+  withoutTopic(id: IdState, topicId: number): IdState {
+    const { claim } = id;
+    return claim
+      ? { ...id, claim: { ...claim, topics: claim.topics.filter((one) => one !== topicId) } }
+      : id;
+  }
+}

@@ -1,4 +1,4 @@
-// The seven simulators, for the command line and for the tests that run seeds of each.
+// The eight simulators, for the command line and for the tests that run seeds of each.
 
 import { CLUSTER_FEATURES } from "./cluster/features.ts";
 import { runClusterSeed } from "./cluster/run-seed.ts";
@@ -14,6 +14,8 @@ import { LISTENER_PLANTED } from "./listeners/planted.ts";
 import { runListenerSeed } from "./listeners/run-seed.ts";
 import { NODE_FEATURES } from "./plan.ts";
 import { PLANTED } from "./planted.ts";
+import { RIGHTS_PLANTED } from "./rights/planted.ts";
+import { runRightsSeed } from "./rights/world.ts";
 import { runSeed, type SeedResult } from "./run-seed.ts";
 import type { Findable, SeedOptions } from "./search.ts";
 import { runUsageSeed, USAGE_FEATURES, USAGE_PLANTED } from "./usage.ts";
@@ -34,5 +36,6 @@ export const SIMULATORS = {
   family: { run: runFamilySeed, chances: COMPRESSION, bugs: FAMILY_PLANTED },
   watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
+  rights: { run: runRightsSeed, chances: {}, bugs: RIGHTS_PLANTED },
   usage: { run: runUsageSeed, chances: USAGE_FEATURES, bugs: USAGE_PLANTED },
 } as Readonly<Record<string, Simulator>>;

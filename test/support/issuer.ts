@@ -49,16 +49,16 @@ export function tokenOf(key: IssuerKey, claims: object = {}, header: object = {}
 export class MockIssuer implements Disposable {
   keys: IssuerKey[] = [makeKey("first")];
   /** Replaces the reply with the keys. */
-  answer: (() => Response) | undefined;
+  answer: ((request: Request) => Response) | undefined;
   readonly paths: string[] = [];
   readonly #server = Bun.serve({
     hostname: "127.0.0.1",
     port: 0,
-    fetch: ({ url }) => {
-      const { pathname } = new URL(url);
+    fetch: (request) => {
+      const { pathname } = new URL(request.url);
       this.paths.push(pathname);
       if (pathname === "/token") return new Response(this.shortToken(5));
-      return this.answer?.() ?? Response.json({ keys: this.keys.map(({ jwk }) => jwk) });
+      return this.answer?.(request) ?? Response.json({ keys: this.keys.map(({ jwk }) => jwk) });
     },
   });
   readonly url = `http://127.0.0.1:${this.#server.port}`;
@@ -67,6 +67,8 @@ export class MockIssuer implements Disposable {
     RF_OIDC_ISSUER: ISSUER,
     RF_OIDC_AUDIENCE: "ayder",
     RF_OIDC_JWKS: `${this.url}/keys`,
+    // Tests wait for tokens to expire.
+    RF_OIDC_LEEWAY_MS: "0",
     RF_USERS: JSON.stringify(USERS),
     RF_BEARER_TOKENS: "dev",
   };

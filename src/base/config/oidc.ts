@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import { isLoopbackAuthority } from "../lib/loopback.ts";
-import { field } from "./fields.ts";
+import { duration, field } from "./fields.ts";
 import type { Findings } from "./findings.ts";
 import type { User } from "./users.ts";
 
@@ -34,6 +34,12 @@ export const OIDC_FIELDS = {
     IS_TEXT,
     "sub",
   ),
+  RF_OIDC_LEEWAY_MS: duration(
+    60_000,
+    0,
+    3_600_000,
+    "How long a token of the issuer still works after its `exp`. Clocks differ, and OAuth clients keep a token a little longer than it lasts. The node's own short-lived tokens have no leeway.",
+  ),
 };
 
 const REQUIRED = ["RF_OIDC_ISSUER", "RF_OIDC_AUDIENCE", "RF_OIDC_JWKS"] as const;
@@ -43,6 +49,8 @@ export interface OidcConfig {
   readonly issuer: string;
   readonly audience: string;
   readonly claim: string;
+  /** How long a token works after its `exp`. */
+  readonly leewayMs: number;
   /** The address or the path of the issuer's keys. */
   readonly jwks: string;
   readonly isUrl: boolean;
@@ -76,7 +84,8 @@ export function oidcOf(
     const message = `RF_OIDC_JWKS names ${jwks}, which is no readable JSON Web Key Set`;
     notices.push({ level: "warn", event: "oidc_keys_failed", fields: { message } });
   }
-  return { issuer, audience, claim: settings.RF_OIDC_CLAIM, jwks, isUrl };
+  const { RF_OIDC_CLAIM: claim, RF_OIDC_LEEWAY_MS: leewayMs } = settings;
+  return { issuer, audience, claim, leewayMs, jwks, isUrl };
 }
 
 /** Whoever can change the keys on their way can log in as any user. */

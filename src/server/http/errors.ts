@@ -92,7 +92,7 @@ export class ErrorReplies {
   /**
    * @param docsUrl Base URL of the `docs` links, without a slash at the end.
    * @param redirectStatus Status of redirects to the leader. `never`: clients are asked to repeat the request instead.
-   * @param onFailedLogin Told of each request whose token is refused.
+   * @param onFailedLogin Told of each request whose token is refused, unless it has only expired: that is how clients learn to renew it.
    */
   constructor(
     docsUrl: string,
@@ -111,14 +111,18 @@ export class ErrorReplies {
    */
   reply(refusal: Refusal, request?: Request, headers?: Readonly<Record<string, string>>): Response {
     const { status, docs } = ERRORS[refusal.code];
+    const isExpired =
+      refusal.code === "unauthorized" &&
+      (refusal.fields?.["expired"] === true || hasExpiredToken(request));
     const body = {
       ok: false,
       error: refusal.code,
       message: shortened(refusal.message ?? defaultMessage(refusal.code, request)),
       docs: `${this.#docsUrl}/${docs}`,
       ...refusal.fields,
+      ...(isExpired && { expired: true }),
     };
-    if (refusal.code === "unauthorized" && request?.headers.has("authorization"))
+    if (refusal.code === "unauthorized" && !isExpired && request?.headers.has("authorization"))
       this.#onFailedLogin?.(request, body.message);
     if (refusal.code === "redirect_to_leader") {
       const { leader_url: leaderUrl } = refusal.fields ?? {};
@@ -171,12 +175,16 @@ function shortened(message: string): string {
   return `${message.slice(0, half).toWellFormed()}…${message.slice(-half).toWellFormed()}`;
 }
 
+/** Whether a request's header has a short-lived token whose time is over. */
+const hasExpiredToken = (request: Request | undefined): boolean =>
+  looksExpired(request?.headers.get("authorization")?.split(" ").at(-1) ?? "");
+
 /** Returns the default error message for a refusal that has no message of its own. */
 function defaultMessage(code: ErrorCode, request: Request | undefined): string {
   if (code !== "unauthorized" || request === undefined) return ERRORS[code].message;
   if (!request.headers.has("authorization") && /[?&]access_token=/.test(request.url))
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
-  if (looksExpired(request.headers.get("authorization")?.split(" ").at(-1) ?? ""))
+  if (hasExpiredToken(request))
     return "The token in the Authorization header has expired. POST /auth/token makes a new one";
   return request.headers.has("authorization")
     ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"

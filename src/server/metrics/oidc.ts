@@ -6,7 +6,9 @@ import { counter, counters, gauge } from "./series.ts";
 /** What the metrics read of the issuer. */
 export interface OidcSource {
   readonly tokens: { readonly keys: ReadonlySet<string> };
-  readonly counts: Readonly<Record<"valid" | "invalid" | "postponed" | "failedLoads", number>>;
+  readonly counts: Readonly<
+    Record<"valid" | "invalid" | "expired" | "postponed" | "failedLoads", number>
+  >;
 }
 
 /** The metrics of OpenID Connect. They stay 0 while it is off. */
@@ -18,7 +20,7 @@ export const oidcMetrics = (issuer: OidcSource | undefined): Metric[] => [
     () => issuer?.counts.failedLoads ?? 0,
   ),
   counters("ayder_oidc_verified_total", "Tokens that the node has verified, by outcome.", () =>
-    (["valid", "invalid", "postponed"] as const).map((outcome) => ({
+    (["valid", "invalid", "expired", "postponed"] as const).map((outcome) => ({
       value: issuer?.counts[outcome] ?? 0,
       labels: { outcome },
     })),

@@ -7,7 +7,7 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Sharer } from "../../base/model/shares.ts";
 import { Grant } from "./grant.ts";
 import { guestScopeOf, rightsOf, shortLivedRights } from "./holders.ts";
-import { type Identity, isJwt, type OidcTokens, type Verified } from "./oidc-tokens.ts";
+import { EXPIRED, type Identity, isJwt, type OidcTokens, type Verified } from "./oidc-tokens.ts";
 import { RateLimiter } from "./rate-limiter.ts";
 import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts";
 
@@ -142,9 +142,9 @@ export class Authority {
       const { claim } = verified.value;
       if (!this.#byClaim.has(claim))
         return fail(refuse("unauthorized", `No user has the oidc ${JSON.stringify(claim)}`));
-      return oidc.known(token) === undefined
-        ? fail(refuse("unauthorized", "The OpenID Connect token has just expired or lost its key"))
-        : verified;
+      if (oidc.known(token) !== undefined) return verified;
+      if (verified.value.expiresMs <= Date.now()) return EXPIRED;
+      return fail(refuse("unauthorized", "The OpenID Connect token has just lost its key"));
     });
   }
 

@@ -6,7 +6,7 @@ import { createLocalJWKSet, decodeJwt, decodeProtectedHeader, errors, jwtVerify 
 import type { OidcConfig } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import type { Verified } from "./oidc-tokens.ts";
+import { EXPIRED, type Verified } from "./oidc-tokens.ts";
 
 /** With a symmetric algorithm, anybody could sign with the public key. */
 const ALGORITHMS = [
@@ -68,13 +68,13 @@ export function signingKeys(
 }
 
 /** Returns the id of the key that a token names, if any. Refuses what no key could make valid, so that it causes no fetch. */
-export function keyIdOf(token: string, { issuer }: OidcConfig): Result<unknown, Refusal> {
+export function keyIdOf(token: string, { issuer, leewayMs }: OidcConfig): Result<unknown, Refusal> {
   try {
     const { alg = "", kid } = decodeProtectedHeader(token);
     if (!ALGORITHMS.includes(alg)) return invalid("is not signed with an asymmetric algorithm");
     const { iss, exp = Infinity } = decodeJwt(token);
     if (iss !== issuer) return invalid("has another issuer than RF_OIDC_ISSUER");
-    return exp * 1000 <= Date.now() ? invalid("has expired") : succeed(kid);
+    return exp * 1000 + leewayMs <= Date.now() ? EXPIRED : succeed(kid);
   } catch {
     return invalid("is malformed");
   }
@@ -84,23 +84,25 @@ export function keyIdOf(token: string, { issuer }: OidcConfig): Result<unknown, 
 export async function verifyJwt(
   token: string,
   keys: readonly SigningKey[],
-  { issuer, audience, claim: name }: OidcConfig,
+  { issuer, audience, claim: name, leewayMs }: OidcConfig,
 ): Promise<Verified> {
   if (keys.length === 0) return invalid("names a key that the issuer does not have");
   for (const { fingerprint, resolve } of keys) {
     try {
       const { payload } = await jwtVerify(token, resolve, {
         ...{ issuer, audience, algorithms: ALGORITHMS },
-        ...{ requiredClaims: ["exp"], clockTolerance: EARLY_S_MAX },
+        // jose has one tolerance for both times, so the exact rules follow below.
+        ...{ requiredClaims: ["exp"], clockTolerance: EARLY_S_MAX + leewayMs / 1000 },
       });
-      const { [name]: claim, exp = 0 } = payload;
-      const expiresMs = Math.min(Math.floor(exp * 1000), DATE_MS_MAX);
-      if (expiresMs <= Date.now()) return invalid("has expired");
+      const { [name]: claim, exp = 0, nbf = 0 } = payload;
+      if (nbf > Date.now() / 1000 + EARLY_S_MAX) return invalid("is not valid yet");
+      const expiresMs = Math.min(Math.floor(exp * 1000) + leewayMs, DATE_MS_MAX);
+      if (expiresMs <= Date.now()) return EXPIRED;
       return typeof claim === "string"
         ? succeed({ claim, expiresMs, key: fingerprint })
         : invalid(`has no text in the claim ${name}`);
     } catch (error) {
-      if (error instanceof errors.JWTExpired) return invalid("has expired");
+      if (error instanceof errors.JWTExpired) return EXPIRED;
       if (error instanceof errors.JWTClaimValidationFailed) return invalid(flawOf(error));
     }
   }

@@ -7,7 +7,8 @@ import { isLoopbackAuthority } from "../../base/lib/loopback.ts";
 import { fail } from "../../base/lib/result.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { SigningKey } from "./jwt.ts";
-import { OidcTokens, type Verified } from "./oidc-tokens.ts";
+import { EXPIRED, OidcTokens, type Verified } from "./oidc-tokens.ts";
+import { StoredKeys } from "./stored-keys.ts";
 
 /** Milliseconds between two loads of the keys. A withdrawn key works for so long. */
 const FILE_MS = 1000;
@@ -21,6 +22,8 @@ const TRIED_KEYS_MAX = 8;
 /** Most tokens that wait for keys, and most that wait for the check of their signature. */
 const WAITING_MAX = 1000;
 
+const NO_KEYS = '{"keys":[]}';
+
 const CROWDED = fail(refuse("overloaded", "Too many tokens wait to be verified"));
 
 /** The issuer as one node knows it. */
@@ -29,10 +32,14 @@ export class OidcIssuer {
   /** Why the last load has brought no keys; undefined if it has. */
   trouble: string | undefined;
   /** For the metrics. A token that is in the cache does not count again. */
-  readonly counts = { valid: 0, invalid: 0, postponed: 0, failedLoads: 0 };
+  readonly counts = { valid: 0, invalid: 0, expired: 0, postponed: 0, failedLoads: 0 };
   readonly #config: OidcConfig;
   readonly #logger: Logger;
   readonly #jwt = import("./jwt.ts");
+  /** Undefined for a file, which outlasts a restart by itself. */
+  readonly #stored: StoredKeys | undefined;
+  /** Whether the issuer has answered with a key set since the start. */
+  #hasAnswered = false;
   #keys: readonly SigningKey[] = [];
   #text: string | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -45,9 +52,10 @@ export class OidcIssuer {
   #turn: Promise<unknown> = Promise.resolve();
 
   /** Begins to load the keys. */
-  constructor(config: OidcConfig, logger: Logger) {
+  constructor(config: OidcConfig, dataDir: string, logger: Logger) {
     this.#config = config;
     this.#logger = logger.component("access");
+    this.#stored = config.isUrl ? new StoredKeys(dataDir, config, this.#logger) : undefined;
     void this.#load();
   }
 
@@ -60,6 +68,7 @@ export class OidcIssuer {
   async #verify(token: string): Promise<Verified> {
     const verified = await this.#judge(token);
     if (verified.ok) this.counts.valid += 1;
+    else if (verified === EXPIRED) this.counts.expired += 1;
     else this.counts[verified.error.code === "unauthorized" ? "invalid" : "postponed"] += 1;
     return verified;
   }
@@ -118,7 +127,11 @@ export class OidcIssuer {
   async #load(): Promise<void> {
     this.#timer = undefined;
     try {
-      await this.#use(await textOf(this.#config));
+      const text = await textOf(this.#config);
+      await this.#use(text, "oidc_keys_loaded");
+      this.#hasAnswered = true;
+      // A set without keys is stored too: what it withdraws must not come back.
+      if (!this.#isStopped) this.#stored?.keep(text);
       if (this.#keys.length === 0) throw new Error("The set has no public key for signatures");
       this.trouble = undefined;
     } catch (error) {
@@ -126,6 +139,7 @@ export class OidcIssuer {
       if (message !== this.trouble) this.#logger.warn("oidc_keys_failed", { message });
       this.trouble = message;
       this.counts.failedLoads += 1;
+      if (!this.#hasAnswered) await this.#recall();
     }
     this.#loadedMs = performance.now();
     this.#loaded.resolve();
@@ -134,7 +148,16 @@ export class OidcIssuer {
     this.#loadAfter(this.#config.isUrl ? urlMs : FILE_MS);
   }
 
-  async #use(text: string): Promise<void> {
+  /** Stands in for a load with the keys of the last run, and gives them up when they are too old. */
+  async #recall(): Promise<void> {
+    const text = await this.#stored?.recall();
+    if (text !== undefined && keysIn(text) !== undefined)
+      await this.#use(text, "oidc_keys_recalled");
+    else if (this.#text !== undefined) await this.#use(NO_KEYS, "oidc_keys_outdated");
+  }
+
+  /** @param event Logged if the keys change. */
+  async #use(text: string, event: string): Promise<void> {
     if (text === this.#text) return;
     const members = keysIn(text);
     if (members === undefined) throw new Error("The text is no JSON Web Key Set");
@@ -145,7 +168,7 @@ export class OidcIssuer {
     const keys = new Set(this.#keys.map(({ fingerprint }) => fingerprint));
     if (keys.symmetricDifference(this.tokens.keys).size === 0) return;
     this.tokens.keys = keys;
-    this.#logger.info("oidc_keys_loaded", { keys: keys.size });
+    this.#logger.info(event, { keys: keys.size });
   }
 }
 
@@ -164,7 +187,8 @@ async function textOf({ jwks, isUrl }: OidcConfig): Promise<string> {
 
 async function bodyOf(url: string): Promise<AsyncIterable<Uint8Array>> {
   const reply = await fetch(url, {
-    headers: { accept: "application/json", "accept-encoding": "identity" },
+    // No type is asked for: some issuers serve only application/json, and Kubernetes only application/jwk-set+json.
+    headers: { "accept-encoding": "identity" },
     // A redirect could lead anywhere, and a small compressed reply could fill the memory.
     redirect: "manual",
     decompress: false,

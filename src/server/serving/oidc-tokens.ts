@@ -1,8 +1,8 @@
 // The tokens of OpenID Connect that one thread knows to be genuine. Verifying takes time, so it is done once for each token.
 
 import { hash } from "node:crypto";
-import type { Result } from "../../base/lib/result.ts";
-import type { Refusal } from "../../base/model/errors.ts";
+import { fail, type Result } from "../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
 
 const TOKENS_KEPT = 10_000;
 /** A JSON Web Token in compact form, whose header begins with a brace. An unsigned one matches, so that its refusal says why. */
@@ -13,6 +13,7 @@ const TOKEN_CHARS_MAX = 16_384;
 export interface Identity {
   /** The value of the claim that names the user. */
   readonly claim: string;
+  /** Its `exp` with the leeway. */
   readonly expiresMs: number;
   /** The fingerprint of the key that has signed it. */
   readonly key: string;
@@ -20,6 +21,11 @@ export interface Identity {
 
 /** The outcome of verifying a token. A refusal other than `unauthorized` is temporary. */
 export type Verified = Result<Identity, Refusal>;
+
+/** The refusal of a token whose time is over. The field tells a client to wait for a fresh one. */
+export const EXPIRED: Result<never, Refusal> = fail(
+  refuse("unauthorized", "The OpenID Connect token has expired", { expired: true }),
+);
 
 /** Whether a text has the form of a token of OpenID Connect. */
 export const isJwt = (text: string): boolean => text.length <= TOKEN_CHARS_MAX && JWT.test(text);

@@ -79,7 +79,7 @@ export class Serving implements ServingParts {
     this.broker = broker;
     this.queries = queries;
     this.config = config;
-    this.issuer = config.oidc && new OidcIssuer(config.oidc, logger);
+    this.issuer = config.oidc && new OidcIssuer(config.oidc, config.dataDir, logger);
     this.authority = new Authority(holdersOf(config), undefined, [], this.issuer?.tokens);
     this.audit = new Audit(logger, this.alarms);
     this.hooks = new Hooks(config.hooks);

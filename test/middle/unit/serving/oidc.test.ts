@@ -1,7 +1,7 @@
 // OpenID Connect without a node: its settings, the rules for tokens, and the issuer's keys.
 
 import { expect, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { holdersOf, loadConfig } from "../../../../src/base/config/mod.ts";
 import { createLogger } from "../../../../src/base/lib/logger.ts";
@@ -14,12 +14,12 @@ import { waitUntil } from "../../../support/process/node.ts";
 const load = (env: Record<string, string>, text?: string) =>
   loadConfig({ env, argv: [], readFile: () => text });
 
-function trusting(env: Record<string, string>) {
+function trusting(env: Record<string, string>, dataDir = testDirectory()) {
   const loaded = load(env, '{"keys":[]}');
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
   const { config } = loaded.value;
   const logger = createLogger({ level: "error", component: "test", write: () => 0, now: Date.now });
-  const issuer = new OidcIssuer(config.oidc!, logger);
+  const issuer = new OidcIssuer(config.oidc!, dataDir, logger);
   const authority = new Authority(holdersOf(config), undefined, [], issuer.tokens);
   /** The user's name, or the refusal. */
   const outcome = async (token: string) => {
@@ -169,3 +169,104 @@ test("a file is watched, and its last keys outlast a broken one", async () => {
   writeFileSync(file, JSON.stringify({ keys: [next.jwk] }));
   expect([await node.outcome(tokenOf(next)), node.issuer.trouble]).toEqual(["billing", undefined]);
 }, 30_000);
+
+test.each([
+  [undefined, 60],
+  ["10m", 600],
+])("with the leeway %p a token lasts %i s longer, and begins no earlier", async (set, leewayS) => {
+  using mock = new MockIssuer();
+  const { RF_OIDC_LEEWAY_MS: _, ...env } = mock.env;
+  using node = trusting({ ...env, ...(set && { RF_OIDC_LEEWAY_MS: set }) });
+  const nowS = Math.floor(Date.now() / 1000);
+  const late = mock.token({ exp: nowS - leewayS + 20 });
+  expect(await node.outcome(late)).toBe("billing");
+  expect(node.authority.grant(`Bearer ${late}`)?.expiresMs).toBe((nowS + 20) * 1000);
+  expect(await node.outcome(mock.token({ exp: nowS - leewayS }))).toContain("has expired");
+  expect(await node.outcome(mock.token({ nbf: nowS + 50 }))).toBe("billing");
+  expect(await node.outcome(mock.token({ nbf: nowS + 90 }))).toContain("not valid yet");
+  expect(node.issuer.counts).toMatchObject({ valid: 2, expired: 1, invalid: 1 });
+});
+
+test.each(["application/jwk-set+json", "application/json"])(
+  "the keys come from an issuer that serves only %s",
+  async (type) => {
+    using mock = new MockIssuer();
+    mock.answer = ({ headers }) =>
+      [type, "*/*"].some((one) => (headers.get("accept") ?? one).includes(one))
+        ? Response.json({ keys: [mock.keys[0]!.jwk] }, { headers: { "content-type": type } })
+        : new Response(null, { status: 406 });
+    using node = trusting(mock.env);
+    expect(await node.outcome(mock.token())).toBe("billing");
+  },
+);
+
+const DAY_MS = 86_400_000;
+const down = () => new Response(null, { status: 503 });
+
+/** The data directory of a node that has loaded the keys and stopped. The issuer is down since. */
+async function afterARun(mock: MockIssuer) {
+  const directory = testDirectory();
+  const file = join(directory, "oidc-keys.json");
+  using _ = trusting(mock.env, directory);
+  await waitUntil("the keys are stored", () => existsSync(file));
+  mock.answer = down;
+  const text = () => readFileSync(file, "utf8");
+  const age = (ms: number) =>
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(text()), loaded_ms: Date.now() - ms }));
+  return { directory, file, text, age };
+}
+
+test("stored keys count only for their issuer and address, for a day, and intact", async () => {
+  using mock = new MockIssuer();
+  const { directory, file, text, age } = await afterARun(mock);
+  const outcome = async (env = {}, claims = {}) => {
+    using node = trusting({ ...mock.env, ...env }, directory);
+    return await node.outcome(mock.token(claims));
+  };
+  age(DAY_MS - 60_000);
+  const before = text();
+  expect([await outcome(), text()]).toEqual(["billing", before]);
+  expect(await outcome({ RF_OIDC_JWKS: `${mock.url}/other` })).toStartWith("not_ready");
+  expect(await outcome({ RF_OIDC_ISSUER: "i" }, { iss: "i" })).toStartWith("not_ready");
+  for (const spoil of [
+    () => age(DAY_MS),
+    () => age(-DAY_MS / 2),
+    () => writeFileSync(file, before.slice(0, -20)),
+  ]) {
+    spoil();
+    expect(await outcome()).toStartWith("not_ready");
+  }
+});
+
+test("stored keys end in a running node when they are a day old", async () => {
+  using mock = new MockIssuer();
+  const { directory, age } = await afterARun(mock);
+  age(DAY_MS - 2500);
+  using node = trusting(mock.env, directory);
+  const token = mock.token();
+  expect([await node.outcome(token), node.issuer.trouble]).toEqual([
+    "billing",
+    expect.stringContaining("503"),
+  ]);
+  await waitUntil("the key ends", () => node.authority.grant(`Bearer ${token}`) === undefined);
+  expect(node.issuer.tokens.keys.size).toBe(0);
+}, 30_000);
+
+test.each([
+  ["another key", [makeKey("next").jwk], false],
+  ["no key", [], false],
+  ["another key, which cannot be stored", [makeKey("next").jwk], true],
+])("a set with %s ends the stored keys for good", async (_, keys, isBlocked) => {
+  using mock = new MockIssuer();
+  const { directory, file, text } = await afterARun(mock);
+  if (isBlocked) mkdirSync(join(directory, "oidc-keys.next"));
+  mock.answer = () => Response.json({ keys });
+  using first = trusting(mock.env, directory);
+  expect(await first.outcome(mock.token())).not.toBe("billing");
+  await waitUntil("the file changes", () =>
+    isBlocked ? !existsSync(file) : !/first/.test(text()),
+  );
+  mock.answer = down;
+  using second = trusting(mock.env, directory);
+  expect(await second.outcome(mock.token())).toStartWith("not_ready");
+});

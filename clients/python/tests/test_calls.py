@@ -101,6 +101,8 @@ def test_a_key_of_the_caller_makes_a_write_count_once(ayder, name):
 
     assert [(place.offset, place.duplicate) for place in places] == [(0, False), (0, True)]
     assert sums == [5, 5]
+    other = ayder.produce(name, 2, partition=0, idempotency_key="k")
+    assert [place.differs for place in (*places, other)] == [False, False, True]
 
 
 def test_a_rocket_topic_takes_records(ayder, name):
@@ -222,6 +224,17 @@ def test_a_token_function_is_asked_again_after_a_refusal(node, name):
     tokens = ["dev", "expired"]
     ayder = Ayder(node.url, tokens.pop)
     assert [ayder.keys.add(f"{name}/n") for _ in range(2)] == [1, 2]
+
+
+def test_a_call_waits_for_a_fresh_token_until_its_deadline(node, name):
+    made = node.client.request("POST", "/auth/token", {"ttl": 1})
+    time.sleep(max(0, made["expires_ms"] / 1000 - time.time()) + 0.01)
+    tokens = ["dev", *[made["token"]] * 3]
+
+    assert Ayder(node.url, tokens.pop).keys.add(f"{name}/n") == 1
+    with pytest.raises(AyderError) as caught:
+        Ayder(node.url, lambda: made["token"], timeout=2).keys.add(f"{name}/n")
+    assert (caught.value.code, caught.value.is_outcome_unknown) == ("unauthorized", False)
 
 
 @pytest.mark.parametrize(("listens", "is_unknown"), [(False, False), (True, True)])

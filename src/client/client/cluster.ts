@@ -9,7 +9,10 @@ import { after, onAbort, orAbort, pause } from "./waiting.ts";
 export interface ClusterOptions {
   /** The HTTP addresses of some or all nodes. Default: `http://localhost:1109`. */
   readonly nodes?: readonly string[] | undefined;
-  /** The bearer token. Default: `dev`. A function is called for the first request, and again when a node refuses its token. */
+  /**
+   * The bearer token. Default: `dev`. A function is called for the first request, and again when a node refuses its token.
+   * While it returns an expired one, a call waits for up to `timeoutMs`.
+   */
   readonly token?: string | (() => string | Promise<string>) | undefined;
   /** Gets each warning of the nodes or the client once. Default: `console.warn`. */
   readonly onWarning?: ((text: string) => void) | undefined;
@@ -39,7 +42,7 @@ export interface Call extends CallOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Whether a second execution does no harm, as under an idempotency key. Default: only for `GET`. */
   readonly isRepeatable?: boolean | undefined;
-  /** Ends the call before its deadline after so many requests, redirects included. */
+  /** Ends the call before its deadline after so many requests: redirects count, and those with an expired token do not. */
   readonly attemptsMax?: number | undefined;
   /** How long the node may hold the request on purpose. The deadline is later by as much. */
   readonly waitMs?: number | undefined;
@@ -67,6 +70,8 @@ const FORMING_FAILURES_MAX = 20;
 const NOT_SENT = /^(ECONNREFUSED|ConnectionRefused|ENOTFOUND|EAI_AGAIN|FailedToOpenSocket)$/;
 /** An attempt that its deadline cuts off has an unknown outcome, so none begins with less time than this, or than its pause. */
 const ATTEMPT_MS_MIN = 100;
+/** How often a token function is asked while its token has expired. */
+const RENEWAL_MS = 500;
 const WARNINGS_KEPT = 1000;
 
 /** One request to one node. */
@@ -165,7 +170,8 @@ export class Cluster {
     const endMs = performance.now() + (call.timeoutMs ?? this.timeoutMs) + (call.waitMs ?? 0);
     const unsentEndMs = Math.min(endMs, performance.now() + (call.unsentMs ?? Infinity));
     let [mayBeStored, wasRefused, untrusted] = [false, false, 0];
-    for (let failures = 0; ; failures++) {
+    let [failures, freshEndMs] = [0, Infinity];
+    for (;;) {
       signal?.throwIfAborted();
       const attempt = this.#begin(signal);
       const late = after(endMs - performance.now(), () => attempt.control.abort(LATE));
@@ -186,17 +192,22 @@ export class Cluster {
       // No later refusal ends the doubt: the earlier request can still arrive, when its condition holds again.
       mayBeStored ||= error.isOutcomeUnknown && methodOf(call) !== "GET";
       if (mayBeStored) call.onDoubt?.();
+      // A cache or a file may have its fresh token only a little after the old one has expired.
+      const isExpired = isRefused && error.reply["expired"] === true;
+      if (isExpired) freshEndMs = Math.min(freshEndMs, performance.now() + this.timeoutMs);
       const mayPass =
         error.isPassing ||
         (isRefused && !wasRefused) ||
+        (isExpired && performance.now() < freshEndMs) ||
         (error.code === "upgrade_pending" && failures < FORMING_FAILURES_MAX) ||
         (isUntrusted(error.cause) && ++untrusted < this.#nodes.length);
       if (!mayPass) throw mayBeStored ? withOutcome(error, true) : error;
+      const renewalMs = wasRefused ? renewalPauseMs() : 0;
       wasRefused = isRefused;
-      const pauseMs = isRefused ? 0 : this.#turnAway(attempt.node, error, failures);
+      const pauseMs = isRefused ? renewalMs : this.#turnAway(attempt.node, error, failures);
+      if (!isExpired) failures++;
       const leftMs = (mayBeStored ? endMs : unsentEndMs) - performance.now() - pauseMs;
-      const isLast =
-        failures + 1 === call.attemptsMax || leftMs <= Math.min(pauseMs, ATTEMPT_MS_MIN);
+      const isLast = failures === call.attemptsMax || leftMs <= Math.min(pauseMs, ATTEMPT_MS_MIN);
       if (isLast || (mayBeStored && !isRepeatable)) throw withOutcome(error, mayBeStored);
       if (pauseMs > 0) await pause(pauseMs, signal);
     }
@@ -305,6 +316,9 @@ export const isLimited = ({ code, reply }: AyderError): boolean =>
 /** The pause that a node asks of a token that is over its rate limit. */
 export const retryAfterMs = ({ reply }: AyderError): number =>
   Number(reply["retry_after"] ?? 1) * 1000;
+
+/** Ends at the same moment for all calls, so that they share one answer of the token function. */
+const renewalPauseMs = (): number => 1.5 * RENEWAL_MS - (performance.now() % RENEWAL_MS);
 
 const methodOf = ({ method, body }: Call): string =>
   method ?? (body === undefined ? "GET" : "POST");

@@ -31,6 +31,8 @@ export interface Produced {
   readonly offset: number;
   /** Whether an earlier call with the same `idempotencyKey` had stored it. */
   readonly duplicate: boolean;
+  /** Set if that call had another value, key or headers. This call's record is then not stored. */
+  readonly differs?: true;
 }
 
 /** A call of `produce`. */
@@ -47,7 +49,7 @@ interface Pending {
 }
 
 type BatchResult =
-  | { readonly partition: number; readonly offset: number; readonly duplicate?: boolean }
+  | (Omit<Produced, "duplicate"> & { readonly duplicate?: boolean })
   | { readonly error: AyderErrorCode; readonly message: string };
 
 interface BatchReply {
@@ -270,7 +272,8 @@ class Lane {
     else {
       // Without a key of the caller, only the client's own repeat can be a duplicate.
       const duplicate = call.hasKey && result.duplicate === true;
-      call.resolve({ partition: result.partition, offset: result.offset, duplicate });
+      const { partition, offset, differs } = result;
+      call.resolve({ partition, offset, duplicate, ...(duplicate && differs && { differs }) });
     }
   }
 

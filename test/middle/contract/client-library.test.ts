@@ -144,6 +144,11 @@ describe("produce", () => {
       ...once,
       duplicate: true,
     });
+    expect(await ayder.produce("once", 2, { idempotencyKey: "k" })).toEqual({
+      ...once,
+      duplicate: true,
+      differs: true,
+    });
   });
 
   test("a call keeps its deadline and its signal, in the queue and under way", async () => {

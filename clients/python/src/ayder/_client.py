@@ -39,6 +39,7 @@ class Client(Facade[Cluster]):
         Args:
             nodes: The HTTP addresses of some or all nodes, as a list or with commas.
             token: A function is called for the first request, and again after a refusal.
+                While it returns an expired token, a call waits for up to `timeout`.
             timeout: The deadline of each call, with all its attempts.
             silence: A node that answers nothing for twice this long counts as lost.
             verify: The file of a certificate authority to trust, or the settings of TLS.

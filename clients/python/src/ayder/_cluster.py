@@ -30,6 +30,8 @@ T = TypeVar("T")
 
 # A new cluster refuses its newer features until it has agreed on their level: about three seconds.
 FORMING_FAILURES_MAX = 20
+# How often a token function is asked while its token has expired.
+RENEWAL_SECONDS = 0.5
 WARNINGS_KEPT = 1000
 # Long polls hold their connections, so a limit would make other calls wait behind them.
 LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=32)
@@ -155,8 +157,8 @@ class Cluster:
 
     async def _repeat(self, call: Call, is_stream: bool) -> tuple[str, httpx.Response]:
         end = monotonic() + (self.timeout if call.timeout is None else call.timeout) + call.wait
-        was_refused, untrusted = False, 0
-        for failures in count():
+        was_refused, untrusted, failures, fresh_end = False, 0, 0, math.inf
+        while True:
             node = self._node
             try:
                 return node, await self._attempt(node, call, end, is_stream)
@@ -165,17 +167,25 @@ class Cluster:
             # No later refusal ends the doubt: the earlier request can still arrive.
             call.may_be_stored |= error.is_outcome_unknown and call.method != "GET"
             is_refused = error.code == "unauthorized" and callable(self._token)
+            # A cache or a file may have its fresh token only a little after the old one's end.
+            is_expired = is_refused and error.reply.get("expired") is True
+            if is_expired:
+                fresh_end = min(fresh_end, monotonic() + self.timeout)
             untrusted += error.code == "untrusted"
             may_pass = (
                 error.is_retriable
                 or (is_refused and not was_refused)
+                or (is_expired and monotonic() < fresh_end)
                 or (error.code == "upgrade_pending" and failures < FORMING_FAILURES_MAX)
                 or (error.code == "untrusted" and untrusted < len(self._nodes))
             )
             if not may_pass:
                 raise with_outcome(error, True) if call.may_be_stored else error
+            # It ends at the same moment for all calls, which so share one answer of the function.
+            renewal = 1.5 * RENEWAL_SECONDS - monotonic() % RENEWAL_SECONDS if was_refused else 0
             was_refused = is_refused
-            pause = 0 if is_refused else self._turn_away(node, error, failures)
+            pause = renewal if is_refused else self._turn_away(node, error, failures)
+            failures += not is_expired
             left = (end if call.may_be_stored else min(end, call.unsent_until)) - monotonic()
             # An attempt that the deadline cuts off has an unknown outcome, so none begins too late.
             if left - pause <= min(pause, 0.1) or (call.may_be_stored and not call.is_repeatable):

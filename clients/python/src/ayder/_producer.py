@@ -174,4 +174,5 @@ def _outcome_of(record: Pending, result: Wire, is_in_doubt: bool) -> Produced | 
         return with_outcome(AyderError(result["error"], result["message"], 0, result), is_in_doubt)
     # Without a key of the caller, only the client's own repeat can be a duplicate.
     duplicate = record.has_key and result.get("duplicate", False)
-    return Produced(result["partition"], result["offset"], duplicate)
+    differs = duplicate and result.get("differs", False)
+    return Produced(result["partition"], result["offset"], duplicate, differs)

@@ -143,6 +143,8 @@ class Produced:
     offset: int
     duplicate: bool = False
     """Whether an earlier call with the same `idempotency_key` had stored it."""
+    differs: bool = False
+    """Whether that call had another value, key or headers. This record is then not stored."""
 
 
 class Content:

@@ -125,3 +125,27 @@ test("a signal ends a call with its reason", async () => {
 
   expect(await writing).toBe("enough");
 });
+
+const expiring: Node = (init) =>
+  new Headers(init.headers).get("authorization") === "Bearer fresh"
+    ? ok(init)
+    : refusing(401, "unauthorized", { expired: true })(init);
+
+test("calls wait together for a fresh token, which costs them no attempt", async () => {
+  const tokens = ["old", "old", "fresh"];
+  const { write } = clusterOf({ a: expiring }, { token: () => tokens.shift() });
+
+  const replies = await Promise.all([write(), write({ attemptsMax: 1 })]);
+
+  expect(replies).toEqual([{ ok: true }, { ok: true }]);
+});
+
+test("the wait for a fresh token ends with the client's timeout, and a fixed token has none", async () => {
+  const refusal = { code: "unauthorized", isOutcomeUnknown: false };
+  const stale = clusterOf({ a: expiring }, { token: () => "old", timeoutMs: 100 });
+  const fixed = clusterOf({ a: expiring }, { token: "old" });
+
+  expect(await stale.write({ timeoutMs: 86_400_000 })).toMatchObject(refusal);
+  expect(await fixed.write()).toMatchObject(refusal);
+  expect(fixed.asked).toEqual(["a"]);
+});

@@ -34,6 +34,7 @@ import {
 } from "./node-client.ts";
 import { addressOf, type Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
+import { tokenOf } from "./token.ts";
 
 /** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
 const FILE_MODE = 0o600;
@@ -47,7 +48,7 @@ const TRIES_MAX = 3;
 export async function backup(given: Given<"backup">, voice: Voice): Promise<number> {
   const [from = "", file = ""] = given.words;
   const source = sourceOf(from);
-  const { token, since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
+  const { since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
   if (skipsDamage && since !== undefined)
     throw new FatalError(
       "invalid_arguments",
@@ -87,6 +88,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
   const verifyWritten = (): VerifiedBackup =>
     verified(storedIn(partial, descriptor), undefined, voice);
   const fromNode = async (node: URL): Promise<VerifiedBackup> => {
+    const token = tokenOf(given.values);
     const question = { act: ACT, token, ca, ...(held !== undefined && { body: wireOf(held) }) };
     const url = routeUrl(new URL(node), `/admin/backup?consistency=${consistency}`);
     if (skipsDamage) url.searchParams.set("skip_damaged", "1");

@@ -19,6 +19,7 @@ import { reportFailure } from "./failure.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import { barOf, tableOf, type Voice } from "./terminal.ts";
+import { newest, tokenOf } from "./token.ts";
 
 const TOPIC = "ayder.bench";
 const RETENTION_BYTES = 64 << 20;
@@ -27,13 +28,13 @@ const FILL_RECORDS = 100_000;
 const FILL_BATCH_RECORDS = 1000;
 const FILL_TURN_MS = 500;
 
-/** The options of `ayder bench`, with the content of the `--ca` file in place of its path. */
-type Settings = Omit<Given<"bench">["values"], "ca"> & Pick<Access, "ca">;
+/** The options of `ayder bench`, with the content of the `--ca` file in place of its path, and the token from either option. */
+type Settings = Omit<Given<"bench">["values"], "ca" | "token"> & Pick<Access, "ca" | "token">;
 
 /** Runs one load test. Returns the exit status; throws when nothing could be measured. */
 export async function bench(given: Given<"bench">, voice: Voice): Promise<number> {
   const { ca: caPath, ...options } = given.values;
-  const values = { ...options, ca: readAuthorities(caPath) };
+  const values = { ...options, token: tokenOf(options), ca: readAuthorities(caPath) };
   const [url = ""] = given.words;
   await createTopic(url, values);
   if (!values.json)
@@ -102,7 +103,7 @@ function optionsOf(url: string, values: Settings, from: number): LoadOptions {
 }
 
 function workOf({ mode, token, bytes, batch }: Settings, from: number): Work {
-  const target = { topic: TOPIC, partition: 0, token };
+  const target = { topic: TOPIC, partition: 0, token: newest(token) };
   if (mode === "batch") return batchWork(target, bytes, batch);
   if (mode === "consume") return consumeWork(target, batch);
   return mode === "tail" ? tailWork(target, "raw", from) : produceWork(target, bytes);
@@ -116,7 +117,7 @@ const recordsToRead = ({ bytes }: Settings): number =>
 async function fillFor(url: string, values: Settings, voice: Voice): Promise<void> {
   if (values.mode !== "consume" && values.mode !== "tail") return;
   const work = batchWork(
-    { topic: TOPIC, partition: 0, token: values.token },
+    { topic: TOPIC, partition: 0, token: newest(values.token) },
     values.bytes,
     FILL_BATCH_RECORDS,
   );

@@ -2,12 +2,13 @@
 
 import { Ayder, AyderError, type Call } from "../../client/client/mod.ts";
 import { transportOf, unavailable } from "./node-client.ts";
+import type { Token } from "./token.ts";
 
 /** How a command reaches a cluster. */
 export interface Access {
   /** The addresses of one or more nodes. */
   readonly urls: readonly [URL, ...URL[]];
-  readonly token: string;
+  readonly token: Token;
   /** The trusted CA certificates; undefined: the system's CA certificates are used. */
   readonly ca: string | undefined;
 }

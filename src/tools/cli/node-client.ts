@@ -5,9 +5,13 @@ import { certificatesIn, readPem } from "../../base/config/mod.ts";
 import { InvariantError } from "../../base/lib/assert.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import { isLoopbackAuthority } from "../../base/lib/loopback.ts";
+import { newest, type Token } from "./token.ts";
 
 /** Maximum number of redirects to follow: followers redirect to the leader, which may change during the request. */
 const REDIRECTS_MAX = 3;
+/** How often and how long a file with an expired token is read again, as the client library does it. */
+const RENEWAL_MS = 500;
+const RENEWAL_MS_MAX = 30_000;
 
 /** The URL of a route. The path of the node's address is kept, because a proxy may serve the node there. */
 export const routeUrl = (node: URL, path: string): URL =>
@@ -40,12 +44,13 @@ export function readAuthorities(path: string | undefined): string | undefined {
  */
 export async function openDownload(
   url: URL,
-  request: { act: string; token: string; ca: string | undefined; body?: Uint8Array | string },
+  request: { act: string; token: Token; ca: string | undefined; body?: Uint8Array | string },
   redirects = 0,
+  freshEndMs = performance.now() + RENEWAL_MS_MAX,
 ): Promise<Response> {
   const { act, token, ca, body } = request;
   const reply = await fetch(url, {
-    headers: { authorization: `Bearer ${token}` },
+    headers: { authorization: `Bearer ${newest(token)}` },
     // Redirects are followed by hand, because `fetch` would not send the token to another node.
     redirect: "manual",
     ...(body !== undefined && { method: "POST", body }),
@@ -56,9 +61,13 @@ export async function openDownload(
   if (reply.ok) return reply;
   const location = reply.headers.get("location");
   if (location !== null && redirects < REDIRECTS_MAX)
-    return openDownload(new URL(location, url), request, redirects + 1);
+    return openDownload(new URL(location, url), request, redirects + 1, freshEndMs);
   const refusal = (await reply.json().catch(() => ({}))) as Record<string, unknown>;
-  const { error, message } = refusal;
+  const { error, message, expired } = refusal;
+  if (expired === true && typeof token === "function" && performance.now() < freshEndMs) {
+    await Bun.sleep(RENEWAL_MS);
+    return openDownload(url, request, redirects, freshEndMs);
+  }
   const said = [reply.status, error, message].filter(Boolean).join(" ");
   throw unavailable(url, act, said, PASSING.includes(reply.status), refusal);
 }

@@ -10,6 +10,8 @@ export interface Option {
   readonly fallback?: string;
   /** An environment variable that sets the default of the command-line option. */
   readonly variable?: string;
+  /** Another option that, on the command line, switches `variable` off. */
+  readonly variableYieldsTo?: string;
   readonly isRequired?: true;
   /** The only values that the command-line option accepts. */
   readonly choices?: readonly string[];

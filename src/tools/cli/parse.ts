@@ -69,7 +69,8 @@ export function parseArguments<Name extends CommandName>(
   const values: Record<string, boolean | number | string | readonly string[] | undefined> = {};
   const named = new Set<string>();
   for (const [option, of] of Object.entries(facts.options)) {
-    const set = bareValue(env[of.variable ?? ""] ?? "");
+    const isOverruled = read.values.has(of.variableYieldsTo ?? "");
+    const set = isOverruled ? "" : bareValue(env[of.variable ?? ""] ?? "");
     const all = read.values.get(option) ?? [];
     if (all.length > 0 || set !== "") named.add(option);
     const last = of.repeats === "commas" && all.length > 0 ? [...new Set(all)].join() : all.at(-1);

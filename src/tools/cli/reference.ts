@@ -23,7 +23,7 @@ The address of a node in \`--url\` may have a path, for a proxy that serves the 
 const COMMON = [
   ...Object.entries(allOptionsOf("serve")),
   ...Object.entries(allOptionsOf("topics")).filter(([name]) =>
-    ["url", "token", "ca", "curl", "json"].includes(name),
+    ["url", "token", "token-file", "ca", "curl", "json"].includes(name),
   ),
 ].map(rowOf);
 

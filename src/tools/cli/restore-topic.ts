@@ -24,6 +24,7 @@ import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
+import { tokenOf } from "./token.ts";
 
 /** Maximum bytes of keys and values in one transaction of a topic restore. A larger record is sent alone, without base64. */
 const BATCH_BYTES = 256 << 10;
@@ -48,8 +49,9 @@ export async function restoreTopic(
   name: string,
   voice: Voice,
 ): Promise<number> {
-  const { as = name, earlier, token, json } = given.values;
+  const { as = name, earlier, json } = given.values;
   const [file = ""] = given.words;
+  const token = tokenOf(given.values);
   const ca = readAuthorities(given.values.ca);
   using shelf = new BackupShelf(earlier ?? dirname(file));
   const topic = storedTopic(file, shelf, name);

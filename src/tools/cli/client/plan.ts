@@ -11,6 +11,7 @@ import { readAuthorities, routeUrl } from "../node-client.ts";
 import { addressOf } from "../parse.ts";
 import type { CommandName } from "../table.ts";
 import { type Cell, guardedVoice, tableOf, type Voice } from "../terminal.ts";
+import { type TokenValues, tokenOf } from "../token.ts";
 
 /** An HTTP request that a client command sends to a node. */
 export interface NodeRequest {
@@ -35,9 +36,8 @@ export interface Plan {
 }
 
 /** The options that all client commands have. */
-interface ClientValues {
+interface ClientValues extends TokenValues {
   readonly url: string;
-  readonly token: string;
   readonly ca: string | undefined;
   readonly curl: boolean;
   readonly json: boolean;
@@ -77,16 +77,16 @@ export async function runPlan(
       voice.print(`# ${sequel.note}\n${curlOf(urls[0], values, sequel.request, voice.isTerminal)}`);
     return EXIT_CODES.ok;
   }
-  const access = { urls, token: values.token, ca: readAuthorities(values.ca) };
+  const access = { urls, token: tokenOf(values), ca: readAuthorities(values.ca) };
   const isJson = values.json || !voice.isTerminal;
   await run({ voice: guardedVoice(voice), access, connection: new Connection(access), isJson });
   return EXIT_CODES.ok;
 }
 
-/** Formats an HTTP request as a `curl` command line. A secret token appears only as `$AYDER_TOKEN`. */
+/** Formats an HTTP request as a `curl` command line. A secret token appears only as `$AYDER_TOKEN`, or as its file. */
 function curlOf(
   url: URL,
-  { token, ca }: ClientValues,
+  { token, "token-file": file, ca }: ClientValues,
   request: NodeRequest,
   isTerminal: boolean,
 ): string {
@@ -99,7 +99,9 @@ function curlOf(
   // curl expands brackets and braces in a URL.
   if (/[[\]{}]/.test(href)) words.push("--globoff");
   words.push(quoted(href));
-  words.push("-H", `"Authorization: Bearer ${token === "dev" ? token : "$AYDER_TOKEN"}"`);
+  const fixed = token === "dev" ? token : "$AYDER_TOKEN";
+  const bearer = file === undefined ? fixed : `$(cat < ${quoted(file)})`;
+  words.push("-H", `"Authorization: Bearer ${bearer}"`);
   if (accept !== undefined) words.push("-H", quoted(`Accept: ${accept}`));
   if (ca !== undefined) words.push("--cacert", quoted(ca));
   if (body === "stdin") words.push("--data-binary", "@-");

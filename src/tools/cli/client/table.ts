@@ -10,6 +10,15 @@ export const TOKEN_OPTION = {
   value: "TOKEN",
   fallback: "dev",
   variable: "AYDER_TOKEN",
+  yieldsTo: "token-file",
+} as const satisfies Option;
+/** The `--token-file` option of the same commands. */
+export const TOKEN_FILE_OPTION = {
+  summary: "A file with the bearer token, which is read again when a node refuses the token.",
+  value: "FILE",
+  variable: "AYDER_TOKEN_FILE",
+  variableYieldsTo: "token",
+  completes: "file",
 } as const satisfies Option;
 /** The `--ca` option of commands that connect to nodes with TLS. */
 export const CA_OPTION = {
@@ -31,6 +40,7 @@ const CLIENT_OPTIONS = {
     variable: "AYDER_URL",
   },
   token: TOKEN_OPTION,
+  "token-file": TOKEN_FILE_OPTION,
   ca: CA_OPTION,
   curl: { summary: "Print the curl command for the same request, and send nothing." },
   json: { summary: "Print JSON lines. This is the default when the output is not a terminal." },

@@ -9,6 +9,7 @@ import { Decoding } from "../decoding.ts";
 import { readAuthorities } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import type { Voice } from "../terminal.ts";
+import { tokenOf } from "../token.ts";
 import { type Destination, destinationOf } from "./destination.ts";
 import { type Draft, type Partition, TopicReader } from "./reader.ts";
 
@@ -44,7 +45,7 @@ export async function exportParquet(
     throw new FatalError("invalid_arguments", `--every ${values.every}: ${DURATION_RULE}`);
   const topic = needed("export", "--topic TOPIC", values.topic);
   const to = needed("export", "--to PLACE", values.to);
-  const access = { token: values.token, ca: readAuthorities(values.ca) };
+  const access = { token: tokenOf(values), ca: readAuthorities(values.ca) };
   const connection = new Connection({ urls: [new URL(url)], ...access });
   const decoding = values.decode ? new Decoding(connection, topic, { wantsJson: true }) : undefined;
   const job = new Export(connection, destinationOf(to, env), topic, values.group, decoding);

@@ -227,7 +227,7 @@ def test_a_token_function_is_asked_again_after_a_refusal(node, name):
 
 
 def test_a_call_waits_for_a_fresh_token_until_its_deadline(node, name):
-    made = node.client.request("POST", "/auth/token", {"ttl": 1})
+    made = node.client.request("POST", "/auth/token", {"ttl_s": 1})
     time.sleep(max(0, made["expires_ms"] / 1000 - time.time()) + 0.01)
     tokens = ["dev", *[made["token"]] * 3]
 

@@ -307,8 +307,8 @@ export class Transactions {
     if (!found.ok) return found.error;
     const topic = found.value;
     if (!isLabel(group)) return refuse("invalid_parameter", `A group's name ${LABEL_RULE}`);
-    const replaced = members.refusal(topic.id, group, [partition], committer);
-    if (replaced !== undefined) return replaced;
+    const foreign = members.commitRefusal(topic.id, group, [partition], committer);
+    if (foreign !== undefined) return foreign;
     const end = topic.reservedOffset[partition] ?? 0;
     if (offset >= end)
       return refuse(

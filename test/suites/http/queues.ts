@@ -335,6 +335,10 @@ export function queueTests(client: () => ContractClient): void {
         client().post("/broker/commit", { ...commit, group: "g" }),
         "wrong_group_mode",
       );
+      await client().refused(
+        client().post("/broker/txn", { commit: [{ ...commit, group: "g" }] }),
+        "wrong_group_mode",
+      );
       await client().post("/broker/commit", { ...commit, group: "cursor" });
       await client().refused(set("cursor", { mode: "queue" }), "wrong_group_mode");
       await client().refused(

@@ -6,14 +6,7 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { FEATURE } from "../../../base/model/features.ts";
 import type { Replica } from "../../replica/mod.ts";
-import {
-  isLabel,
-  LABEL_RULE,
-  noSuchPartition,
-  noSuchTopic,
-  type Topic,
-  wrongMode,
-} from "../../topics/mod.ts";
+import { isLabel, LABEL_RULE, noSuchPartition, noSuchTopic, type Topic } from "../../topics/mod.ts";
 import { settled, TOO_MANY } from "../settled.ts";
 import { GroupCommits } from "./group-commits.ts";
 import type { Committer, GroupMembers } from "./group-members.ts";
@@ -136,8 +129,7 @@ export class GroupChanges {
     const partitions = offsets.map(({ partition }) => partition);
     const invalid =
       this.#invalidOf(topic, request) ??
-      this.#refusalOfQueue(topic, request.group) ??
-      this.#members.refusal(topic.id, request.group, partitions, request);
+      this.#members.commitRefusal(topic.id, request.group, partitions, request);
     if (invalid !== undefined) return answer(fail(invalid));
     const ends = offsets.map(({ partition, offset }) => this.#endFor(topic, partition, offset + 1));
     if (before === undefined && offsets.some(({ offset }, i) => offset >= (ends[i] ?? 0)))
@@ -178,12 +170,6 @@ export class GroupChanges {
       invalidOf(topic, request) ??
       (isNamed ? undefined : refuse("invalid_parameter", `A group's name ${LABEL_RULE}`))
     );
-  }
-
-  /** Returns a refusal if the consumer group is a work queue, which has no committed offset; undefined for any other group. */
-  #refusalOfQueue({ id }: Topic, group: string): Refusal | undefined {
-    const queue = this.#replica.state.queues.byName(id, group);
-    return queue && wrongMode(group, "a work queue");
   }
 
   /** Writes the requested offsets to the log where they exceed the consumer group's committed offsets, then answers the commit request. */
@@ -259,7 +245,7 @@ export class GroupChanges {
       return settled(replica, () => Promise.resolve(succeed([])));
     const refusal =
       invalid ??
-      this.#refusalOfQueue(topic, request.group) ??
+      this.#members.queueRefusal(topic.id, request.group) ??
       (request.isDryRun
         ? undefined
         : this.#members.refusal(topic.id, request.group, partitions, request));

@@ -176,8 +176,8 @@ export class GroupMembers {
     if (gate !== undefined) return fail(gate);
     this.tick();
     const { topicId, group, member } = joining;
-    if (this.#replica.state.queues.byName(topicId, group) !== undefined)
-      return fail(wrongMode(group, "a work queue"));
+    const queue = this.queueRefusal(topicId, group);
+    if (queue !== undefined) return fail(queue);
     const topic = this.#nameOf(topicId);
     if (this.#gone.size > 0 && this.#gone.has(keyOf({ topic, group, member })))
       return fail(
@@ -358,6 +358,21 @@ export class GroupMembers {
       "wrong_group_mode",
       `Group ${group} has members: only they can change its offsets. Stop them first`,
     );
+  }
+
+  /** Refuses a work queue, which has neither members nor committed offsets. */
+  queueRefusal(topicId: number, group: string): Refusal | undefined {
+    return this.#replica.state.queues.byName(topicId, group) && wrongMode(group, "a work queue");
+  }
+
+  /** Why a client may not commit for a group, with a transaction or without. */
+  commitRefusal(
+    topicId: number,
+    group: string,
+    partitions: readonly number[],
+    committer: Committer,
+  ): Refusal | undefined {
+    return this.queueRefusal(topicId, group) ?? this.refusal(topicId, group, partitions, committer);
   }
 
   tick(): void {

@@ -64,6 +64,8 @@ export const FEATURE = {
   schedules: 4,
   /** Feature: a schedule can be paused and have an end, and a firing names the due time of the one before. */
   scheduleSteering: 5,
+  /** Feature: a timer says whether a short-lived token has set it. */
+  guestTimers: 6,
   /** Feature: a fired timer can have a short form (`fired-timers.ts`). */
   shortTimers: 5,
   /** Feature: a record can name the codec of its producer's batch (record flag 128). */

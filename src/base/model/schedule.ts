@@ -50,6 +50,8 @@ export interface ScheduleRow extends Schedule {
   /** Number of firings since the schedule was last on time. */
   readonly late: number;
   readonly isPaused?: boolean | undefined;
+  /** A timer that a short-lived token has set, and that no other token has set or paused since. */
+  readonly isGuests?: boolean | undefined;
 }
 
 /** A schedule as replies show it. */
@@ -66,6 +68,8 @@ export type ScheduleChange = {
   readonly name: string;
   /** The index by which a refusal names it. */
   readonly part: number;
+  /** Whether a short-lived token asks. Only the leader's decision knows what unapplied entries have made of the schedule. */
+  readonly isGuest?: boolean | undefined;
 } & (
   | {
       readonly op: "set";
@@ -80,8 +84,6 @@ export type ScheduleChange = {
 /** A pause or its end. */
 export interface ScheduleSteering {
   readonly op: "pause" | "resume";
-  /** The answer if the schedule is no timer. Only the leader's decision knows what unapplied entries have made of it. */
-  readonly ifRecurring?: Refusal | undefined;
 }
 
 /** What a change has done. `row` is the schedule after it was set, or before it was cancelled. */
@@ -94,8 +96,21 @@ export interface ScheduleOutcome {
 export const noSuchSchedule = (topic: string, name: string): Refusal =>
   refuse("schedule_not_found", `Topic ${topic} has no schedule ${name}`);
 
+/** The refusal for a short-lived token that changes a recurring schedule. */
+export const ONLY_TIMERS: Refusal = refuse(
+  "forbidden",
+  "A short-lived token cannot set, pause or resume a recurring schedule, which would outlast it",
+);
+
 const KINDS = ["at", "every", "cron"] as const;
-const FLAG = { missedAll: 1, isNull: 2, hasNullHeaders: 4, isPaused: 8, hasEnd: 16 } as const;
+const FLAG = {
+  missedAll: 1,
+  isNull: 2,
+  hasNullHeaders: 4,
+  isPaused: 8,
+  hasEnd: 16,
+  isGuests: 32,
+} as const;
 const PROGRESS_BYTES = 20;
 const FIELDS_AT = PROGRESS_BYTES + 12;
 
@@ -107,6 +122,7 @@ export function encodeRow(row: ScheduleRow): Uint8Array {
   const { timing, record } = row;
   const flags =
     (row.isPaused === true ? FLAG.isPaused : 0) |
+    (row.isGuests === true ? FLAG.isGuests : 0) |
     (row.untilMs === undefined ? 0 : FLAG.hasEnd) |
     (row.missed === "all" ? FLAG.missedAll : 0) |
     (record?.traits?.isNull === true ? FLAG.isNull : 0) |
@@ -154,6 +170,7 @@ export function decodeRow(bytes: Uint8Array): ScheduleRow {
     record: value && { key, headers, value, traits },
     untilMs: (flags & FLAG.hasEnd) === 0 ? undefined : getU64(view, at),
     isPaused: (flags & FLAG.isPaused) !== 0 || undefined,
+    isGuests: (flags & FLAG.isGuests) !== 0 || undefined,
   };
 }
 

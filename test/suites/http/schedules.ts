@@ -178,7 +178,9 @@ export function scheduleTests(client: () => ContractClient): void {
         .json;
       const steer = (name: string, op: string) =>
         client().call("POST", `${pathOf(topic, name)}/${op}`, { token });
-      await put(topic, "once", { at_ms: FAR_MS });
+      const send = (method: string, path: string, body: object) =>
+        client().call(method, path, { token, body: JSON.stringify(body) });
+      await send("PUT", pathOf(topic, "once"), { at_ms: FAR_MS });
       await put(topic, "often", { cron: "@yearly" });
       await steer("once", "pause");
       await client().refused(steer("often", "pause"), "forbidden");
@@ -188,8 +190,6 @@ export function scheduleTests(client: () => ContractClient): void {
 
       expect((await steer("once", "resume")).json.changed).toBe(true);
       await client().refused(steer("often", "resume"), "forbidden");
-      const send = (method: string, path: string, body: object) =>
-        client().call(method, path, { token, body: JSON.stringify(body) });
       expect((await send("PUT", pathOf(topic, "own"), { at_ms: FAR_MS })).status).toBe(200);
       await client().refused(send("PUT", pathOf(topic, "own"), { every_ms: 1000 }), "forbidden");
       const schedule = [{ topic, name: "own", cron: "@daily" }];
@@ -202,11 +202,42 @@ export function scheduleTests(client: () => ContractClient): void {
 
       // It may replace one, as it may delete one. The owner's next PUT undoes that, with any pause.
       expect((await send("PUT", pathOf(topic, "often"), { at_ms: FAR_MS })).status).toBe(200);
-      expect((await steer("often", "pause")).json.paused).toBe(true);
+      expect((await get(topic, "often")).json.paused).toBe(true);
       expect((await put(topic, "often", { cron: "@yearly" })).json).not.toHaveProperty("paused");
       expect((await client().call("DELETE", pathOf(topic, "often"), { token })).json.deleted).toBe(
         true,
       );
+    });
+
+    test("a short-lived token neither pauses another's timer nor ends another's pause", async () => {
+      const topic = await client().topic(1);
+      const { token } = (await client().post("/auth/token", { access: "write", topics: topic }))
+        .json;
+      const path = pathOf(topic, "t");
+      const steer = (op: string) => client().call("POST", `${path}/${op}`, { token });
+      const set = (atMs: number) =>
+        client().call("PUT", path, { token, body: JSON.stringify({ at_ms: atMs }) });
+      await put(topic, "t", { at_ms: FAR_MS });
+      await client().refused(steer("pause"), "forbidden");
+      expect((await set(FAR_MS)).json.changed).toBe(false);
+      await client().refused(steer("pause"), "forbidden");
+
+      // It can take the name, but its pause ends when the owner sets the timer, even to the same time.
+      for (const atMs of [FAR_MS, FAR_MS + 1]) {
+        await set(FAR_MS + 1);
+        expect((await steer("pause")).json.paused).toBe(true);
+        const { json } = await put(topic, "t", { at_ms: atMs });
+        expect([json.changed, json.paused]).toEqual([true, undefined]);
+        await client().refused(steer("pause"), "forbidden");
+      }
+
+      const schedule = [{ topic, name: "t", at_ms: FAR_MS }];
+      await client().call("POST", "/broker/txn", { token, body: JSON.stringify({ schedule }) });
+      expect((await steer("pause")).json.changed).toBe(true);
+      expect((await client().call("POST", `${path}/pause`)).json.changed).toBe(false);
+      expect((await set(FAR_MS + 2)).json.paused).toBe(true);
+      await client().refused(steer("resume"), "forbidden");
+      expect((await put(topic, "t", { at_ms: FAR_MS })).json.paused).toBe(true);
     });
 
     test("? stands for any day of the month or of the week", async () => {

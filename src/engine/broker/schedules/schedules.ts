@@ -23,6 +23,7 @@ import {
   encodeRow,
   firedRow,
   noSuchSchedule,
+  ONLY_TIMERS,
   PREVIOUS_HEADER,
   SCHEDULE_HEADER,
   type Schedule,
@@ -43,6 +44,10 @@ import type { BrokerTuning } from "../tuning.ts";
 const TOO_EARLY = refuse(
   "upgrade_pending",
   "Cannot store schedules yet: some nodes of the cluster run an older version that does not support them",
+);
+const FOREIGN_TIMER = refuse(
+  "forbidden",
+  "A short-lived token cannot pause or resume a timer that another kind of token has set or paused",
 );
 const STEERING_TOO_EARLY = refuse(
   "upgrade_pending",
@@ -208,18 +213,24 @@ export class Schedules {
     }
     if (this.#replica.state.featureLevel < FEATURE.schedules) return fail(TOO_EARLY);
     if (change.schedule.untilMs !== undefined && !this.#canSteer) return fail(STEERING_TOO_EARLY);
-    const row = this.#replacing(old, change.schedule, nowMs);
-    if (!row.ok) return row;
-    const write = { ...place, after: encodeRow(row.value) };
-    const isSame = place.before !== undefined && Buffer.compare(place.before, write.after) === 0;
+    const made = this.#replacing(old, change.schedule, nowMs);
+    if (!made.ok) return made;
+    const isStored = (bytes: Uint8Array): boolean =>
+      place.before !== undefined && Buffer.compare(place.before, bytes) === 0;
+    const isSame =
+      old !== undefined && isStored(encodeRow({ ...made.value, isGuests: old.isGuests }));
+    const row = this.#owned(made.value, old, change.isGuest === true, isSame);
+    const write = { ...place, after: encodeRow(row) };
     // A timer before the last firing leaves a live schedule as it is, without being that schedule.
     const isOther = !isSame || (old?.record !== undefined && hasPassed(change.schedule, old));
     if (change.ifAbsent === true && old !== undefined && isOther)
       return fail(
         refuse("cas_mismatch", `Topic ${topic.name} already has a schedule named ${change.name}`),
       );
-    if (isSame) return succeed({ outcome: { isChanged: false, row: old } });
-    const { record } = row.value;
+    if (isStored(write.after)) return succeed({ outcome: { isChanged: false, row: old } });
+    if (isSame)
+      return succeed({ outcome: { isChanged: row.isPaused !== old.isPaused, row }, write });
+    const { record } = row;
     const refusal =
       record &&
       (this.refusal(topic, firingOf(change.name, record, nowMs)) ??
@@ -227,7 +238,27 @@ export class Schedules {
         this.#replica.gate.sizeRefusal(2 * entryBytesOf(write)));
     if (refusal !== undefined) return fail(refusal);
     const isChanged = record !== undefined || old?.record !== undefined;
-    return succeed({ outcome: { isChanged, row: row.value }, write });
+    return succeed({ outcome: { isChanged, row }, write });
+  }
+
+  /**
+   * Notes whether a timer that is set belongs to short-lived tokens. Their pause ends when another token sets it, and they
+   * gain no timer by repeating its definition, or by changing it during another's pause.
+   */
+  #owned(
+    row: ScheduleRow,
+    old: ScheduleRow | undefined,
+    isGuest: boolean,
+    isSame: boolean,
+  ): ScheduleRow {
+    if (row === old || row.record === undefined || !this.#knowsGuests) return row;
+    const wasGuests = old?.isGuests === true;
+    if (!isGuest) return wasGuests ? { ...row, isGuests: undefined, isPaused: undefined } : row;
+    return wasGuests || !(isSame || row.isPaused === true) ? { ...row, isGuests: true } : row;
+  }
+
+  get #knowsGuests(): boolean {
+    return this.#replica.state.featureLevel >= FEATURE.guestTimers;
   }
 
   get #canSteer(): boolean {
@@ -238,19 +269,24 @@ export class Schedules {
   #steer(
     place: Omit<RowWrite, "after">,
     old: ScheduleRow | undefined,
-    { op, ifRecurring }: ScheduleSteering,
+    { op, isGuest = false }: ScheduleChange & ScheduleSteering,
   ): Result<Decided, Refusal> {
     const [isPaused, name] = [op === "pause", decodeText(place.name)];
     if (old === undefined) return fail(noSuchSchedule(place.topic.name, name));
-    if (ifRecurring !== undefined && old.timing.kind !== "at") return fail(ifRecurring);
-    if (isPaused === (old.isPaused === true))
-      return succeed({ outcome: { isChanged: false, row: old } });
+    if (isGuest && old.timing.kind !== "at") return fail(ONLY_TIMERS);
+    if (isGuest && old.record !== undefined && old.isGuests !== true && this.#knowsGuests)
+      return fail(FOREIGN_TIMER);
+    const isChanged = isPaused !== (old.isPaused === true);
+    // Another token's pause is not a guest's to end.
+    const isGuests = isGuest || !isPaused ? old.isGuests : undefined;
+    if (!isChanged && isGuests === old.isGuests)
+      return succeed({ outcome: { isChanged, row: old } });
     if (old.record === undefined)
       return fail(refuse("schedule_not_found", `Cannot pause ${name}: it has fired or ended`));
     if (!this.#canSteer) return fail(STEERING_TOO_EARLY);
-    const row = { ...old, isPaused };
+    const row = { ...old, isPaused, isGuests };
     return succeed({
-      outcome: { isChanged: true, row },
+      outcome: { isChanged, row },
       write: { ...place, after: encodeRow(row) },
     });
   }

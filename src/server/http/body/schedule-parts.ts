@@ -7,6 +7,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { EVENT_TIME_MS_MAX } from "../../../base/model/record.ts";
 import {
+  ONLY_TIMERS,
   type Schedule,
   type ScheduleChange,
   type ScheduleOutcome,
@@ -20,21 +21,12 @@ import { failedPart, recordOf } from "./record-parts.ts";
 
 type Body = InferOutput<typeof ScheduleBody>;
 
-const ONLY_TIMERS = refuse(
-  "forbidden",
-  "A short-lived token cannot set, pause or resume a recurring schedule, which would outlast it",
-);
-
-/** Why a token may not set, pause or resume a recurring schedule; undefined if it may. */
-export const recurringRefusal = (grant: Grant): Refusal | undefined =>
-  grant.rights.isShortLived === true ? ONLY_TIMERS : undefined;
-
 /** The schedule that a body defines. Its record may have no value, and is then empty. */
 export function scheduleOf(body: Body, grant: Grant): Result<Schedule, Refusal> {
   const timing = timingOf(body);
   if (!timing.ok) return timing;
-  const refusal =
-    endRefusal(body) ?? (timing.value.kind === "at" ? undefined : recurringRefusal(grant));
+  const isForbidden = timing.value.kind !== "at" && grant.rights.isShortLived === true;
+  const refusal = endRefusal(body) ?? (isForbidden ? ONLY_TIMERS : undefined);
   if (refusal !== undefined) return fail(refusal);
   const hasValue = body.value !== undefined || body.value_b64 !== undefined;
   const record = recordOf(hasValue ? body : { ...body, value: "" }, 0);
@@ -105,7 +97,8 @@ export function scheduleChangesOf(
       return failedPart(refuse("payload_too_large", message), "schedule", part);
     }
     const { topic, name, if_absent: ifAbsent } = body;
-    changes.push({ op: "set", topic, name, schedule: made.value, ifAbsent, part });
+    const isGuest = grant.rights.isShortLived;
+    changes.push({ op: "set", topic, name, schedule: made.value, ifAbsent, part, isGuest });
   }
   const seen = new Set<string>();
   for (const { op, topic, name, part } of changes) {

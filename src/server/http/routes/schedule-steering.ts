@@ -13,7 +13,7 @@ const PAUSE: RouteDoc = {
   id: "pauseSchedule",
   summary: "Pause a schedule or a timer",
   description:
-    "It does not fire until it is resumed, also if it is set again, unless a timer becomes a recurring schedule. A short-lived token can pause only a timer.",
+    "It does not fire until it is resumed, also if it is set again, unless a timer becomes a recurring schedule. A short-lived token can pause only a timer that such a token has set, and only until another token sets it.",
   reply: SetScheduleReply,
 };
 
@@ -23,7 +23,7 @@ const RESUME: RouteDoc = {
   id: "resumeSchedule",
   summary: "Resume a schedule or a timer",
   description:
-    "Of the due times in the pause, the last or all fire now, as `missed` says. A short-lived token can resume only a timer.",
+    "Of the due times in the pause, the last or all fire now, as `missed` says. A short-lived token can resume only a timer that it could pause.",
 };
 
 /** Creates the two routes. */

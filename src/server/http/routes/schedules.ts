@@ -19,12 +19,7 @@ import { EMPTY_TRANSACTION, type TransactionOutcome } from "../../../base/model/
 import { noSuchTopic } from "../../../engine/topics/mod.ts";
 import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { sentHeaders } from "../body/record-parts.ts";
-import {
-  clockWarnings,
-  recurringRefusal,
-  scheduleOf,
-  timerWarnings,
-} from "../body/schedule-parts.ts";
+import { clockWarnings, scheduleOf, timerWarnings } from "../body/schedule-parts.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
@@ -203,11 +198,11 @@ export class ScheduleWriter implements WriteHandler {
     if (!body.ok) return body;
     const path = checkPath(SchedulePath, params);
     if (!path.ok) return path;
-    const place = { ...path.value, part: 0 };
+    const place = { ...path.value, part: 0, isGuest: grant.rights.isShortLived };
     if (op === "pause" || op === "resume") {
       const empty = bytes.length > 0 ? checkJson(SteerScheduleBody, bytes) : succeed({});
       if (!empty.ok) return empty;
-      return succeed({ op, ...place, ifRecurring: recurringRefusal(grant) });
+      return succeed({ op, ...place });
     }
     if (op !== "set") return succeed({ op, ...place });
     const headers = sentHeaders(sent, "headers");

@@ -86,7 +86,8 @@ export async function checkSenders(url: string): Promise<void> {
       scheme === "mailgun" ? { duplicate: true, differs: true } : { error: "invalid_signature" },
     );
     if (["shopify", "meta", "twilio"].includes(scheme)) continue;
-    const old = `${Number(now) - (["mailgun", "sendgrid"].includes(scheme) ? 26 * 3600 : 600)}`;
+    const isLenient = ["mailgun", "sendgrid", "zoom"].includes(scheme);
+    const old = `${Number(now) - (isLenient ? 26 * 3600 : 600)}`;
     expect(await (await send(scheme, bodyOf(scheme, old), old)).text()).toContain(
       "The signed time is",
     );
@@ -102,6 +103,11 @@ export async function checkSenders(url: string): Promise<void> {
     expect(reply.headers.get("content-type")).toStartWith("text/plain");
     expect(await reply.text()).toBe("<b>");
   }
+  const probe = (body: string) => fetch(new URL("/hooks/slack", url), { method: "POST", body });
+  const probed = await probe("token=t&ssl_check=1");
+  expect([probed.status, await probed.text()]).toEqual([200, ""]);
+  for (const body of ["text=ssl_check%3D1", '{"text":"&ssl_check=1&"}'])
+    expect((await probe(body)).status).toBe(401);
   expect((await meta("wrong")).status).toBe(401);
   const zoom = (plainToken: string) =>
     send("zoom", JSON.stringify({ event: "endpoint.url_validation", payload: { plainToken } }));

@@ -69,7 +69,7 @@ const SCHEMES = [
     id: v.optional(Path),
   }),
   scheme("slack", { tolerance }),
-  scheme("zoom", { tolerance }),
+  scheme("zoom", { tolerance: v.optional(Span) }),
   scheme("paddle", { tolerance }),
   scheme("shopify", {}),
   scheme("twilio", {

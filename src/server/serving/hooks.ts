@@ -21,7 +21,7 @@ export class HookCounts {
     crowded: 0,
     not_stored: 0,
   };
-  /** The refusals since the last accepted request: their number, and the message and Unix time of the last. */
+  /** The refusals since the last accepted request or handshake: their number, and the message and Unix time of the last. */
   streak: { readonly count: number; readonly message: string; readonly atMs: number } | undefined;
   /** Unlike `streak`, it outlasts an accepted request. */
   lastRefusal: { readonly message: string; readonly atMs: number } | undefined;
@@ -31,6 +31,11 @@ export class HookCounts {
     if (isRepeat) this.repeats += 1;
     else this.stored += 1;
     this.acceptedMs = Date.now();
+    this.streak = undefined;
+  }
+
+  /** A signed handshake proves the secret. Discord sends one beside each wrong signature with which it tests a hook. */
+  greet(): void {
     this.streak = undefined;
   }
 

@@ -5,6 +5,11 @@ import { parseJson } from "../../../base/lib/json.ts";
 import { formFields, jsonMembers, multipartFields } from "./scan.ts";
 
 const SHORT_BYTES_MAX = 1024;
+const FORM = /^[\w.%-]+=/;
+
+/** Whether a body begins like a URL-encoded form. */
+export const isForm = (body: Uint8Array): boolean =>
+  FORM.test(decodeText(body.subarray(0, SHORT_BYTES_MAX)));
 
 /** The JSON of a body; undefined if it has none. `mayBeForm`: of a form, the JSON in its field `payload`, or else its fields. */
 export function jsonOf(body: Uint8Array, mayBeForm = false): unknown {
@@ -12,7 +17,7 @@ export function jsonOf(body: Uint8Array, mayBeForm = false): unknown {
     const parts = mayBeForm ? multipartFields(body) : undefined;
     if (parts) return Object.fromEntries(parts.map(([name, value]) => [name, decodeText(value)]));
     const text = decodeText(body);
-    if (!(mayBeForm && /^[\w.%-]+=/.test(text))) return parseJson(text);
+    if (!(mayBeForm && FORM.test(text))) return parseJson(text);
     const fields = Object.fromEntries(new URLSearchParams(text));
     return fields["payload"] === undefined ? fields : parseJson(fields["payload"]);
   } catch {

@@ -3,7 +3,7 @@
 import { createHmac } from "node:crypto";
 import type { Hook } from "../../../base/config/mod.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { jsonOf, shortFields, textAt } from "./fields.ts";
+import { isForm, jsonOf, shortFields, textAt } from "./fields.ts";
 import { twilioBytesMax, twilioTexts } from "./twilio.ts";
 
 /** What a request says about its signature. Nothing of it is verified yet. */
@@ -41,6 +41,8 @@ export interface Sender<Own = Hook> {
   readonly headers?: readonly string[];
   /** The reply to a verified request that is no event. `key` has signed it. */
   handshake?(json: unknown, key: Uint8Array): Response | undefined;
+  /** Whether a short body only tests the address. It needs no signature, gets an empty 200, and is not stored. */
+  isProbe?(body: Uint8Array): boolean;
   /** The reply to an event, if the sender does not take the usual one. */
   reply?(body: Uint8Array): Response | undefined;
 }
@@ -81,17 +83,20 @@ const SENDERS: { readonly [Name in Hook["scheme"]]: Sender<Hook & { scheme: Name
       algorithm,
     }),
   },
+  // Shopify's webhooks have headers with `x-`, and its Events have them without.
   shopify: {
-    claim: (header) => ({ signatures: [header("x-shopify-hmac-sha256")], encoding: "base64" }),
-    // One action in a shop has one event id, and can send the same body under several topics.
+    claim: (header) => ({
+      signatures: [header("x-shopify-hmac-sha256"), header("shopify-hmac-sha256")],
+      encoding: "base64",
+    }),
+    // One action in a shop has one event id, and can send the same body under several topics. Events have only a reliable webhook id.
     delivery: (header) =>
-      `${header("x-shopify-topic")} ${header("x-shopify-event-id") || header("x-shopify-webhook-id")}`,
-    headers: [
-      "x-shopify-topic",
-      "x-shopify-shop-domain",
-      "x-shopify-event-id",
-      "x-shopify-webhook-id",
-    ],
+      header("x-shopify-hmac-sha256")
+        ? `${header("x-shopify-topic")} ${header("x-shopify-event-id") || header("x-shopify-webhook-id")}`
+        : `${header("shopify-topic")} ${header("shopify-webhook-id") || header("shopify-event-id")}`,
+    headers: ["x-shopify", "shopify"].flatMap((family) =>
+      ["topic", "shop-domain", "event-id", "webhook-id"].map((name) => `${family}-${name}`),
+    ),
   },
   slack: {
     sendsForms: true,
@@ -101,6 +106,9 @@ const SENDERS: { readonly [Name in Hook["scheme"]]: Sender<Hook & { scheme: Name
       textAt(json, ["type"]) === "url_verification"
         ? echo(textAt(json, ["challenge"]) ?? "")
         : undefined,
+    isProbe: (body) => shortFields(body, ["ssl_check"])["ssl_check"] === "1",
+    // Interactions and commands are forms. Slack takes any body of their reply for an answer to the user.
+    reply: (body) => (isForm(body) ? new Response(null) : undefined),
   },
   zoom: {
     claim: (header) => v0(header("x-zm-request-timestamp"), header("x-zm-signature")),

@@ -24,6 +24,8 @@ export interface Verified {
 export interface Rejection {
   readonly fault: HookFault;
   readonly refusal: Refusal;
+  /** The sender only tests the address: it gets an empty 200 in place of the refusal, which does not count. */
+  readonly isProbe?: true;
 }
 
 /** The start of a body costs about as much as its request, and is read at once. So a flood delays no ordinary event. */
@@ -32,6 +34,10 @@ const FREE_BYTES = 64 << 10;
 const PACE_BYTES_PER_MS = 32 << 10;
 const BURST_MS = 100;
 const PAUSE_MS_MAX = 1000;
+const PROBE_BYTES_MAX = 1024;
+/** Zoom's last retry comes after 85 minutes, and Zoom does not say that a retry has a new time. */
+const ZOOM_RETRIES_MS = 90 * 60_000;
+const ZOOM_TOLERANCE_MS_MIN = 5 * 60_000;
 
 const unsigned = (fault: HookFault, message: string): Rejection => ({
   fault,
@@ -41,6 +47,7 @@ const badBody = (refusal: Refusal): Rejection => ({ fault: "body", refusal });
 const beyond = (max: number, bytes: number): Rejection | undefined =>
   bytes > max ? badBody(tooLarge("Request body", bytes, max)) : undefined;
 const MALFORMED = unsigned("signature", "The signature is missing or malformed");
+const PROBE: Rejection = { ...MALFORMED, isProbe: true };
 const WRONG = unsigned("signature", "The signature matches no secret of the hook");
 const PACKED = badBody(refuse("unsupported_encoding", "A hook takes no Content-Encoding"));
 const SLOW = badBody(
@@ -52,6 +59,13 @@ const CROWDED: Rejection = {
   fault: "crowded",
   refusal: refuse("overloaded", "Too many requests of hooks wait to be verified"),
 };
+
+/** How far a signed time may be from the clock. Zoom's default gives way to a short `remember`, so that a copy is not stored twice. */
+function toleranceOf(hook: Hook): number {
+  if (hook.scheme !== "zoom") return "tolerance" in hook ? hook.tolerance : Infinity;
+  const remembered = Math.max(ZOOM_TOLERANCE_MS_MIN, hook.remember / 2);
+  return hook.tolerance ?? Math.min(ZOOM_RETRIES_MS, remembered);
+}
 
 /** The budget of one thread for unverified requests. */
 export class Verifier {
@@ -72,16 +86,19 @@ export class Verifier {
 
   async verify(hook: Hook, request: Request): Promise<Result<Verified, Rejection>> {
     const { headers } = request;
-    const { needsBody, bytesMax } = senderOf(hook);
+    const { needsBody, bytesMax, isProbe } = senderOf(hook);
+    const length = declaredLength(headers.get("content-length"));
+    const mayBeProbe = isProbe !== undefined && length > 0 && length <= PROBE_BYTES_MAX;
     const early = needsBody ? undefined : claimsOf(hook, request);
-    if (early?.length === 0) return fail(MALFORMED);
+    if (early?.length === 0 && !mayBeProbe) return fail(MALFORMED);
     const packing = packingOf(headers.get("content-encoding"));
     if (!packing.ok || packing.value !== undefined) return fail(PACKED);
     const max = Math.min(this.#bodyBytesMax, bytesMax?.(request.url) ?? this.#bodyBytesMax);
-    const large = beyond(max, declaredLength(headers.get("content-length")));
+    const large = beyond(max, length);
     if (large !== undefined) return fail(large);
     const body = await this.#read(request, max);
     if (!body.ok) return body;
+    if (mayBeProbe && isProbe(body.value)) return fail(PROBE);
     const claims = early ?? claimsOf(hook, request, body.value);
     for (const claim of claims) {
       const key = signerOf(hook, claim, body.value);
@@ -98,8 +115,9 @@ export class Verifier {
     key: Uint8Array,
   ): Result<Verified, Rejection> {
     const ageMs = Math.abs(Date.now() - 1000 * Number(claim.time));
-    if ("tolerance" in hook && ageMs > hook.tolerance) {
-      const [age, max] = [ageMs, hook.tolerance].map((ms) => Math.ceil(ms / 1000));
+    const toleranceMs = toleranceOf(hook);
+    if (ageMs > toleranceMs) {
+      const [age, max] = [ageMs, toleranceMs].map((ms) => Math.ceil(ms / 1000));
       const message = `The signed time is ${age} s from the node's clock: the limit is ${max} s`;
       return fail(unsigned("age", message));
     }

@@ -36,7 +36,7 @@ const DOC: RouteDoc = {
   id: "receiveHook",
   summary: "Receive a webhook",
   description:
-    "Verifies the sender's signature over the raw body, and stores the body as one record in the hook's topic. A repeat is answered with `duplicate` and not stored again; `differs` says that its body is not the stored one. Handshakes, and the events of `twilio` (empty TwiML) and `discord` (204), get the reply that their sender needs. A follower passes the request to the leader. Hooks are defined in `RF_HOOKS`; any other name gets `route_not_found`, and a wrong signature `invalid_signature`. The body must not be compressed.",
+    "Verifies the sender's signature over the raw body, and stores the body as one record in the hook's topic. A repeat is answered with `duplicate` and not stored again; `differs` says that its body is not the stored one. Handshakes, the forms of `slack` (an empty 200), and the events of `twilio` (empty TwiML) and `discord` (204), get the reply that their sender needs. A follower passes the request to the leader. Hooks are defined in `RF_HOOKS`; any other name gets `route_not_found`, and a wrong signature `invalid_signature`. The body must not be compressed.",
   tag: "records",
   access: "open",
   isLocal: true,
@@ -71,10 +71,14 @@ export function hookRoutes(services: HttpServices): readonly Route[] {
     if (hook === undefined || counts === undefined)
       return fail(refuse("route_not_found", `No route has the path /hooks/${name.slice(0, 200)}`));
     const verified = await verifier.verify(hook, request);
+    if (!verified.ok && verified.error.isProbe) return succeed(new Response(null));
     const sender = senderOf(hook);
     const greeting =
       verified.ok && sender.handshake?.(jsonOf(verified.value.body), verified.value.key);
-    if (greeting) return succeed(greeting);
+    if (greeting) {
+      counts.greet();
+      return succeed(greeting);
+    }
     const received = verified.ok
       ? await receive(services, hook, request, verified.value)
       : fail(verified.error.refusal);

@@ -236,9 +236,11 @@ export class HttpThread {
       const account = this.#services.admission.of(this.#shares.ownerOfName(hook.topic));
       return this.#requests.passVerified(request, verified.value.body, account);
     }
-    const { fault, refusal } = verified.error;
-    this.#post({ kind: "hookRefused", name: hook.name, fault, message: refusal.message ?? "" });
-    const reply = afterBody(this.#alarms, request, this.#errors.reply(refusal));
+    const { fault, refusal, isProbe } = verified.error;
+    if (!isProbe)
+      this.#post({ kind: "hookRefused", name: hook.name, fault, message: refusal.message ?? "" });
+    const answer = isProbe ? new Response(null) : this.#errors.reply(refusal);
+    const reply = afterBody(this.#alarms, request, answer);
     return withClose(request, withCors(this.#config.corsOrigins, request, reply));
   }
 

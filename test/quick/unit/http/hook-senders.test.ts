@@ -110,6 +110,33 @@ test("a repeat of Shopify has the same event and topic, or else the same webhook
   expect(firsts(await Promise.all(replies))).toEqual([0, 0, 2, 3, 4, 5, 4]);
 });
 
+test("Shopify's Events have no x-, and a repeat has the same webhook id", async () => {
+  const signature = HEADERS["shopify"]!("{}", "")["x-shopify-hmac-sha256"];
+  const send = (webhook: string, body = "{}") =>
+    receive("shopify", body, {
+      "shopify-hmac-sha256": signature,
+      "shopify-event-id": "e",
+      "shopify-webhook-id": webhook,
+    });
+
+  const replies = await Promise.all([send("w1"), send("w1"), send("w2"), send("w3", "[]")]);
+
+  expect(firsts(replies)).toEqual([0, 0, 2, "signature"]);
+});
+
+test.each([
+  [{}, 86, 91],
+  [{ remember: "1h" }, 29, 31],
+  [{ remember: "5m" }, 4, 6],
+  [{ tolerance: "2m" }, 1, 3],
+])("with %j, a retry of Zoom may be %d minutes old, and not %d", async (settings, ...ages) => {
+  const replies = ages.map((age) =>
+    receive("zoom", "{}", HEADERS["zoom"]!("{}", `${nowS() - 60 * age}`), "", settings),
+  );
+
+  expect(firsts(await Promise.all(replies))).toEqual([0, "age"]);
+});
+
 const mailgun = (token: string, time = nowS()) => ({
   timestamp: `${time}`,
   token,

@@ -54,11 +54,8 @@ export const unverifiedBytes = (recordBytesMax: number): number =>
   Math.max(16 << 20, 2 * recordBytesMax);
 /** Milliseconds in which a request body must arrive: a half-sent body keeps its memory reserved. */
 export const BODY_DEADLINE_MS = 30_000;
-/**
- * Largest body in bytes that the server need not drain before it refuses a request: an HTTP/2 client may send this much before
- * the server must open its flow-control window.
- */
-export const UNREAD_BODY_BYTES_MAX = 65_535;
+/** Largest body of a refused request that is read in one piece, within `READ_ON_IDLE_MS`. It fits the first window of HTTP/2. */
+export const SMALL_BODY_BYTES_MAX = 65_535;
 /** Milliseconds for which the server reads and discards a large request body before it refuses the request. */
 export const READ_ON_MS = 10_000;
 /** Milliseconds without new bytes after which the server stops draining a refused request's body and replies. */

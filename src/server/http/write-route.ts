@@ -132,8 +132,7 @@ class Writes {
     }
     const reply = this.#services.errors.reply(refusal, request);
     this.#stats.count(reply.status, startedNs);
-    // An overloaded node refuses the request without reading the rest of its body.
-    return refusal.code === "overloaded" ? reply : afterBody(this.#services.alarms, request, reply);
+    return afterBody(this.#services.alarms, request, reply, refusal.code === "overloaded");
   }
 
   #bodyBytesMax(params: Params): number {

@@ -6,20 +6,37 @@ import { limits } from "../../../base/config/mod.ts";
 import type { Alarms } from "../../serving/mod.ts";
 import { declaredLength } from "./read-body.ts";
 
-/** Delays an error reply until the client has sent its request body, or until a time limit. Does not wait for a small body. */
+/**
+ * Delays an error reply until the client has sent its request body, or until a time limit.
+ * @param isOnlySmall Does not wait for a large body, which an overloaded node cannot afford to read.
+ */
 export function afterBody(
   alarms: Alarms,
   request: Request,
   reply: Response,
+  isOnlySmall = false,
 ): Response | Promise<Response> {
   const { headers, method } = request;
   if (method === "GET" || method === "HEAD" || request.bodyUsed) return reply;
   const length = declaredLength(headers.get("content-length"));
   // Do not wait for the request body of a client that sends `Expect`: that client waits for the reply first.
-  if ((length >= 0 && length <= limits.UNREAD_BODY_BYTES_MAX) || headers.has("expect"))
-    return reply;
-  const { body } = request;
+  if (length === 0 || headers.has("expect")) return reply;
+  if (length > 0 && length <= limits.SMALL_BODY_BYTES_MAX)
+    return dropSmall(alarms, request).then(() => reply);
+  const body = isOnlySmall ? null : request.body;
   return body === null ? reply : drop(alarms, body).then(() => reply);
+}
+
+/** A small body has usually arrived already. Reading it whole costs far less than a stream. */
+function dropSmall(alarms: Alarms, request: Request): Promise<void> {
+  return new Promise((resolve) => {
+    const cancelAlarm = alarms.after(limits.READ_ON_IDLE_MS, resolve);
+    const end = (): void => {
+      cancelAlarm();
+      resolve();
+    };
+    request.arrayBuffer().then(end, end);
+  });
 }
 
 async function drop(alarms: Alarms, body: ReadableStream<Uint8Array>): Promise<void> {

@@ -10,12 +10,13 @@ import {
 } from "../adapters/io/mod.ts";
 import { ClusterTransport } from "../adapters/peers/mod.ts";
 import type { Config, ConfigNotice } from "../base/config/mod.ts";
-import { advertisedUrl, insecureReason, Renewal } from "../base/config/mod.ts";
+import { advertisedUrl, insecureReason, Renewal, readPem } from "../base/config/mod.ts";
 import { assert } from "../base/lib/assert.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import { LoopTrace } from "../base/lib/loop-trace.ts";
 import { type Every, sharedTimer } from "../base/lib/periodic.ts";
+import type { HttpWay } from "../base/model/cluster.ts";
 import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { Transport } from "../engine/replica/mod.ts";
@@ -68,7 +69,10 @@ export async function startNode(
   const bucket = await openBucket(config, logger);
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
   const every = sharedTimer(tickMsOf(config));
-  const http: HttpServer = createHttp(serving, { logger, trace, monitor, every }, () => metrics());
+  const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
+  const http: HttpServer = createHttp(serving, { logger, trace, monitor, every, wayTo }, () =>
+    metrics(),
+  );
   const kafka = await kafkaOf(serving, http, logger);
   const listeners: Listeners = kafka === undefined ? [http] : [http, kafka];
   const clock = systemClock();
@@ -80,6 +84,7 @@ export async function startNode(
       ? ""
       : advertisedUrl(config.cluster, config.tls !== undefined, waiting.port);
   const transport = openTransport(config, logger);
+  if (config.tls !== undefined) peersOf(transport)?.vouchFor(readPem(config.tls.certPath));
   const renewal = createRenewal(serving, argv, listeners, transport, logger);
   signals.renew = () => renewal.look(true);
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
@@ -141,6 +146,10 @@ export async function startNode(
   };
 }
 
+/** The connections to other nodes; undefined on a single node. */
+const peersOf = (transport: Transport): ClusterTransport | undefined =>
+  transport instanceof ClusterTransport ? transport : undefined;
+
 /** Reads the statistics of the node's current replica. */
 const probeOf =
   (node: Node, disk: Awaited<ReturnType<typeof openData>>["disk"]) => (): NodeProbe => {
@@ -167,6 +176,7 @@ function createHttp(
     readonly trace: LoopTrace;
     readonly monitor: Monitor;
     readonly every: Every;
+    readonly wayTo: (httpUrl: string) => HttpWay;
   },
   metrics: ReturnType<typeof lazyMetrics>,
 ): HttpServer {
@@ -241,10 +251,13 @@ const createRenewal = (
     config: serving.config,
     input: { ...input, argv },
     users: {
-      clientTls: async ({ cert, key }) =>
-        (await Promise.all(listeners.map((one) => one.renewTls({ cert, key })))).every(Boolean),
+      clientTls: async ({ cert, key }) => {
+        const renewed = await Promise.all(listeners.map((one) => one.renewTls({ cert, key })));
+        if (renewed[0] === true) peersOf(transport)?.vouchFor(cert);
+        return renewed.every(Boolean);
+      },
       peerTls: (tls) => {
-        if (transport instanceof ClusterTransport) transport.renewTls(tls);
+        peersOf(transport)?.renewTls(tls);
         return true;
       },
       tokens: (tokens) => serving.useTokens(tokens),

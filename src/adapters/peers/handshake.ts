@@ -216,6 +216,7 @@ const plain = ({
   lastIndex,
   isRenewal,
   version,
+  httpCertificate,
 }: Hello): PeerHello => ({
   nodeId,
   clusterId,
@@ -225,4 +226,5 @@ const plain = ({
   lastIndex,
   isRenewal,
   version,
+  ...(httpCertificate !== undefined && { httpCertificate }),
 });

@@ -20,6 +20,7 @@ const ID = /^[0-9A-Za-z-]{0,64}$/;
 const LEVEL = /^\d{1,6}$/;
 const INDEX = /^\d{0,15}$/;
 const VERSION = /^[\x21-\x7e]{0,40}$/;
+const FINGERPRINT = /^[0-9A-F:]{95}$/;
 // A peer's HTTP URL becomes part of an HTTP response header, so it must contain no line ends and no spaces.
 const URL = /^(https?:\/\/[\x21-\x7e]{1,500})?$/;
 
@@ -67,6 +68,7 @@ export function encodeWord(word: Word): Uint8Array {
         String(hello.lastIndex ?? ""),
         hello.version ?? "",
         hello.isRenewal === true ? "1" : "",
+        ...(hello.httpCertificate === undefined ? [] : [hello.httpCertificate]),
       ])
         putText(body, text);
       break;
@@ -150,11 +152,12 @@ function decodeHello(body: Uint8Array): Word | undefined {
   if (body.length < textsAt) return undefined;
   const view = viewOf(body);
   const versions = { minimum: view.getUint16(1, true), maximum: view.getUint16(3, true) };
-  // The hello message of Ayder 0.1.0 has five string fields. Later versions have eight or nine.
-  const texts = textsOf(body, textsAt, 9) ?? textsOf(body, textsAt, 8) ?? textsOf(body, textsAt, 5);
+  // The hello message of Ayder 0.1.0 has five string fields. Later versions have eight to ten.
+  const first = (count: number): string[] | undefined => textsOf(body, textsAt, count);
+  const texts = first(10) ?? first(9) ?? first(8) ?? first(5);
   if (texts === undefined) return undefined;
   const [nodeId = "", to = "", clusterId = "", incarnation = "", httpUrl = ""] = texts;
-  const [level = "0", lastIndex = "", version = "", renewal] = texts.slice(5);
+  const [level = "0", lastIndex = "", version = "", renewal, httpCertificate = ""] = texts.slice(5);
   const isWellFormed =
     NODE_ID.test(nodeId) &&
     NODE_ID.test(to) &&
@@ -178,6 +181,7 @@ function decodeHello(body: Uint8Array): Word | undefined {
       lastIndex: lastIndex === "" ? undefined : Number(lastIndex),
       version: version === "" ? undefined : version,
       ...(renewal === "1" && { isRenewal: true }),
+      ...(FINGERPRINT.test(httpCertificate) && { httpCertificate }),
       versions,
       nonce,
     },

@@ -77,6 +77,11 @@ export class Link {
     return this.#socket !== undefined;
   }
 
+  /** The IP address of the other end, once its host has answered. */
+  get address(): string | undefined {
+    return this.#socket?.remoteAddress;
+  }
+
   get isEnded(): boolean {
     return this.#state === "ended";
   }

@@ -2,7 +2,10 @@
 // peer opens one to this node. A lost connection is dialled again and again, with growing pauses. One timer serves all
 // pauses, deadlines and keep-alives.
 
+import { X509Certificate } from "node:crypto";
+import { Complaints } from "../../base/lib/complaints.ts";
 import type { Logger } from "../../base/lib/logger.ts";
+import type { HttpWay } from "../../base/model/cluster.ts";
 import type {
   Delivery,
   PeerAddress,
@@ -10,7 +13,6 @@ import type {
   PeerLink,
   Transport,
 } from "../../engine/replica/mod.ts";
-import { Complaints } from "./complaints.ts";
 import { REFUSAL_REASONS, type RefusalReason } from "./handshake.ts";
 import type { Link, LinkEnd, LinkEvents } from "./link.ts";
 import { Peer, type PeerStats, retryMs } from "./peer.ts";
@@ -75,6 +77,7 @@ export class ClusterTransport implements Transport {
   readonly #strangers = new Strangers((address) => this.#sockets.isPeerAddress(address));
   readonly #refusals: Record<RefusalReason, number>;
   #hello: PeerHello | undefined;
+  #httpCertificate: string | undefined;
   #lastIndex: () => number = () => 0;
   #inbox: Delivery[] = [];
   #inboxBytes = 0;
@@ -96,7 +99,12 @@ export class ClusterTransport implements Transport {
     >;
     this.#sockets = new Sockets(options, {
       events: this.#events,
-      me: () => this.#hello && { ...this.#hello, lastIndex: this.#lastIndex() },
+      me: () =>
+        this.#hello && {
+          ...this.#hello,
+          lastIndex: this.#lastIndex(),
+          httpCertificate: this.#httpCertificate,
+        },
       isPeer: (nodeId) => this.#peers.has(nodeId),
       isConnected: (nodeId) => this.link(nodeId).isConnected,
       stranger: (link, address) => this.#accept(link, address),
@@ -142,6 +150,32 @@ export class ClusterTransport implements Transport {
   renewTls(tls: TlsMaterial): void {
     if (this.#isClosed) return;
     this.#sockets.renewTls(tls);
+    this.#replaceConnections();
+  }
+
+  /** Tells the peers which certificate this node shows to HTTP clients. @param chain PEM, with that certificate first. */
+  vouchFor(chain: string): void {
+    if (this.#isClosed) return;
+    this.#httpCertificate = new X509Certificate(chain).fingerprint256;
+    this.#replaceConnections();
+  }
+
+  /** What the connections with a peer tell about its HTTP server at `httpUrl`. */
+  wayTo(httpUrl: string): HttpWay {
+    for (const { address, hello, incoming, outgoing } of this.#peers.values()) {
+      // After a renewal the peer replaces the connection that it has opened, so that one has the newest certificate.
+      const said = incoming?.peer ?? hello;
+      if (said?.httpUrl !== httpUrl) continue;
+      const isAtHost = URL.parse(httpUrl)?.hostname === address.host.toLowerCase();
+      return {
+        address: isAtHost && outgoing?.isOpen === true ? outgoing.address : undefined,
+        certificate: said.httpCertificate,
+      };
+    }
+    return {};
+  }
+
+  #replaceConnections(): void {
     for (const peer of this.#peers.values()) {
       peer.successor?.end({ reason: "let_go" });
       if (peer.outgoing?.isOpen === true) peer.renewAtMs = 0;

@@ -86,6 +86,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   member_votes_again: "A member has caught up: making it a voter",
   membership: "The cluster membership has changed",
   node_list_differs: "RF_HA_NODES differs from the stored membership, which stays in force",
+  not_forwarded: "Cannot forward a request to the leader",
   not_notified: "Cannot notify systemd that the node has started",
   nothing_to_renew: "A reload was requested, but no certificate or token has changed",
   offering_files: "Offering a snapshot to a follower that is too far behind",

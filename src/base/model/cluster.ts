@@ -133,3 +133,11 @@ export interface NamedAddress extends KafkaAddress {
 export interface KafkaAddresses extends KafkaAddress {
   readonly listeners?: readonly NamedAddress[] | undefined;
 }
+
+/** What replication knows about the HTTP server of another node. */
+export interface HttpWay {
+  /** The IP address at which it reaches the server's host now. */
+  readonly address?: string | undefined;
+  /** The SHA-256 fingerprint of the server's certificate, which the node has named in its handshake. */
+  readonly certificate?: string | undefined;
+}

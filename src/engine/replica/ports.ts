@@ -33,6 +33,8 @@ export interface PeerHello {
   readonly isRenewal?: boolean | undefined;
   /** Version of the node's program, such as `0.2.0`; undefined for version 0.1.0, which does not send it. */
   readonly version?: string | undefined;
+  /** SHA-256 fingerprint of the certificate that the node shows to HTTP clients; undefined without TLS, and up to version 0.5.0. */
+  readonly httpCertificate?: string | undefined;
 }
 
 /** One event or message from a peer. */

@@ -4,6 +4,7 @@ import { type Config, limits } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";
 import { LoopTrace } from "../../base/lib/loop-trace.ts";
 import { type Every, ownTimer } from "../../base/lib/periodic.ts";
+import type { HttpWay } from "../../base/model/cluster.ts";
 import type { NodeListener, Serving, TopicTraffic } from "../serving/mod.ts";
 import { createApp } from "./app.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
@@ -26,6 +27,8 @@ interface HttpOptions
   readonly trace?: LoopTrace;
   /** The timer that counts the connections. */
   readonly every?: Every;
+  /** What replication knows about another node's HTTP server. */
+  readonly wayTo?: (httpUrl: string) => HttpWay;
 }
 
 type App = ReturnType<typeof createApp>;
@@ -60,7 +63,7 @@ export class HttpServer implements NodeListener {
 
   constructor(
     serving: Serving,
-    { findListener, trace, every = ownTimer, ...options }: HttpOptions,
+    { findListener, trace, every = ownTimer, wayTo, ...options }: HttpOptions,
   ) {
     const { config, admission, alarms, completions } = serving;
     const { cluster } = config;
@@ -98,6 +101,7 @@ export class HttpServer implements NodeListener {
         cluster &&
         new Forwarder(config, {
           ...forwarding,
+          wayTo,
           broker: () => serving.broker,
           accountOf: (request) => accountOf(serving, request),
         }),

@@ -2,7 +2,9 @@
 // see neither redirects nor missing tokens.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { copyFileSync } from "node:fs";
 import { hasTools } from "../../support/available.ts";
+import { makeAuthority } from "../../support/certificates/authority.ts";
 import { type Cluster, startCluster } from "../../support/process/cluster.ts";
 import { readAll } from "../../support/process/node-client.ts";
 
@@ -139,4 +141,46 @@ test(`clients behind a load balancer write through ${KILLS} kills of leaders, an
   console.log(
     `${stored} records by fetch, ${pythonStored} by urllib; statuses ${[...new Set(all)]}`,
   );
+});
+
+test("followers forward over HTTPS whoever has signed the leader's certificate, also after its renewal", async () => {
+  const authority = await makeAuthority(["first", "second"]);
+  const served = authority.pathsOf("served");
+  const serve = (id: string): void => {
+    for (const file of ["certPath", "keyPath"] as const)
+      copyFileSync(authority.pathsOf(id)[file], served[file]);
+  };
+  using stack = new DisposableStack();
+  stack.defer(authority.clean);
+  // The certificates name no address, so the test's own requests cannot verify them.
+  const { NODE_TLS_REJECT_UNAUTHORIZED: before = "" } = process.env;
+  process.env["NODE_TLS_REJECT_UNAUTHORIZED"] = "0";
+  stack.defer(() => {
+    process.env["NODE_TLS_REJECT_UNAUTHORIZED"] = before;
+  });
+  serve("first");
+  await using cluster = await startCluster({
+    isHttps: true,
+    isTls: false,
+    env: {
+      RF_HA_WRITES: "forward",
+      RF_HA_SECRET: "what the nodes of a test know",
+      RF_TLS_CERT: served.certPath,
+      RF_TLS_KEY: served.keyPath,
+      NODE_TLS_REJECT_UNAUTHORIZED: "1",
+    },
+  });
+  // Each writes once, so the second needs a new connection.
+  for (const [i, follower] of (await cluster.followers()).entries()) {
+    if (i > 0) {
+      serve("second");
+      for (const node of cluster.nodes) await node.line("certificate_renewed");
+    }
+    const status = await cluster.until(`${follower.id} forwards`, async () => {
+      const path = `/broker/topics/${TOPIC}/produce`;
+      const reply = await follower.ask(path, { method: "POST", body: "x" }).catch(() => undefined);
+      return reply?.status === 503 ? undefined : reply?.status;
+    });
+    expect(status).toBe(200);
+  }
 });

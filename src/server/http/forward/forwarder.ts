@@ -10,8 +10,10 @@
 // A request is never repeated: a repeated write could be stored twice.
 
 import { type Config, limits } from "../../../base/config/mod.ts";
+import { Complaints } from "../../../base/lib/complaints.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import type { HttpWay } from "../../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import type { Account } from "../../serving/mod.ts";
@@ -48,6 +50,7 @@ interface ForwardServices extends BodyServices {
   readonly errors: ErrorReplies;
   readonly logger: Logger;
   readonly accountOf: (request: Request) => Account;
+  readonly wayTo: ((httpUrl: string) => HttpWay) | undefined;
   /** Returns the current broker: a re-sync replaces it. */
   readonly broker: () => Pick<BrokerApi, "writeGate" | "readBarrier" | "status">;
 }
@@ -69,6 +72,7 @@ export class Forwarder {
   readonly #config: Config;
   readonly #services: ForwardServices;
   readonly #connections: LeaderConnections;
+  readonly #complaints: Complaints;
   /** Request bodies that were already read, kept in case the request must be forwarded to the leader. */
   readonly #bodies = new WeakMap<Request, Uint8Array>();
   readonly #flights = new Set<Flight>();
@@ -78,7 +82,8 @@ export class Forwarder {
   constructor(config: Config, services: ForwardServices) {
     this.#config = config;
     this.#services = services;
-    this.#connections = new LeaderConnections(config.cluster?.tls?.caPath);
+    this.#connections = new LeaderConnections(config.cluster?.tls?.caPath, services.wayTo);
+    this.#complaints = new Complaints(services.logger);
   }
 
   /** Whether this request is forwarded, not redirected, if only the leader can answer it. */
@@ -127,7 +132,11 @@ export class Forwarder {
     } finally {
       account.release(held.value?.reserved ?? 0);
     }
-    if (!answer.ok) return errors.reply(this.#refusalFor(answer.error, isWrite, leaderUrl));
+    if (!answer.ok) {
+      // A client that has left is no fault of the cluster.
+      if (!request.signal.aborted) this.#complain(leaderUrl, answer.error);
+      return errors.reply(this.#refusalFor(answer.error, isWrite));
+    }
     this.counts.answered += 1;
     const { status, head, body } = answer.value;
     if (status === 307 || status === 308) return errors.reply(LEADER_CHANGED);
@@ -177,7 +186,10 @@ export class Forwarder {
       if (flight.leaderUrl === leaderUrl) flight.ledAtMs = nowMs;
       if (nowMs - flight.ledAtMs > FORMER_LEADER_MS)
         flight.exchange.abort(new Error("The leader has changed"));
-      else if (nowMs > flight.deadlineMs) flight.exchange.abort(new Error("The time is over"));
+      else if (nowMs > flight.deadlineMs) {
+        const what = flight.exchange.isWaiting ? "accepted a connection" : "replied";
+        flight.exchange.abort(new Error(`The leader has not ${what} in time`));
+      }
     }
     return this.#connections.sweep(nowMs) || this.#flights.size > 0;
   };
@@ -199,9 +211,13 @@ export class Forwarder {
     return barrier;
   }
 
-  #refusalFor({ isUnsent, code, message }: NoReply, isWrite: boolean, leader: string): Refusal {
+  #complain(leader: string, { cause }: NoReply): void {
+    const about = `${leader} ${cause}`;
+    this.#complaints.log("warn", "not_forwarded", about, { leader, cause }, performance.now());
+  }
+
+  #refusalFor({ isUnsent }: NoReply, isWrite: boolean): Refusal {
     this.counts[isUnsent ? "unreachable" : "unknown"] += 1;
-    this.#services.logger.debug("not_forwarded", { leader, code, message });
     if (isUnsent) return NOT_REACHED;
     return isWrite ? notConfirmed() : READ_FAILED;
   }

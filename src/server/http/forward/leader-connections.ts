@@ -1,13 +1,23 @@
 // The connections from a follower to the leader's HTTP server, each with one request at a time. Bun's `fetch` runs at most
 // 256 requests at a time, so as many workers that wait for messages would hold up all writes. `node:http` takes more
 // processor time than the rest of a forwarded write.
+//
+// Replication knows the leader's address and has authenticated it, so a connection takes the address and the certificate from
+// there. The DNS and the authorities serve for a proxy in front of the leader, and for a leader up to version 0.5.0.
 
+import { lookup } from "node:dns/promises";
 import { isIP } from "node:net";
-import { checkServerIdentity, type PeerCertificate, rootCertificates } from "node:tls";
+import {
+  checkServerIdentity,
+  getCACertificates,
+  type PeerCertificate,
+  rootCertificates,
+} from "node:tls";
 import type { Socket } from "bun";
 import { cleanPem } from "../../../base/config/mod.ts";
 import { Http1Reply } from "../../../base/lib/http1-reply.ts";
 import { lenientText } from "../../../base/lib/user-text.ts";
+import type { HttpWay } from "../../../base/model/cluster.ts";
 import { LeaderExchange, type LeaderRequest, type Line } from "./leader-exchange.ts";
 
 /** Milliseconds for which the CA certificate is cached before its file is read again. */
@@ -16,12 +26,21 @@ const AUTHORITY_MS = 60_000;
 const IDLE_MS = 5000;
 const IDLE_MAX = 1024;
 const HEAD_BYTES_MAX = 65_536;
+/** If an address has not answered within this time, the next one is tried beside it. */
+const NEXT_ADDRESS_MS = 250;
+
+/** The certificates that a connection accepts: the leader's own, or one of these authorities for its host. */
+interface Trust {
+  readonly certificate: string | undefined;
+  readonly ca: string[];
+}
 
 /** One connection. */
 class LeaderLine implements Line {
   readonly leaderUrl: string;
   idleSinceMs = 0;
   readonly #idle: LeaderLine[];
+  readonly #opened = Promise.withResolvers<Error | undefined>();
   #socket: Socket | undefined;
   #exchange: LeaderExchange | undefined;
   #unsent: Uint8Array[] = [];
@@ -39,47 +58,57 @@ class LeaderLine implements Line {
   );
 
   /** @param idle The list in which the connection stands between requests. */
-  constructor(leaderUrl: string, idle: LeaderLine[], first: LeaderExchange) {
-    this.#exchange = first;
+  constructor(leaderUrl: string, idle: LeaderLine[]) {
     this.leaderUrl = leaderUrl;
     this.#idle = idle;
   }
 
-  /** Connects, and then sends the first request. @param ca The authorities to trust; undefined without TLS. */
-  async open(url: URL, ca: string[] | undefined): Promise<void> {
-    const hostname = url.hostname.replace(/^\[|\]$/g, "");
+  /** Connects to an IP address of the URL's host. Resolves to the cause if that fails. @param trust Undefined without TLS. */
+  open(url: URL, address: string, trust: Trust | undefined): Promise<Error | undefined> {
+    const host = hostOf(url);
     const opened = (socket: Socket): void => {
       this.#socket = socket;
       socket.setNoDelay(true);
       socket.unref();
-      if (this.#exchange?.hasEnded === false) this.send(this.#exchange);
-      else this.close();
+      this.#opened.resolve(undefined);
     };
-    // The certificate must name the leader, and not the host in `Host`, which is the client's.
     const handshake = (socket: Socket, _isDone: boolean, error: Error | null): void => {
-      const fault = socket.authorized
-        ? checkServerIdentity(hostname, socket.getPeerCertificate() as PeerCertificate)
-        : (error ?? socket.getAuthorizationError() ?? new Error("The TLS handshake has failed"));
+      const shown = socket.getPeerCertificate() as PeerCertificate | undefined;
+      // Bun reports an unknown authority like a failed handshake. If the leader has not proved that it has the certificate's
+      // key, TLS itself sends nothing.
+      const isKnown =
+        trust?.certificate !== undefined && shown?.fingerprint256 === trust.certificate;
+      // Any other certificate must name the leader, and not the host in `Host`, which is the client's.
+      const faultOf = (): Error | undefined =>
+        socket.authorized && shown !== undefined
+          ? checkServerIdentity(host, shown)
+          : (error ?? socket.getAuthorizationError() ?? new Error("The TLS handshake has failed"));
+      const fault = isKnown ? undefined : faultOf();
       if (fault === undefined) opened(socket);
       else {
         this.#closed(fault);
         socket.terminate();
       }
     };
-    const name = isIP(hostname) === 0 && { serverName: hostname };
-    await Bun.connect({
-      hostname,
-      port: Number(url.port || (ca === undefined ? 80 : 443)),
-      ...(ca !== undefined && { tls: { ca, ...name, rejectUnauthorized: false } }),
+    const name = isIP(host) === 0 && { serverName: host };
+    Bun.connect({
+      hostname: address,
+      port: Number(url.port || (trust === undefined ? 80 : 443)),
+      ...(trust !== undefined && { tls: { ca: trust.ca, ...name, rejectUnauthorized: false } }),
       socket: {
-        open: (socket) => (ca === undefined ? opened(socket) : undefined),
+        open: (socket) => (trust === undefined ? opened(socket) : undefined),
         handshake,
         data: (_socket, bytes) => this.#take(bytes),
         drain: () => this.#write(),
         close: (_socket, error) => this.#closed(error),
         error: (_socket, error) => this.#closed(error),
       },
-    });
+    }).catch((error: Error) => this.#closed(error));
+    return this.#opened.promise;
+  }
+
+  get isOpen(): boolean {
+    return this.#socket !== undefined;
   }
 
   send(exchange: LeaderExchange): void {
@@ -142,7 +171,9 @@ class LeaderLine implements Line {
     const at = this.#idle.indexOf(this);
     if (at >= 0) this.#idle.splice(at, 1);
     if (error === undefined && this.#reply.ended()) exchange?.complete();
-    exchange?.abort(error ?? new Error("The leader has hung up"));
+    const cause = error ?? new Error("The leader has hung up");
+    exchange?.abort(cause);
+    this.#opened.resolve(cause);
     socket?.terminate();
   }
 }
@@ -150,13 +181,15 @@ class LeaderLine implements Line {
 /** The HTTP client with which a follower reaches the leader. */
 export class LeaderConnections {
   readonly #caPath: string | undefined;
+  readonly #wayTo: (httpUrl: string) => HttpWay;
   /** The one that was used last is the last. */
   readonly #idle: LeaderLine[] = [];
   #authorities: string[] = [];
   #readAtMs = Number.NEGATIVE_INFINITY;
 
   /** @param caPath The certificate of the cluster's CA, which is trusted besides those of the system. */
-  constructor(caPath: string | undefined) {
+  constructor(caPath: string | undefined, wayTo: (httpUrl: string) => HttpWay = () => ({})) {
+    this.#wayTo = wayTo;
     this.#caPath = caPath;
   }
 
@@ -177,10 +210,36 @@ export class LeaderConnections {
     return this.#idle.length > 0;
   }
 
+  /** Sends a request on a new connection, to the first address that answers. */
   async #open(leaderUrl: string, exchange: LeaderExchange): Promise<void> {
     const url = new URL(leaderUrl);
-    const ca = url.protocol === "https:" ? await this.#trusted() : undefined;
-    await new LeaderLine(leaderUrl, this.#idle, exchange).open(url, ca);
+    const { address: known, certificate } = this.#wayTo(leaderUrl);
+    const trust =
+      url.protocol === "https:" ? { certificate, ca: await this.#trusted() } : undefined;
+    const attempts: Promise<void>[] = [];
+    const faults: Error[] = [];
+    const attempt = async (address: string): Promise<void> => {
+      const line = new LeaderLine(leaderUrl, this.#idle);
+      const fault = await line.open(url, address, trust);
+      if (fault !== undefined) faults.push(fault);
+      else if (exchange.isWaiting && line.isOpen) line.send(exchange);
+      else line.close();
+    };
+    const begin = (address: string): Promise<void> => {
+      attempts.push(attempt(address));
+      return Promise.race([attempts.at(-1), Bun.sleep(NEXT_ADDRESS_MS)]);
+    };
+    if (known !== undefined) await begin(known);
+    if (!exchange.isWaiting) return;
+    const others = await addressesOf(hostOf(url)).catch((error: Error) => {
+      faults.push(error);
+      return [];
+    });
+    for (const address of others) if (exchange.isWaiting && address !== known) await begin(address);
+    await Promise.all(attempts);
+    // An address that has answered says more than one at which nothing listens.
+    const cause = faults.find((fault) => !("syscall" in fault)) ?? faults[0];
+    if (exchange.isWaiting) exchange.abort(cause ?? new Error("The leader has hung up"));
   }
 
   async #trusted(): Promise<string[]> {
@@ -189,9 +248,15 @@ export class LeaderConnections {
         this.#caPath === undefined
           ? []
           : [cleanPem(lenientText(await Bun.file(this.#caPath).bytes()))];
-      this.#authorities = [...own, ...rootCertificates];
+      this.#authorities = [...own, ...rootCertificates, ...getCACertificates("extra")];
       this.#readAtMs = performance.now();
     }
     return this.#authorities;
   }
 }
+
+const hostOf = (url: URL): string => url.hostname.replace(/^\[|\]$/g, "");
+
+/** Asks the resolver each time: given a name, `Bun.connect` would keep its addresses for 30 seconds. */
+const addressesOf = async (host: string): Promise<string[]> =>
+  isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];

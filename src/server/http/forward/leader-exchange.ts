@@ -27,8 +27,7 @@ export interface LeaderReply {
 export interface NoReply {
   /** True only if the leader has certainly not received the request. */
   readonly isUnsent: boolean;
-  readonly code: string;
-  readonly message: string;
+  readonly cause: string;
 }
 
 /** What an exchange needs of its connection. */
@@ -57,6 +56,11 @@ export class LeaderExchange {
     this.reply = promise;
     this.#resolve = resolve;
     this.#asked = asked;
+  }
+
+  /** Whether the request still needs a connection. */
+  get isWaiting(): boolean {
+    return !this.hasEnded && this.#line === undefined;
   }
 
   /** Returns the bytes that `line` must send. */
@@ -112,7 +116,8 @@ export class LeaderExchange {
     if (!this.#end()) return;
     const { code, message } = error as { readonly code?: unknown; readonly message?: unknown };
     const isUnsent = line === undefined;
-    this.#resolve(fail({ isUnsent, code: String(code), message: String(message) }));
+    const cause = code === undefined ? String(message) : `${String(code)}: ${String(message)}`;
+    this.#resolve(fail({ isUnsent, cause }));
     this.#stream?.error(error);
     line?.close();
   }

@@ -1,8 +1,10 @@
 // A node with `RF_HA_WRITES=forward` proxies to the leader all requests that only the leader can answer.
 
 import { expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
-import { createServer, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
+import { createLogger } from "../../../../src/base/lib/logger.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { refuse } from "../../../../src/base/model/errors.ts";
@@ -12,6 +14,7 @@ import { LeaderConnections } from "../../../../src/server/http/forward/leader-co
 import { ContractClient } from "../../../suites/http/client.ts";
 import { makeAuthority } from "../../../support/certificates/authority.ts";
 import { deliver, HOOKS } from "../../../support/hooks.ts";
+import { HEADERS, SENDER_HOOKS } from "../../../support/senders.ts";
 import { follow, startHttpNode } from "../../../support/sim/http-node.ts";
 
 const FORWARDING = {
@@ -249,6 +252,102 @@ test("the certificate must name the leader, whatever the client's Host is", asyn
   expect(named).toMatchObject({ ok: true, value: { status: 200 } });
   expect(other).toMatchObject({ ok: false, error: { isUnsent: true } });
   expect(untrusted).toMatchObject({ ok: false, error: { isUnsent: true } });
+});
+
+test("the certificate that the leader has named needs no authority, and admits no other", async () => {
+  const authority = await makeAuthority(["one", "two"]);
+  const read = async (id: string) => {
+    const { certPath, keyPath } = authority.pathsOf(id);
+    return { cert: await Bun.file(certPath).text(), key: await Bun.file(keyPath).text() };
+  };
+  const [one, two] = [await read("one"), await read("two")];
+  let requests = 0;
+  const fetch = () => new Response(`${++requests}`);
+  using leader = Bun.serve({ hostname: "127.0.0.2", port: 0, tls: one, fetch });
+  const ask = ({ cert }: typeof one, caPath?: string) =>
+    new LeaderConnections(caPath, () => ({
+      certificate: new X509Certificate(cert).fingerprint256,
+    })).exchange(`https://127.0.0.2:${leader.port}`, GET).reply;
+
+  const replies = [await ask(one), await ask(one, authority.pathsOf("one").caPath), await ask(two)];
+  authority.clean();
+
+  expect(replies.map(({ ok }) => ok)).toEqual([true, true, false]);
+  expect(requests).toBe(2);
+});
+
+test("the address of replication comes first, and the DNS helps if nothing listens there", async () => {
+  using resolved = fakeLeader(() => new Response("resolved"));
+  const { port } = resolved;
+  using _known = Bun.serve({ hostname: "127.0.0.2", port, fetch: () => new Response("known") });
+  const ask = async (address: string) => {
+    const client = new LeaderConnections(undefined, () => ({ address }));
+    const reply = await client.exchange(`http://localhost:${port}`, GET).reply;
+    return reply.ok && `${reply.value.body}`;
+  };
+
+  expect([await ask("127.0.0.2"), await ask("127.0.0.3")]).toEqual(["known", "resolved"]);
+});
+
+test("failures to forward are one warning, with their cause", async () => {
+  const lines: string[] = [];
+  const write = (line: string) => void lines.push(line);
+  const logger = createLogger({ level: "warn", component: "test", write, now: Date.now });
+  await using node = await startHttpNode(FORWARDING, logger);
+  const leader = await brokenLeader(() => undefined);
+  leader[Symbol.dispose]();
+  follow(node, leader.url);
+  const init = { method: "POST", body: "x", headers: { authorization: "Bearer dev" } };
+
+  for (const _ of [1, 2, 3])
+    expect((await fetch(`${node.url}/broker/topics/t/produce`, init)).status).toBe(503);
+
+  const events = lines.map((line) => JSON.parse(line));
+  expect(events.filter(({ event }) => event === "not_forwarded")).toMatchObject([
+    { level: "warn", leader: leader.url, cause: expect.stringContaining("ECONNREFUSED") },
+  ]);
+});
+
+test("a refusal waits for a small body, but not for ever", async () => {
+  await using node = await startHttpNode();
+  const socket = connect(Number(new URL(node.url).port), "127.0.0.1");
+  let replies = 0;
+  socket.on("data", (bytes) => {
+    replies += `${bytes}`.split("HTTP/1.1 401").length - 1;
+  });
+  const head =
+    "POST /broker/topics/t/produce HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\n";
+
+  socket.write(`${head}x`);
+  while (replies < 1) await Bun.sleep(5);
+  const beganMs = performance.now();
+  socket.write(head);
+  while (replies < 2) await Bun.sleep(5);
+  socket.destroy();
+
+  expect(performance.now() - beganMs).toBeGreaterThan(300);
+});
+
+test("through a follower, Slack's forms get an empty reply, and Discord's pings end a run of refusals", async () => {
+  const hooks = { RF_HOOKS: JSON.stringify(SENDER_HOOKS) };
+  await using leader = await startHttpNode(hooks);
+  await using node = await startHttpNode({ ...FORWARDING, ...hooks });
+  follow(node, leader.url);
+  const send = (scheme: string, body: string, signed = body) => {
+    const headers = HEADERS[scheme]!(signed, `${Math.floor(Date.now() / 1000)}`);
+    return fetch(`${node.url}/hooks/${scheme}`, { method: "POST", body, headers });
+  };
+  const { counts } = node.serving.hooks;
+
+  const modal = await send("slack", `payload=${encodeURIComponent('{"type":"view_submission"}')}`);
+  await send("slack", "ssl_check=1");
+  await send("discord", '{"type":0}', "other");
+  const before = counts.get("discord")?.streak?.count;
+  await send("discord", '{"type":0}');
+
+  expect([modal.status, await modal.text()]).toEqual([200, ""]);
+  expect(counts.get("slack")).toMatchObject({ stored: 1, streak: undefined });
+  expect([before, counts.get("discord")?.streak]).toEqual([1, undefined]);
 });
 
 test("replies of any length and framing arrive whole, however they are cut, over one connection", async () => {

@@ -1,8 +1,8 @@
 // The delay before a node connects to a peer again, and the rate limit of its warnings.
 
 import { expect, test } from "bun:test";
-import { Complaints } from "../../../../src/adapters/peers/complaints.ts";
 import { retryMs } from "../../../../src/adapters/peers/peer.ts";
+import { Complaints } from "../../../../src/base/lib/complaints.ts";
 import { createLogger } from "../../../../src/base/lib/logger.ts";
 
 test("retryMs() doubles from 50 ms to 1 s, with a random reduction of up to one half", () => {

@@ -1,12 +1,12 @@
 // Logs a repeated warning at most once a minute, with the number of repetitions: a peer that is down must not fill the disk.
 
-import type { Logger } from "../../base/lib/logger.ts";
+import type { Logger } from "./logger.ts";
 
 const QUIET_MS = 60_000;
 /** Maximum number of different warnings whose repetitions are counted; the oldest is dropped first. */
 const KEYS_MAX = 256;
 
-/** Logs warnings about peer connections, each kind at most once a minute. */
+/** Logs warnings about connections to other nodes, each kind at most once a minute. */
 export class Complaints {
   readonly #logger: Logger;
   readonly #said = new Map<string, { readonly ms: number; suppressed: number }>();

@@ -58,5 +58,6 @@ export {
   writableTopic,
 } from "./topic-access.ts";
 export { TopicTraffic, Traffic } from "./traffic.ts";
+export { abortRefusal, viewerOf } from "./transaction-rights.ts";
 export { WaitingLine } from "./waiting-line.ts";
 export { notConfirmed, WriteDeadlines } from "./write-deadlines.ts";

@@ -105,9 +105,9 @@ const NODE = [
   row("GET /admin/backup", onAll("admin")),
   row("POST /admin/backup", onAll("admin"), { ...given({}), passes: ["missing_fields"] }),
   row("POST /admin/bucket/claim", onAll("admin"), { ...given({}), passes: ["not_found"] }),
-  row("GET /admin/kafka/transactions", onAll("admin")),
-  row("POST /admin/kafka/transactions/abort", onAll("admin"), {
-    ...given({ transactional_id: "none" }),
+  row("GET /admin/kafka/transactions", ANYBODY),
+  row("POST /admin/kafka/transactions/abort", named(somewhere("admin")), {
+    body: ({ id }) => ({ transactional_id: `${id}-none` }),
     passes: ["not_found"],
   }),
   row("POST /broker/retention", onAll("admin"), { variant: "all", ...given({ ttl_ms: 0 }) }),

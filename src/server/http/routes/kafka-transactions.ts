@@ -4,7 +4,7 @@ import type { InferOutput } from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
-import { nameRefusal, readGate } from "../../serving/mod.ts";
+import { abortRefusal, nameRefusal, readGate, viewerOf } from "../../serving/mod.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
@@ -22,10 +22,9 @@ const LIST: RouteDoc = {
   path: "/admin/kafka/transactions",
   id: "listKafkaTransactions",
   summary: "List the open transactions of Kafka producers",
-  description: `Lists the oldest ${LISTED_MAX} first. Readers of a partition wait at the first offset of its oldest open transaction.`,
+  description: `Lists the oldest ${LISTED_MAX} that the client may see, oldest first. Readers of a partition wait at the first offset of its oldest open transaction.`,
   tag: "node",
-  access: "full",
-  isForWholeNode: true,
+  access: "any",
   reply: OpenTransactionsReply,
 };
 
@@ -35,10 +34,9 @@ const ABORT: RouteDoc = {
   id: "abortKafkaTransaction",
   summary: "Abort an open transaction of a Kafka producer",
   description:
-    "No reader ever gets its records, and its producer is fenced. The records behind it become readable. Fails with `not_found` if the id has no open transaction.",
+    "No reader ever gets its records, and its producer is fenced. The records behind it become readable. Needs the right `admin` on its topics. Fails with `not_found` if the id has no open transaction.",
   tag: "node",
   access: "full",
-  isForWholeNode: true,
   body: AbortTransactionBody,
   reply: AbortTransactionReply,
 };
@@ -55,7 +53,11 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
   const { broker } = services;
-  const open = broker.transactionViews.open().sort((one, other) => one.startMs - other.startMs);
+  const [views, viewer] = [broker.transactionViews, viewerOf(call.grant)];
+  const open = views
+    .open()
+    .filter((view) => views.maySee(viewer, view))
+    .sort((one, other) => one.startMs - other.startMs);
   const transactions = open.slice(0, LISTED_MAX).map(({ id, startMs, timeoutMs, partitions }) => ({
     transactional_id: id,
     started_ms: startMs,
@@ -81,7 +83,10 @@ async function abort(
   const which = startMs === undefined ? "" : ` that began at ${startMs}`;
   const missing = refuse("not_found", `Transactional id ${id} has no open transaction${which}`);
   const view = broker.transactionViews.get(id);
-  if (startMs !== undefined && startMs !== view?.startMs) return fail(missing);
+  if (view === undefined) return fail(missing);
+  const forbidden = abortRefusal(broker, grant, view);
+  if (forbidden !== undefined) return fail(forbidden);
+  if (startMs !== undefined && startMs !== view.startMs) return fail(missing);
   const aborting = broker.kafkaTransactions.abort(id, view);
   const aborted = await deadlines.bound<Awaited<typeof aborting>>(aborting.then(succeed));
   if (!aborted.ok) return aborted;

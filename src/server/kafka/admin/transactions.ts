@@ -1,9 +1,7 @@
 // The requests with which tools and stream processors look at producers and transactions, and abort one that hangs.
 
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { fullName, partsOfName, patternsOf, scopeOf } from "../../../base/model/scopes.ts";
-import type { IdUser, TransactionView } from "../../../engine/broker/mod.ts";
-import { nameRefusal, rightRefusal } from "../../serving/mod.ts";
+import { fullName, partsOfName } from "../../../base/model/scopes.ts";
+import { abortRefusal, rightRefusal, viewerOf } from "../../serving/mod.ts";
 import { api, type Call, denial, mayUse } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { inTime } from "../groups/shared.ts";
@@ -37,30 +35,6 @@ const KNOWN_STATES: ReadonlySet<string> = new Set([
 ]);
 
 const PARTITIONS = listOf({ name: string, partitions: list(int32) });
-
-/** A client that only looks. A user also sees the ids of the scopes whose topics it may read. */
-const viewerOf = ({ grant }: Call): IdUser => ({
-  scope:
-    grant.user === undefined
-      ? grant.scope
-      : scopeOf([...patternsOf(grant.scope), ...grant.patternsOf("read")]),
-  scopeName: grant.scopeName,
-  user: grant.user,
-});
-
-/** A client needs `admin` on the scope that owns a transaction. For a user, that on the topics of its records is enough. */
-function abortRefusal({ broker, grant }: Call, view: TransactionView): Refusal | undefined {
-  const { scopeName, user } = grant;
-  const { id, partitions } = view;
-  const mayAbort =
-    broker.transactionViews.maySee({ scope: grant.topicsOf("full"), scopeName, user }, view) ||
-    (user !== undefined &&
-      partitions.length > 0 &&
-      partitions.every(({ topic }) => grant.may("full", topic)));
-  return mayAbort
-    ? nameRefusal(grant, partsOfName(id).name)
-    : refuse("forbidden", `Aborting the transaction of ${id} needs the right admin on its topics`);
-}
 
 /** The name by which a client knows an id. @param keys Those of all ids that it sees. */
 function shownName({ grant }: Call, key: string, keys: ReadonlySet<string>): string {
@@ -153,7 +127,7 @@ export const DESCRIBE_TRANSACTIONS = api({
   }),
   async handle(request, call) {
     const isLeading = await leads(call);
-    const viewer = viewerOf(call);
+    const viewer = viewerOf(call.grant);
     const describe = (id: string) => {
       if (!isLeading) return { id, error: CODE.notCoordinator };
       const { kafkaTransactions, transactionViews } = call.broker;
@@ -200,7 +174,7 @@ export const LIST_TRANSACTIONS = api({
     const [states, producerIds] = [new Set(request.states), new Set(request.producerIds)];
     const { transactionViews: views } = call.broker;
     const beforeMs = call.broker.now() - request.durationMs;
-    const seen = views.recent(viewerOf(call));
+    const seen = views.recent(viewerOf(call.grant));
     const keys = new Set(seen.map(({ id }) => id));
     const transactions = seen
       .filter(
@@ -246,7 +220,7 @@ export const WRITE_TXN_MARKERS = api({
     const open = new Map(views.map((view) => [view.producerId, view]));
     const abort = async (marker: (typeof request.markers)[number]): Promise<number> => {
       const view = open.get(marker.producerId);
-      if (!isAllowed || (view && denial(call, abortRefusal(call, view))))
+      if (!isAllowed || (view && denial(call, abortRefusal(call.broker, call.grant, view))))
         return CODE.clusterAuthorizationFailed;
       if (!isLeading) return CODE.notLeader;
       if (marker.isCommit) return CODE.invalidRequest;

@@ -7,7 +7,6 @@ import { type Fields, path, withJson } from "../../node.ts";
 import { Action } from "../../parts/action.tsx";
 import { Card } from "../../parts/layout.tsx";
 import { Table } from "../../parts/table.tsx";
-import { WHOLE_NODE } from "../../rights.ts";
 
 /** Younger transactions are ordinary, and their card would come and go with each refresh. */
 const SHOWN_AFTER_MS = 5000;
@@ -18,7 +17,6 @@ const Abort = ({ open }: { readonly open: Fields }): VNode => {
     <Action
       label="Abort"
       needs="admin"
-      on={WHOLE_NODE}
       call={() =>
         withJson("/admin/kafka/transactions/abort", { transactional_id: id, started_ms: startedMs })
       }

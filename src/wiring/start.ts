@@ -193,10 +193,11 @@ function createHttp(
 
 /** Creates the monitor, which `startNode` ticks. */
 function createMonitor(
-  { config, hooks, issuer, queries, traffic }: Serving,
+  serving: Serving,
   bucket: OpenBucket | undefined,
   later: () => readonly [Broker | undefined, Renewal],
 ): Monitor {
+  const { config, hooks, issuer, queries, traffic } = serving;
   const broker = (): Broker | undefined => later()[0];
   const resources = () => {
     const { nodeBytes, bytes } = queries.counts.memory();
@@ -216,6 +217,11 @@ function createMonitor(
     issuer,
     traffic,
     resources,
+    access: {
+      cluster: config.cluster,
+      holders: () => serving.authority.holders,
+      refused: () => later()[1].refused,
+    },
     bucket: bucket && config.bucket && { status: bucket.status, settings: config.bucket },
   });
 }

@@ -32,6 +32,8 @@ interface TlsTexts {
 /** The TLS files that are watched for changes. */
 type WatchedTls = TlsFiles & { readonly cert: NamedFile; readonly key: NamedFile };
 
+type Watched = readonly [what: string, files: WatchedFiles];
+
 type UseTls = (tls: TlsTexts) => boolean | Promise<boolean>;
 
 /**
@@ -58,7 +60,8 @@ export interface RenewalOptions {
 /** Keeps the certificates and tokens of one node up to date. */
 export class Renewal {
   readonly #options: RenewalOptions;
-  readonly #watched: readonly WatchedFiles[];
+  /** The watched files, with what they contain. */
+  readonly #watched: readonly Watched[];
   #tokens: string;
   #hooks: string;
   #certificates: readonly CertificateExpiry[];
@@ -69,12 +72,17 @@ export class Renewal {
     this.#tokens = JSON.stringify(holdersOf(config));
     this.#hooks = JSON.stringify(config.hooks);
     this.#certificates = expiriesOf(certificatePaths(config), input.readFile);
-    this.#watched = [...this.#watchTls(), this.#watchSettings()];
+    this.#watched = [...this.#watchTls(), ["its tokens, users and hooks", this.#watchSettings()]];
   }
 
   /** The expiry times of the certificates in use. */
   get certificates(): readonly CertificateExpiry[] {
     return this.#certificates;
+  }
+
+  /** What the node has refused to reload, until a reload of it succeeds. */
+  get refused(): readonly string[] {
+    return this.#watched.flatMap(([what, files]) => (files.isRefused ? what : []));
   }
 
   /**
@@ -83,7 +91,7 @@ export class Renewal {
    */
   look(isAsked = false): void {
     const nowMs = this.#options.now();
-    const changed = this.#watched.filter((files) => files.look(nowMs, isAsked));
+    const changed = this.#watched.filter(([, files]) => files.look(nowMs, isAsked));
     if (isAsked && changed.length === 0) this.#options.logger.info("nothing_to_renew");
   }
 
@@ -101,7 +109,7 @@ export class Renewal {
     }
   }
 
-  #watchTls(): readonly WatchedFiles[] {
+  #watchTls(): readonly Watched[] {
     const { config, users } = this.#options;
     const { tls, cluster } = config;
     const clients =
@@ -117,10 +125,12 @@ export class Renewal {
         cert: { variable: "RF_HA_TLS_CERT", path: cluster.tls.certPath },
         key: { variable: "RF_HA_TLS_KEY", path: cluster.tls.keyPath },
       } as const);
-    return [
-      ...(clients === undefined ? [] : [this.#watchPair(clients, users.clientTls)]),
-      ...(nodes === undefined ? [] : [this.#watchPair(nodes, users.peerTls)]),
-    ];
+    const watched: Watched[] = [];
+    if (clients !== undefined)
+      watched.push(["its TLS files for clients", this.#watchPair(clients, users.clientTls)]);
+    if (nodes !== undefined)
+      watched.push(["its TLS files for nodes", this.#watchPair(nodes, users.peerTls)]);
+    return watched;
   }
 
   /** Watches a certificate and its key. @param use Activates the new PEM texts; returns false if a restart is needed. */
@@ -149,9 +159,7 @@ export class Renewal {
         return true;
       };
       const used = use(texts);
-      if (!(used instanceof Promise)) return finish(used);
-      used.then(finish, () => finish(false));
-      return true;
+      return used instanceof Promise ? used.then(finish, () => finish(false)) : finish(used);
     });
   }
 

@@ -14,22 +14,31 @@ export interface FileAccess {
 /** Reads a file only once per reload, so that the content that was validated is also the content that is used. */
 type Read = (path: string) => string | undefined;
 
+/** Puts changed files into use. False: it rejects them, and the reload is tried again later. A promised false is final. */
+type Take = (read: Read) => boolean | Promise<boolean>;
+
 /** Watches files that must be reloaded together, such as a certificate and its key. */
 export class WatchedFiles {
   readonly #paths: readonly string[];
   readonly #access: FileAccess;
-  readonly #take: (read: Read) => boolean;
+  readonly #take: Take;
   #taken: string;
   #seen: string;
+  /** The version of the files that the last reload has rejected. */
+  #refused: string | undefined;
   #againMs = 0;
 
-  /** @param take Puts the changed files into use. Returns false when it rejects them: the reload is then retried later. */
-  constructor(paths: readonly string[], access: FileAccess, take: (read: Read) => boolean) {
+  constructor(paths: readonly string[], access: FileAccess, take: Take) {
     this.#paths = paths;
     this.#access = access;
     this.#take = take;
     this.#taken = this.#stamp();
     this.#seen = this.#taken;
+  }
+
+  /** Whether the last reload was rejected, and the files are still not those in use. */
+  get isRefused(): boolean {
+    return this.#refused !== undefined;
   }
 
   /**
@@ -39,14 +48,23 @@ export class WatchedFiles {
    */
   look(nowMs: number, isAsked: boolean): boolean {
     const stamp = this.#stamp();
-    if (stamp === this.#taken) return false;
+    if (stamp === this.#taken) {
+      if (this.#refused !== stamp) this.#refused = undefined;
+      return false;
+    }
     const isComplete = isAsked || (stamp === this.#seen && nowMs >= this.#againMs);
     if (stamp !== this.#seen) this.#againMs = 0;
     this.#seen = stamp;
     if (!isComplete) return true;
     const texts = new Map(this.#paths.map((path) => [path, this.#access.readFile(path)]));
-    if (this.#take((path) => texts.get(path))) this.#taken = stamp;
-    else this.#againMs = nowMs + AGAIN_MS;
+    const taken = this.#take((path) => texts.get(path));
+    if (taken === false) this.#againMs = nowMs + AGAIN_MS;
+    else this.#taken = stamp;
+    const note = (isTaken: boolean): void => {
+      this.#refused = isTaken ? undefined : stamp;
+    };
+    if (taken instanceof Promise) void taken.then(note);
+    else note(taken);
     return true;
   }
 

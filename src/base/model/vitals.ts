@@ -50,6 +50,13 @@ export interface Resources {
   readonly certificateEndsMs?: number | undefined;
 }
 
+/** A digest of a node's tokens and users. No reply, metric or line of the log may show it. */
+export interface HoldersDigest {
+  /** Only sums with the same key can be compared. */
+  readonly keyId: string;
+  readonly sum: string;
+}
+
 /** One node's report. */
 export interface Vitals {
   readonly resources: Resources;
@@ -60,6 +67,8 @@ export interface Vitals {
   readonly problems: readonly Problem[];
   /** Groups that have just read at this node, and have never committed. */
   readonly newReaders?: readonly (readonly [topicId: number, group: string])[];
+  /** Versions up to 0.5.0 neither send nor read it. */
+  readonly holders?: HoldersDigest | undefined;
   /** Only from the leader. */
   readonly cluster?: ClusterView | undefined;
 }
@@ -125,5 +134,6 @@ export const isVitals = shaped<Vitals>({
   rates: listOf((rate) => Array.isArray(rate) && rate.length === 3 && rate.every(isAmount)),
   problems: areProblems,
   newReaders: optional(listOf((one) => Array.isArray(one) && isAmount(one[0]) && isText(one[1]))),
+  holders: optional(shaped<HoldersDigest>({ keyId: isText, sum: isText })),
   cluster: optional(isClusterView),
 }) as (value: unknown) => value is Vitals;

@@ -10,6 +10,7 @@ import type {
 } from "../../base/model/vitals.ts";
 import { type Broker, Survey } from "../../engine/broker/mod.ts";
 import type { Hooks, Traffic } from "../serving/mod.ts";
+import { type AccessFacts, AccessWatch } from "./access-problems.ts";
 import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
 import { problemsOfHooks } from "./hook-problems.ts";
@@ -44,6 +45,7 @@ interface MonitorSources {
   readonly traffic: Traffic;
   readonly hooks?: Hooks;
   readonly issuer?: { readonly trouble: string | undefined } | undefined;
+  readonly access?: AccessFacts;
   readonly bucket?: BucketFacts | undefined;
   readonly resources: () => Omit<Resources, "diskFreeBytes">;
 }
@@ -58,6 +60,7 @@ interface Rates {
 export class Monitor {
   readonly history = new History();
   readonly #sources: MonitorSources;
+  readonly #access: AccessWatch | undefined;
   #survey: Survey | undefined;
   /** Undefined while the node is not ready: a replay of the log would look like a flood of writes. */
   #rounds: Rounds | undefined;
@@ -74,6 +77,7 @@ export class Monitor {
 
   constructor(sources: MonitorSources) {
     this.#sources = sources;
+    this.#access = sources.access && new AccessWatch(sources.access);
     sources.traffic.onRecords = (topicId) => this.#survey?.agenda.wake(topicId);
   }
 
@@ -130,6 +134,7 @@ export class Monitor {
       ...(ready ? [] : [problem("node_not_ready", {}, `This node is not ready: ${why}.`)]),
       ...problemsOfMembers(this.cluster?.members ?? []),
       ...this.#allFresh().flatMap(({ problems }) => problems),
+      ...(this.#access?.differing ?? []),
       ...(this.cluster?.problems ?? []),
     ]);
   }
@@ -223,12 +228,18 @@ export class Monitor {
         ...problemsOfListeners(node, survey.broker),
         ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
         ...problemsOfIssuer(node, this.#sources.issuer?.trouble),
+        ...(this.#access?.problemsOf(node) ?? []),
         ...(bucket ? problemsOfBucket(node, bucket) : []),
       ],
+      holders: this.#access?.digest,
       cluster: isLeading ? this.#ownView : undefined,
     };
     this.#reports.set(node, { vitals, atMs });
     survey.tell(vitals);
+    this.#access?.compare(
+      atMs,
+      members.map(({ nodeId }) => [nodeId, this.#fresh(nodeId)?.holders]),
+    );
     this.#peerRates = new Map();
     for (const from of this.#reports.keys()) {
       if (from === node) continue;

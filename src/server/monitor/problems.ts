@@ -26,6 +26,8 @@ export const KINDS = {
   records_damaged: ["critical", "operating/recovery#the-log-is-damaged"],
   certificate_expired: ["critical", "operating/tls#renew-expired-certificates"],
   certificate_expiring: ["warning", "operating/tls#renew-certificates"],
+  renewal_refused: ["warning", "operating/tls#reloading"],
+  users_differ: ["warning", "operating/tls#revoke-access"],
   oidc_keys_failing: ["warning", "operating/logins#keys"],
   consumer_stopped: ["warning", "operating/monitoring#stopped-and-slow-consumers"],
   lag_growing: ["warning", "operating/monitoring#stopped-and-slow-consumers"],

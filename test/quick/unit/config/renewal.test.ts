@@ -35,7 +35,7 @@ beforeEach(() => {
   [nowMs, lines, taken] = [Date.now(), [], []];
 });
 
-function renewal(env: Readonly<Record<string, string>>, isShown = true): Renewal {
+function renewal(env: Readonly<Record<string, string>>, isShown: unknown = true): Renewal {
   const input = {
     argv: ["--config", FILE],
     env,
@@ -147,6 +147,36 @@ test("if a new certificate needs a restart, the log says so", () => {
   expect(lines).toMatchObject([
     { event: "renewal_refused", range: expect.stringContaining("restart") },
   ]);
+});
+
+test("a refusal stands until a reload of those files succeeds, or the old ones are back", () => {
+  const subject = renewal(CLIENTS);
+  const after = (path: string, text: string) => {
+    put(path, text);
+    subject.look(true);
+    return subject.refused;
+  };
+  const [tls, tokens] = ["its TLS files for clients", "its tokens, users and hooks"];
+
+  expect(after(FILE, "bearer_tokens = ")).toEqual([tokens]);
+  expect(after(KEY, textOf("node2.key"))).toEqual([tls, tokens]);
+  expect(after(CERT, textOf("node2.pem"))).toEqual([tokens]);
+  expect(after(FILE, `bearer_tokens = "${LONG[0]}"`)).toEqual([]);
+
+  const inUse = stamps.get(FILE) ?? 0;
+  expect(after(FILE, "")).toEqual([tokens]);
+  stamps.set(FILE, inUse);
+  subject.look();
+  expect(subject.refused).toEqual([]);
+});
+
+test("a certificate that a listener refuses later stays refused", async () => {
+  const subject = renewal(CLIENTS, Promise.resolve(false));
+  put(CERT, textOf("node1.pem"));
+  subject.look(true);
+  await Bun.sleep(0);
+  subject.look();
+  expect(subject.refused).toEqual(["its TLS files for clients"]);
 });
 
 test("new tokens in the file of --config are used, and all other changes in it are ignored", () => {

@@ -5,10 +5,12 @@ import { Histogram } from "../../../../src/base/lib/histogram.ts";
 import { isVitals } from "../../../../src/base/model/vitals.ts";
 import { anchor } from "../../../../src/server/manual/anchor.ts";
 import { MANUAL } from "../../../../src/server/manual/mod.ts";
+import { AccessWatch, digestOf } from "../../../../src/server/monitor/access-problems.ts";
 import { History, latencySince } from "../../../../src/server/monitor/history.ts";
 import { Monitor } from "../../../../src/server/monitor/mod.ts";
 import { KINDS, problemsOfNode } from "../../../../src/server/monitor/problems.ts";
 import { Traffic } from "../../../../src/server/serving/mod.ts";
+import { SimCluster } from "../../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
 
@@ -161,4 +163,78 @@ test("a report with a wrong field is refused, and one with an unknown field is t
     { cluster: {} },
   ];
   expect(wrong.filter((field) => isVitals({ ...good, ...field }))).toEqual([]);
+});
+
+const NO_RIGHTS = { read: [], consume: [], produce: [], write: [], full: [] };
+const ADA = { name: "ada", secrets: ["one", "two"], topics: { ...NO_RIGHTS, read: ["a", "b"] } };
+const TOKEN = { secret: "three", access: "read", scope: [{ prefix: "a", isExact: true }] };
+const digest = (holders: object[], cluster: object = { secret: "s" }) =>
+  digestOf(holders as never, cluster as never);
+
+test("the digest follows secrets and rights, but not their order, files or rates", () => {
+  const topics = { ...NO_RIGHTS, read: ["b", "a"] };
+  const same = { ...ADA, secrets: ["two", "one"], topics, secretFiles: ["/s"], rate: { rps: 1 } };
+  expect(digest([same, TOKEN])).toEqual(digest([TOKEN, ADA]));
+  const others = [
+    [TOKEN, ADA],
+    [TOKEN],
+    [TOKEN, { ...ADA, secrets: ["one"] }],
+    [TOKEN, { ...ADA, name: "eve" }],
+    [TOKEN, { ...ADA, oidc: "ada" }],
+    [TOKEN, { ...ADA, groups: [] }],
+    [TOKEN, { ...ADA, topics: { ...NO_RIGHTS, write: ["a", "b"] } }],
+    [{ ...TOKEN, secret: "four" }, ADA],
+    [{ ...TOKEN, access: "write" }, ADA],
+    [{ ...TOKEN, scope: [{ prefix: "a", isExact: false }] }, ADA],
+  ];
+  expect(new Set(others.map((holders) => digest(holders).sum)).size).toBe(others.length);
+});
+
+test("a digest that travels in the clear has the cluster's secret as its key, or no secrets", () => {
+  const other = { ...TOKEN, secret: "four" };
+  expect(digest([TOKEN], { secret: "t" }).sum).not.toBe(digest([TOKEN]).sum);
+  expect(digest([TOKEN], {})).toEqual(digest([other], {}));
+  expect(digest([TOKEN], { tls: {}, secret: "t" })).toEqual(digest([TOKEN], { tls: {} }));
+  expect(digest([TOKEN], { tls: {} }).sum).not.toBe(digest([other], { tls: {} }).sum);
+});
+
+test("nodes that differ are a problem after five minutes, unless they cannot be compared", () => {
+  const watch = new AccessWatch({ cluster: undefined, holders: () => [], refused: () => [] });
+  const [old, next] = [digest([TOKEN, ADA]), digest([TOKEN])];
+  const at = (minutes: number, third: typeof old | undefined) => {
+    watch.compare(minutes * 60_000, Object.entries({ n1: next, n2: next, n3: third }));
+    return watch.differing.map(({ message }) => message);
+  };
+
+  expect([at(10, old), at(14.9, old)]).toEqual([[], []]);
+  expect(at(15, old)).toEqual([expect.stringContaining("of n1 and n2 differ from those of n3")]);
+  expect([at(16, next), at(17, old), at(20, old)]).toEqual([[], [], []]);
+  // An older version, and a node with the next secret of the cluster.
+  expect([at(30, undefined), at(40, digest([TOKEN], { secret: "t" }))]).toEqual([[], []]);
+});
+
+test("the monitor shows a peer with other users and a refused reload, but no digest", () => {
+  const cluster = SimCluster.ready();
+  const refused: string[] = [];
+  const monitors = cluster.nodes.map(({ broker }, i) => {
+    const holders = i === 0 ? [TOKEN, ADA] : [TOKEN];
+    const own = () => (i === 0 ? refused : []);
+    const access = { cluster: { secret: "s" }, holders: () => holders, refused: own } as never;
+    const resources = () => RESOURCES;
+    return new Monitor({ broker: () => broker, traffic: new Traffic(), resources, access });
+  });
+  let nowMs = 0;
+  const codesAfter = (seconds: number) => {
+    for (const endMs = nowMs + seconds * 1000; nowMs < endMs; nowMs += 2000) {
+      for (const monitor of monitors) monitor.tick(nowMs, nowMs);
+      cluster.pass(20);
+    }
+    return monitors.map((one) => one.problems().map(({ code }) => code));
+  };
+
+  expect(codesAfter(280)).toEqual([[], [], []]);
+  refused.push("its tokens");
+  expect(codesAfter(40)).toEqual(monitors.map(() => ["renewal_refused", "users_differ"]));
+  const shown = JSON.stringify(monitors.map((one) => [one.problems(), one.cluster]));
+  for (const text of Object.values(digest([TOKEN]))) expect(shown).not.toContain(text);
 });

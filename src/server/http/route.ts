@@ -10,6 +10,7 @@ import type { Need } from "../../base/model/rights.ts";
 import { ALL_TOPICS } from "../../base/model/scopes.ts";
 import {
   type Account,
+  type Claim,
   type Grant,
   groupRefusal,
   namespaceRefusal,
@@ -18,6 +19,7 @@ import {
   PUBLIC_GRANT,
   refusalOf,
   topicRefusal,
+  type Use,
   type Verified,
 } from "../serving/mod.ts";
 import { readBody } from "./body/read-body.ts";
@@ -108,6 +110,8 @@ export interface Call {
   readonly params: Params;
   /** The permissions of the request's token; `PUBLIC_GRANT` on a route that needs no token. */
   readonly grant: Grant;
+  /** The tokens and users at the time when the request was admitted. */
+  readonly authority: RouteServices["authority"];
   /** Returns why this node cannot accept the write; undefined when it can, and always for a route that is not a write. */
   readonly gate: () => Refusal | undefined;
   /** The checked JSON body, once it has arrived. */
@@ -153,8 +157,19 @@ function grantInUrl(
   const isStream =
     doc.isStream === true ||
     (doc.isStream === "watch" && /[?&]watch=(?:1|true|yes)(?:&|$)/i.test(url));
-  const token = isStream ? /[?&]access_token=([^&]+)/.exec(url)?.[1] : undefined;
+  const token = isStream ? tokenInUrl(url) : undefined;
   return token === undefined ? undefined : authority.signedGrant(token);
+}
+
+const tokenInUrl = (url: string): string | undefined => /[?&]access_token=([^&]+)/.exec(url)?.[1];
+
+/** What an admitted request relies on while it waits or streams. */
+export function claimOf({ authority, doc, request, grant }: Call, use: Use): Claim {
+  const sent = request.headers.get("authorization");
+  const isInUrl = sent === null || (doc.isStream !== undefined && !authority.grant(sent));
+  const header = isInUrl ? `Bearer ${tokenInUrl(request.url)}` : sent;
+  const expiresMs = grant.expiresMs === Infinity ? undefined : grant.expiresMs;
+  return { credential: authority.credentialOf(header), use, expiresMs };
 }
 
 /** Checks a token against a route and the names in its path; undefined when the request may pass. Names in the body are the route's. */
@@ -309,7 +324,8 @@ export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler
       }
       const warnings = urlWarnings(request.url, doc.query, isGated);
       if (!warnings.ok) return refused(warnings.error, request, startedNs);
-      const call = { doc, request, params, grant: admitted.value, gate };
+      const { authority } = services;
+      const call = { doc, request, params, grant: admitted.value, authority, gate };
       const handled = doc.access === "full" ? audited(services, call, handler) : handler(call);
       const outcome = warnings.value.length === 0 ? handled : warned(handled, warnings.value);
       const answer = isGated ? confirmed(outcome) : outcome;

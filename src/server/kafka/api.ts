@@ -45,6 +45,8 @@ export interface ConnectionCall extends Call {
    * @returns false if its scope has no room for them. Then it should not wait.
    */
   keep(bytes: number): boolean;
+  /** After a wait: `grant` becomes what the client may do now, which a reload may have changed. */
+  renewGrant(): void;
   /** The connection begins its next request only after `ms`. */
   rest(ms: number): void;
   /** Calls `task` once the reply has left, unless the next request has begun by then. */

@@ -1,7 +1,7 @@
 // One request of a connection, from its start until its reply is sent.
 
 import type { BrokerApi } from "../../engine/broker/mod.ts";
-import type { Grant, ServingParts } from "../serving/mod.ts";
+import { type Grant, PUBLIC_GRANT, type ServingParts } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import type { Decoded, Dialect } from "./protocol.ts";
 import type { Session } from "./session.ts";
@@ -49,7 +49,7 @@ export class Exchange implements ConnectionCall {
   /** Number of batches that count as in flight for it. */
   batches = 0;
   /** `PUBLIC_GRANT` before the login. */
-  readonly grant: Grant;
+  grant: Grant;
   readonly #line: Line;
 
   constructor(line: Line, decoded: Decoded, grant: Grant, throttleMs: number) {
@@ -115,6 +115,11 @@ export class Exchange implements ConnectionCall {
 
   keep(bytes: number): boolean {
     return this.#line.keep(bytes);
+  }
+
+  renewGrant(): void {
+    // A wait ends with its token, and its client gets an ordinary reply then.
+    if (this.grant.expiresMs > Date.now()) this.grant = this.session.grant ?? PUBLIC_GRANT;
   }
 
   rest(ms: number): void {

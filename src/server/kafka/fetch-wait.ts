@@ -64,7 +64,8 @@ export async function waitOnce(
     call.keep(wait.keptBytes + watch.bytes) &&
     (await serving.longPolls.wait(grant.scope, signal, leftMs, watch.begin, wait.lane, hasRecords))
       .ok;
-  if (!hasWaited) call.rest(Math.min(leftMs, REST_MS));
+  if (hasWaited) call.renewGrant();
+  else call.rest(Math.min(leftMs, REST_MS));
   return hasWaited;
 }
 

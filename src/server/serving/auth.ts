@@ -38,6 +38,9 @@ interface KnownHeader {
 /** The shared memory of the rate limiters of some holders; undefined for one without a rate limit. */
 export type LimiterStates = readonly (SharedArrayBuffer | undefined)[];
 
+/** What a client has shown: its `Authorization` header, or what its token of OpenID Connect says, which the cache may forget. */
+export type Credential = string | Identity;
+
 /** A secret that may sign short-lived tokens. */
 interface Signer {
   readonly secret: string;
@@ -151,6 +154,19 @@ export class Authority {
   /** Returns the permissions of a token, a user's secret or a signed token; undefined when it is not valid. */
   ofSecret(secret: string): Grant | undefined {
     return this.signedGrant(secret) ?? this.#byDigest.get(digest(secret));
+  }
+
+  /** The credential of an `Authorization` header that `grant` has accepted. */
+  credentialOf(header: string): Credential {
+    const token = this.oidc && bearerOf(header);
+    return (token !== undefined && isJwt(token) ? this.oidc?.known(token) : undefined) ?? header;
+  }
+
+  /** Returns the permissions of a credential that an earlier authority, or that of another thread, has accepted. */
+  ofCredential(credential: Credential): Grant | undefined {
+    if (typeof credential === "string") return this.grant(credential);
+    if (this.oidc?.keys.has(credential.key) !== true) return undefined;
+    return this.ofUser(this.#byClaim.get(credential.claim) ?? "");
   }
 
   /** Returns the permissions of a user who has proved its name in another way than by showing a secret. */

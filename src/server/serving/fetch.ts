@@ -12,6 +12,7 @@ import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { Subscribe } from "./long-polls.ts";
 import { type Lane, readerLane } from "./look-turns.ts";
 import type { ServingParts } from "./parts.ts";
+import type { Claim } from "./permits.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
@@ -19,6 +20,8 @@ export interface FetchRequest {
   readonly grant: Grant;
   /** Its signal tells when the client has disconnected. It is asked for only when the request waits. */
   readonly client: { readonly signal: AbortSignal };
+  /** Asked for only when the request waits. */
+  readonly claim: () => Claim;
   readonly topic: string;
   readonly group: string;
   /** Undefined: all partitions. */
@@ -61,6 +64,8 @@ interface Poll<T> {
   readonly wantedRecords: number;
   /** When the long poll ends even with too few records (`linger_ms`). Set when the first record is available. */
   lingerEndMs: number | undefined;
+  /** Set at the first wait. */
+  claim?: Claim;
   /** Set once a member has joined. */
   joined?: { readonly joining: Joining; readonly seat: Seat };
 }
@@ -298,14 +303,19 @@ function wait<T>(
   const { signal } = poll.request.client;
   const leftMs = untilMs - performance.now();
   if (leftMs <= 0 || signal.aborted) return undefined;
+  let leave: (() => void) | undefined;
+  poll.claim ??= poll.request.claim();
+  const permit = services.permits.hold(poll.claim, () => leave?.());
+  if (permit.refusal !== undefined) return Promise.resolve(fail(permit.refusal));
+  const orLoss: Subscribe = (wake) => {
+    leave = wake;
+    return subscribe(wake);
+  };
   return services.longPolls
-    .wait(
-      poll.request.grant.scope,
-      signal,
-      leftMs,
-      subscribe,
-      laneOfPoll(services, poll),
-      hasRecords,
-    )
-    .then((over) => (over.ok ? look(services, poll, known) : over));
+    .wait(poll.request.grant.scope, signal, leftMs, orLoss, laneOfPoll(services, poll), hasRecords)
+    .then((over) => {
+      permit.release();
+      if (permit.refusal !== undefined) return fail(permit.refusal);
+      return over.ok ? look(services, poll, known) : over;
+    });
 }

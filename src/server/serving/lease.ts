@@ -13,6 +13,7 @@ import type { RecordBatch } from "../../engine/broker/mod.ts";
 import { type HeldSet, HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
+import type { Claim } from "./permits.ts";
 import { holdTopic } from "./topic-access.ts";
 
 /** A worker's request for messages. */
@@ -25,6 +26,8 @@ export interface LeaseRequest {
   /** The leases of messages that the worker has finished. */
   readonly acks: readonly string[];
   readonly waitMs: number;
+  /** Undefined if the request does not wait. */
+  readonly claim: Claim | undefined;
   /** Tells when the worker has disconnected. */
   readonly signal: ClientSignal;
 }
@@ -48,15 +51,22 @@ export async function leaseMessages<T>(
   begin: (outcomes: readonly SettlementOutcome[] | undefined) => LeaseVisitor<T>,
 ): Promise<Result<T, Refusal>> {
   const { broker, deadlines } = services;
-  const { topic, group, acks, signal } = request;
+  const { topic, group, acks, signal, claim } = request;
+  const permit = claim && services.permits.hold(claim, () => leasing.leave());
+  if (permit?.refusal !== undefined) return fail(permit.refusal);
   const settlements = acks.map((lease) => ({ kind: "ack" as const, lease }));
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
   const settling =
     settlements.length > 0 ? broker.queues.settle({ topic, group, settlements }) : undefined;
-  const answer = await leaseOrWait(services, request);
+  const leasing = leaseOrWait(services, request);
+  const answer = await leasing.leased.finally(permit?.release);
   const settled = settling && (await deadlines.bound(settling));
   if (!answer.ok) return answer;
   const { topicId, messages, rateLeft } = answer.value;
+  if (permit?.refusal !== undefined) {
+    await release(services, topic, group, messages);
+    return fail(permit.refusal);
+  }
   if (settled?.ok === false) {
     await release(services, topic, group, messages);
     return settled;
@@ -87,7 +97,7 @@ type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
 function leaseOrWait(
   services: ServingParts,
   { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
-): Leasing["leased"] {
+): Leasing {
   const { lifecycle, longPolls, deadlines, config } = services;
   const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
   const ask = (isWaiting: boolean): Leasing =>
@@ -110,12 +120,13 @@ function leaseOrWait(
     return leasing.leased;
   });
   const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
-  return deadlines.bound(leased, waitMs + config.writeTimeoutMs + coldMs).finally(() => {
+  const bounded = deadlines.bound(leased, waitMs + config.writeTimeoutMs + coldMs).finally(() => {
     end();
     // After the deadline, nobody would send the worker its messages.
     leave();
     if (isCounted) longPolls.countPoll(scope, -1);
   });
+  return { leased: bounded, leave };
 }
 
 function hasColdRecords(topic: HeldTopic | undefined): boolean {

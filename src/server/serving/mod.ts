@@ -38,6 +38,7 @@ export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { type Lane, laneOf, readerLane } from "./look-turns.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { ServingParts } from "./parts.ts";
+export type { Claim, Permit, Use } from "./permits.ts";
 export { readChunk } from "./query-records.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";

@@ -14,6 +14,7 @@ import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
 import type { LookTurns } from "./look-turns.ts";
+import type { Permits } from "./permits.ts";
 import type { ReadTurns } from "./read-turns.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
@@ -35,6 +36,7 @@ export interface ServingParts {
   readonly deadlines: WriteDeadlines;
   readonly lifecycle: Lifecycle;
   readonly longPolls: LongPolls;
+  readonly permits: Permits;
   readonly looking: LookTurns;
   readonly reading: ReadTurns;
   readonly traffic: Traffic;

@@ -17,6 +17,7 @@ import { LongPolls } from "./long-polls.ts";
 import { LookTurns } from "./look-turns.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import type { ServingParts } from "./parts.ts";
+import { Permits } from "./permits.ts";
 import { ReadTurns } from "./read-turns.ts";
 import { ReplyMemory } from "./reply-memory.ts";
 import { Traffic } from "./traffic.ts";
@@ -65,6 +66,7 @@ export class Serving implements ServingParts {
   readonly lifecycle = new Lifecycle();
   readonly looking = new LookTurns();
   readonly longPolls: LongPolls;
+  readonly permits: Permits = new Permits(this);
   readonly reading = new ReadTurns(() => this.completions.waitingWrites > 0);
   readonly traffic = new Traffic();
   readonly queries: QueryProcesses;
@@ -91,10 +93,11 @@ export class Serving implements ServingParts {
     this.traffic.topicIds = () => Array.from(this.broker.topics(), ({ id }) => id);
   }
 
-  /** Replaces the tokens and users that the node accepts. */
+  /** Replaces the tokens and users that the node accepts, and ends the waits that lose their right. */
   useTokens(holders: readonly Holder[]): void {
     this.authority = new Authority(holders, this.authority);
     this.shares.configure(this.authority.sharers);
+    this.permits.review();
   }
 
   /** Accepts no more connections, waits a limited time for requests in flight, then closes all connections. */

@@ -66,9 +66,11 @@ test.each(["0", "1"])(
       expired: true,
     });
 
+    const tail = await ask(`${node.url}/broker/tail/t/0`, old);
     issuer.keys = [makeKey("next")];
     expect((await write(issuer.token())).status).toBe(200);
     expect((await write(old)).status).toBe(401);
+    expect(await tail.text()).toContain('"reason":"unauthorized"');
   },
 );
 

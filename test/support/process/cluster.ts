@@ -48,6 +48,8 @@ export interface ClusterOptions {
   readonly hasFastElections?: boolean;
   /** Environment variables for all nodes of the test cluster. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Further arguments of every node. */
+  readonly args?: readonly string[];
   /** Returns additional environment variables for the node with this number and HTTP address. */
   readonly envOf?: (node: number, url: string) => Readonly<Record<string, string>>;
   /** A host name to use instead of IP addresses in the cluster's node list. */
@@ -508,7 +510,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
         ...envOf?.(node.number, node.url),
         ...own,
       },
-      args: ["--port", new URL(node.url).port],
+      args: ["--port", new URL(node.url).port, ...(options.args ?? [])],
       ...(node.program !== undefined && { program: node.program }),
       wrapper: network.wrapper(node.number),
     });

@@ -4,7 +4,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Held, Lane } from "../../serving/mod.ts";
+import type { Claim, Held, Lane, Permit } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The end of a streamed reply, with the last bytes that tell the client the reason. */
@@ -43,21 +43,21 @@ export interface StreamSource {
 
 type Services = Pick<
   HttpServices,
-  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "looking"
+  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "looking" | "permits"
 >;
 type Controller = ReadableStreamDefaultController<Uint8Array>;
 
 /**
  * Starts a live stream (a tail of a topic or a watch of keys) to one client.
- * @param expiresMs Unix time in ms at which the client's token expires, and the stream with it.
+ * @param claim The stream ends when its token expires or loses the right.
  */
 export function openStream(
   services: Services,
   scope: Scope,
   source: StreamSource,
-  expiresMs = Infinity,
+  claim: Claim,
 ): ReadableStream<Uint8Array> {
-  const stream = new LiveStream(services, scope, source, expiresMs);
+  const stream = new LiveStream(services, scope, source, claim);
   return new ReadableStream<Uint8Array>(
     { pull: (controller) => stream.pull(controller), cancel: () => stream.close() },
     // No read-ahead: each chunk of the stream is built only after the previous chunk was sent.
@@ -70,6 +70,7 @@ class LiveStream {
   readonly #scope: Scope;
   readonly #source: StreamSource;
   readonly #expiresMs: number;
+  readonly #permit: Permit;
   #isOpen = true;
   #hasSent = false;
   #wake: () => void = () => undefined;
@@ -77,8 +78,9 @@ class LiveStream {
   /** The memory reservation for the chunk that the stream's client is reading. */
   #held: Held | undefined;
 
-  constructor(services: Services, scope: Scope, source: StreamSource, expiresMs: number) {
-    this.#expiresMs = expiresMs;
+  constructor(services: Services, scope: Scope, source: StreamSource, claim: Claim) {
+    this.#expiresMs = claim.expiresMs ?? Infinity;
+    this.#permit = services.permits.hold(claim, () => this.#wake());
     this.#services = services;
     this.#source = source;
     this.#scope = scope;
@@ -96,7 +98,8 @@ class LiveStream {
     while (this.#isOpen) {
       let next: NextPiece;
       try {
-        next = Date.now() < this.#expiresMs ? await source.next() : source.end("token_expired");
+        const reason = Date.now() < this.#expiresMs ? this.#permit.refusal?.code : "token_expired";
+        next = reason === undefined ? await source.next() : source.end(reason);
       } catch (error) {
         // A stream that has failed is never cancelled, so nothing else would free its place.
         this.close();
@@ -111,7 +114,7 @@ class LiveStream {
       if (next instanceof Uint8Array) return this.#send(controller, next);
       const leftMs = dueMs - performance.now();
       if (leftMs <= 0) return this.#send(controller, source.keepAlive());
-      if (next === "look again") continue;
+      if (next === "look again" || this.#permit.refusal !== undefined) continue;
       if (!this.#hasSent) return this.#send(controller, source.hello);
       const validMs = Math.max(1, this.#expiresMs - Date.now());
       const isWoken = await this.#wait(Math.min(leftMs, validMs));
@@ -123,6 +126,7 @@ class LiveStream {
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    this.#permit.release();
     this.#services.longPolls.countStream(this.#scope, -1);
     this.#cancelStall();
     this.#held?.release();

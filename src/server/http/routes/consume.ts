@@ -14,7 +14,7 @@ import { checkWithGroup } from "../group-names.ts";
 import { replyWithPage } from "../reply/record-page.ts";
 import { textReply } from "../reply/replies.ts";
 import { warningsMember } from "../reply/warnings.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import { type Call, claimOf, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { ConsumeReply, ConsumeTopicReply } from "../schemas/replies.ts";
 import { ConsumePath, ConsumeQuery, ConsumeTopicQuery, GroupPath } from "../schemas/requests.ts";
@@ -92,6 +92,7 @@ function consume(
   const request = {
     grant: call.grant,
     client: call.request,
+    claim: () => claimOf(call, member === undefined ? { topic: path.topic } : path),
     topic: path.topic,
     group: path.group,
     partition: path.partition,

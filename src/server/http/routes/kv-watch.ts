@@ -23,7 +23,7 @@ import {
   type StreamSource,
 } from "../reply/live-stream.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
-import type { Call, Outcome } from "../route.ts";
+import { type Call, claimOf, type Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The parameters of a watch, which streams the changes to a key-value namespace. */
@@ -44,11 +44,8 @@ export async function watchKeys(
   return retryLater(call.request, await open(services, call, asked));
 }
 
-function open(
-  services: HttpServices,
-  { request, grant }: Call,
-  asked: WatchRequest,
-): Outcome | Promise<Outcome> {
+function open(services: HttpServices, call: Call, asked: WatchRequest): Outcome | Promise<Outcome> {
+  const { request, grant } = call;
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
   const { lastSyncedBatchId } = services.broker.status();
@@ -69,7 +66,7 @@ function open(
       services,
       grant.scope,
       new Watch(services, grant.scope, asked, next),
-      grant.expiresMs,
+      claimOf(call, { namespace: asked.namespace }),
     );
     return succeed(streamedReply(stream, { headers: EVENT_HEADERS }));
   };

@@ -22,7 +22,15 @@ import { largeJsonReply } from "../reply/held-reply.ts";
 import { LeasedRecords } from "../reply/leased-records.ts";
 import type { Encoding } from "../reply/record-writer.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import {
+  type Call,
+  claimOf,
+  guarded,
+  type Outcome,
+  type Route,
+  type RouteDoc,
+  withJson,
+} from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   LeaseBody,
@@ -310,13 +318,14 @@ function checkLease(call: Call, body: InferOutput<typeof LeaseBody>): Result<Lea
     leaseMs,
     acks,
     waitMs: waitMsOf(call.grant, waitMs),
+    claim: waitMs > 0 ? claimOf(call, { topic, group }) : undefined,
     encoding,
   });
 }
 
 function lease(services: HttpServices, checked: Lease, { signal }: Client): Promise<Answer> {
-  const { scope, topic, group, limit, leaseMs, acks, waitMs, encoding } = checked;
-  const request = { scope, topic, group, limit, leaseMs, acks, waitMs, signal };
+  const { scope, topic, group, limit, leaseMs, acks, waitMs, claim, encoding } = checked;
+  const request = { scope, topic, group, limit, leaseMs, acks, waitMs, claim, signal };
   return leaseMessages(services, request, (outcomes) => {
     const results = outcomes?.map((outcome, i) => ({ lease: acks[i], outcome }));
     return new LeasedRecords(services, scope, results, encoding);

@@ -21,6 +21,7 @@ import { streamedReply } from "../reply/streamed-reply.ts";
 import { type TailForm, TailSource, type TailStart } from "../reply/tail-stream.ts";
 import {
   type Call,
+  claimOf,
   guarded,
   type HeaderDoc,
   type Outcome,
@@ -146,11 +147,8 @@ async function tail(
     isRelative: query.offset === undefined && !call.request.headers.get("last-event-id"),
   };
   const source = new TailSource(services, request, start.value);
-  return succeed(
-    streamedReply(openStream(services, call.grant.scope, source, call.grant.expiresMs), {
-      headers,
-    }),
-  );
+  const claim = claimOf(call, { topic: path.topic });
+  return succeed(streamedReply(openStream(services, call.grant.scope, source, claim), { headers }));
 }
 
 /**

@@ -40,6 +40,7 @@ async function startScene() {
     grant: ADMIN_GRANT,
     signal: left.signal,
     keep: () => true,
+    renewGrant: () => undefined,
   } as unknown as ConnectionCall;
   const stop = async (): Promise<void> => {
     await node.stop();

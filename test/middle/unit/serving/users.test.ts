@@ -11,6 +11,7 @@ import {
   WRITE_TXN_MARKERS,
 } from "../../../../src/server/kafka/admin/transactions.ts";
 import { CODE } from "../../../../src/server/kafka/codes.ts";
+import { FETCH } from "../../../../src/server/kafka/fetch.ts";
 import { CONSUMER_GROUP_HEARTBEAT } from "../../../../src/server/kafka/groups/consumers.ts";
 import {
   DELETE_GROUPS,
@@ -268,6 +269,45 @@ describe("scopes", () => {
       const errors = [await abort(b, one), await abort(other, one), await abort(a, one)];
       expect(errors).toEqual([CODE.clusterAuthorizationFailed, CODE.clusterAuthorizationFailed, 0]);
     }
+  });
+
+  test("the routes of transactions take the same rights as Kafka's requests", async () => {
+    await using scene = await start();
+    const others = { team: { admin: "b.*" }, named: { admin: "a.*", groups: "other" } };
+    scene.node.serving.useTokens(holders({ ...USERS, ...others }));
+    const [narrow] = await clients(scene, "narrow");
+    const producer = await transactor(() => narrow, "own");
+    await producer.open("a.t");
+    await producer.send(0, "open", 0, "a.t");
+    const path = "/admin/kafka/transactions";
+    const seen = async (name: string) =>
+      (await scene.http(secretOf(name), "GET", path)).json.transactions.length;
+    const abort = async (name: string) =>
+      (await scene.http(secretOf(name), "POST", `${path}/abort`, { transactional_id: "own" }))
+        .status;
+
+    expect(await Promise.all(["watcher", "narrow", "team", "x"].map(seen))).toEqual([1, 1, 0, 0]);
+    const refused = await Promise.all(["watcher", "narrow", "team", "named"].map(abort));
+    expect(refused).toEqual([403, 403, 403, 403]);
+    expect([await abort("a"), await seen("watcher")]).toEqual([200, 0]);
+  });
+
+  test("a waiting fetch gets no record that is written after it has lost its right", async () => {
+    await using scene = await start();
+    const { serving } = scene.node;
+    const topics = [{ name: "in", partitions: [{ index: 0, offset: 0, maxBytes: 999 }] }];
+    const request = { waitMs: 30_000, minBytes: 1, maxBytes: 999, topics };
+    const replies = (await clients(scene, "x", "y")).map((one) => one.ask(FETCH, request, 11));
+    await waitUntil("both wait", () => serving.longPolls.polls === 2);
+
+    serving.useTokens(holders({ ...USERS, x: { consume: "other" } }));
+    await scene.http("dev", "POST", "/broker/topics/in/produce?partition=0", "late");
+
+    const parts = (await Promise.all(replies)).map((one) => only(only(one.topics).partitions));
+    expect(parts.map(({ error, records }) => [error, Boolean(records?.length)])).toEqual([
+      [CODE.topicAuthorizationFailed, false],
+      [0, true],
+    ]);
   });
 
   test("only write joins the group whose offsets are those of a redrive", async () => {

@@ -1,7 +1,8 @@
 // Replies that continue until the client disconnects. The node sends keep-alives, and ends the connection if the
 // client stops reading.
 
-import { expect, test } from "bun:test";
+import { expect, mock, test } from "bun:test";
+import { type Refusal, refuse } from "../../../../src/base/model/errors.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import {
@@ -52,22 +53,25 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     },
     ...own,
   };
+  const permit = { refusal: undefined as Refusal | undefined, release: mock() };
   const services = {
     alarms: { after },
     replyMemory,
     longPolls: stats,
     lifecycle: new Lifecycle(),
     looking: new LookTurns(),
+    permits: { hold: () => permit },
   };
   const reader = openStream(
     services as unknown as Parameters<typeof openStream>[0],
     ALL_TOPICS,
     source,
+    { credential: "Bearer dev", use: { topic: "t" } },
   );
   const ring = () => {
     for (const call of [...alarms]) call();
   };
-  return { reader: reader.getReader(), seen, ring, replyMemory, stats };
+  return { reader: reader.getReader(), seen, ring, replyMemory, stats, permit };
 }
 
 const textOf = async (piece: Promise<{ value?: Uint8Array | undefined }>): Promise<string> =>
@@ -110,6 +114,17 @@ test("the end of a stream frees its place among the allowed streams", async () =
   expect(await textOf(reader.read())).toBe("over");
   expect((await reader.read()).done).toBe(true);
   expect([replyMemory.bytes, stats.streams]).toEqual([0, 0]);
+});
+
+test("a stream that loses its right while it looks for data ends without a wait", async () => {
+  const { reader, permit, seen } = streamOf([bytes("one"), undefined, bytes("two")]);
+  await reader.read();
+  const last = reader.read();
+  while (seen.looks < 2) await Promise.resolve();
+  permit.refusal = refuse("forbidden");
+
+  expect(await textOf(last)).toBe("forbidden");
+  expect(permit.release).toHaveBeenCalledTimes(1);
 });
 
 test("a stream whose source fails frees its place too", async () => {

@@ -189,7 +189,7 @@ describe("every write route", () => {
       expect([route, await status(null), await status("reader")]).toEqual([route, 401, readerMay]);
       if (READS.includes(route) || route === "POST /auth/token") continue;
       // The follower checks the token's permission for names in the URL path. The leader checks it for names in the body.
-      const isJudgedHere = /elsewhere|^\/ha|^\/admin/.test(path);
+      const isJudgedHere = /elsewhere|^\/ha|^\/admin(?!\/kafka)/.test(path);
       expect([route, await status("local")]).toEqual([route, isJudgedHere ? 403 : 307]);
     }
   });

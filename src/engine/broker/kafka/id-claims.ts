@@ -91,6 +91,14 @@ export class IdClaims {
     return claim && { ...claim, rank: Math.max(0, ...(ranks ?? [])) + 1 };
   }
 
+  /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */
+  hasMaker(user: IdUser, name: string, rank = Infinity): boolean {
+    const { ids, shares } = this.#parts;
+    const isProducing = (id: IdState): boolean =>
+      isOfMaker(shares, user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
+    return this.isOn && user.maker !== undefined && ids.named(name).some(isProducing);
+  }
+
   /** Whether an id may write a topic without meeting another. */
   has({ claim }: IdState, topicId: number): boolean {
     return !this.isOn || claim?.topics.includes(topicId) === true;
@@ -100,13 +108,7 @@ export class IdClaims {
   meet(user: IdUser, own: KeyedId, name: string, topicId: number): Meeting {
     const others = this.#parts.ids.named(name).filter(({ key }) => key !== own.key);
     const isOlder = ({ claim }: IdState): boolean => (claim?.rank ?? 0) < (own.claim?.rank ?? 0);
-    // The maker could not write the topic afterwards.
-    if (
-      others.some(
-        (one) => isOfMaker(this.#parts.shares, user, one) && isOlder(one) && one.epoch < EPOCH_MAX,
-      )
-    )
-      return "refused";
+    if (this.hasMaker(user, name, own.claim?.rank ?? 0)) return "refused";
     const holders = others.filter((one) => this.has(one, topicId) || this.isWriting(one, topicId));
     if (!holders.every(isOlder)) return "fenced";
     const mayTake = (one: KeyedId): boolean =>

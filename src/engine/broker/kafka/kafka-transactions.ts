@@ -176,6 +176,8 @@ export class KafkaTransactions {
       const old = this.#stateOf(id);
       if (old === undefined && this.#ids.isFull(sender.scope)) return fail("coordinatorLoading");
       const isHolder = old !== undefined && sender.producerId >= 0;
+      if (!isHolder && this.#claims.hasMaker(sender, name))
+        return fail("transactionalIdAuthorizationFailed");
       if (old && !(isHolder ? this.#claims.mayHold(sender, id, old) : this.#mayTake(sender, old)))
         return fail("transactionalIdAuthorizationFailed");
       const isBehind = isHolder && isSameRun(sender, old.replaced);

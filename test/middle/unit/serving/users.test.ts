@@ -364,6 +364,19 @@ describe("short-lived tokens", () => {
     expect(new Authority(holders({ narrow: { read: "in" } })).ofSecret(token)).toBeUndefined();
   });
 
+  test.each(["produce", "write"])("with %s are refused the id of their maker", async (access) => {
+    await using scene = await start();
+    const [a] = await clients(scene, "a");
+    const wanted = { access, topics: "a.*", user: "a", expiresMs: Date.now() + 600_000 };
+    const visitor = await scene.kafka(signToken(wanted, secretOf("a")));
+    expect(await take(visitor, "id")).toBe(0);
+    const producer = await transactor(() => a, "id");
+
+    expect(await take(visitor, "id")).toBe(CODE.transactionalIdAuthorizationFailed);
+    expect([await producer.open("a.t"), await producer.send(0, "v", 0, "a.t")]).toEqual([0, 0]);
+    expect(await producer.end(true)).toBe(0);
+  });
+
   test("end a long poll when they expire", async () => {
     await using scene = await start();
     await scene.http("dev", "PUT", "/broker/groups/in/q", { mode: "queue" });

@@ -43,11 +43,11 @@ export const NOBODY: ProducerEpoch = { producerId: -1, epoch: 0 };
 export interface Claim {
   /** Higher for a producer that has started later. */
   readonly rank: number;
-  /** Whether its producer has a short-lived token. */
+  /** Whether its owner is a short-lived token. */
   readonly isShortLived: boolean;
   /** The ids of the topics that it has written, and no other id of its name since. */
   readonly topics: Uint32Array;
-  /** The stored scope of the topics that its producer may write. */
+  /** The stored scope of the topics that its owner may write. */
   readonly reach: string;
 }
 

@@ -58,8 +58,8 @@ export class App {
   /** Its worker joins again and its consumer commits. Both must find what they had, and so must a further worker of its user. */
   work(node: SimNode): string {
     const { kafkaGroups } = node.broker;
-    const { scope, user } = this.grant;
-    const client = { scope, user, topics: this.grant.topicsOf("consume") };
+    const { scope, user, produced } = this.grant;
+    const client = { scope, user, produced, topics: this.grant.topicsOf("consume") };
     const name = `${this.name}-workers`;
     const known = this.#worker;
     if (user !== undefined && known?.user === user) {

@@ -6,6 +6,7 @@ import {
   fullName,
   hasName,
   intersection,
+  NO_TOPICS,
   overlap,
   partsOfName,
   type Scope,
@@ -24,6 +25,8 @@ export interface GroupUser {
   readonly user?: string | undefined;
   /** The topics that it may consume, or that it may read if it only looks. For a token these are its scope. */
   readonly topics: Scope;
+  /** The topics that it may write. Default: its scope. */
+  readonly produced?: Scope;
   /** Whether its request changes nothing. */
   readonly isLooking?: boolean;
 }
@@ -65,11 +68,15 @@ const isIdle = (group: Namesake["group"]): boolean =>
 function isHeir(client: GroupUser, one: Namesake, member: Identity | undefined): boolean {
   const { group, scope: owner, isOrphan } = one;
   if (!isIdle(group) || group.isVacant) return false;
+  // Such workers keep their state in topics of the creator's scope, which they read and write.
+  const used = intersection(client.topics, client.produced ?? client.scope);
+  const isNear = used !== NO_TOPICS && overlap(used, owner);
   const isMember = member !== undefined && member.memberId !== "" && group.has(member);
-  if (isMember && (isOrphan || overlap(client.scope, owner))) return true;
+  if (isOrphan ? isNear || isMember : isNear && isMember) return true;
+  if (client.user === undefined) return false;
   const users = group.members().flatMap(({ user }) => user ?? []);
-  if (client.user !== undefined && users.includes(client.user)) return true;
-  return isOrphan && users.length === 0 && overlap(client.topics, owner);
+  // Any of the members' tokens may have become this user.
+  return users.length === 0 ? isNear : users.includes(client.user);
 }
 
 /** Whether a client covers all that the members of a group read. An empty list of topics covers nothing. */

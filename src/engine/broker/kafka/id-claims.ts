@@ -9,7 +9,7 @@ import type { Claim, IdState } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { type IdUser, isOfMaker, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
 import type { LoggedTransactions } from "./logged-transactions.ts";
-import type { TransactionalIds } from "./transactional-ids.ts";
+import { TransactionalIds } from "./transactional-ids.ts";
 
 interface Parts {
   readonly replica: Replica;
@@ -57,9 +57,15 @@ export class IdClaims {
     return this.isOn && (user.maker === undefined || claim?.isShortLived === true);
   }
 
-  /** Whether a new producer may take an id that it does not own: it may write the topics that the id is writing, or else has written. */
+  /**
+   * Whether a new producer may take an id that it does not own: it may write the topics that the id is writing, or else has
+   * written. An id stays with an owner of another scope that still exists, until the two write the same topic.
+   */
   inherits(user: IdUser, key: string, id: IdState): boolean {
+    const { shares } = this.#parts;
+    const owner = ownerOfId(shares, id);
     if (!this.#mayInherit(user, id)) return false;
+    if (shares.isConfigured(owner) && !overlap(user.scope, owner)) return false;
     const opened = this.#verdicts(user, this.#opened(key));
     const verdicts = opened.length > 0 ? opened : this.#verdicts(user, id.claim?.topics ?? []);
     return verdicts.length > 0 && verdicts.every(Boolean);
@@ -72,23 +78,24 @@ export class IdClaims {
     if (!this.#mayInherit(user, id) || !this.mayAbort(user, key)) return false;
     const verdicts = this.#verdicts(user, [...this.#opened(key), ...(id.claim?.topics ?? [])]);
     if (verdicts.length > 0) return verdicts.includes(true);
+    if (!shares.isConfigured(ownerOfId(shares, id))) return true;
     const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
     const { produced = user.scope } = user;
     return ![reach, produced].includes(NO_TOPICS) && overlap(reach, produced);
   }
 
-  /** The claim of an id once a client is its producer; undefined below the feature level. */
+  /** The claim of an id once a client owns it; undefined below the feature level. */
   heldBy(user: IdUser, id: IdState | undefined): Claim | undefined {
     if (!this.isOn) return undefined;
     const reach = storedScope(user.produced ?? user.scope);
     return { ...(id?.claim ?? NO_CLAIM), isShortLived: user.maker !== undefined, reach };
   }
 
-  /** Like `heldBy`, for a new producer, which is newer than all others of its name. */
+  /** The claim of an id with a new producer, which is newer than all others of its name. */
   renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
-    const claim = this.heldBy(user, id);
-    const ranks = claim && this.#parts.ids.named(name).map((one) => one.claim?.rank ?? 0);
-    return claim && { ...claim, rank: Math.max(0, ...(ranks ?? [])) + 1 };
+    if (!this.isOn) return undefined;
+    const ranks = this.#parts.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
+    return { ...(id?.claim ?? this.heldBy(user, id) ?? NO_CLAIM), rank: Math.max(0, ...ranks) + 1 };
   }
 
   /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */
@@ -121,20 +128,18 @@ export class IdClaims {
     return this.#parts.logged.running.get(key)?.topicIds.has(topicId) === true;
   }
 
-  /** An id that has gained a topic. It forgets deleted ones, and the oldest if it has too many. */
-  withTopic(id: IdState, topicId: number): IdState {
+  /** Moves a topic to an id, in one entry. The id forgets deleted topics, and the oldest if it has too many. */
+  give(topicId: number, to: KeyedId, from: readonly KeyedId[]): void {
     const { replica, ids } = this.#parts;
-    const claim = id.claim ?? NO_CLAIM;
-    const kept = claim.topics.filter((one) => replica.state.byId(one) !== undefined);
-    const topics = Uint32Array.of(...kept, topicId).slice(-ids.topicsMax);
-    return { ...id, claim: { ...claim, topics } };
-  }
-
-  /** An id that has lost a topic. */
-  withoutTopic(id: IdState, topicId: number): IdState {
-    const { claim } = id;
-    return claim
-      ? { ...id, claim: { ...claim, topics: claim.topics.filter((one) => one !== topicId) } }
-      : id;
+    const changed = [to, ...from].map((id) => {
+      const claim = id.claim ?? NO_CLAIM;
+      const kept = claim.topics.filter((one) => one !== topicId && replica.state.byId(one));
+      const topics = id === to ? Uint32Array.of(...kept, topicId).slice(-ids.topicsMax) : kept;
+      return { ...id, claim: { ...claim, topics } };
+    });
+    const bytes = changed.reduce((sum, id) => sum + TransactionalIds.bytesOf(id.key, id), 0);
+    replica.writes.together(bytes, () => {
+      for (const id of changed) ids.set(id.key, id);
+    });
   }
 }

@@ -93,7 +93,6 @@ interface Ids {
 interface Claims {
   readonly isOn: boolean;
   inherits(user: IdUser, key: string, id: IdState): boolean;
-  mayHold(user: IdUser, key: string, id: IdState): boolean;
 }
 
 /** The key under which the id that a token means is stored, or will be. @param producerId The one in its request, or -1. */
@@ -126,7 +125,7 @@ export function keyOfId(
     (exact === undefined ||
       (!claims.isOn && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
   const meant =
-    all.find((id) => isHeld(id) && (met.includes(id) || claims.mayHold(user, id.key, id))) ??
+    (claims.isOn ? all : met).find(isHeld) ??
     inherited ??
     met.find(isInTheWay) ??
     exact ??

@@ -185,9 +185,12 @@ export class KafkaTransactions {
       if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
       if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
       // Operators fence with this request, so an id changes its owner only by a write.
-      const isFromGuest = old?.claim?.isShortLived === true && sender.maker === undefined;
-      const isOwn = old === undefined || old.scope === sender.scopeName || isFromGuest;
-      const claim = isHolder ? old.claim : this.#claims.renewedBy(sender, name, old);
+      const isOwn = old === undefined || old.scope === sender.scopeName;
+      // A producer whose id is gone has not started anew.
+      const claim =
+        sender.producerId < 0
+          ? this.#claims.renewedBy(sender, name, old)
+          : (old?.claim ?? this.#claims.heldBy(sender, old));
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
       const named = this.#isScoped && isOfOther && scopeTextOf(stored);
       const scope = isOwn ? named || this.#scopeOf(sender) : old.scope;
@@ -331,15 +334,10 @@ export class KafkaTransactions {
       this.#fence(key, own, "fenced");
       return fail("producerFenced");
     }
-    // In this order, every prefix of the log has the topic in some id.
     for (const other of met)
       if (this.#claims.isWriting(other, topicId)) this.#fence(other.key, other, "fenced");
-    this.#ids.write(key, this.#claims.withTopic(own, topicId));
-    for (const other of met)
-      this.#ids.write(
-        other.key,
-        this.#claims.withoutTopic(this.#ids.get(other.key) ?? other, topicId),
-      );
+    const others = met.map((other) => ({ ...other, ...this.#ids.get(other.key) }));
+    this.#claims.give(topicId, own, others);
     return DONE;
   }
 

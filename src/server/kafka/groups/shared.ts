@@ -30,6 +30,7 @@ export function codeOfGroup(error: TransactionError | undefined, knowsFenced = f
 export const groupUserOf = ({ grant }: Call, need: Access): GroupUser => ({
   scope: grant.scope,
   user: grant.user,
+  produced: grant.produced,
   topics: grant.topicsOf(need === "full" ? "consume" : need),
   isLooking: need === "read",
 });

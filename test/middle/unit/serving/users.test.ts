@@ -182,7 +182,42 @@ describe("scopes", () => {
 
     client = green;
     expect(await old.send(1, "two", 0, "a.t")).toBe(0);
-    expect([await take(blue, "id"), await old.end(true)]).toEqual([0, CODE.producerFenced]);
+    const next = await transactor(() => blue, "id");
+    expect([await next.open("a.t"), await next.send(0, "three", 0, "a.t")]).toEqual([0, 0]);
+    expect(await old.end(true)).toBe(CODE.producerFenced);
+  });
+
+  test("a replaced producer cannot start anew beside a successor with more topics", async () => {
+    await using scene = await start();
+    const more = { blue: { write: "a.t" }, green: { write: ["a.t", "b.t"] } };
+    scene.node.serving.useTokens(holders({ ...USERS, ...more }));
+    const [blue, green] = await clients(scene, "blue", "green");
+    const { sender } = await transactor(() => blue, "id");
+    const next = await transactor(() => green, "id");
+    expect([await next.open("b.t"), await next.send(0, "v", 0, "b.t")]).toEqual([0, 0]);
+
+    const { error } = await blue.ask(INIT_PRODUCER_ID, { ...sender, timeoutMs: 1000 }, 4);
+
+    expect([error, await next.end(true)]).toEqual([CODE.transactionalIdAuthorizationFailed, 0]);
+  });
+
+  test.each([
+    [{ consume: "in", produce: "in" }, 2],
+    [{ consume: "in", write: "b.*" }, 1],
+  ])("the user %j beside a token's workers gets generation %d", async (p, generation) => {
+    await using scene = await start();
+    scene.node.serving.useTokens(holders({ ...USERS, p }));
+    const [old, [user]] = [await scene.kafka("old"), await clients(scene, "p")];
+    const worker = joining("workers", [], { protocolType: "connect" });
+    const { self, beat } = await member(old, worker);
+
+    const second = user.ask(JOIN_GROUP, worker, 3);
+    if (generation === 2) {
+      await waitUntil("a rebalance", async () => (await beat()) === CODE.rebalanceInProgress);
+      await old.ask(JOIN_GROUP, { ...worker, memberId: self.memberId }, 3);
+    }
+
+    expect((await second).generation).toBe(generation);
   });
 
   test.each([
@@ -192,7 +227,7 @@ describe("scopes", () => {
     await using scene = await start();
     const use = (p: object) => scene.node.serving.useTokens(holders({ ...USERS, p }));
     use(before);
-    const [p, other, a] = await clients(scene, "p", "p", "a");
+    const [p, other, x] = await clients(scene, "p", "p", "x");
     const worker = joining("workers", [], { protocolType: "connect" });
     const { self, beat } = await member(p, worker);
 
@@ -202,10 +237,7 @@ describe("scopes", () => {
     await waitUntil("a rebalance begins", async () => (await beat()) === CODE.rebalanceInProgress);
     const { members } = await p.ask(JOIN_GROUP, { ...worker, memberId: self.memberId }, 3);
     expect([members.length, (await second).generation]).toEqual([2, 2]);
-    const stranger = await a.ask(JOIN_GROUP, worker, 3);
-    expect(stranger.error || stranger.generation).toBe(
-      before.write ? CODE.groupAuthorizationFailed : 1,
-    );
+    expect((await x.ask(JOIN_GROUP, worker, 3)).generation).toBe(1);
   });
 
   test("a user that moves to other topics leaves its old team the name of its id", async () => {
@@ -369,8 +401,12 @@ describe("short-lived tokens", () => {
     const [a] = await clients(scene, "a");
     const wanted = { access, topics: "a.*", user: "a", expiresMs: Date.now() + 600_000 };
     const visitor = await scene.kafka(signToken(wanted, secretOf("a")));
-    expect(await take(visitor, "id")).toBe(0);
     const producer = await transactor(() => a, "id");
+    expect([await take(visitor, "own"), await take(a, "own"), await take(visitor, "own")]).toEqual([
+      0,
+      0,
+      access === "write" ? 0 : CODE.transactionalIdAuthorizationFailed,
+    ]);
 
     expect(await take(visitor, "id")).toBe(CODE.transactionalIdAuthorizationFailed);
     expect([await producer.open("a.t"), await producer.send(0, "v", 0, "a.t")]).toEqual([0, 0]);

@@ -169,6 +169,7 @@ export class ClusterTransport implements Transport {
       const isAtHost = URL.parse(httpUrl)?.hostname === address.host.toLowerCase();
       return {
         address: isAtHost && outgoing?.isOpen === true ? outgoing.address : undefined,
+        isCutOff: isAtHost && outgoing?.isOpen !== true,
         certificate: said.httpCertificate,
       };
     }

@@ -138,6 +138,8 @@ export interface KafkaAddresses extends KafkaAddress {
 export interface HttpWay {
   /** The IP address at which it reaches the server's host now. */
   readonly address?: string | undefined;
+  /** Whether it cannot reach that host now. Whoever has the host's address then is not known to be the node. */
+  readonly isCutOff?: boolean;
   /** The SHA-256 fingerprint of the server's certificate, which the node has named in its handshake. */
   readonly certificate?: string | undefined;
 }

@@ -50,8 +50,8 @@ export interface ScheduleRow extends Schedule {
   /** Number of firings since the schedule was last on time. */
   readonly late: number;
   readonly isPaused?: boolean | undefined;
-  /** A timer that a short-lived token has set, and that no other token has set or paused since. */
-  readonly isGuests?: boolean | undefined;
+  /** The `Grant.guest` of the short-lived token that has set a timer, if no other has set or paused it since. */
+  readonly guest?: number | undefined;
 }
 
 /** A schedule as replies show it. */
@@ -68,8 +68,8 @@ export type ScheduleChange = {
   readonly name: string;
   /** The index by which a refusal names it. */
   readonly part: number;
-  /** Whether a short-lived token asks. Only the leader's decision knows what unapplied entries have made of the schedule. */
-  readonly isGuest?: boolean | undefined;
+  /** Set if a short-lived token asks. Only the leader's decision knows what unapplied entries have made of the schedule. */
+  readonly guest?: number | undefined;
 } & (
   | {
       readonly op: "set";
@@ -109,7 +109,7 @@ const FLAG = {
   hasNullHeaders: 4,
   isPaused: 8,
   hasEnd: 16,
-  isGuests: 32,
+  hasGuest: 32,
 } as const;
 const PROGRESS_BYTES = 20;
 const FIELDS_AT = PROGRESS_BYTES + 12;
@@ -122,7 +122,7 @@ export function encodeRow(row: ScheduleRow): Uint8Array {
   const { timing, record } = row;
   const flags =
     (row.isPaused === true ? FLAG.isPaused : 0) |
-    (row.isGuests === true ? FLAG.isGuests : 0) |
+    (row.guest === undefined ? 0 : FLAG.hasGuest) |
     (row.untilMs === undefined ? 0 : FLAG.hasEnd) |
     (row.missed === "all" ? FLAG.missedAll : 0) |
     (record?.traits?.isNull === true ? FLAG.isNull : 0) |
@@ -139,6 +139,7 @@ export function encodeRow(row: ScheduleRow): Uint8Array {
     if (field !== undefined) writer.raw(field);
   }
   if (row.untilMs !== undefined) writer.u64(row.untilMs);
+  if (row.guest !== undefined) writer.u32(row.guest);
   return writer.bytes.slice(0, writer.length);
 }
 
@@ -170,7 +171,7 @@ export function decodeRow(bytes: Uint8Array): ScheduleRow {
     record: value && { key, headers, value, traits },
     untilMs: (flags & FLAG.hasEnd) === 0 ? undefined : getU64(view, at),
     isPaused: (flags & FLAG.isPaused) !== 0 || undefined,
-    isGuests: (flags & FLAG.isGuests) !== 0 || undefined,
+    guest: (flags & FLAG.hasGuest) === 0 ? undefined : view.getUint32(bytes.length - 4, true),
   };
 }
 

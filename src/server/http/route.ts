@@ -165,11 +165,14 @@ const tokenInUrl = (url: string): string | undefined => /[?&]access_token=([^&]+
 
 /** What an admitted request relies on while it waits or streams. */
 export function claimOf({ authority, doc, request, grant }: Call, use: Use): Claim {
-  const sent = request.headers.get("authorization");
-  const isInUrl = sent === null || (doc.isStream !== undefined && !authority.grant(sent));
-  const header = isInUrl ? `Bearer ${tokenInUrl(request.url)}` : sent;
+  const isInHeader =
+    request.headers.has("authorization") &&
+    (doc.isStream === undefined || authority.grant(request.headers.get("authorization")));
+  const credential = isInHeader
+    ? authority.credentialOf(request.headers.get("authorization") ?? "")
+    : authority.credentialOf(`Bearer ${tokenInUrl(request.url)}`);
   const expiresMs = grant.expiresMs === Infinity ? undefined : grant.expiresMs;
-  return { credential: authority.credentialOf(header), use, expiresMs };
+  return { credential, use, expiresMs };
 }
 
 /** Checks a token against a route and the names in its path; undefined when the request may pass. Names in the body are the route's. */

@@ -1,5 +1,7 @@
 // Decides what a client may do. Every check of both protocols, on every thread, ends in `Grant.may` or `Grant.mayChange`.
 
+import { encodeText } from "../../base/lib/bytes.ts";
+import { hash32 } from "../../base/lib/checksum.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import {
   MET_BY,
@@ -111,6 +113,14 @@ export class Grant {
   get maker(): { readonly scope: Scope; readonly user: string | undefined } | undefined {
     const { isShortLived, makerScope = this.scope, user } = this.rights;
     return isShortLived === true ? { scope: makerScope, user } : undefined;
+  }
+
+  /** A number that short-lived tokens of one maker and the same topics share; undefined for any other token. */
+  get guest(): number | undefined {
+    const { isShortLived, makerScope, keyPrefix } = this.rights;
+    return isShortLived === true
+      ? hash32(encodeText(`${this.rights.user ?? makerScope} ${keyPrefix}`))
+      : undefined;
   }
 
   /** Makes an idempotency key the client's own, so that the keys of different teams do not collide. */

@@ -51,6 +51,7 @@ const DRAWS: Record<string, number> = {
   hookDeliveries: cluster.hooks,
   packSuccessors: cluster.bucket,
   schedules: cluster.schedules,
+  guestTimers: listeners.teams,
   shortTimers: cluster.schedules,
   scheduleSteering: cluster.schedules,
   untracedPrints: cluster.producers,

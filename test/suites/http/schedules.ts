@@ -231,8 +231,11 @@ export function scheduleTests(client: () => ContractClient): void {
         await client().refused(steer("pause"), "forbidden");
       }
 
-      const schedule = [{ topic, name: "t", at_ms: FAR_MS }];
+      const schedule = [{ topic, name: "t", at_ms: FAR_MS + 3 }];
       await client().call("POST", "/broker/txn", { token, body: JSON.stringify({ schedule }) });
+      const wider = await client().post("/auth/token", { access: "write", topics: `${topic}*` });
+      const other = client().call("POST", `${path}/pause`, { token: wider.json.token });
+      await client().refused(other, "forbidden");
       expect((await steer("pause")).json.changed).toBe(true);
       expect((await client().call("POST", `${path}/pause`)).json.changed).toBe(false);
       expect((await set(FAR_MS + 2)).json.paused).toBe(true);

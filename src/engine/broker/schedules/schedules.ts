@@ -217,9 +217,8 @@ export class Schedules {
     if (!made.ok) return made;
     const isStored = (bytes: Uint8Array): boolean =>
       place.before !== undefined && Buffer.compare(place.before, bytes) === 0;
-    const isSame =
-      old !== undefined && isStored(encodeRow({ ...made.value, isGuests: old.isGuests }));
-    const row = this.#owned(made.value, old, change.isGuest === true, isSame);
+    const isSame = old !== undefined && isStored(encodeRow({ ...made.value, guest: old.guest }));
+    const row = this.#owned(made.value, old, change.guest, isSame);
     const write = { ...place, after: encodeRow(row) };
     // A timer before the last firing leaves a live schedule as it is, without being that schedule.
     const isOther = !isSame || (old?.record !== undefined && hasPassed(change.schedule, old));
@@ -242,19 +241,20 @@ export class Schedules {
   }
 
   /**
-   * Notes whether a timer that is set belongs to short-lived tokens. Their pause ends when another token sets it, and they
-   * gain no timer by repeating its definition, or by changing it during another's pause.
+   * Notes which short-lived token a timer that is set belongs to. Its pause ends when another token sets the timer, and it
+   * gains no timer by repeating its definition, or by changing it during another's pause.
    */
   #owned(
     row: ScheduleRow,
     old: ScheduleRow | undefined,
-    isGuest: boolean,
+    guest: number | undefined,
     isSame: boolean,
   ): ScheduleRow {
     if (row === old || row.record === undefined || !this.#knowsGuests) return row;
-    const wasGuests = old?.isGuests === true;
-    if (!isGuest) return wasGuests ? { ...row, isGuests: undefined, isPaused: undefined } : row;
-    return wasGuests || !(isSame || row.isPaused === true) ? { ...row, isGuests: true } : row;
+    if (old?.guest === guest) return { ...row, guest };
+    if (guest !== undefined && isSame) return { ...row, guest: old?.guest };
+    if (old?.guest !== undefined) return { ...row, guest, isPaused: undefined };
+    return row.isPaused === true ? row : { ...row, guest };
   }
 
   get #knowsGuests(): boolean {
@@ -269,22 +269,22 @@ export class Schedules {
   #steer(
     place: Omit<RowWrite, "after">,
     old: ScheduleRow | undefined,
-    { op, isGuest = false }: ScheduleChange & ScheduleSteering,
+    { op, guest: asker }: ScheduleChange & ScheduleSteering,
   ): Result<Decided, Refusal> {
     const [isPaused, name] = [op === "pause", decodeText(place.name)];
     if (old === undefined) return fail(noSuchSchedule(place.topic.name, name));
+    const isGuest = asker !== undefined;
     if (isGuest && old.timing.kind !== "at") return fail(ONLY_TIMERS);
-    if (isGuest && old.record !== undefined && old.isGuests !== true && this.#knowsGuests)
+    if (isGuest && old.record !== undefined && old.guest !== asker && this.#knowsGuests)
       return fail(FOREIGN_TIMER);
     const isChanged = isPaused !== (old.isPaused === true);
     // Another token's pause is not a guest's to end.
-    const isGuests = isGuest || !isPaused ? old.isGuests : undefined;
-    if (!isChanged && isGuests === old.isGuests)
-      return succeed({ outcome: { isChanged, row: old } });
+    const guest = isGuest || !isPaused ? old.guest : undefined;
+    if (!isChanged && guest === old.guest) return succeed({ outcome: { isChanged, row: old } });
     if (old.record === undefined)
       return fail(refuse("schedule_not_found", `Cannot pause ${name}: it has fired or ended`));
     if (!this.#canSteer) return fail(STEERING_TOO_EARLY);
-    const row = { ...old, isPaused, isGuests };
+    const row = { ...old, isPaused, guest };
     return succeed({
       outcome: { isChanged, row },
       write: { ...place, after: encodeRow(row) },

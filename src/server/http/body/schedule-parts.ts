@@ -97,8 +97,8 @@ export function scheduleChangesOf(
       return failedPart(refuse("payload_too_large", message), "schedule", part);
     }
     const { topic, name, if_absent: ifAbsent } = body;
-    const isGuest = grant.rights.isShortLived;
-    changes.push({ op: "set", topic, name, schedule: made.value, ifAbsent, part, isGuest });
+    const { guest } = grant;
+    changes.push({ op: "set", topic, name, schedule: made.value, ifAbsent, part, guest });
   }
   const seen = new Set<string>();
   for (const { op, topic, name, part } of changes) {

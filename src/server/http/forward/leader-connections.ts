@@ -213,7 +213,12 @@ export class LeaderConnections {
   /** Sends a request on a new connection, to the first address that answers. */
   async #open(leaderUrl: string, exchange: LeaderExchange): Promise<void> {
     const url = new URL(leaderUrl);
-    const { address: known, certificate } = this.#wayTo(leaderUrl);
+    const { address: known, certificate, isCutOff } = this.#wayTo(leaderUrl);
+    // Without TLS, only replication vouches for an address.
+    if (isCutOff === true && url.protocol !== "https:") {
+      exchange.abort(new Error("Replication has no connection to the leader"));
+      return;
+    }
     const trust =
       url.protocol === "https:" ? { certificate, ca: await this.#trusted() } : undefined;
     const attempts: Promise<void>[] = [];
@@ -229,7 +234,8 @@ export class LeaderConnections {
       attempts.push(attempt(address));
       return Promise.race([attempts.at(-1), Bun.sleep(NEXT_ADDRESS_MS)]);
     };
-    if (known !== undefined) await begin(known);
+    // Other addresses are for a leader whose HTTP port is not open at that one, as with two versions of IP.
+    if (known !== undefined) await attempt(known);
     if (!exchange.isWaiting) return;
     const others = await addressesOf(hostOf(url)).catch((error: Error) => {
       faults.push(error);

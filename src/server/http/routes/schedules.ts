@@ -198,7 +198,7 @@ export class ScheduleWriter implements WriteHandler {
     if (!body.ok) return body;
     const path = checkPath(SchedulePath, params);
     if (!path.ok) return path;
-    const place = { ...path.value, part: 0, isGuest: grant.rights.isShortLived };
+    const place = { ...path.value, part: 0, guest: grant.guest };
     if (op === "pause" || op === "resume") {
       const empty = bytes.length > 0 ? checkJson(SteerScheduleBody, bytes) : succeed({});
       if (!empty.ok) return empty;

@@ -287,6 +287,9 @@ test("the address of replication comes first, and the DNS helps if nothing liste
   };
 
   expect([await ask("127.0.0.2"), await ask("127.0.0.3")]).toEqual(["known", "resolved"]);
+  const cutOff = new LeaderConnections(undefined, () => ({ isCutOff: true }));
+  const refused = await cutOff.exchange(`http://localhost:${port}`, GET).reply;
+  expect(refused).toMatchObject({ ok: false, error: { isUnsent: true } });
 });
 
 test("failures to forward are one warning, with their cause", async () => {

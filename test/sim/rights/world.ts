@@ -35,12 +35,18 @@ interface Run {
   readonly written: Set<string>;
   /** What it might write when it last began a transaction, or started. */
   produced: string;
+  /** Its grant when it started or last wrote. A short-lived token knows its maker by that. */
+  known: Grant;
   isOver: boolean;
 }
 
 const grantOf = ({ visitor, app }: Run): Grant => visitor ?? app.grant;
 const mayWrite = (grant: Grant, topics: Iterable<string>): boolean =>
   [...topics].every((topic) => grant.may("produce", topic));
+
+/** A user whose scope lies apart from the former one ends the open transaction with its first write instead. */
+const mayInherit = ({ scope, user }: Grant, former: Grant | undefined): boolean =>
+  scope === `~${user}` || user === former?.user || overlap(scope, former?.scope ?? scope);
 
 class World {
   readonly lines: string[] = [];
@@ -118,7 +124,7 @@ class World {
       )
         continue;
       claim(mayWrite(grant, run.open), `${app.name} fences a writer of ${[...run.open]}`);
-      const isMaker = grant.maker !== undefined && run.app === app && run.visitor === undefined;
+      const isMaker = grant.maker !== undefined && run.known === app.grant;
       claim(!isMaker, `A short-lived token of ${app.name} fences its maker`);
       run.open.clear();
     }
@@ -140,7 +146,12 @@ class World {
     claim(given.ok || isBlocked || visitor !== undefined, `${app.name} is refused its id`);
     const last = this.#runs.findLast((run) => run.app === app && run.visitor === undefined);
     const isStranded =
-      !visitor && isNew && last && last.open.size > 0 && mayWrite(grant, last.open);
+      !visitor &&
+      isNew &&
+      mayInherit(grant, last?.known) &&
+      last &&
+      last.open.size > 0 &&
+      mayWrite(grant, last.open);
     claim(!given.ok || !isStranded, `${app.name} is parted from its open transaction`);
     this.#judgeAborts(app, grant);
     if (!given.ok) return;
@@ -155,6 +166,7 @@ class World {
       epoch,
       ...fresh,
       produced,
+      known: grant,
       isOver: false,
     });
   }
@@ -181,6 +193,7 @@ class World {
       run.open.add(topic);
       run.written.add(topic);
       run.produced = grant.produced;
+      run.known = grant;
       this.counts.writes += 1;
     } else if (error === REFUSED && (isBlocked || run.visitor)) this.#end(run, false);
     else this.#judgeError(run, error);
@@ -209,7 +222,7 @@ class World {
   #judgeError(run: Run, error: string): void {
     const [at, grant] = [this.#runs.indexOf(run), grantOf(run)];
     const isOwnVisitor = ({ app, visitor }: Run): boolean =>
-      app === run.app && !!visitor && !run.visitor;
+      app === run.app && !!visitor && run.known === app.grant && run.written.size > 0;
     const isReplaced = this.#runs.slice(at + 1).some((newer) => !isOwnVisitor(newer));
     const written = this.#runs.flatMap((one) => (one.key === run.key ? [...one.written] : []));
     const hasRights =

@@ -13,6 +13,7 @@ type Statement = Pick<
   | "clientId"
   | "clientHost"
   | "user"
+  | "used"
   | "sessionMs"
   | "rebalanceMs"
   | "protocolType"
@@ -47,7 +48,8 @@ export function rowOf(statement: Statement): Uint8Array {
   const { instanceId, clientId, clientHost, sessionMs, rebalanceMs, protocolType } = statement;
   const protocols = statement.protocols.map(({ name, metadata }) => [name, metadata.length]);
   const fields = { instanceId, clientId, clientHost, sessionMs, rebalanceMs, protocolType };
-  const json = encodeText(JSON.stringify({ ...fields, user: statement.user, protocols }));
+  const { user, used } = statement;
+  const json = encodeText(JSON.stringify({ ...fields, user, used, protocols }));
   const bytes = statement.protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
   const writer = new ByteWriter(4 + json.length + bytes).u32(json.length).raw(json);
   for (const { metadata } of statement.protocols) writer.raw(metadata);

@@ -69,8 +69,9 @@ export interface JoinRequest extends Identity {
   readonly canSkipAssignment: boolean;
   readonly clientId: string;
   readonly clientHost: string;
-  /** The user of its client; undefined for a token. */
+  /** The user of its client, and the stored scope of the topics which that may both read and write; undefined for a token. */
   readonly user?: string | undefined;
+  readonly used?: string | undefined;
   readonly sessionMs: number;
   /** How long a rebalance waits for this member. */
   readonly rebalanceMs: number;
@@ -110,6 +111,7 @@ export interface MemberView extends Identity {
   readonly clientId: string;
   readonly clientHost: string;
   readonly user?: string | undefined;
+  readonly used?: string | undefined;
   readonly sessionMs: number;
   /** When its session ends, unless it waits for an answer. */
   readonly deadlineMs: number;

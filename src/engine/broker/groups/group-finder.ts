@@ -10,6 +10,7 @@ import {
   overlap,
   partsOfName,
   type Scope,
+  storedScope,
 } from "../../../base/model/scopes.ts";
 import type { Identity } from "./classic-protocol.ts";
 import type { KafkaCoordinator, Namesake } from "./kafka-coordinator.ts";
@@ -64,19 +65,26 @@ export const readsAny = ({ group }: Namesake, topics: readonly TopicName[]): boo
 const isIdle = (group: Namesake["group"]): boolean =>
   Iterator.from(group.topics()).next().done === true;
 
+/** The topics that a client may both read and write. Workers without a subscription keep their state in such topics. */
+export const usedBy = ({ scope, topics, produced = scope }: GroupUser): Scope =>
+  intersection(topics, produced);
+
 /** Whether a group without topics is a client's, whatever has become of the scope that created it. */
 function isHeir(client: GroupUser, one: Namesake, member: Identity | undefined): boolean {
   const { group, scope: owner, isOrphan } = one;
   if (!isIdle(group) || group.isVacant) return false;
-  // Such workers keep their state in topics of the creator's scope, which they read and write.
-  const used = intersection(client.topics, client.produced ?? client.scope);
-  const isNear = used !== NO_TOPICS && overlap(used, owner);
+  const own = usedBy(client);
+  const overlaps = overlap(client.scope, owner);
   const isMember = member !== undefined && member.memberId !== "" && group.has(member);
-  if (isOrphan ? isNear || isMember : isNear && isMember) return true;
-  if (client.user === undefined) return false;
-  const users = group.members().flatMap(({ user }) => user ?? []);
-  // Any of the members' tokens may have become this user.
-  return users.length === 0 ? isNear : users.includes(client.user);
+  if (isMember && (overlaps || isOrphan || (own !== NO_TOPICS && overlap(own, owner)))) return true;
+  if (isOrphan && (overlaps || (own !== NO_TOPICS && covers(owner, own)))) return true;
+  return (
+    client.user !== undefined &&
+    group.members().some(({ user, used = owner }) => {
+      const hasAll = used !== NO_TOPICS && (covers(own, used) || storedScope(own) === used);
+      return user === client.user || hasAll || (user === undefined && overlaps);
+    })
+  );
 }
 
 /** Whether a client covers all that the members of a group read. An empty list of topics covers nothing. */

@@ -7,7 +7,13 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { FEATURE } from "../../../base/model/features.ts";
 import { type GroupNote, METADATA_BYTES_MAX } from "../../../base/model/group-commands.ts";
 import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";
-import { covers, hasName, partsOfName, type Scope } from "../../../base/model/scopes.ts";
+import {
+  covers,
+  hasName,
+  partsOfName,
+  type Scope,
+  storedScope,
+} from "../../../base/model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { isKafkaGroupName, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -36,6 +42,7 @@ import {
   listedNames,
   reachedBy,
   readsAny,
+  usedBy,
 } from "./group-finder.ts";
 import type { GroupMembers } from "./group-members.ts";
 import type { GroupRounds } from "./group-rounds.ts";
@@ -178,7 +185,8 @@ export class KafkaGroups {
       return refused("inconsistentGroupProtocol");
     const bytes = protocols.reduce((sum, { metadata }) => sum + metadata.length, 0);
     if (bytes > memberBytesMax) return refused("messageTooLarge");
-    const candidate = candidateOf({ ...request, user: own.user });
+    const used = own.user && storedScope(usedBy(own));
+    const candidate = candidateOf({ ...request, user: own.user, used });
     if (candidate.row.length > GroupStore.valueBytesMax(replica)) return refused("messageTooLarge");
     const names = [...(candidate.topics ?? [undefined])];
     const hints = { member: request, topics: names, isJoining: true };

@@ -3,7 +3,7 @@
 
 import { FEATURE } from "../../../base/model/features.ts";
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
-import { hasName, NO_TOPICS, overlap, storedScope } from "../../../base/model/scopes.ts";
+import { hasName, NO_TOPICS, overlap, ownScope, storedScope } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
 import type { Claim, IdState } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -59,13 +59,14 @@ export class IdClaims {
 
   /**
    * Whether a new producer may take an id that it does not own: it may write the topics that the id is writing, or else has
-   * written. An id stays with an owner of another scope that still exists, until the two write the same topic.
+   * written. A client with a scope apart from the owner's gets its own id, and the two meet where they write.
    */
   inherits(user: IdUser, key: string, id: IdState): boolean {
     const { shares } = this.#parts;
     const owner = ownerOfId(shares, id);
     if (!this.#mayInherit(user, id)) return false;
-    if (shares.isConfigured(owner) && !overlap(user.scope, owner)) return false;
+    const hasNoScope = user.user !== undefined && user.scope === ownScope(user.user);
+    if (!hasNoScope && !overlap(user.scope, owner)) return false;
     const opened = this.#verdicts(user, this.#opened(key));
     const verdicts = opened.length > 0 ? opened : this.#verdicts(user, id.claim?.topics ?? []);
     return verdicts.length > 0 && verdicts.every(Boolean);
@@ -78,7 +79,6 @@ export class IdClaims {
     if (!this.#mayInherit(user, id) || !this.mayAbort(user, key)) return false;
     const verdicts = this.#verdicts(user, [...this.#opened(key), ...(id.claim?.topics ?? [])]);
     if (verdicts.length > 0) return verdicts.includes(true);
-    if (!shares.isConfigured(ownerOfId(shares, id))) return true;
     const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
     const { produced = user.scope } = user;
     return ![reach, produced].includes(NO_TOPICS) && overlap(reach, produced);
@@ -100,9 +100,9 @@ export class IdClaims {
 
   /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */
   hasMaker(user: IdUser, name: string, rank = Infinity): boolean {
-    const { ids, shares } = this.#parts;
+    const { ids } = this.#parts;
     const isProducing = (id: IdState): boolean =>
-      isOfMaker(shares, user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
+      isOfMaker(user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
     return this.isOn && user.maker !== undefined && ids.named(name).some(isProducing);
   }
 

@@ -8,6 +8,7 @@ import {
   overlap,
   partsOfName,
   type Scope,
+  storedScope,
 } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
 import {
@@ -47,21 +48,16 @@ const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
 const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
   scope === scopeTextOf(user.scope, userIn(scope));
 
-/** Whether an id may be that of a short-lived token's maker. Only a claim tells a token from a short-lived one with its scope. */
-export function isOfMaker(shares: Shares, user: IdUser, id: Owned): boolean {
-  const [{ maker, produced = user.scope }, { scope, claim }] = [user, id];
+/** Whether an id is that of a short-lived token's maker. Only a claim tells a token from a short-lived one with its scope. */
+export function isOfMaker({ maker }: IdUser, { scope, claim }: Owned): boolean {
   if (maker === undefined || claim?.isShortLived === true) return false;
   if (maker.user !== undefined && maker.user === userIn(scope)) return true;
-  if (claim === undefined) return false;
-  const owner = ownerOfId(shares, id);
-  // An owner that is gone may have become the maker.
-  const isFormer = !shares.isConfigured(owner) && overlap(shares.restored(claim.reach), produced);
-  return owner === maker.scope || isFormer;
+  return claim !== undefined && storedScopeIn(scope) === storedScope(maker.scope);
 }
 
 /** Whether a client owns an id, or covers its owner. It may then fence the id's producer. */
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
-  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(shares, user, id);
+  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(user, id);
 
 /**
  * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
@@ -112,25 +108,26 @@ export function keyOfId(
     const id = ids.get(key);
     if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
   }
-  const all = ids.named(name).filter((id) => !isOfMaker(shares, user, id));
+  const all = ids.named(name).filter((id) => !isOfMaker(user, id));
   const met = all.filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
   const exact =
     met.find((id) => hasScopeOf(user, id)) ??
     met.find((id) => user.user !== undefined && hasTaken(user, id));
   const inherited = exact ? undefined : all.find((id) => claims.inherits(user, id.key, id));
-  // Without claims, a token must not run beside a producer that it cannot fence. Only a wider one takes the place of its own id.
+  // Without claims, a token must not run beside a producer that it cannot fence, and a short-lived one never does.
+  const mayMeet = claims.isOn && user.maker === undefined;
   const isInTheWay = (id: IdState): boolean =>
     !mayUseId(shares, user, id) &&
-    (claims.isOn ? id.phase === "open" : hasWritten(id)) &&
+    (mayMeet ? id.phase === "open" : hasWritten(id)) &&
     (exact === undefined ||
-      (!claims.isOn && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
+      (!mayMeet && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
   const meant =
     (claims.isOn ? all : met).find(isHeld) ??
     inherited ??
     met.find(isInTheWay) ??
     exact ??
     met.find((id) => hasTaken(user, id)) ??
-    met.find((id) => !claims.isOn && isRival(shares, user, id)) ??
+    met.find((id) => !mayMeet && isRival(shares, user, id)) ??
     met.find((id) => mayUseId(shares, user, id));
   if (meant !== undefined) return meant.key;
   const { name: plain, stored } = partsOfName(name);

@@ -184,8 +184,9 @@ export class KafkaTransactions {
       if (isBehind && old.epoch < EPOCH_MAX) return succeed(old);
       if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
       if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
-      // Operators fence with this request, so an id changes its owner only by a write.
-      const isOwn = old === undefined || old.scope === sender.scopeName;
+      // Operators fence with this request, so a client that covers an id becomes its owner only by a write.
+      const isHeir = old !== undefined && !isHolder && !mayUseId(this.#parts.shares, sender, old);
+      const isOwn = old === undefined || old.scope === sender.scopeName || isHeir;
       // A producer whose id is gone has not started anew.
       const claim =
         sender.producerId < 0

@@ -204,6 +204,7 @@ describe("scopes", () => {
   test.each([
     [{ consume: "in", produce: "in" }, 2],
     [{ consume: "in", write: "b.*" }, 1],
+    [{ consume: "a.t", produce: "a.t", write: "b.*" }, 1],
   ])("the user %j beside a token's workers gets generation %d", async (p, generation) => {
     await using scene = await start();
     scene.node.serving.useTokens(holders({ ...USERS, p }));

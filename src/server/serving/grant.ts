@@ -117,10 +117,9 @@ export class Grant {
 
   /** A number that short-lived tokens of one maker and the same topics share; undefined for any other token. */
   get guest(): number | undefined {
-    const { isShortLived, makerScope, keyPrefix } = this.rights;
-    return isShortLived === true
-      ? hash32(encodeText(`${this.rights.user ?? makerScope} ${keyPrefix}`))
-      : undefined;
+    const { isShortLived, user, makerScope } = this.rights;
+    if (isShortLived !== true) return undefined;
+    return hash32(encodeText(`${user ?? makerScope} ${this.topicsOf("any")}`));
   }
 
   /** Makes an idempotency key the client's own, so that the keys of different teams do not collide. */

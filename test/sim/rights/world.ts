@@ -37,6 +37,8 @@ interface Run {
   produced: string;
   /** Its grant when it started or last wrote. A short-lived token knows its maker by that. */
   known: Grant;
+  /** For a short-lived token: the producers that had written as its maker when it started. */
+  readonly spared: readonly Run[];
   isOver: boolean;
 }
 
@@ -167,6 +169,9 @@ class World {
       ...fresh,
       produced,
       known: grant,
+      spared: this.#runs.filter(
+        (run) => visitor && run.known === app.grant && run.written.size > 0,
+      ),
       isOver: false,
     });
   }
@@ -221,9 +226,7 @@ class World {
   /** A producer ends only by a newer one, or by losing the right to its topics. */
   #judgeError(run: Run, error: string): void {
     const [at, grant] = [this.#runs.indexOf(run), grantOf(run)];
-    const isOwnVisitor = ({ app, visitor }: Run): boolean =>
-      app === run.app && !!visitor && run.known === app.grant && run.written.size > 0;
-    const isReplaced = this.#runs.slice(at + 1).some((newer) => !isOwnVisitor(newer));
+    const isReplaced = this.#runs.slice(at + 1).some(({ spared }) => !spared.includes(run));
     const written = this.#runs.flatMap((one) => (one.key === run.key ? [...one.written] : []));
     const hasRights =
       mayWrite(grant, written) &&

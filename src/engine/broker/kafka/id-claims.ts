@@ -92,10 +92,19 @@ export class IdClaims {
   }
 
   /** The claim of an id with a new producer, which is newer than all others of its name. */
-  renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
+  renewedBy(
+    user: IdUser,
+    name: string,
+    id: IdState | undefined,
+    isOwner: boolean,
+  ): Claim | undefined {
     if (!this.isOn) return undefined;
     const ranks = this.#parts.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
-    return { ...(id?.claim ?? this.heldBy(user, id) ?? NO_CLAIM), rank: Math.max(0, ...ranks) + 1 };
+    const held = this.heldBy(user, id) ?? NO_CLAIM;
+    const claim = id?.claim ?? held;
+    // A maker that fences its short-lived token's id may have the same scope, and does not become its owner.
+    const reach = isOwner ? held.reach : claim.reach;
+    return { ...claim, reach, rank: Math.max(0, ...ranks) + 1 };
   }
 
   /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */

@@ -41,7 +41,7 @@ export const ownerOfId = (shares: Shares, { scope }: Owned): Scope =>
   shares.restored(storedScopeIn(scope));
 
 /** Whether a client has taken an id, whatever its scope was then. */
-const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
+export const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
   user.scopeName === scope || (user.user !== undefined && user.user === userIn(scope));
 
 /** Whether an id has exactly the scope of a client. */

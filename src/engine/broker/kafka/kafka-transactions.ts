@@ -26,7 +26,7 @@ import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { IdClaims } from "./id-claims.ts";
-import { type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
+import { hasTaken, type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
 import { RangeSweeper } from "./range-sweeper.ts";
@@ -186,11 +186,11 @@ export class KafkaTransactions {
       if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
       // Operators fence with this request, so a client that covers an id becomes its owner only by a write.
       const isHeir = old !== undefined && !isHolder && !mayUseId(this.#parts.shares, sender, old);
-      const isOwn = old === undefined || old.scope === sender.scopeName || isHeir;
+      const isOwn = old === undefined || hasTaken(sender, old) || isHeir;
       // A producer whose id is gone has not started anew.
       const claim =
         sender.producerId < 0
-          ? this.#claims.renewedBy(sender, name, old)
+          ? this.#claims.renewedBy(sender, name, old, isOwn || old.scope === this.#scopeOf(sender))
           : (old?.claim ?? this.#claims.heldBy(sender, old));
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
       const named = this.#isScoped && isOfOther && scopeTextOf(stored);

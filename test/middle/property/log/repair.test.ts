@@ -83,6 +83,8 @@ function history(seed: number) {
     if (step === 250) node.broker.compact();
     if (step % 10 === 0 && step < 380) runFor(node, 400);
   }
+  // As at a stop. Otherwise damage to the last write and to its mark together is a torn write.
+  node.replica.consensus.savePosition();
   node.rest();
   return { node, limits, ids, model, objects: store.objects };
 }

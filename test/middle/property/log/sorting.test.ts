@@ -25,7 +25,7 @@ class Twins {
   readonly #plain: KafkaNode;
   readonly #sorting: KafkaNode;
   /** The limits of the node that sorts. A restart reads them again. */
-  readonly #limits: { sorts: boolean };
+  readonly #limits: { sorts: boolean; archiveEntryBytes: number };
   readonly #startMs: number;
   #writtenMs = 0;
   #producerIds = 0;
@@ -240,7 +240,7 @@ class Twins {
     this.#sorting.restart();
     const { node } = this.#sorting;
     // It also demands that no archive is larger than its segment.
-    watchSorts(node.replica, { ends: () => void this.sorts++ });
+    watchSorts(node.replica, { limits: this.#limits, ends: () => void this.sorts++ });
     node.rest();
     node.until(() => node.replica.log.reclaimer.sorter.probe.scatteredBytes === 0);
     expect(await look(this.#sorting), "after sorting").toEqual(before);

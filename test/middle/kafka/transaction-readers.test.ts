@@ -5,6 +5,7 @@ import { DELETE_RECORDS } from "../../../src/server/kafka/admin/records.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import { FETCH } from "../../../src/server/kafka/fetch.ts";
 import { LIST_OFFSETS } from "../../../src/server/kafka/list-offsets.ts";
+import { INIT_PRODUCER_ID } from "../../../src/server/kafka/transactions.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
@@ -305,4 +306,20 @@ test("a backup of feature level 4 is restored with its producers fenced", async 
   await using copy = await startNode({ dataDir: restored, env: KAFKA_ENV });
   by = await KafkaClient.connect(await kafkaPort(copy));
   expect(await producer.end(false)).toBe(CODE.producerFenced);
+});
+
+test("a short-lived token leaves its maker's idle producer alone, until an operator retires the id", async () => {
+  await createTopic(node.url, "shared", 1);
+  const { token } = await ask("/auth/token", { access: "write", topics: "shared" });
+  const guest = await KafkaClient.connect(await kafkaPort(node), { token });
+  const init = { id: "shared", timeoutMs: 60_000, producerId: -1, epoch: -1 };
+  const start = async () => (await guest.ask(INIT_PRODUCER_ID, init, 4)).error;
+  expect(await start()).toBe(0);
+  const maker = await transactor(() => client, "shared");
+
+  expect(await start()).toBe(CODE.transactionalIdAuthorizationFailed);
+  await ask("/admin/kafka/transactions/abort", { transactional_id: "shared", retire: true });
+
+  expect(await maker.open()).toBe(CODE.producerFenced);
+  expect(await start()).toBe(0);
 });

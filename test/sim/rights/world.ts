@@ -35,9 +35,9 @@ interface Run {
   readonly written: Set<string>;
   /** What it might write when it last began a transaction, or started. */
   produced: string;
-  /** Its grant when it started or last wrote. A short-lived token knows its maker by that. */
+  /** Its login when it started or last wrote. */
   known: Grant;
-  /** For a short-lived token: the producers that had written as its maker when it started. */
+  /** For a short-lived token: the producers of its maker when it started. */
   readonly spared: readonly Run[];
   isOver: boolean;
 }
@@ -45,6 +45,10 @@ interface Run {
 const grantOf = ({ visitor, app }: Run): Grant => visitor ?? app.grant;
 const mayWrite = (grant: Grant, topics: Iterable<string>): boolean =>
   [...topics].every((topic) => grant.may("produce", topic));
+
+/** Whether a producer has logged in with an application's present token or user, whatever its rights were then. */
+const isOfMaker = (run: Run, app: App): boolean =>
+  run.app === app && !run.visitor && run.known.user === app.grant.user;
 
 /** A user whose scope lies apart from the former one ends the open transaction with its first write instead. */
 const mayInherit = ({ scope, user }: Grant, former: Grant | undefined): boolean =>
@@ -126,7 +130,7 @@ class World {
       )
         continue;
       claim(mayWrite(grant, run.open), `${app.name} fences a writer of ${[...run.open]}`);
-      const isMaker = grant.maker !== undefined && run.known === app.grant;
+      const isMaker = grant.maker !== undefined && isOfMaker(run, app);
       claim(!isMaker, `A short-lived token of ${app.name} fences its maker`);
       run.open.clear();
     }
@@ -169,9 +173,7 @@ class World {
       ...fresh,
       produced,
       known: grant,
-      spared: this.#runs.filter(
-        (run) => visitor && run.known === app.grant && run.written.size > 0,
-      ),
+      spared: this.#runs.filter((run) => visitor && isOfMaker(run, app)),
       isOver: false,
     });
   }

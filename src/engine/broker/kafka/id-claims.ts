@@ -5,7 +5,7 @@ import { FEATURE } from "../../../base/model/features.ts";
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import { hasName, NO_TOPICS, overlap, ownScope, storedScope } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
-import type { Claim, IdState } from "../../../base/model/transactional-id.ts";
+import { type Claim, type IdState, scopeTextOf } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { type IdUser, isOfMaker, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
 import type { LoggedTransactions } from "./logged-transactions.ts";
@@ -22,7 +22,7 @@ interface Parts {
 type Meeting = "fenced" | "refused" | readonly KeyedId[];
 
 /** That of an id from a lower feature level, which is older than all others. */
-const NO_CLAIM: Claim = { rank: 0, isShortLived: false, topics: new Uint32Array(0), reach: "" };
+const NO_CLAIM: Claim = { rank: 0, holder: undefined, topics: new Uint32Array(0), reach: "" };
 
 /** The claims of transactional ids to topics. */
 export class IdClaims {
@@ -54,7 +54,9 @@ export class IdClaims {
   }
 
   #mayInherit(user: IdUser, { claim }: IdState): boolean {
-    return this.isOn && (user.maker === undefined || claim?.isShortLived === true);
+    return (
+      this.isOn && (user.maker === undefined || (claim !== undefined && claim.holder === undefined))
+    );
   }
 
   /**
@@ -88,7 +90,8 @@ export class IdClaims {
   heldBy(user: IdUser, id: IdState | undefined): Claim | undefined {
     if (!this.isOn) return undefined;
     const reach = storedScope(user.produced ?? user.scope);
-    return { ...(id?.claim ?? NO_CLAIM), isShortLived: user.maker !== undefined, reach };
+    const holder = user.maker ? undefined : scopeTextOf(user.scope, user.user);
+    return { ...(id?.claim ?? NO_CLAIM), holder, reach };
   }
 
   /** The claim of an id with a new producer, which is newer than all others of its name. */
@@ -101,17 +104,15 @@ export class IdClaims {
     if (!this.isOn) return undefined;
     const ranks = this.#parts.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
     const held = this.heldBy(user, id) ?? NO_CLAIM;
-    const claim = id?.claim ?? held;
-    // A maker that fences its short-lived token's id may have the same scope, and does not become its owner.
-    const reach = isOwner ? held.reach : claim.reach;
-    return { ...claim, reach, rank: Math.max(0, ...ranks) + 1 };
+    const reach = isOwner ? held.reach : (id?.claim ?? held).reach;
+    return { ...held, reach, rank: Math.max(0, ...ranks) + 1 };
   }
 
   /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */
   hasMaker(user: IdUser, name: string, rank = Infinity): boolean {
-    const { ids } = this.#parts;
+    const { ids, shares } = this.#parts;
     const isProducing = (id: IdState): boolean =>
-      isOfMaker(user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
+      isOfMaker(shares, user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
     return this.isOn && user.maker !== undefined && ids.named(name).some(isProducing);
   }
 

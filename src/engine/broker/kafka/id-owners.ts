@@ -8,7 +8,6 @@ import {
   overlap,
   partsOfName,
   type Scope,
-  storedScope,
 } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
 import {
@@ -48,16 +47,22 @@ export const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
 const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
   scope === scopeTextOf(user.scope, userIn(scope));
 
-/** Whether an id is that of a short-lived token's maker. Only a claim tells a token from a short-lived one with its scope. */
-export function isOfMaker({ maker }: IdUser, { scope, claim }: Owned): boolean {
-  if (maker === undefined || claim?.isShortLived === true) return false;
-  if (maker.user !== undefined && maker.user === userIn(scope)) return true;
-  return claim !== undefined && storedScopeIn(scope) === storedScope(maker.scope);
+/**
+ * Whether an id's producer is that of a short-lived token's maker. A token is known only by its scope, so one whose scope is gone
+ * may be the maker with an earlier one. Without a claim, the owner may also be a short-lived token with the maker's scope.
+ */
+export function isOfMaker(shares: Shares, { maker, scope }: IdUser, id: Owned): boolean {
+  const holder = id.claim ? id.claim.holder : id.scope;
+  if (maker === undefined || holder === undefined) return false;
+  if ((maker.user ?? userIn(holder)) !== undefined) return maker.user === userIn(holder);
+  const held = ownerOfId(shares, { scope: holder });
+  if (id.claim === undefined) return held === maker.scope && held !== scope;
+  return held === maker.scope || (!shares.isConfigured(held) && overlap(held, maker.scope));
 }
 
 /** Whether a client owns an id, or covers its owner. It may then fence the id's producer. */
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
-  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(user, id);
+  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(shares, user, id);
 
 /**
  * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
@@ -108,7 +113,7 @@ export function keyOfId(
     const id = ids.get(key);
     if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
   }
-  const all = ids.named(name).filter((id) => !isOfMaker(user, id));
+  const all = ids.named(name).filter((id) => !isOfMaker(shares, user, id));
   const met = all.filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
   const exact =
     met.find((id) => hasScopeOf(user, id)) ??

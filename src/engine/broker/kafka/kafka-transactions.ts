@@ -49,6 +49,7 @@ export type KafkaTransactionApi = Pick<
   | "addPositions"
   | "end"
   | "abort"
+  | "retire"
   | "unstable"
 >;
 
@@ -218,11 +219,24 @@ export class KafkaTransactions {
     if (!this.#isScoped) return;
     for (const other of this.#ids.named(name)) {
       if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
-      if (!this.#claims.mayAbort(sender, other.key)) continue;
-      if (other.phase === "open") this.#fence(other.key, { ...other, epoch: EPOCH_MAX }, "fenced");
-      else if (other.epoch < EPOCH_MAX || other.replaced.producerId >= 0)
-        this.#ids.write(other.key, { ...other, epoch: EPOCH_MAX, replaced: NOBODY });
+      if (this.#claims.mayAbort(sender, other.key)) this.#retire(other.key, other, "fenced");
     }
+  }
+
+  /** Leaves an id without a producer, for an operator. */
+  retire(id: string): Outcome {
+    return this.#decide(() => {
+      const state = this.#stateOf(id);
+      if (state === undefined) return fail("transactionalIdNotFound");
+      this.#retire(id, state, "aborted_by_operator");
+      return DONE;
+    });
+  }
+
+  #retire(id: string, state: IdState, why: keyof Endings): void {
+    if (state.phase === "open") this.#fence(id, { ...state, epoch: EPOCH_MAX }, why);
+    else if (state.epoch < EPOCH_MAX || state.replaced.producerId >= 0)
+      this.#ids.write(id, { ...state, epoch: EPOCH_MAX, replaced: NOBODY });
   }
 
   /** Begins a transaction, unless one is open. Resolves with its number if it is in the log, and has had no other connection. */

@@ -4,7 +4,7 @@ import type { InferOutput } from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
-import { abortRefusal, nameRefusal, readGate, viewerOf } from "../../serving/mod.ts";
+import { abortRefusal, nameRefusal, nodeRefusal, readGate, viewerOf } from "../../serving/mod.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
@@ -34,7 +34,7 @@ const ABORT: RouteDoc = {
   id: "abortKafkaTransaction",
   summary: "Abort an open transaction of a Kafka producer",
   description:
-    "No reader ever gets its records, and its producer is fenced. The records behind it become readable. Needs the right `admin` on its topics. Fails with `not_found` if the id has no open transaction.",
+    "No reader ever gets its records, and its producer is fenced. The records behind it become readable. Needs the right `admin` on its topics. Fails with `not_found` if the id has no open transaction, unless `retire` is set.",
   tag: "node",
   access: "full",
   body: AbortTransactionBody,
@@ -75,7 +75,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
 async function abort(
   services: HttpServices,
   { grant }: Call,
-  { transactional_id: id, started_ms: startMs }: InferOutput<typeof AbortTransactionBody>,
+  { transactional_id: id, started_ms: startMs, retire }: InferOutput<typeof AbortTransactionBody>,
 ): Promise<Outcome> {
   const { broker, deadlines } = services;
   const refusal = nameRefusal(grant, partsOfName(id).name) ?? broker.writeGate();
@@ -84,10 +84,11 @@ async function abort(
   const missing = refuse("not_found", `Transactional id ${id} has no open transaction${which}`);
   const view = broker.transactionViews.get(id);
   if (view === undefined) return fail(missing);
-  const forbidden = abortRefusal(broker, grant, view);
+  const forbidden = retire ? nodeRefusal(grant, "full") : abortRefusal(broker, grant, view);
   if (forbidden !== undefined) return fail(forbidden);
   if (startMs !== undefined && startMs !== view.startMs) return fail(missing);
-  const aborting = broker.kafkaTransactions.abort(id, view);
+  const { kafkaTransactions } = broker;
+  const aborting = retire ? kafkaTransactions.retire(id) : kafkaTransactions.abort(id, view);
   const aborted = await deadlines.bound<Awaited<typeof aborting>>(aborting.then(succeed));
   if (!aborted.ok) return aborted;
   if (aborted.value.ok) return succeed(jsonReply({ ok: true, transactional_id: id }));

@@ -54,6 +54,14 @@ export const AbortTransactionBody = v.object({
   started_ms: v.optional(
     whole("If set, only the transaction that began at this time is aborted, and no later one."),
   ),
+  retire: v.optional(
+    v.pipe(
+      v.boolean(),
+      v.description(
+        "End the producer even without an open transaction. Needs `admin` on all topics.",
+      ),
+    ),
+  ),
 });
 
 /** Reply to an abort. */

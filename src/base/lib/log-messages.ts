@@ -139,6 +139,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   hooks_renewed: "Loaded new hooks",
   tokens_renewed: "Loaded new access tokens",
   torn_tail_cut: "Removed an incomplete, unacknowledged write from the end of the log",
+  transactional_id_taken:
+    "A short-lived token was refused, because a token or a user has a producer with this transactional id. If that producer is gone, retire the id",
   transaction_aborted:
     "Aborted a Kafka transaction that its producer had not ended, and fenced the producer",
   unknown_frame: "Received a message of an unknown kind from another thread",

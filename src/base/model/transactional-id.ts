@@ -7,7 +7,7 @@
 //          transaction u64 | committed producer id + 1 u64 | committed epoch u16
 //   log tag: 8 bytes, only with flag 4, from `FEATURE.taggedIds` on
 //   claim: only with flag 32, from `FEATURE.idClaims` on:
-//          rank u32 | topics u16 | text bytes u16 | each topic's id u32 | text as UTF-8: reach, and a tab and the holder
+//          rank u32 | topics u16 | reach bytes u16 | each topic's id u32 | reach as UTF-8
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
@@ -24,6 +24,7 @@ const HAS_TAG = 4;
 const IS_FIRST = 8;
 const HAS_MOVED = 16;
 const HAS_CLAIM = 32;
+const IS_SHORT_LIVED = 64;
 const TAG_AT = MORE_AT + MORE_BYTES;
 const TAG_BYTES = 8;
 const CLAIM_AT = TAG_AT + TAG_BYTES;
@@ -42,11 +43,11 @@ export const NOBODY: ProducerEpoch = { producerId: -1, epoch: 0 };
 export interface Claim {
   /** Higher for a producer that has started later. */
   readonly rank: number;
-  /** The `scopeTextOf` of the client that has last started its producer, or written with it; undefined for a short-lived token. */
-  readonly holder: string | undefined;
+  /** Whether a short-lived token has last started its producer, or written with it. */
+  readonly isShortLived: boolean;
   /** The ids of the topics that it has written, and no other id of its name since. */
   readonly topics: Uint32Array;
-  /** The stored scope of the topics that its owner may write. */
+  /** The stored scope of the topics that this client may write. */
   readonly reach: string;
 }
 
@@ -95,8 +96,7 @@ export const afterLoss = (state: IdState): IdState => ({
 export const USER_TEXT_BYTES_MAX = 251;
 
 /** The most that a claim with so many topics adds to the value of an id. */
-export const claimBytesMax = (topics: number): number =>
-  10 + 4 * topics + 2 * STORED_CHARS_MAX + USER_TEXT_BYTES_MAX;
+export const claimBytesMax = (topics: number): number => 8 + 4 * topics + STORED_CHARS_MAX;
 
 /** The text in `IdState.scope` of a scope, and of the user who has it. No scope has a space. */
 export function scopeTextOf(scope: Scope, user?: string): string {
@@ -129,7 +129,7 @@ export const placeOfId = (id: string): KeyedPlace => ({
 export function encodeIdState(state: IdState, hasMore: boolean, logTag?: string): Uint8Array {
   const claim = logTag === undefined ? undefined : state.claim;
   const flags =
-    (claim ? HAS_CLAIM : 0) |
+    (claim ? HAS_CLAIM | (claim.isShortLived ? IS_SHORT_LIVED : 0) : 0) |
     (hasMore ? HAS_MORE | (state.isStrict ? IS_STRICT : 0) : 0) |
     (logTag === undefined
       ? 0
@@ -149,10 +149,10 @@ export function encodeIdState(state: IdState, hasMore: boolean, logTag?: string)
       .u16(state.committed.epoch);
   if (logTag !== undefined) writer.raw(Uint8Array.fromHex(logTag));
   if (claim !== undefined) {
-    const text = encodeText(claim.reach + (claim.holder === undefined ? "" : `\t${claim.holder}`));
-    writer.u32(claim.rank).u16(claim.topics.length).u16(text.length);
+    const reach = encodeText(claim.reach);
+    writer.u32(claim.rank).u16(claim.topics.length).u16(reach.length);
     for (const topicId of claim.topics) writer.u32(topicId);
-    writer.raw(text);
+    writer.raw(reach);
   }
   return writer.raw(encodeText(state.scope)).written();
 }
@@ -178,19 +178,18 @@ export function idScopeOf(value: Uint8Array): string {
   return at === value.length ? "" : decodeText(value.subarray(at));
 }
 
-function claimPlacesOf(view: DataView): { readonly textAt: number; readonly end: number } {
-  const textAt = CLAIM_TOPICS_AT + 4 * view.getUint16(CLAIM_AT + 4, true);
-  return { textAt, end: textAt + view.getUint16(CLAIM_AT + 6, true) };
+function claimPlacesOf(view: DataView): { readonly reachAt: number; readonly end: number } {
+  const reachAt = CLAIM_TOPICS_AT + 4 * view.getUint16(CLAIM_AT + 4, true);
+  return { reachAt, end: reachAt + view.getUint16(CLAIM_AT + 6, true) };
 }
 
 function claimOf(value: Uint8Array, view: DataView): Claim {
-  const { textAt, end } = claimPlacesOf(view);
-  const [reach = "", holder] = decodeText(value.subarray(textAt, end)).split("\t");
+  const { reachAt, end } = claimPlacesOf(view);
   return {
     rank: view.getUint32(CLAIM_AT, true),
-    holder,
-    topics: new Uint32Array(new Uint8Array(value.subarray(CLAIM_TOPICS_AT, textAt)).buffer),
-    reach,
+    isShortLived: hasFlag(value, IS_SHORT_LIVED),
+    topics: new Uint32Array(new Uint8Array(value.subarray(CLAIM_TOPICS_AT, reachAt)).buffer),
+    reach: reachAt === end ? "" : decodeText(value.subarray(reachAt, end)),
   };
 }
 

@@ -110,9 +110,9 @@ export class Grant {
   }
 
   /** Who has made a short-lived token; undefined for any other. */
-  get maker(): { readonly scope: Scope; readonly user: string | undefined } | undefined {
-    const { isShortLived, makerScope = this.scope, user } = this.rights;
-    return isShortLived === true ? { scope: makerScope, user } : undefined;
+  get maker(): { readonly user: string | undefined } | undefined {
+    const { isShortLived, user } = this.rights;
+    return isShortLived === true ? { user } : undefined;
   }
 
   /** A number that short-lived tokens of one maker and the same topics share; undefined for any other token. */

@@ -2,7 +2,6 @@
 
 import { Shares } from "../../../src/base/model/shares.ts";
 import { IdClaims } from "../../../src/engine/broker/kafka/id-claims.ts";
-import { Grant } from "../../../src/server/serving/grant.ts";
 import { replace } from "../cluster/replace.ts";
 import type { Findable } from "../search.ts";
 
@@ -26,16 +25,11 @@ export const RIGHTS_PLANTED: Record<string, Findable & { plant(): () => void }> 
     violation: /fences a writer of/,
     plant: () => replace(IdClaims.prototype, { mayAbort: () => true }),
   },
-  /** A short-lived token is taken for one of another maker. */
+  /** A short-lived token is taken for any other. */
   maker_unknown: {
     hint: 6,
     violation: /fences its maker/,
-    plant: () =>
-      replace(Grant.prototype, {
-        get maker() {
-          return this.rights.isShortLived ? { scope: "other", user: "other" } : undefined;
-        },
-      }),
+    plant: () => replace(IdClaims.prototype, { isGuarded: () => false }),
   },
   /** A group without topics stays with a scope that is gone. */
   group_stays_with_scope: {

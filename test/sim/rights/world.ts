@@ -37,7 +37,7 @@ interface Run {
   produced: string;
   /** Its login when it started or last wrote. */
   known: Grant;
-  /** For a short-lived token: the producers of its maker when it started. */
+  /** For a short-lived token: the producers of its maker that might write one of its topics. */
   readonly spared: readonly Run[];
   isOver: boolean;
 }
@@ -45,10 +45,6 @@ interface Run {
 const grantOf = ({ visitor, app }: Run): Grant => visitor ?? app.grant;
 const mayWrite = (grant: Grant, topics: Iterable<string>): boolean =>
   [...topics].every((topic) => grant.may("produce", topic));
-
-/** Whether a producer has logged in with an application's present token or user, whatever its rights were then. */
-const isOfMaker = (run: Run, app: App): boolean =>
-  run.app === app && !run.visitor && run.known.user === app.grant.user;
 
 /** A user whose scope lies apart from the former one ends the open transaction with its first write instead. */
 const mayInherit = ({ scope, user }: Grant, former: Grant | undefined): boolean =>
@@ -130,7 +126,7 @@ class World {
       )
         continue;
       claim(mayWrite(grant, run.open), `${app.name} fences a writer of ${[...run.open]}`);
-      const isMaker = grant.maker !== undefined && isOfMaker(run, app);
+      const isMaker = grant.maker !== undefined && run.app === app && !run.visitor;
       claim(!isMaker, `A short-lived token of ${app.name} fences its maker`);
       run.open.clear();
     }
@@ -173,7 +169,9 @@ class World {
       ...fresh,
       produced,
       known: grant,
-      spared: this.#runs.filter((run) => visitor && isOfMaker(run, app)),
+      spared: this.#runs.filter(
+        (run) => visitor && run.app === app && !run.visitor && overlap(run.produced, produced),
+      ),
       isOver: false,
     });
   }

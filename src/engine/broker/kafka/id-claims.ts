@@ -5,9 +5,9 @@ import { FEATURE } from "../../../base/model/features.ts";
 import { EPOCH_MAX } from "../../../base/model/producer-codec.ts";
 import { hasName, NO_TOPICS, overlap, ownScope, storedScope } from "../../../base/model/scopes.ts";
 import type { Shares } from "../../../base/model/shares.ts";
-import { type Claim, type IdState, scopeTextOf } from "../../../base/model/transactional-id.ts";
+import { type Claim, type IdState, userIn } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { type IdUser, isOfMaker, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
+import { type IdUser, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
 import type { LoggedTransactions } from "./logged-transactions.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
@@ -22,7 +22,7 @@ interface Parts {
 type Meeting = "fenced" | "refused" | readonly KeyedId[];
 
 /** That of an id from a lower feature level, which is older than all others. */
-const NO_CLAIM: Claim = { rank: 0, holder: undefined, topics: new Uint32Array(0), reach: "" };
+const NO_CLAIM: Claim = { rank: 0, isShortLived: false, topics: new Uint32Array(0), reach: "" };
 
 /** The claims of transactional ids to topics. */
 export class IdClaims {
@@ -53,10 +53,25 @@ export class IdClaims {
     return !this.isOn || this.#verdicts(user, this.#opened(key)).every(Boolean);
   }
 
-  #mayInherit(user: IdUser, { claim }: IdState): boolean {
-    return (
-      this.isOn && (user.maker === undefined || (claim !== undefined && claim.holder === undefined))
-    );
+  /**
+   * Whether an id has a producer that a client must leave alone: a short-lived token fences only short-lived tokens. So it spares
+   * its maker, under whatever name and scope that has logged in.
+   */
+  isGuarded({ maker }: IdUser, { claim, scope, epoch }: IdState): boolean {
+    const isLongLived = claim ? !claim.isShortLived : userIn(scope) !== undefined;
+    return this.isOn && maker !== undefined && isLongLived && epoch < EPOCH_MAX;
+  }
+
+  /** A guarded id of a name, of at most some rank, which may write one of a client's topics. The client's write would fence it. */
+  guardOf(user: IdUser, name: string, rank = Infinity): KeyedId | undefined {
+    if (user.maker === undefined) return undefined;
+    const { ids, shares } = this.#parts;
+    return ids.named(name).find((id) => {
+      const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
+      // The digest of a long scope may stand for any topics.
+      const isMet = reach.startsWith("#") || overlap(reach, user.produced ?? user.scope);
+      return this.isGuarded(user, id) && isMet && (id.claim?.rank ?? 0) <= rank;
+    });
   }
 
   /**
@@ -66,7 +81,7 @@ export class IdClaims {
   inherits(user: IdUser, key: string, id: IdState): boolean {
     const { shares } = this.#parts;
     const owner = ownerOfId(shares, id);
-    if (!this.#mayInherit(user, id)) return false;
+    if (!this.isOn || this.isGuarded(user, id)) return false;
     const hasNoScope = user.user !== undefined && user.scope === ownScope(user.user);
     if (!hasNoScope && !overlap(user.scope, owner)) return false;
     const opened = this.#verdicts(user, this.#opened(key));
@@ -77,8 +92,9 @@ export class IdClaims {
   /** Whether a client may go on as the producer of an id, whose producer id it knows. */
   mayHold(user: IdUser, key: string, id: IdState): boolean {
     const { shares } = this.#parts;
+    if (this.isGuarded(user, id)) return false;
     if (mayUseId(shares, user, id)) return true;
-    if (!this.#mayInherit(user, id) || !this.mayAbort(user, key)) return false;
+    if (!this.isOn || !this.mayAbort(user, key)) return false;
     const verdicts = this.#verdicts(user, [...this.#opened(key), ...(id.claim?.topics ?? [])]);
     if (verdicts.length > 0) return verdicts.includes(true);
     const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
@@ -86,34 +102,18 @@ export class IdClaims {
     return ![reach, produced].includes(NO_TOPICS) && overlap(reach, produced);
   }
 
-  /** The claim of an id once a client owns it; undefined below the feature level. */
+  /** The claim of an id once a client uses it; undefined below the feature level. */
   heldBy(user: IdUser, id: IdState | undefined): Claim | undefined {
     if (!this.isOn) return undefined;
     const reach = storedScope(user.produced ?? user.scope);
-    const holder = user.maker ? undefined : scopeTextOf(user.scope, user.user);
-    return { ...(id?.claim ?? NO_CLAIM), holder, reach };
+    return { ...(id?.claim ?? NO_CLAIM), isShortLived: user.maker !== undefined, reach };
   }
 
   /** The claim of an id with a new producer, which is newer than all others of its name. */
-  renewedBy(
-    user: IdUser,
-    name: string,
-    id: IdState | undefined,
-    isOwner: boolean,
-  ): Claim | undefined {
-    if (!this.isOn) return undefined;
+  renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
+    const held = this.heldBy(user, id);
     const ranks = this.#parts.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
-    const held = this.heldBy(user, id) ?? NO_CLAIM;
-    const reach = isOwner ? held.reach : (id?.claim ?? held).reach;
-    return { ...held, reach, rank: Math.max(0, ...ranks) + 1 };
-  }
-
-  /** Whether the maker of a short-lived token has a producer under a name, of at most some rank. The token's writes would fence it. */
-  hasMaker(user: IdUser, name: string, rank = Infinity): boolean {
-    const { ids, shares } = this.#parts;
-    const isProducing = (id: IdState): boolean =>
-      isOfMaker(shares, user, id) && id.epoch < EPOCH_MAX && (id.claim?.rank ?? 0) <= rank;
-    return this.isOn && user.maker !== undefined && ids.named(name).some(isProducing);
+    return held && { ...held, rank: Math.max(0, ...ranks) + 1 };
   }
 
   /** Whether an id may write a topic without meeting another. */
@@ -125,11 +125,11 @@ export class IdClaims {
   meet(user: IdUser, own: KeyedId, name: string, topicId: number): Meeting {
     const others = this.#parts.ids.named(name).filter(({ key }) => key !== own.key);
     const isOlder = ({ claim }: IdState): boolean => (claim?.rank ?? 0) < (own.claim?.rank ?? 0);
-    if (this.hasMaker(user, name, own.claim?.rank ?? 0)) return "refused";
+    if (this.guardOf(user, name, own.claim?.rank ?? 0) !== undefined) return "refused";
     const holders = others.filter((one) => this.has(one, topicId) || this.isWriting(one, topicId));
     if (!holders.every(isOlder)) return "fenced";
     const mayTake = (one: KeyedId): boolean =>
-      !this.isWriting(one, topicId) || this.mayAbort(user, one.key);
+      !this.isGuarded(user, one) && (!this.isWriting(one, topicId) || this.mayAbort(user, one.key));
     return holders.every(mayTake) ? holders : "refused";
   }
 

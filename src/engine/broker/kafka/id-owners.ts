@@ -27,7 +27,7 @@ export interface IdUser {
   /** The topics that it may write. Default: its scope. */
   readonly produced?: Scope;
   /** Set for a short-lived token. */
-  readonly maker?: Pick<IdUser, "scope" | "user"> | undefined;
+  readonly maker?: Pick<IdUser, "user"> | undefined;
 }
 
 /** The state of an id, and the key under which it is stored. */
@@ -47,22 +47,13 @@ export const hasTaken = (user: IdUser, { scope }: Owned): boolean =>
 const hasScopeOf = (user: IdUser, { scope }: Owned): boolean =>
   scope === scopeTextOf(user.scope, userIn(scope));
 
-/**
- * Whether an id's producer is that of a short-lived token's maker. A token is known only by its scope, so one whose scope is gone
- * may be the maker with an earlier one. Without a claim, the owner may also be a short-lived token with the maker's scope.
- */
-export function isOfMaker(shares: Shares, { maker, scope }: IdUser, id: Owned): boolean {
-  const holder = id.claim ? id.claim.holder : id.scope;
-  if (maker === undefined || holder === undefined) return false;
-  if ((maker.user ?? userIn(holder)) !== undefined) return maker.user === userIn(holder);
-  const held = ownerOfId(shares, { scope: holder });
-  if (id.claim === undefined) return held === maker.scope && held !== scope;
-  return held === maker.scope || (!shares.isConfigured(held) && overlap(held, maker.scope));
-}
+/** Whether an id without a claim belongs to the user who has made a short-lived token. For all others, see `IdClaims.isGuarded`. */
+const isOfMaker = ({ maker }: IdUser, { scope, claim }: Owned): boolean =>
+  claim === undefined && maker?.user !== undefined && maker.user === userIn(scope);
 
 /** Whether a client owns an id, or covers its owner. It may then fence the id's producer. */
 export const mayUseId = (shares: Shares, user: IdUser, id: Owned): boolean =>
-  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(shares, user, id);
+  (hasTaken(user, id) || covers(user.scope, ownerOfId(shares, id))) && !isOfMaker(user, id);
 
 /**
  * Whether an id shares topics with a token, and neither can fence the other. A wider id is no rival: an operator may only have
@@ -113,21 +104,21 @@ export function keyOfId(
     const id = ids.get(key);
     if (id !== undefined && isHeld(id) && mayUseId(shares, user, id)) return key;
   }
-  const all = ids.named(name).filter((id) => !isOfMaker(shares, user, id));
+  const all = ids.named(name).filter((id) => !isOfMaker(user, id));
   const met = all.filter((id) => hasTaken(user, id) || overlap(user.scope, ownerOfId(shares, id)));
   const exact =
     met.find((id) => hasScopeOf(user, id)) ??
     met.find((id) => user.user !== undefined && hasTaken(user, id));
   const inherited = exact ? undefined : all.find((id) => claims.inherits(user, id.key, id));
-  // Without claims, a token must not run beside a producer that it cannot fence, and a short-lived one never does.
-  const mayMeet = claims.isOn && user.maker === undefined;
+  // Without claims, a token must not run beside a producer that it cannot fence.
+  const mayMeet = claims.isOn;
   const isInTheWay = (id: IdState): boolean =>
     !mayUseId(shares, user, id) &&
     (mayMeet ? id.phase === "open" : hasWritten(id)) &&
     (exact === undefined ||
       (!mayMeet && exact.epoch === EPOCH_MAX && covers(ownerOfId(shares, id), user.scope)));
   const meant =
-    (claims.isOn ? all : met).find(isHeld) ??
+    (mayMeet ? all : met).find(isHeld) ??
     inherited ??
     met.find(isInTheWay) ??
     exact ??

@@ -177,8 +177,11 @@ export class KafkaTransactions {
       const old = this.#stateOf(id);
       if (old === undefined && this.#ids.isFull(sender.scope)) return fail("coordinatorLoading");
       const isHolder = old !== undefined && sender.producerId >= 0;
-      if (!isHolder && this.#claims.hasMaker(sender, name))
+      const guard = isHolder ? undefined : this.#claims.guardOf(sender, name);
+      if (guard !== undefined) {
+        this.#parts.replica.logger.warn("transactional_id_taken", { transactional_id: guard.key });
         return fail("transactionalIdAuthorizationFailed");
+      }
       if (old && !(isHolder ? this.#claims.mayHold(sender, id, old) : this.#mayTake(sender, old)))
         return fail("transactionalIdAuthorizationFailed");
       const isBehind = isHolder && isSameRun(sender, old.replaced);
@@ -191,7 +194,7 @@ export class KafkaTransactions {
       // A producer whose id is gone has not started anew.
       const claim =
         sender.producerId < 0
-          ? this.#claims.renewedBy(sender, name, old, isOwn || old.scope === this.#scopeOf(sender))
+          ? this.#claims.renewedBy(sender, name, old)
           : (old?.claim ?? this.#claims.heldBy(sender, old));
       const isOfOther = old === undefined && sender.scope === ALL_TOPICS;
       const named = this.#isScoped && isOfOther && scopeTextOf(stored);
@@ -210,7 +213,8 @@ export class KafkaTransactions {
   }
 
   #mayTake(sender: Transactor, id: IdState): boolean {
-    if (!this.#claims.mayAbort(sender, sender.id)) return false;
+    if (this.#claims.isGuarded(sender, id) || !this.#claims.mayAbort(sender, sender.id))
+      return false;
     return mayUseId(this.#parts.shares, sender, id) || this.#claims.inherits(sender, sender.id, id);
   }
 
@@ -219,6 +223,7 @@ export class KafkaTransactions {
     if (!this.#isScoped) return;
     for (const other of this.#ids.named(name)) {
       if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
+      if (this.#claims.isGuarded(sender, other)) continue;
       if (this.#claims.mayAbort(sender, other.key)) this.#retire(other.key, other, "fenced");
     }
   }

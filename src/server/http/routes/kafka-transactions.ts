@@ -81,7 +81,10 @@ async function abort(
   const refusal = nameRefusal(grant, partsOfName(id).name) ?? broker.writeGate();
   if (refusal !== undefined) return fail(refusal);
   const which = startMs === undefined ? "" : ` that began at ${startMs}`;
-  const missing = refuse("not_found", `Transactional id ${id} has no open transaction${which}`);
+  const missing = refuse(
+    "not_found",
+    `Transactional id ${id} has no ${retire ? "producer" : "open transaction"}${which}`,
+  );
   const view = broker.transactionViews.get(id);
   if (view === undefined) return fail(missing);
   const forbidden = retire ? nodeRefusal(grant, "full") : abortRefusal(broker, grant, view);

@@ -232,12 +232,19 @@ export const QUEUE_PAUSE_MS_MAX = 2_592_000_000;
 export const QUEUE_TIMEOUT_MS_MAX = 604_800_000;
 export const QUEUE_RATE_MAX = 1_000_000_000;
 export const QUEUE_ATTEMPTS_MAX = 1000;
+export const QUEUE_LEASED_MAX = 1_000_000;
+/** Most queues in one lease request, and the highest weight of one. */
+export const LEASE_QUEUES_MAX = 100;
+export const LEASE_WEIGHT_MAX = 1000;
 /** Milliseconds for which the status of a work queue waits until the leader has counted its newest messages. */
 export const QUEUE_COUNT_MS_MAX = 1000;
 /** Milliseconds after which a page of a queue's jobs ends, even if it is not full. */
 export const JOB_SEARCH_MS_MAX = 2000;
 /** Bytes of a job's key, and of its value, that a list of jobs shows. */
 export const JOB_SHOWN_BYTES_MAX = 1024;
+/** A listed job shows so many headers, if their names and values are at most so long. */
+export const JOB_SHOWN_HEADERS_MAX = 16;
+export const JOB_SHOWN_HEADER_BYTES_MAX = 256;
 /** Maximum number of dead letters that one redrive request returns to their original topics. */
 export const REDRIVEN_MESSAGES_MAX = 10_000;
 /** Share of the process's file descriptors that client connections may take: the log files need descriptors, too. */

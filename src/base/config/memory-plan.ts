@@ -22,8 +22,8 @@ const RUNTIME_BYTES = 128 * MIB;
 const HTTP_THREAD_BYTES = 12 * MIB;
 /** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 5 MiB for the blocks of compressed files. */
 const READ_BUFFER_BYTES = 36 * MIB;
-/** Two million held and one million foreseen messages of 100 bytes. */
-const QUEUE_BYTES = 300_000_000;
+/** Two million held and one million foreseen messages of 100 bytes, and 100,000 dead jobs with their reasons. */
+const QUEUE_BYTES = 380_000_000;
 /** 200,000 pairs of idempotent producer and partition, in a buffer that doubles, with their hash table. */
 const PRODUCER_BYTES = 32 * MIB;
 /** Kafka's open transactions (64 MiB), a million transactional ids (160), and two million ranges in arrays that double (96). */

@@ -98,6 +98,8 @@ export const FEATURE = {
   repairs: 6,
   /** Feature: a transactional id names its topics and its rank among the ids of its name (ADR 24). */
   idClaims: 6,
+  /** Feature: work queues keep dead jobs (`dead-job.ts`), merge and cancel jobs, limit their leases, and mark messages. */
+  queueVerbs: 6,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */

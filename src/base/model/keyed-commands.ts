@@ -45,6 +45,8 @@ export const KEYED_TABLE = {
   hookEvent: 19,
   /** What repairs have left: a mark of the log, and the lost bytes of a partition (`repair-commands.ts`). */
   repaired: 20,
+  /** A dead job that its queue keeps (`dead-job.ts`). */
+  deadJob: 21,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -106,3 +106,20 @@ export function editedRecord(record: PackedRecord, { rename, added }: HeaderEdit
   const headers = writer.length === 0 ? undefined : writer.written();
   return { key, headers, value, traits: traitsOf(isNull, hasNull, eventTimeMs) };
 }
+
+/** The first `max` headers that have a value, and at most `bytesMax` with their name, as text. */
+export function smallHeaders(
+  { bytes, flags }: PackedHeaders,
+  max: number,
+  bytesMax: number,
+): [string, string][] {
+  const small: [string, string][] = [];
+  eachHeader(bytes, 0, bytes.length, flags, (nameStart, nameEnd, start, end) => {
+    if (start >= 0 && small.length < max && nameEnd - nameStart + end - start <= bytesMax)
+      small.push([
+        decodeText(bytes.subarray(nameStart, nameEnd)),
+        decodeText(bytes.subarray(start, end)),
+      ]);
+  });
+  return small;
+}

@@ -1,6 +1,6 @@
 // Encodes and decodes the log commands that lease and settle messages of work queues. `command-codec.ts` has all other commands.
 //
-// messageHeld:    queue u32 | partition u16, attempts u16 | offset u64 | ready u64 | pause u32 | tag u32 | key u32 | flags u2, span u30
+// messageHeld:    queue u32 | partition u16, marks u3, attempts u13 | offset u64 | ready u64 | pause u32 | tag u32 | key u32 | flags u2, span u30
 // messageSettled: queue u32 | partition u16, how u16      | offset u64 | tag u32 | 0 u32
 
 import { type ByteWriter, getU64 } from "../lib/bytes.ts";
@@ -10,7 +10,7 @@ import {
   type CommandCursor,
   finishCommand,
 } from "./command-codec.ts";
-import type { HeldMessage } from "./queue.ts";
+import { type HeldMessage, marksIn } from "./queue.ts";
 
 /** Value of the `pause` field (milliseconds from the end of a lease to the next attempt) for a message without a lease. */
 export const NOT_LEASED = 0xff_ff_ff_ff;
@@ -44,6 +44,8 @@ export const SETTLED = {
   lost: 2,
   /** An operator has discarded it. Needs `FEATURE.queueSteering`. */
   discarded: 3,
+  /** A newer message of its key is leased in its place, by the same entry. Needs `FEATURE.queueVerbs`. */
+  merged: 4,
 } as const;
 
 /** Encodes the log command with the new state of a queue message. @param how One of `HELD`. */
@@ -54,9 +56,14 @@ export function putMessageHeld(
   how: number,
 ): void {
   const at = writer.reserve(COMMAND_HEADER_BYTES);
-  const { partition, offset, attempts, readyMs, leasedUntilMs, tag, keyHash } = message;
+  const { partition, offset, attempts, readyMs, leasedUntilMs, tag, keyHash, marks = 0 } = message;
   const pauseMs = leasedUntilMs === 0 ? NOT_LEASED : readyMs - leasedUntilMs;
-  writer.u32(queueId).u16(partition).u16(attempts).u64(offset).u64(readyMs);
+  writer
+    .u32(queueId)
+    .u16(partition)
+    .u16(attempts | marks)
+    .u64(offset)
+    .u64(readyMs);
   writer
     .u32(pauseMs)
     .u32(tag)
@@ -83,10 +90,12 @@ export function heldMessageOf(command: CommandCursor): HeldMessage {
   const { view, bodyStart: at } = command;
   const readyMs = getU64(view, at + 16);
   const pauseMs = view.getUint32(at + 24, true);
+  const stored = view.getUint16(at + 6, true);
   return {
     partition: command.partition,
     offset: messageOffsetOf(command),
-    attempts: view.getUint16(at + 6, true),
+    attempts: stored - marksIn(stored),
+    marks: marksIn(stored),
     readyMs,
     leasedUntilMs: pauseMs === NOT_LEASED ? 0 : readyMs - pauseMs,
     spanMs: view.getUint32(at + 36, true) >>> FLAG_BITS,
@@ -106,3 +115,7 @@ export const messageOffsetOf = ({ view, bodyStart }: CommandCursor): number =>
 /** The tag (id) of the lease in a `messageSettled` command. */
 export const settledTagOf = ({ view, bodyStart }: CommandCursor): number =>
   view.getUint32(bodyStart + 16, true);
+
+/** One of `SETTLED`, of a `messageSettled` command. */
+export const settledHowOf = ({ view, bodyStart }: CommandCursor): number =>
+  view.getUint16(bodyStart + 6, true);

@@ -10,7 +10,7 @@ export interface QueueSettings {
   readonly backoffMs: readonly number[];
   /** If true, the queue delivers no message while an earlier message with the same key and partition is unsettled. */
   readonly isOrderedByKey: boolean;
-  /** The dead-letter topic, which gets the messages that failed for good; empty: such messages are dropped. */
+  /** The dead-letter topic, which gets the messages that failed for good; empty: the queue keeps them. */
   readonly deadLetter: string;
   /** Present if retention must keep the records that the queue has not settled. */
   readonly isRetaining?: true | undefined;
@@ -21,6 +21,10 @@ export interface QueueSettings {
   readonly isPaused?: true | undefined;
   /** The keys whose messages are not leased, in base64, sorted. */
   readonly pausedKeys?: readonly string[] | undefined;
+  /** Of the due messages of a key, only the newest is leased. It needs `FEATURE.queueVerbs`, like the following. */
+  readonly isCoalescing?: true | undefined;
+  /** At most so many messages have a lease at one time. */
+  readonly leasedMax?: number | undefined;
 }
 
 /** How far a work queue has read a partition, and how many of its messages there did not end with an acknowledgement. */
@@ -68,7 +72,26 @@ export interface HeldMessage {
   readonly tag: number;
   /** Hash of the record's key, in a work queue that is ordered by key; 0 if there is no key. */
   readonly keyHash: number;
+  /** Bits of `MARK`. They need `FEATURE.queueVerbs`. */
+  readonly marks?: number;
 }
+
+/** What a queue remembers of a held message. The bits are stored above those of `attempts`. */
+export const MARK = {
+  /** The last attempt that ran has ended by expiry, as when the job kills its worker. */
+  expired: 0x20_00,
+  /** A redrive has brought it back. */
+  redriven: 0x40_00,
+  /** It is discarded when its lease ends. */
+  cancelled: 0x80_00,
+} as const;
+
+/** Whether a message has one of some marks. */
+export const hasMark = ({ marks = 0 }: HeldMessage, mark: number): boolean => (marks & mark) !== 0;
+
+/** The marks in the stored form of `attempts`. */
+export const marksIn = (stored: number): number =>
+  stored === GATHERS ? 0 : stored & -MARK.expired;
 
 /** The definition of a work queue, as the log stores it. */
 interface StoredQueue {
@@ -99,8 +122,8 @@ export function parseQueue(text: string): StoredQueue | undefined {
 export const DELAY_HEADER = "delay-ms";
 export const NOT_BEFORE_HEADER = "not-before-ms";
 
-/** Maximum length of the failure reason of a dead-lettered message. Longer reasons are truncated. */
-export const REASON_CHARS_MAX = 1000;
+/** Maximum length of the failure reason of a dead job. Longer reasons are truncated. */
+export const REASON_CHARS_MAX = 4000;
 
 /** A work queue message that is leased to a worker. */
 export interface LeasedMessage {
@@ -113,6 +136,8 @@ export interface LeasedMessage {
   readonly leasedUntilMs: number;
   /** The queue's time limit for this attempt, if it has one. */
   readonly timeoutMs?: number | undefined;
+  /** Whether its last attempt has ended by expiry. */
+  readonly hasExpired?: boolean;
 }
 
 /** What a worker asks the queue to do with a leased message. */
@@ -126,13 +151,13 @@ export type Settlement =
       readonly delayMs: number | undefined;
       readonly reason: string;
     }
-  /** The worker releases the queue message, so that another worker gets it now. This does not count as a delivery attempt. */
-  | { readonly kind: "release"; readonly lease: string }
+  /** The worker releases the queue message, so that another worker gets it now, or after a delay. This does not count as a delivery attempt. */
+  | { readonly kind: "release"; readonly lease: string; readonly delayMs?: number | undefined }
   /** The worker rejects the queue message, because it can never be processed. */
   | { readonly kind: "reject"; readonly lease: string; readonly reason: string }
   /** The worker extends its lease on the queue message. The new duration counts from now. */
   | { readonly kind: "extend"; readonly lease: string; readonly leaseMs: number | undefined };
 
-/** The result of settling a queue message. `expired`: the worker no longer holds the lease, and nothing was changed. */
+/** The result of settling a queue message. `expired`: the worker no longer holds the lease, and nothing was changed. `cancelled`: the job was discarded while the worker had it. */
 export type SettlementOutcome =
-  "acked" | "retried" | "released" | "rejected" | "extended" | "expired";
+  "acked" | "retried" | "released" | "rejected" | "extended" | "expired" | "cancelled";

@@ -22,9 +22,10 @@ export type { TransactionError, Transactor } from "./kafka/transaction-protocol.
 export type { TransactionView } from "./kafka/transaction-views.ts";
 export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
 export { NodeProbe } from "./probe.ts";
-export type { Job, Letters } from "./queues/job-search.ts";
+export type { Job, JobState, KeptMark, Letters } from "./queues/job-search.ts";
 export type { NamedQueueStatus, QueueStatus } from "./queues/queues.ts";
 export type { Stall } from "./queues/stalls.ts";
+export type { Portion, QueueName } from "./queues/worker-lines.ts";
 export type { RecordBatch, RecordSet } from "./record-batch.ts";
 export type { ColdRead, ColdRecords, RecordRead } from "./record-reads.ts";
 export { hashState } from "./state-hash.ts";

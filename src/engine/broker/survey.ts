@@ -50,7 +50,7 @@ export interface QueueFinding extends Reader {
   readonly kind: "queue";
   /** Dead jobs that a redrive can bring back, at most. */
   readonly letters: number;
-  /** All jobs that it has given up; 0 if it has a dead-letter topic. */
+  /** The dead jobs that this node has kept nowhere. */
   readonly dropped: number;
   readonly lost: number;
   /** Only the leader has it. */
@@ -204,7 +204,8 @@ export class Survey {
     const seen = status && this.broker.stalls.look(queue, topic, status, position);
     const unredriven = dead - queue.total("redrivenCount");
     // An open transaction in the dead-letter topic can hide letters.
-    const mayHaveLetters = unredriven > 0 && (kept > 0 || (letters?.ranges.size ?? 0) > 0);
+    const mayHaveLetters =
+      unredriven > 0 && (kept + queue.dead.size > 0 || (letters?.ranges.size ?? 0) > 0);
     const hasJobs =
       queue.messages.size > 0 ||
       topic.nextOffset.some((end, at) => queue.nextOf(at) < end) ||
@@ -215,8 +216,8 @@ export class Survey {
       topic: topic.name,
       name: queue.group,
       position,
-      letters: Math.min(kept, unredriven),
-      dropped: deadLetter === "" ? dead : 0,
+      letters: Math.min(kept + queue.dead.size, unredriven),
+      dropped: status?.forgotten ?? 0,
       lost: queue.total("lostCount"),
       status,
       free: seen?.free ?? 0,

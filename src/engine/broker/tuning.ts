@@ -132,6 +132,15 @@ export interface BrokerTuning {
   readonly queueForeseenMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet, or waits for something outside itself. */
   readonly queuePostponedMs: number;
+  /** Number of offsets, over all partitions, that a queue looks ahead for newer jobs of a key. It holds them. At least 1. */
+  readonly queueMergeWindow: number;
+  /** Number of entries with running leases whose time the leader remembers, for the metrics. */
+  readonly queueStartsMax: number;
+  /** Most dead jobs that all queues keep. */
+  readonly deadJobsMax: number;
+  /** Once all their reasons have so many characters, further ones are cut to the second number. */
+  readonly deadReasonCharsMax: number;
+  readonly deadReasonCharsMin: number;
   /** Milliseconds between two notes of the log's index, which tell the age of leases, and the number of notes. */
   readonly stallMarkMs: number;
   readonly stallMarksMax: number;
@@ -309,6 +318,11 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueForeseenMax: 1_000_000,
   queuePostponedMs: 1000,
+  queueMergeWindow: 100_000,
+  queueStartsMax: 20_000,
+  deadJobsMax: 100_000,
+  deadReasonCharsMax: 16_000_000,
+  deadReasonCharsMin: 200,
   stallMarkMs: 5000,
   stallMarksMax: 720,
   stallLooksMax: 1000,

@@ -8,7 +8,7 @@
 
 import { AddressTable } from "../../base/lib/address-table.ts";
 import { SlotArena } from "../../base/lib/slot-arena.ts";
-import type { HeldMessage } from "../../base/model/queue.ts";
+import { type HeldMessage, marksIn } from "../../base/model/queue.ts";
 import { NOT_LEASED } from "../../base/model/queue-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
@@ -60,9 +60,11 @@ export class MessageTable {
     const { view, at } = this.#arena;
     const readyMs = view.getFloat64(at + 16, true);
     const pauseMs = view.getUint32(at + 32, true);
+    const stored = view.getUint16(at + 6, true);
     return {
       partition: view.getUint16(at + 4, true),
-      attempts: view.getUint16(at + 6, true),
+      attempts: stored - marksIn(stored),
+      marks: marksIn(stored),
       offset: view.getFloat64(at + 8, true),
       readyMs,
       leasedUntilMs: pauseMs === NOT_LEASED ? 0 : readyMs - pauseMs,
@@ -81,7 +83,7 @@ export class MessageTable {
     else if (this.#spans.size > 0) this.#spans.delete(address);
     view.setUint32(at, queueId, true);
     view.setUint16(at + 4, message.partition, true);
-    view.setUint16(at + 6, message.attempts, true);
+    view.setUint16(at + 6, message.attempts | (message.marks ?? 0), true);
     view.setFloat64(at + 8, message.offset, true);
     view.setFloat64(at + 16, readyMs, true);
     view.setUint32(at + 32, leasedUntilMs === 0 ? NOT_LEASED : readyMs - leasedUntilMs, true);

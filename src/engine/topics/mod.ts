@@ -3,6 +3,7 @@
 // It guarantees: offsets of a partition have no gaps; a committed offset decreases only when its group is reset or positioned; a topic id is never used again.
 // Called by `replica/`, at start for saved state and then for every committed entry.
 
+export { newestFirst } from "./dead-jobs.ts";
 export { noteBytesOf } from "./group-notes.ts";
 export { type EventPlace, eventKept, HOOK_KEY_FIXED_BYTES } from "./hook-events.ts";
 export type { IdRing } from "./id-table.ts";

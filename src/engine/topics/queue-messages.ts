@@ -5,9 +5,12 @@
 
 import { PrintSum } from "../../base/lib/checksum.ts";
 import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
-import { GATHERS, type HeldMessage } from "../../base/model/queue.ts";
+import { GATHERS, type HeldMessage, hasMark, MARK } from "../../base/model/queue.ts";
 import { type MessageTable, NONE, NOWHERE } from "./message-table.ts";
 import { OffsetBuckets } from "./offset-buckets.ts";
+
+/** Messages that have never had a time are due after all others, in the order of their arrival. */
+const AFTER_ALL_TIMES = 2 ** 51;
 
 /** The unsettled (leased or deferred) messages of one work queue. Which heap a message is in is not replicated state. */
 export class QueueMessages {
@@ -31,7 +34,10 @@ export class QueueMessages {
   gathered = 0;
   /** Called when a key has got its first message, or has lost its last one. */
   onKeyChange: (partition: number, keyHash: number) => void = () => undefined;
+  /** The messages that are discarded when their lease ends, by partition and offset. */
+  readonly cancelled = new Map<string, HeldMessage>();
   #isDeleted = false;
+  #arrivals = 0;
 
   constructor(table: MessageTable, queueId: number) {
     this.#table = table;
@@ -66,6 +72,18 @@ export class QueueMessages {
     return last < 0 ? undefined : this.#table.read(this.#table.nextOf(last));
   }
 
+  /** The first `max` messages of a key. */
+  ofKey(partition: number, keyHash: number, max: number): HeldMessage[] {
+    const table = this.#table;
+    const last = table.lastOfKey(this.#queueId, partition, keyHash);
+    const messages: HeldMessage[] = [];
+    for (let at = last; at >= 0 && messages.length < max; at = at === last ? NONE : at) {
+      at = table.nextOf(at);
+      messages.push(table.read(at));
+    }
+    return messages;
+  }
+
   /** Up to `max` messages with a lease, which may have just ended, after the first `skipped` in no particular order. */
   leases(skipped: number, max: number): readonly HeldMessage[] {
     const length = Math.min(max, this.#leased.size - skipped);
@@ -95,7 +113,7 @@ export class QueueMessages {
   /** Up to `max` messages that a worker can lease now, in the order in which they became available. */
   ready(nowMs: number, max: number): readonly HeldMessage[] {
     this.advance(nowMs, Math.max(max, this.#table.tuning.queueMovedMax));
-    return this.#due.due(nowMs, max).map((address) => this.#table.read(address));
+    return this.#due.due(Infinity, max).map((address) => this.#table.read(address));
   }
 
   /** When `advance` will next move a message; infinite if time changes nothing. */
@@ -105,7 +123,7 @@ export class QueueMessages {
 
   /** The time before which `ready` finds no message. */
   get nextReadyMs(): number {
-    return Math.min(this.nextMoveMs, this.#due.soonestMs);
+    return this.#due.size > 0 ? 0 : this.nextMoveMs;
   }
 
   /** Moves up to `max` messages of each state whose time is over to their next state. Returns how many it moved. */
@@ -220,7 +238,8 @@ export class QueueMessages {
 
   #enterHeap(address: number, { leasedUntilMs, readyMs }: HeldMessage): void {
     if (leasedUntilMs > 0) this.#leased.add(leasedUntilMs, address);
-    else this.#waiting.add(readyMs, address);
+    else if (readyMs > 0) this.#waiting.add(readyMs, address);
+    else this.#due.add(AFTER_ALL_TIMES + this.#arrivals++, address);
   }
 
   /** Takes a message out of its heap. Returns false if it was in none. */
@@ -259,10 +278,15 @@ export class QueueMessages {
       print.number(value).number(Math.floor(value / 2 ** 32));
     print.number(this.#queueId).number(partition).number(attempts).number(tag).number(keyHash);
     if (message.spanMs) print.number(message.spanMs);
+    if (message.marks) print.number(message.marks);
     if (by > 0) this.sum.add(print);
     else this.sum.subtract(print);
     this.size += by;
     this.#table.size += by;
+    if (hasMark(message, MARK.cancelled)) {
+      if (by > 0) this.cancelled.set(`${partition} ${offset}`, message);
+      else this.cancelled.delete(`${partition} ${offset}`);
+    }
     if (attempts !== GATHERS) return;
     this.gathered += by * tag;
     const name = `${partition} ${keyHash}`;

@@ -9,6 +9,8 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../base/model/command-codec.ts";
+import { queueOfDeadJob } from "../../base/model/dead-job.ts";
+import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
 import {
   FIRST_POSITION,
   type QueuePosition,
@@ -20,11 +22,16 @@ import {
   heldHowOf,
   heldMessageOf,
   messageOffsetOf,
+  settledHowOf,
   settledTagOf,
 } from "../../base/model/queue-codec.ts";
+import { DeadJobs } from "./dead-jobs.ts";
 import { MessageTable } from "./message-table.ts";
 import { QueueMessages } from "./queue-messages.ts";
 import type { TopicsTuning } from "./tuning.ts";
+
+/** Memory of a dead job besides its reason. */
+const DEAD_OVERHEAD_BYTES = 160;
 
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
 
@@ -36,6 +43,7 @@ export class Queue {
   readonly group: string;
   settings: QueueSettings;
   readonly messages: QueueMessages;
+  readonly dead: DeadJobs;
   readonly #positions: QueuePosition[] = [];
 
   constructor(
@@ -49,6 +57,7 @@ export class Queue {
     this.group = group;
     this.settings = settings;
     this.messages = new QueueMessages(table, queueId);
+    this.dead = new DeadJobs(queueId);
   }
 
   positionOf(partition: number): QueuePosition {
@@ -80,11 +89,14 @@ export class Queue {
       state.push(all("redrivenCount"), all("lostCount"));
     sum.add(sum.print().bytes(Buffer.from(JSON.stringify(state))));
     sum.addAll(this.messages.sum);
+    sum.addAll(this.dead.sum);
   }
 }
 
 /** The in-memory state of all work queues. */
 export class QueueTable {
+  /** The dead jobs that all queues keep, and the characters of their reasons. */
+  readonly dead = { size: 0, chars: 0 };
   readonly #messages: MessageTable;
   readonly #byId = new Map<number, Queue>();
   /** The work queues, by topic id and group name. */
@@ -113,7 +125,7 @@ export class QueueTable {
 
   /** Bytes of memory that the unsettled messages of all work queues take. */
   get memoryBytes(): number {
-    let bytes = this.#messages.memoryBytes;
+    let bytes = this.#messages.memoryBytes + DEAD_OVERHEAD_BYTES * this.dead.size + this.dead.chars;
     for (const { messages } of this.#byId.values()) bytes += messages.heapBytes;
     return bytes;
   }
@@ -137,12 +149,24 @@ export class QueueTable {
     return this.#byId.values();
   }
 
-  /**
-   * Whether a queue message that is no longer leased was settled under the lease `tag`. Returns true when this node does
-   * not know, so that a worker that repeats its request does not get an error for finished work.
-   */
-  wasSettledBy(queue: Queue, partition: number, offset: number, tag: number): boolean {
-    return (this.#settlements.tagOf(queue.id, partition, offset) ?? tag) === tag;
+  /** Under which lease and how a message was last settled; undefined if this node no longer knows. */
+  settlementOf(queue: Queue, partition: number, offset: number): Settled | undefined {
+    return this.#settlements.find(queue.id, partition, offset);
+  }
+
+  /** Applies a command about a dead job, unless its queue was deleted. */
+  applyDead(command: KeyedCommand): void {
+    const queue = this.#byId.get(queueOfDeadJob(command));
+    if (queue === undefined) return;
+    this.#countDead(queue, -1);
+    queue.dead.apply(command);
+    this.#countDead(queue, 1);
+    this.onChange(queue);
+  }
+
+  #countDead({ dead }: Queue, by: 1 | -1): void {
+    this.dead.size += by * dead.size;
+    this.dead.chars += by * dead.chars;
   }
 
   /**
@@ -193,10 +217,11 @@ export class QueueTable {
     assert(
       wasHeld ||
         isSaved ||
-        (offset < queue.nextOf(partition) && this.wasSettledBy(queue, partition, offset, tag)),
+        (offset < queue.nextOf(partition) &&
+          (this.settlementOf(queue, partition, offset)?.tag ?? tag) === tag),
       `Message ${offset} of ${queue.group} must be settled under only one lease`,
     );
-    this.#settlements.add(queue.id, partition, offset, tag);
+    this.#settlements.add(queue.id, partition, offset, tag, settledHowOf(command));
   }
 
   /** The work queues of a topic. */
@@ -232,6 +257,7 @@ export class QueueTable {
     const ofTopic = this.#byName.get(topicId);
     ofTopic?.delete(group);
     if (ofTopic?.size === 0) this.#byName.delete(topicId);
+    this.#countDead(queue, -1);
     this.#forgotten.push(messages.drain());
     this.onChange(queue);
   }
@@ -256,6 +282,12 @@ export class QueueTable {
   }
 }
 
+/** The lease under which a message was settled, and one of `SETTLED`. */
+interface Settled {
+  readonly tag: number;
+  readonly how: number;
+}
+
 /**
  * Remembers under which leases queue messages were settled, so that a repeated acknowledgement gets the same answer as the
  * first. This cache is not replicated state: it has room for a fixed number of settlements, and a restart clears it.
@@ -265,6 +297,7 @@ class Settlements {
   #offsets = new Float64Array(0);
   #queues = new Uint32Array(0);
   #tags = new Uint32Array(0);
+  #hows = new Uint8Array(0);
 
   constructor(capacity: number) {
     this.#capacity = capacity;
@@ -274,23 +307,24 @@ class Settlements {
     return (queueId * 31 + partition * 17 + offset) % this.#capacity;
   }
 
-  add(queueId: number, partition: number, offset: number, tag: number): void {
+  add(queueId: number, partition: number, offset: number, tag: number, how: number): void {
     if (this.#offsets.length === 0) {
       this.#offsets = new Float64Array(this.#capacity).fill(-1);
       this.#queues = new Uint32Array(this.#capacity);
       this.#tags = new Uint32Array(this.#capacity);
+      this.#hows = new Uint8Array(this.#capacity);
     }
     const place = this.#placeOf(queueId, partition, offset);
     this.#offsets[place] = offset * 256 + partition;
     this.#queues[place] = queueId;
     this.#tags[place] = tag;
+    this.#hows[place] = how;
   }
 
-  /** The lease under which a queue message was settled; undefined when this is not known. */
-  tagOf(queueId: number, partition: number, offset: number): number | undefined {
+  find(queueId: number, partition: number, offset: number): Settled | undefined {
     const place = this.#placeOf(queueId, partition, offset);
     const isHere =
       this.#offsets[place] === offset * 256 + partition && this.#queues[place] === queueId;
-    return isHere ? this.#tags[place] : undefined;
+    return isHere ? { tag: this.#tags[place] ?? 0, how: this.#hows[place] ?? 0 } : undefined;
   }
 }

@@ -397,6 +397,7 @@ export class TopicsState {
     const { table } = command;
     if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
     if (table === KEYED_TABLE.hookEvent) return void this.#setHookEvent(command);
+    if (table === KEYED_TABLE.deadJob) return void this.queues.applyDead(command);
     if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
     if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
     if (table === KEYED_TABLE.transactionRange)

@@ -6,6 +6,16 @@ import { counters, gauges, type Sample } from "./series.ts";
 /** The counts of one work queue, with its name. */
 export type QueueSample = NamedQueueStatus;
 
+const TOTALS: readonly [name: string, help: string, read: (queue: QueueSample) => number][] = [
+  ["ayder_queue_discarded_total", "Jobs that this node has discarded.", (one) => one.discarded],
+  ["ayder_queue_done_total", "Jobs that this node has settled as done.", (one) => one.done],
+  ["ayder_queue_retried_total", "Failed attempts that get another.", (one) => one.retried],
+  ["ayder_queue_merged_total", "Jobs that a newer one has replaced.", (one) => one.merged],
+  ["ayder_queue_forgotten_total", "Dead jobs that are kept nowhere.", (one) => one.forgotten],
+  ["ayder_queue_runs_total", "Attempts that a worker has ended.", (one) => one.runs],
+  ["ayder_queue_run_seconds_total", "The time of those attempts.", (one) => one.runMs / 1000],
+];
+
 /** The metrics of work queues. @param queues Returns the queues of the current scrape. */
 export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   gauges("ayder_queue_messages", "Unsettled messages of a work queue, by state.", () =>
@@ -28,10 +38,11 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   counters("ayder_queue_lost_total", "Messages that were deleted before they were settled.", () =>
     perQueue(queues(), ({ lost }) => [{ value: lost, labels: {} }]),
   ),
-  counters(
-    "ayder_queue_discarded_total",
-    "Waiting and dead jobs that this node has discarded.",
-    () => perQueue(queues(), ({ discarded }) => [{ value: discarded, labels: {} }]),
+  gauges("ayder_queue_dead_kept_messages", "Dead jobs that a work queue keeps itself.", () =>
+    perQueue(queues(), ({ deadKept }) => [{ value: deadKept, labels: {} }]),
+  ),
+  ...TOTALS.map(([name, help, read]) =>
+    counters(name, help, () => perQueue(queues(), (queue) => [{ value: read(queue), labels: {} }])),
   ),
   gauges("ayder_queue_waiting_workers", "Workers that wait for a message.", () =>
     perQueue(queues(), ({ waitingWorkers }) => [{ value: waitingWorkers, labels: {} }]),

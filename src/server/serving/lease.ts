@@ -9,7 +9,7 @@ import { replyBytesOf } from "../../base/model/header-list.ts";
 import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
-import type { RecordBatch } from "../../engine/broker/mod.ts";
+import type { Portion, QueueName, RecordBatch } from "../../engine/broker/mod.ts";
 import { type HeldSet, HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
@@ -19,12 +19,12 @@ import { holdTopic } from "./topic-access.ts";
 /** A worker's request for messages. */
 export interface LeaseRequest {
   readonly scope: Scope;
-  readonly topic: string;
-  readonly group: string;
+  /** In the order in which they fill the reply. */
+  readonly queues: readonly [QueueName, ...QueueName[]];
   readonly limit: number;
   readonly leaseMs: number | undefined;
-  /** The leases of messages that the worker has finished. */
-  readonly acks: readonly string[];
+  /** The leases of messages that the worker has finished, by queue. */
+  readonly acks: readonly (QueueName & { readonly leases: readonly string[] })[];
   readonly waitMs: number;
   /** Undefined if the request does not wait. */
   readonly claim: Claim | undefined;
@@ -35,7 +35,7 @@ export interface LeaseRequest {
 /** Encodes leased messages for one protocol. */
 export interface LeaseVisitor<T> {
   /** @param cursor At the message's record, whose bytes are valid only during the call. */
-  message(message: LeasedMessage, cursor: RecordCursor): void;
+  message(message: LeasedMessage, cursor: RecordCursor, queue: QueueName): void;
   finish(rateLeft?: number): Result<T, Refusal>;
 }
 
@@ -43,49 +43,54 @@ const cursor = new RecordCursor();
 
 /**
  * Acknowledges a worker's finished messages and leases more. Rejects when a record is damaged.
- * @param begin Gets the outcome of each acknowledgement, or undefined if there were none.
+ * @param begin Gets the outcomes of the acknowledgements, by queue.
  */
 export async function leaseMessages<T>(
   services: ServingParts,
   request: LeaseRequest,
-  begin: (outcomes: readonly SettlementOutcome[] | undefined) => LeaseVisitor<T>,
+  begin: (outcomes: readonly (readonly SettlementOutcome[])[]) => LeaseVisitor<T>,
 ): Promise<Result<T, Refusal>> {
   const { broker, deadlines } = services;
-  const { topic, group, acks, signal, claim } = request;
+  const { queues, acks, signal, claim } = request;
   const permit = claim && services.permits.hold(claim, () => leasing.leave());
   if (permit?.refusal !== undefined) return fail(permit.refusal);
-  const settlements = acks.map((lease) => ({ kind: "ack" as const, lease }));
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
-  const settling =
-    settlements.length > 0 ? broker.queues.settle({ topic, group, settlements }) : undefined;
+  const settling = acks.map(({ topic, group, leases }) => {
+    const settlements = leases.map((lease) => ({ kind: "ack" as const, lease }));
+    return broker.queues.settle({ topic, group, settlements });
+  });
   const leasing = leaseOrWait(services, request);
   const answer = await leasing.leased.finally(permit?.release);
-  const settled = settling && (await deadlines.bound(settling));
+  const settled = [];
+  for (const one of settling) settled.push(await deadlines.bound(one));
   if (!answer.ok) return answer;
-  const { topicId, messages, rateLeft } = answer.value;
-  if (permit?.refusal !== undefined) {
-    await release(services, topic, group, messages);
-    return fail(permit.refusal);
-  }
-  if (settled?.ok === false) {
-    await release(services, topic, group, messages);
-    return settled;
-  }
-  const visitor = begin(settled?.value);
-  // Send no leased messages to a queue worker that has disconnected.
-  const giveBack = (left: readonly LeasedMessage[]) => release(services, topic, group, left);
+  const portions = [answer.value, ...answer.value.later]
+    .map((portion, i) => ({ ...portion, queue: queues[i] as QueueName }))
+    .filter(({ messages }) => messages.length > 0 || queues.length === 1);
+  const refusal = permit?.refusal ?? settled.find((one) => !one.ok)?.error;
+  const visitor = refusal ? undefined : begin(settled.map((one) => (one.ok ? one.value : [])));
+  const sent = { bytes: 0, count: 0 };
+  const unsent = new Map(portions.map(({ queue, messages }) => [queue, messages]));
   try {
-    // The leases in a deleted topic, or in a replaced log, cannot be given back. The reply has what was read before.
-    const held = holdTopic(services, topic);
-    if (signal.aborted) await giveBack(messages);
-    else if (held?.id === topicId)
-      await outcomeOf(visit(services, held, messages, visitor).then(giveBack));
+    // Send no leased messages to a queue worker that has disconnected.
+    for (const portion of visitor === undefined || signal.aborted ? [] : portions) {
+      const held = holdTopic(services, portion.queue.topic);
+      // The leases in a deleted topic, or in a replaced log, cannot be given back. The reply has what was read before.
+      unsent.delete(portion.queue);
+      if (held?.id !== portion.topicId) continue;
+      const visited = visit(services, held, portion, visitor as LeaseVisitor<T>, sent);
+      await outcomeOf(visited.then((left) => void unsent.set(portion.queue, left)));
+    }
   } catch (error) {
     // An outage of the bucket must not use up the attempts of messages.
-    if (error instanceof ColdFailure && error.isRepairing) await giveBack(messages);
+    if (error instanceof ColdFailure && error.isRepairing)
+      await Promise.all(portions.map(({ queue, messages }) => release(services, queue, messages)));
     throw error;
   }
-  return visitor.finish(rateLeft);
+  for (const [queue, left] of unsent) if (left.length > 0) await release(services, queue, left);
+  if (visitor === undefined) return fail(refusal as Refusal);
+  const ratesLeft = portions.flatMap(({ rateLeft }) => rateLeft ?? []);
+  return visitor.finish(ratesLeft.length > 0 ? Math.min(...ratesLeft) : undefined);
 }
 
 type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
@@ -96,12 +101,13 @@ type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
  */
 function leaseOrWait(
   services: ServingParts,
-  { topic, group, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
+  { queues, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
 ): Leasing {
   const { lifecycle, longPolls, deadlines, config } = services;
   const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
+  const [{ topic, group }, ...later] = queues;
   const ask = (isWaiting: boolean): Leasing =>
-    services.broker.queues.lease({ topic, group, limit, leaseMs, isWaiting });
+    services.broker.queues.lease({ topic, group, later, limit, leaseMs, isWaiting });
   let leasing = ask(false);
   let [mayWait, isCounted] = [waitMs > 0, false];
   const leave = (): void => {
@@ -110,7 +116,9 @@ function leaseOrWait(
   };
   const end = longPolls.begin(signal, waitMs, leave);
   const leased = leasing.leased.then((ready) => {
-    if (!mayWait || !ready.ok || ready.value.messages.length > 0) return ready;
+    if (!mayWait || !ready.ok) return ready;
+    if ([ready.value, ...ready.value.later].some(({ messages }) => messages.length > 0))
+      return ready;
     if (acks.length > 0 && !longPolls.hasRoom(scope)) return ready;
     const crowded = longPolls.refusalOf(scope);
     if (crowded !== undefined) return fail(crowded);
@@ -119,7 +127,8 @@ function leaseOrWait(
     longPolls.countPoll(scope, 1);
     return leasing.leased;
   });
-  const coldMs = hasColdRecords(holdTopic(services, topic)) ? limits.COLD_READ_MS_MAX : 0;
+  const isCold = queues.some((queue) => hasColdRecords(holdTopic(services, queue.topic)));
+  const coldMs = isCold ? limits.COLD_READ_MS_MAX : 0;
   const bounded = deadlines.bound(leased, waitMs + config.writeTimeoutMs + coldMs).finally(() => {
     end();
     // After the deadline, nobody would send the worker its messages.
@@ -142,11 +151,13 @@ function hasColdRecords(topic: HeldTopic | undefined): boolean {
 async function visit<T>(
   { traffic }: ServingParts,
   topic: HeldTopic,
-  messages: readonly LeasedMessage[],
+  { queue, messages }: Portion & { readonly queue: QueueName },
   visitor: LeaseVisitor<T>,
+  sent: { bytes: number; count: number },
 ): Promise<readonly LeasedMessage[]> {
   let left = runsOf(messages);
-  let [bytes, valueBytes, count, passedBytes] = [0, 0, 0, 0];
+  let { bytes, count } = sent;
+  let [valueBytes, passedBytes] = [0, 0];
   const cold: LeasedMessage[] = [];
   /** Takes the messages off a run that a batch has. */
   const take = (run: Run, { slices }: RecordBatch): void => {
@@ -157,7 +168,7 @@ async function visit<T>(
       while (taken < run.length && bytes < limits.CONSUME_BYTES_DEFAULT && cursor.next()) {
         const message = run[taken];
         if (message?.offset !== cursor.offset) continue;
-        visitor.message(message, cursor);
+        visitor.message(message, cursor, queue);
         bytes += replyBytesOf(cursor);
         valueBytes += cursor.valueEnd - cursor.valueStart;
         taken += 1;
@@ -196,6 +207,7 @@ async function visit<T>(
     left = left.filter((one) => one.length > 0);
   }
   if (valueBytes > 0) traffic.of(topic.id).bytesOut += valueBytes;
+  Object.assign(sent, { bytes, count });
   return [...cold, ...left.flat()];
 }
 
@@ -223,8 +235,7 @@ function ofDifferentPartitions(runs: readonly Run[]): Run[] {
 /** Releases the leases of work queue messages that do not fit into the reply to a lease request. */
 async function release(
   { broker, deadlines }: ServingParts,
-  topic: string,
-  group: string,
+  { topic, group }: QueueName,
   messages: readonly LeasedMessage[],
 ): Promise<void> {
   if (messages.length === 0) return;

@@ -8,7 +8,9 @@ import { groupRefusal, namespaceRefusal, topicRefusal } from "./grant.ts";
 
 /** What a request reads. With `group`, it consumes as that group or queue. */
 export type Use =
-  { readonly topic: string; readonly group?: string | undefined } | { readonly namespace: string };
+  | { readonly topic: string; readonly group?: string | undefined }
+  | { readonly namespace: string }
+  | { readonly queues: readonly { readonly topic: string; readonly group: string }[] };
 
 /** What a request that waits relies on. It is plain data, because an HTTP thread passes it to the main thread. */
 export interface Claim {
@@ -42,6 +44,8 @@ function refusalIn(
   // A wait ends with its token anyway, and its client gets an ordinary reply then.
   if (grant === undefined) return expiresMs <= Date.now() ? undefined : REVOKED;
   if ("namespace" in use) return namespaceRefusal(grant, "read", use.namespace);
+  if ("queues" in use)
+    return use.queues.map((queue) => groupRefusal(grant, queue, "consume")).find(Boolean);
   const { topic, group } = use;
   return group === undefined
     ? topicRefusal(grant, "read", topic)

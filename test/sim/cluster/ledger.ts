@@ -13,6 +13,7 @@ import {
   isMessage,
 } from "../../../src/base/model/command-codec.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
+import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
 import { KvReader } from "../../../src/base/model/kv-codec.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";
 import { hashState } from "../../../src/engine/broker/mod.ts";
@@ -238,7 +239,7 @@ export class Ledger {
         this.#control(control, header.index);
       }
     }
-    this.queues.entryEnds(header.index);
+    this.queues.entryEnds(header.index, this.#featureLevel);
   }
 
   #deadLetters(commands: CommandCursor, bytes: Uint8Array, start: number): void {
@@ -457,6 +458,8 @@ export class Ledger {
       case "keyedSet":
       case "keyedRemoved":
         claim(this.#featureLevel >= FEATURE.kafka, `Entry ${index} has a keyed command too early`);
+        if (command.table === KEYED_TABLE.deadJob)
+          this.queues.verbs.dead(command, this.#featureLevel);
         return;
       case "queueDeleted":
         this.queues.delete(command.queueId);

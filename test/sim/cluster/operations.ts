@@ -4,6 +4,7 @@ import { encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Ack, ProduceRequest } from "../../../src/base/model/produce.ts";
 import { DELAY_HEADER } from "../../../src/base/model/queue.ts";
 import { encodeHeaders, type RecordCursor } from "../../../src/base/model/record.ts";
+import { COLLIDING } from "../../support/sim/jobs.ts";
 import { claim, contentOf } from "../shadow.ts";
 
 /** The share of a value that does not compress. Topics take these in turn. */
@@ -81,7 +82,7 @@ export class Produce {
   }
 
   get key(): Uint8Array | undefined {
-    return this.hasKey ? encodeText(`k${this.id}`) : undefined;
+    return this.hasKey ? encodeText(COLLIDING[this.id % 4] ?? `k${this.id}`) : undefined;
   }
 
   /** The value of the request's record number `place`: the request id, followed by bytes derived from that id. */

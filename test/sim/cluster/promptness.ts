@@ -89,6 +89,7 @@ const leasesOf = ({ messages }: Queue): number =>
 function freeJobOf(queue: Queue, topic: Topic, nowMs: number): string | undefined {
   const { messages, settings } = queue;
   if (settings.isPaused === true) return undefined;
+  if (messages.counts(nowMs).leased >= (settings.leasedMax ?? Infinity)) return undefined;
   const isLocal = (partition: number, offset: number): boolean =>
     offset >= (topic.packedEnd[partition] ?? 0);
   const held = messages

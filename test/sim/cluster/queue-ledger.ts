@@ -8,7 +8,7 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../../src/base/model/command-codec.ts";
-import { GATHERS, type HeldMessage } from "../../../src/base/model/queue.ts";
+import { GATHERS, type HeldMessage, hasMark, MARK } from "../../../src/base/model/queue.ts";
 import {
   heldMessageOf,
   messageOffsetOf,
@@ -18,6 +18,7 @@ import {
 import type { EntryHeader } from "../../../src/engine/log/mod.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerRecord, LedgerTopic } from "./ledger.ts";
+import { VerbLedger } from "./verb-ledger.ts";
 
 /** Name of the dead-letter topic. */
 export const DEAD_LETTERS = "dead";
@@ -76,8 +77,9 @@ export class QueueLedger {
   readonly #letters: Letter[] = [];
   /** How often redrives have held a record again or appended a copy, and how many records were found for a gatherer. */
   readonly counts = { held: 0, copied: 0, gathered: 0, discarded: 0, cutShort: 0 };
-  /** What operators have asked to discard: topic, group, and a key in base64 or `partition/offset`. */
+  /** What operators have asked to discard: topic, group, and a key in base64, `partition/offset`, or `*`. */
   readonly unwanted = new Set<string>();
+  readonly verbs = new VerbLedger(this);
   readonly #timeOf: (index: number) => number;
 
   /** @param timeOf Returns the timestamp of the log entry at an index. */
@@ -168,7 +170,9 @@ export class QueueLedger {
       `${what} is a copy for another queue, or not committed`,
     );
     if (command.kind === COMMAND.messageHeld && queue.settled.delete(name)) {
-      const letter = this.#takeLetter(jobOf(queue.topic.name, record), queue.group);
+      const letter =
+        this.verbs.comesBack(queue, name) ??
+        this.#takeLetter(jobOf(queue.topic.name, record), queue.group);
       claim(letter !== undefined, `${what} comes back at ${header.index} without a dead letter`);
       queue.redriven.add(name);
       this.counts.held += 1;
@@ -188,6 +192,7 @@ export class QueueLedger {
         before?.tag === after.tag,
       );
       queue.held.set(name, after);
+      this.verbs.held(queue, before, after, header.timestampMs);
       return;
     }
     claim(before !== undefined, `${what} is settled before anybody got it`);
@@ -196,14 +201,15 @@ export class QueueLedger {
     const isLive = before.leasedUntilMs > header.timestampMs && before.tag === tag;
     const isExhausted = queue.settings.some(({ attemptsMax }) => before.attempts >= attemptsMax);
     const { floor } = queue.topic.partitions[command.partition] ?? { floor: 0 };
-    if (how === SETTLED.done) claim(isLive, `${what} is acknowledged by a worker that lost it`);
+    const isCancelled = hasMark(before, MARK.cancelled);
+    if (isCancelled)
+      claim(how === SETTLED.discarded || before.offset < floor, `${what} is cancelled, and counts`);
+    else if (how === SETTLED.merged) this.verbs.merged(queue, before, header.timestampMs);
+    else if (how === SETTLED.done)
+      claim(isLive, `${what} is acknowledged by a worker that lost it`);
     else if (how === SETTLED.dead) claim(isLive || isExhausted, `${what} is given up too early`);
     else if (how === SETTLED.discarded) {
-      const names = [name, record.produce.key?.toBase64()];
-      const isUnwanted = names.some((one) =>
-        this.unwanted.has(`${queue.topic.name} ${queue.group} ${one}`),
-      );
-      claim(isUnwanted, `${what} is discarded, and nobody asked for it`);
+      claim(this.isUnwanted(queue, before), `${what} is discarded, and nobody asked for it`);
       claim(
         before.leasedUntilMs <= header.timestampMs,
         `${what} is discarded while a worker has it`,
@@ -215,7 +221,20 @@ export class QueueLedger {
     if (how !== SETTLED.dead) return;
     const origin = `${queue.topic.name} ${command.partition} ${messageOffsetOf(command)} ${queue.group}`;
     const mayBeDropped = queue.settings.some(({ deadLetter }) => deadLetter === "");
-    claim(this.#copies.delete(origin) || mayBeDropped, `${what} is given up without a copy`);
+    if (this.#copies.delete(origin)) return;
+    claim(mayBeDropped, `${what} is given up without a copy`);
+    this.verbs.died(queue, name);
+  }
+
+  /** Whether an operator has asked to discard a job. */
+  isUnwanted(
+    { topic, group }: LedgerQueue,
+    { partition, offset }: { partition: number; offset: number },
+  ): boolean {
+    const key = topic.partitions[partition]?.records[offset]?.produce.key?.toBase64();
+    return [`${partition}/${offset}`, key, "*"].some((one) =>
+      this.unwanted.has(`${topic.name} ${group} ${one}`),
+    );
   }
 
   #held(
@@ -306,14 +325,20 @@ export class QueueLedger {
     const { records, floor } = queue.topic.partitions[partition] ?? { records: [], floor: 0 };
     const own = records[offset]?.produce;
     if (own?.hasKey !== true) return;
+    const hasKey = (at: number): boolean =>
+      records[at]?.produce.key?.toBase64() === own.key?.toBase64();
+    const mayMerge = queue.settings.some(({ isCoalescing }) => isCoalescing);
     for (const other of queue.held.values()) {
-      const isOfKey = other.partition === partition && records[other.offset]?.produce === own;
+      const isOfKey = other.partition === partition && hasKey(other.offset);
       const isBeside = isOfKey && other.offset !== offset && other.leasedUntilMs > nowMs;
       claim(!isBeside, `${what} is leased beside ${other.offset}, which has the same key`);
     }
     for (let earlier = floor; earlier < offset; earlier++) {
-      // Each simulated produce request has its own record key, which all of its records share.
-      const isEarlier = records[earlier]?.produce === own && isFor(queue, records[earlier]);
+      // A merge passes what is not due, and what one entry cannot take.
+      const isEarlier =
+        hasKey(earlier) &&
+        isFor(queue, records[earlier]) &&
+        !(mayMerge && this.verbs.hasMerged(queue));
       const name = `${partition}/${earlier}`;
       claim(
         !isEarlier || queue.settled.has(name) || queue.redriven.has(name),
@@ -343,7 +368,8 @@ export class QueueLedger {
   }
 
   /** Checks at the end of a log entry that each dead letter in it comes with the settlement of its original message. */
-  entryEnds(index: number): void {
+  entryEnds(index: number, level: number): void {
+    this.verbs.entryEnds(index, level);
     const [copy] = this.#copies;
     claim(copy === undefined, `Entry ${index} copies message ${copy}, and does not give it up`);
   }

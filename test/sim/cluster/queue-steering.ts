@@ -1,4 +1,4 @@
-// A simulated operator of work queues, who gives them time limits and rates, pauses them and discards their jobs.
+// A simulated operator of work queues, who gives them limits, pauses them, and discards, cancels and revives their jobs.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
@@ -9,7 +9,7 @@ import type { ClusterNode } from "./node.ts";
 import type { LedgerQueue } from "./queue-ledger.ts";
 import type { ClusterWorld } from "./world.ts";
 
-type Limits = Pick<QueueSettings, "timeoutMs" | "rate">;
+type Limits = Pick<QueueSettings, "timeoutMs" | "rate" | "leasedMax">;
 
 /** Leases that a node has granted at some moment between two times. */
 interface Grant {
@@ -37,6 +37,7 @@ export class QueueSteering {
     this.#limits = {
       timeoutMs: this.#pick([undefined, 150, 600]),
       rate: this.#pick([undefined, rate, rate]),
+      leasedMax: this.#pick([undefined, 1, 3]),
     };
   }
 
@@ -51,7 +52,11 @@ export class QueueSteering {
 
   /** The time limit and the rate of every queue of this seed. */
   get limits(): Limits {
-    return this.#isOn ? this.#limits : {};
+    return this.#isOn ? { ...this.#limits, ...(!this.hasVerbs && { leasedMax: undefined }) } : {};
+  }
+
+  get hasVerbs(): boolean {
+    return this.#world.ledger.featureLevel >= FEATURE.queueVerbs;
   }
 
   /** Sometimes starts a request of the operator. @returns whether it did. */
@@ -69,18 +74,21 @@ export class QueueSteering {
       this.#pause(client, queue, paused ? Uint8Array.fromBase64(paused) : undefined, false);
     } else {
       const isByKey = key !== undefined && this.#prng.chance(0.6);
+      const isAll = this.#prng.chance(0.15);
       const request = {
         ...{ topic: queue.topic.name, group: queue.group, max: this.#pick([1, 100]) },
         ...(isByKey ? { key, place: undefined } : { key: undefined, place: { partition, offset } }),
-        isDead: act === 9,
+        ...(isAll && { key: undefined, place: undefined }),
+        state:
+          act === 9 ? ("dead" as const) : this.#pick(["waiting", "leased", "unsettled"] as const),
         refusalOf: () => undefined,
       };
       // A late request may reach a new topic or queue of the same name.
       this.#world.ledger.queues.unwanted.add(
-        `${request.topic} ${request.group} ${isByKey ? key.toBase64() : `${partition}/${offset}`}`,
+        `${request.topic} ${request.group} ${isAll ? "*" : isByKey ? key.toBase64() : `${partition}/${offset}`}`,
       );
       this.#clients.ask(client, {
-        what: `discard ${request.topic} ${request.group} ${partition}/${offset} by ${isByKey ? "key" : "place"}`,
+        what: `discard ${request.state} ${request.topic} ${request.group} ${partition}/${offset} by ${isAll ? "all" : isByKey ? "key" : "place"}`,
         isRepeatable: true,
         ask: ({ broker }) => broker?.queues.steering.discard(request),
       });
@@ -120,14 +128,20 @@ export class QueueSteering {
 
   /** Takes one limit or pause off a queue, so that it can be drained. Undefined if it has none. */
   lift({ broker }: ClusterNode, queue: LedgerQueue): Promise<unknown> | undefined {
-    const { isPaused, pausedKeys: [key] = [], timeoutMs, rate } = queue.settings.at(-1) ?? {};
+    const {
+      isPaused,
+      pausedKeys: [key] = [],
+      timeoutMs,
+      rate,
+      leasedMax,
+    } = queue.settings.at(-1) ?? {};
     const name = { topic: queue.topic.name, group: queue.group };
     if (isPaused || key !== undefined) {
       const resumed = key === undefined ? undefined : Uint8Array.fromBase64(key);
       return broker?.queues.steering.pause({ ...name, key: resumed, isPaused: false });
     }
-    if ((timeoutMs ?? rate) === undefined) return undefined;
-    const settings = { timeoutMs: undefined, rate: undefined };
+    if ((timeoutMs ?? rate ?? leasedMax) === undefined) return undefined;
+    const settings = { timeoutMs: undefined, rate: undefined, leasedMax: undefined };
     return broker?.queues.set({ ...name, settings, from: "earliest" });
   }
 }

@@ -1,10 +1,12 @@
 // Simulated workers of work queues. They lease messages, abandon some, settle others too late or twice, and redrive dead letters. Every reply must
 // agree with the committed log entries.
 
+import { encodeText } from "../../../src/base/lib/bytes.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { succeed } from "../../../src/base/lib/result.ts";
 import type { Settlement } from "../../../src/base/model/queue.ts";
 import type { AppendOperation } from "../../support/judge/history.ts";
+import { COLLIDING } from "../../support/sim/jobs.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { Ledger, LedgerTopic } from "./ledger.ts";
@@ -80,10 +82,13 @@ export class QueueCalls {
     const queue = ledger.queues.byName(topic.id, group);
     if (queue !== undefined && this.steering.begin(client, queue)) return;
     const act = this.#prng.below(100);
+    ledger.queues.verbs.mayForget =
+      (this.#world.plan.tuning.broker?.deadJobsMax ?? Infinity) < 1000;
     if (ledger.deadLettersId === undefined) this.#createDeadLetters(client);
     else if (queue === undefined || act < 3) this.#set(client, topic, group);
     else if (act < 5) this.#delete(client, topic, group);
     else if (act < 15 && ledger.queues.hasLetters) this.#redrive(client, topic, group);
+    else if (act < 22 && ledger.queues.verbs.hasKept(queue)) this.#revive(client, queue);
     else if (act < 55 || this.#taken.length === 0) this.#lease(client, queue);
     else this.#settle(client);
   }
@@ -103,8 +108,10 @@ export class QueueCalls {
       attemptsMax: this.#pick([1, 2, 5]),
       backoffMs: this.#pick([[0], [50, 500]]),
       isOrderedByKey: group === "keyed",
-      deadLetter: this.#pick([DEAD_LETTERS, DEAD_LETTERS, ""]),
+      deadLetter: this.#pick([DEAD_LETTERS, ""]),
       isRetaining: this.#prng.chance(0.2) || undefined,
+      isCoalescing:
+        (group === "keyed" && this.steering.hasVerbs && this.#prng.chance(0.6)) || undefined,
       ...this.steering.limits,
     };
     const request = { topic, group, settings, from: "earliest" } as const;
@@ -130,6 +137,23 @@ export class QueueCalls {
     });
   }
 
+  #revive(client: Client, { topic: { name: topic }, group }: LedgerQueue): void {
+    const key = this.#pick([undefined, encodeText(COLLIDING[0] ?? "")]);
+    const request = {
+      topic,
+      group,
+      key,
+      place: undefined,
+      max: this.#pick([1, 100]),
+      refusalOf: () => undefined,
+    };
+    this.#clients.ask(client, {
+      what: `revive ${topic} ${group}`,
+      isRepeatable: true,
+      ask: (node) => node.broker?.queues.steering.revive(request),
+    });
+  }
+
   #delete(client: Client, { name: topic }: LedgerTopic, group: string): void {
     this.#clients.ask(client, {
       what: `delete queue ${topic} ${group}`,
@@ -139,22 +163,29 @@ export class QueueCalls {
   }
 
   #lease(client: Client, queue: LedgerQueue): void {
-    const { id, group } = queue;
-    const topic = queue.topic.name;
+    const { queues } = this.#world.ledger;
+    const other = queues.byName(queue.topic.id, GROUPS.find((one) => one !== queue.group) ?? "");
+    const asked = other !== undefined && this.#prng.chance(0.3) ? [queue, other] : [queue];
+    const [topic, { group }] = [queue.topic.name, queue];
     const askedAt = this.#world.now;
     const isWaiting = this.#prng.chance(0.3);
     const limit = this.#pick([1, 1, 3, 20]);
-    const request = { topic, group, limit, leaseMs: undefined, isWaiting };
+    const later = asked.slice(1).map((one) => ({ topic, group: one.group }));
+    const request = { topic, group, later, limit, leaseMs: undefined, isWaiting };
     this.#clients.ask(client, {
-      what: `lease ${topic} ${group} ${limit}${isWaiting ? " waiting" : ""}`,
+      what: `lease ${topic} ${asked.map((one) => one.group)} ${limit}${isWaiting ? " waiting" : ""}`,
       isRepeatable: true,
       ask: ({ broker }) => broker?.queues.lease(request).leased,
-      judge: ({ topicId, messages }, node) => {
-        // The topic or the work queue was deleted in the meantime. A new topic or queue may have the same name.
-        const { queues } = this.#world.ledger;
-        if (queues.byName(topicId, group)?.id !== id) return;
-        this.#took(id, topic, group, messages);
-        this.steering.granted(node, queue, askedAt, messages.length);
+      judge: (first, node) => {
+        const portions = [first, ...first.later];
+        claim(portions.flatMap((one) => one.messages).length <= limit, "A lease exceeds its limit");
+        for (const [i, { topicId, messages }] of portions.entries()) {
+          const its = asked[i] as LedgerQueue;
+          // The topic or the work queue was deleted in the meantime. A new topic or queue may have the same name.
+          if (queues.byName(topicId, its.group) !== its) continue;
+          this.#took(its.id, topic, its.group, messages);
+          this.steering.granted(node, its, askedAt, messages.length);
+        }
       },
     });
   }
@@ -196,7 +227,7 @@ export class QueueCalls {
         ? { kind, lease, delayMs: undefined, reason: "retry" }
         : kind === "extend"
           ? { kind, lease, leaseMs: undefined }
-          : { kind, lease, reason: "reject" };
+          : { kind, lease, reason: "reject", delayMs: this.#pick([undefined, 300]) };
     this.#clients.ask(client, {
       what: `${kind} ${topic} ${group} ${lease}`,
       isRepeatable: true,

@@ -128,6 +128,7 @@ const READS = [
   row(`GET ${GROUP}/members`, READ),
   row("GET /broker/queues", READ, listed),
   row(`GET ${GROUP}/leases`, READ, ofQueue),
+  row(`GET ${GROUP}/jobs/:partition/:offset`, READ, ofQueue),
   row(`GET ${GROUP}/jobs`, READ, { ...ofQueue, query: "state=dead" }),
   row(`GET ${GROUP}/jobs`, READ, {
     ...ofQueue,
@@ -210,6 +211,10 @@ const QUEUES = [
     body: ({ letters }) => ({ mode: "queue", dead_letter: `foreign.${letters}` }),
   }),
   row("POST /broker/lease", CONSUME, { body: queueOf }),
+  row("POST /broker/lease", CONSUME, {
+    variant: "queues",
+    body: (scene) => ({ queues: [queueOf(scene)] }),
+  }),
   settling("ack", (lease) => lease),
   settling("release", (lease) => lease),
   ...["retry", "reject", "extend"].map((variant) => settling(variant, (lease) => ({ lease }))),
@@ -225,6 +230,7 @@ const QUEUES = [
     ...ofQueue,
     ...given({ state: "dead", key: "1" }),
   }),
+  row(`POST ${GROUP}/redrive`, named(WRITE), { ...ofQueue, ...given({ key: "none" }) }),
   row("POST /broker/redrive", named(WRITE), {
     body: ({ letters }) => ({ from: letters, key: "2" }),
     shows: () => '"redriven":1',

@@ -4,6 +4,8 @@ import type { QueueSettings, SettlementOutcome } from "../../../src/base/model/q
 import { SimNode, type SimNodeOptions, simDisk } from "./node.ts";
 
 export const QUEUE = { topic: "jobs", group: "g" };
+/** Two keys with one hash. */
+export const COLLIDING = ["cdi6m954", "c3559s8fk"];
 const SETTINGS = { leaseMs: 1000, attemptsMax: 3, backoffMs: [100, 500] };
 
 /** A test fixture: a simulated node with a work queue on a topic. */

@@ -4,6 +4,7 @@ import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { type PackedRecord, packedCopyOf } from "../../../base/model/packed-headers.ts";
 import { RecordCursor } from "../../../base/model/record.ts";
 import type { RecordBatch } from "../record-batch.ts";
+import type { RecordRead } from "../record-reads.ts";
 
 /** What was taken of the records at the offsets `[from, to)`. The offsets that are not listed are holes. */
 export interface Stretch<T> {
@@ -67,4 +68,17 @@ export function indexIn({ from, offsets }: Stretch<unknown>, offset: number): nu
     else high = middle;
   }
   return low;
+}
+
+/** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
+export async function readRecord(
+  read: (request: RecordRead) => RecordBatch | Promise<RecordBatch>,
+  topicId: number,
+  partition: number,
+  offset: number,
+): Promise<TimedRecord | undefined> {
+  const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
+  const batch = read(request);
+  // Copy the record at once: the bytes of a read are valid only until the next `await`.
+  return copiesOf(batch instanceof Promise ? await batch : batch, offset, 1).records[0];
 }

@@ -4,7 +4,7 @@
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { editedRecord } from "../../../base/model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
-import type { HeldMessage } from "../../../base/model/queue.ts";
+import { type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
 import {
   MESSAGE_SETTLED_BYTES,
   QUEUE_ADVANCED_BYTES,
@@ -13,26 +13,14 @@ import {
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
-import { copiesOf, type TimedRecord } from "./batch-records.ts";
+import { readRecord, type TimedRecord } from "./batch-records.ts";
+import type { KeptJobs } from "./kept-jobs.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { ReadRecords } from "./unseen.ts";
 
 /** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
-
-/** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
-export async function readRecord(
-  read: ReadRecords,
-  topicId: number,
-  partition: number,
-  offset: number,
-): Promise<TimedRecord | undefined> {
-  const request = { topicId, partition, offset, maxRecords: 1, maxBytes: 1 };
-  const batch = read(request);
-  // Copy the record at once: the bytes of a read are valid only until the next `await`.
-  return copiesOf(batch instanceof Promise ? await batch : batch, offset, 1).records[0];
-}
 
 /** Why a work queue cannot dead-letter messages, as a machine-readable code. */
 export type DeadLetterTrouble =
@@ -45,17 +33,27 @@ export type DeadLetterTrouble =
 /** Outcome of dead-lettering a message. `changed`: nothing was done, because the message's state changed meanwhile. */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
+interface Parts {
+  readonly replica: Replica;
+  readonly changes: QueueChanges;
+  readonly read: ReadRecords;
+  readonly rules: RecordRules;
+  readonly kept: KeptJobs;
+}
+
 /** Copies failed messages to the dead-letter topic of their work queue. */
 export class DeadLetters {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
   readonly #read: ReadRecords;
   readonly #rules: RecordRules;
+  readonly #kept: KeptJobs;
   /** Messages whose records are being read, to be copied to the dead-letter topic. */
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
-  constructor(replica: Replica, changes: QueueChanges, read: ReadRecords, rules: RecordRules) {
+  constructor({ replica, changes, read, rules, kept }: Parts) {
+    this.#kept = kept;
     this.#rules = rules;
     this.#replica = replica;
     this.#changes = changes;
@@ -103,14 +101,18 @@ export class DeadLetters {
     const isOver =
       present?.tag !== tag ||
       present.attempts !== attempts ||
+      hasMark(present, MARK.cancelled) ||
       // A worker may reject a message only while it holds the lease, which may have expired while the message's record was read.
       (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
     if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, message))
       return "changed";
     const { deadLetter } = settings;
-    if (record === undefined || deadLetter === "") {
-      const how = record === undefined ? SETTLED.lost : SETTLED.dead;
-      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, message, how));
+    if (record === undefined) {
+      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, message, SETTLED.lost));
+      return "done";
+    }
+    if (deadLetter === "") {
+      this.#kept.keep(queue, message, reason);
       return "done";
     }
     const topic = replica.state.byName(deadLetter);

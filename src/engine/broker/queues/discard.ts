@@ -1,9 +1,15 @@
-// Discards the waiting jobs of a work queue that have a key or a place. It finds them in the topic. Only a held message can be
+// Discards the waiting jobs of a work queue, and cancels leased ones: all, or those with a key or a place. It finds them in the topic. Only a held message can be
 // settled, so the queue first holds the jobs up to them, and opens their gatherer.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { MESSAGE_SETTLED_BYTES, SETTLED } from "../../../base/model/queue-codec.ts";
+import { type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
+import {
+  HELD,
+  MESSAGE_HELD_BYTES,
+  MESSAGE_SETTLED_BYTES,
+  SETTLED,
+} from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica, Term } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
@@ -24,11 +30,16 @@ export interface Unwanted {
   readonly max: number;
 }
 
+/** Which of the unsettled jobs a discard takes. */
+export type Unsettled = "waiting" | "leased" | "unsettled";
+
 /** What a discard has done. */
 export interface Discarded {
   discarded: number;
   /** Number of such jobs that stay, because a worker has them. */
   leased: number;
+  /** Number of leased jobs that are discarded when their lease ends. */
+  cancelled: number;
   /** Whether it has stopped at its limit. */
   more: boolean;
 }
@@ -47,7 +58,7 @@ interface Run extends Unwanted {
   readonly topic: Topic;
   readonly term: Term;
   readonly result: Discarded;
-  readonly onDiscarded: (count: number) => void;
+  readonly state: Unsettled;
 }
 
 /** The offset at which a partition's search goes on. */
@@ -64,18 +75,18 @@ export class Discard {
     this.#tuning = tuning;
   }
 
-  /** If it fails, the earlier jobs stay discarded. @param onDiscarded Gets the number of jobs of each committed step. */
+  /** If it fails, the earlier jobs stay discarded. */
   run(
     queue: Queue,
     topic: Topic,
     unwanted: Unwanted,
-    onDiscarded: Run["onDiscarded"],
+    state: Unsettled,
   ): Promise<Result<Discarded, Refusal>> {
     if (this.#running.has(queue)) return Promise.resolve(fail(BUSY));
     this.#running.add(queue);
     const term = this.#parts.replica.leadership.term();
-    const result = { discarded: 0, leased: 0, more: false };
-    const task = this.#run({ ...unwanted, queue, topic, term, result, onDiscarded });
+    const result = { discarded: 0, leased: 0, cancelled: 0, more: false };
+    const task = this.#run({ ...unwanted, queue, topic, term, result, state });
     return term.outcomeOf(task).finally(() => this.#running.delete(queue));
   }
 
@@ -83,14 +94,15 @@ export class Discard {
     const { term, topic, place, result } = run;
     await term.settled();
     // Jobs that are written from now on stay.
-    for (const [partition, written] of [...topic.nextOffset.entries()]) {
+    const ends = Array.from(topic.nextOffset, (end, at) =>
+      run.state === "leased" ? run.queue.nextOf(at) : end,
+    );
+    for (const [partition, written] of ends.entries()) {
       if ((place?.partition ?? partition) !== partition) continue;
       const end = Math.min(written, (place?.offset ?? Infinity) + 1);
       for (let offset = place?.offset ?? 0; offset < end && !result.more; ) {
-        const before = result.discarded;
         const step = await term.after(this.#step(run, partition, offset, end));
         await term.settled();
-        run.onDiscarded(result.discarded - before);
         if (!step.ok) return step;
         offset = step.value;
       }
@@ -182,6 +194,8 @@ export class Discard {
     if (ahead >= 0) return again(handOut.pass(queue, topic, partition, last + 1));
     if (offset >= queue.nextOf(partition) || changes.isBusy(queue, job)) return again();
     const message = queue.messages.find(partition, offset);
+    const isLeased = (message?.leasedUntilMs ?? 0) > replica.writes.entryMs;
+    if (run.state === "leased" && !isLeased) return undefined;
     const gatherer = changes.gathererOf(queue, partition, keyHash);
     if (gatherer?.offset === offset) return again(gathering.open(queue, gatherer));
     if (gatherer !== undefined && gatherer.offset < offset && message === undefined)
@@ -189,8 +203,10 @@ export class Discard {
         ? again(gathering.open(queue, gatherer))
         : Promise.resolve(TOO_FAR);
     if (message === undefined) return undefined;
-    if (message.leasedUntilMs > replica.writes.entryMs) result.leased += 1;
-    else if (result.discarded === run.max) result.more = true;
+    if (isLeased && run.state === "waiting") result.leased += 1;
+    else if (hasMark(message, MARK.cancelled)) return undefined;
+    else if (result.discarded + result.cancelled === run.max) result.more = true;
+    else if (isLeased) this.#cancel(run, message);
     else {
       // Without its tag, a worker whose lease has expired is not told that its acknowledgement counted.
       replica.writes.together(MESSAGE_SETTLED_BYTES, () =>
@@ -199,6 +215,14 @@ export class Discard {
       result.discarded += 1;
     }
     return result.more ? again() : undefined;
+  }
+
+  #cancel({ queue, result }: Run, message: HeldMessage): void {
+    const { replica, changes } = this.#parts;
+    const marks = (message.marks ?? 0) | MARK.cancelled;
+    const cancelled = { ...message, marks, readyMs: message.leasedUntilMs };
+    replica.writes.together(MESSAGE_HELD_BYTES, () => changes.hold(queue, cancelled, HELD.again));
+    result.cancelled += 1;
   }
 }
 

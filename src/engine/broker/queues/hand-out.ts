@@ -6,7 +6,9 @@ import { coldWait, isColdWait } from "../../../base/model/cold-reads.ts";
 import {
   GATHERS,
   type HeldMessage,
+  hasMark,
   type LeasedMessage,
+  MARK,
   type QueueSettings,
 } from "../../../base/model/queue.ts";
 import {
@@ -16,11 +18,13 @@ import {
   QUEUE_ADVANCED_BYTES,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import type { Pending, Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { Gathering } from "./key-backlog.ts";
 import { leaseText } from "./lease-id.ts";
+import type { Merging, Turn } from "./merging.ts";
 import { isKeyPaused } from "./pauses.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { UnseenRecord, UnseenRecords } from "./unseen.ts";
@@ -35,12 +39,16 @@ interface Decided {
 /** The changes to a work queue that the leader plans for one log entry. */
 interface Plan {
   /** If set, new messages are only held, and only below this offset. */
-  readonly heldBelow: number | undefined;
+  heldBelow: number | undefined;
   /** Whether it takes only the records that were read ahead. */
   readonly isDraining: boolean;
   readonly decided: Decided[];
-  /** Messages of the work queue whose records were deleted from the topic. */
-  readonly lost: HeldMessage[];
+  /** The messages that it settles, as lost or merged. */
+  readonly ended: { readonly message: HeldMessage; readonly how: number }[];
+  /** Set if the next job waits for a merge. No later one may overtake it. */
+  isMerging: boolean;
+  /** Whether it holds a job that it could have leased. */
+  hasPassed: boolean;
   /** The next offset that the work queue will read, by partition. */
   readonly next: Map<number, number>;
   /** Number of messages selected so far for leasing to the worker. */
@@ -68,6 +76,8 @@ export interface Handed {
   readonly messages: readonly LeasedMessage[];
   /** Whether it has changed the queue, which it can do without leasing a message. */
   readonly isChanged: boolean;
+  /** Whether it is about to know if a job can be leased. */
+  readonly isMerging: boolean;
   /** Whether readable records remain that the queue has not seen. */
   readonly isBehind: boolean;
   /** Set if records must be read first. Resolves when more messages may be available. */
@@ -80,18 +90,22 @@ interface HandOutParts {
   readonly changes: QueueChanges;
   readonly unseen: UnseenRecords;
   readonly gathering: Gathering;
+  readonly merging: Merging;
   /** Dead-letters a work queue message that has used up its delivery attempts. */
   readonly giveUp: (queue: Queue, message: HeldMessage) => void;
 }
 
 /** Gathering a record writes nothing for it, so a request may pass many more of those than it may set aside. */
 const GATHERED_LOOK = 1 / 32;
+const PASSED_LOOK = 1 / 4;
 
 const newPlan = (heldBelow: number | undefined, isDraining = false): Plan => ({
   heldBelow,
   isDraining,
   decided: [],
-  lost: [],
+  ended: [],
+  isMerging: false,
+  hasPassed: false,
   next: new Map(),
   leased: 0,
   added: 0,
@@ -102,9 +116,9 @@ const newPlan = (heldBelow: number | undefined, isDraining = false): Plan => ({
 });
 
 /** Bytes of the commands of a plan. */
-const bytesOf = ({ decided, lost, next }: Plan): number =>
-  (decided.length + lost.length) * MESSAGE_HELD_BYTES +
-  (lost.length + next.size) * QUEUE_ADVANCED_BYTES;
+const bytesOf = ({ decided, ended, next }: Plan): number =>
+  (decided.length + ended.length) * MESSAGE_HELD_BYTES +
+  (ended.length + next.size) * QUEUE_ADVANCED_BYTES;
 
 /** Selects work queue messages for workers, and writes their leases to the log. */
 export class HandOut {
@@ -112,12 +126,20 @@ export class HandOut {
   readonly #changes: QueueChanges;
   readonly #unseen: UnseenRecords;
   readonly #gathering: Gathering;
+  readonly #merging: Merging;
   readonly #tuning: BrokerTuning;
   readonly #giveUp: (queue: Queue, message: HeldMessage) => void;
   /** The partition with which each queue's next lease request starts: the one after the last that had messages, so that none starves. */
   readonly #turns = new WeakMap<Queue, number>();
+  /** The queues for which an unapplied entry holds a job that is free. */
+  readonly #passed: Pending<true>;
 
-  constructor({ replica, changes, unseen, gathering, giveUp }: HandOutParts, tuning: BrokerTuning) {
+  constructor(
+    { replica, changes, unseen, gathering, merging, giveUp }: HandOutParts,
+    tuning: BrokerTuning,
+  ) {
+    this.#merging = merging;
+    this.#passed = replica.leadership.pending();
     this.#gathering = gathering;
     this.#replica = replica;
     this.#changes = changes;
@@ -127,17 +149,25 @@ export class HandOut {
   }
 
   /** Leases up to `limit` messages of a work queue to a worker, and records the leases in the next Raft log entry. */
-  lease(queue: Queue, topic: Topic, limit: number, leaseMs: number): Handed {
+  lease(queue: Queue, topic: Topic, limit: number, leaseMs: number, turn?: Turn): Handed {
     const plan = newPlan(undefined, this.#countScattered(queue, topic) > 0);
-    this.#again(queue, topic, limit, plan);
+    this.#again(queue, topic, limit, plan, turn);
     for (const partition of this.#inTurn(queue, topic)) {
-      if (plan.leased >= limit || this.#isFull(plan)) break;
+      if (plan.leased >= limit || this.#isFull(plan) || plan.isMerging) break;
       this.#first(queue, topic, partition, limit, plan);
       if (plan.next.has(partition)) this.#turns.set(queue, partition + 1);
     }
-    const isChanged = plan.decided.length + plan.lost.length + plan.next.size > 0;
+    const isChanged = plan.decided.length + plan.ended.length + plan.next.size > 0;
     const messages = isChanged ? this.#write(queue, topic, leaseMs, plan) : [];
-    return { messages, isChanged, isBehind: plan.isBehind, reading: plan.reading ?? plan.cold };
+    const isMerging =
+      plan.isMerging || (turn !== undefined && this.#passed.get(`${queue.id}`) === true);
+    return {
+      messages,
+      isChanged,
+      isBehind: plan.isBehind,
+      isMerging,
+      reading: plan.reading ?? plan.cold,
+    };
   }
 
   /** Holds some of a partition's new records below an offset, without leasing them. Returns a promise if more must be read first. */
@@ -194,7 +224,7 @@ export class HandOut {
   }
 
   /** Selects work queue messages to lease from those that are due: retries, expired leases and ended delays. */
-  #again(queue: Queue, topic: Topic, limit: number, plan: Plan): void {
+  #again(queue: Queue, topic: Topic, limit: number, plan: Plan, turn?: Turn): void {
     const nowMs = this.#replica.writes.entryMs;
     const { queueLooksMax, queuePostponedMs } = this.#tuning;
     for (let looks = 0; plan.leased < limit && looks - plan.leased < queueLooksMax; ) {
@@ -202,6 +232,15 @@ export class HandOut {
       if (ready.length === 0) return;
       for (const message of ready) {
         if (this.#isFull(plan)) return;
+        const isLost = message.offset < (topic.startOffset[message.partition] ?? 0);
+        const isBusy = this.#changes.isBusy(queue, message) || hasMark(message, MARK.cancelled);
+        const isExhausted = message.attempts >= queue.settings.attemptsMax;
+        const isFree = !isLost && !isBusy && !isExhausted && !isKeyPaused(queue, message.keyHash);
+        const survivor =
+          isFree && turn && message.keyHash !== 0
+            ? this.#merge(queue, topic, message, plan, turn)
+            : message;
+        if (survivor === undefined) return;
         looks += 1;
         // Hide the message from other lease requests until its change is applied.
         queue.messages.postpone(message, nowMs + queuePostponedMs);
@@ -215,16 +254,45 @@ export class HandOut {
           else plan.reading ??= opening;
           continue;
         }
-        if (this.#changes.isBusy(queue, message)) continue;
-        if (message.offset < (topic.startOffset[message.partition] ?? 0)) plan.lost.push(message);
-        else if (message.attempts >= queue.settings.attemptsMax) this.#giveUp(queue, message);
-        else if (isKeyPaused(queue, message.keyHash)) queue.messages.postpone(message, Infinity);
-        else {
-          plan.decided.push({ message, isNew: false, isLeased: true });
+        if (isBusy) continue;
+        if (isFree) {
+          plan.decided.push({ message: survivor, isNew: false, isLeased: true });
           plan.leased += 1;
-        }
+        } else if (isLost) plan.ended.push({ message, how: SETTLED.lost });
+        else if (isExhausted) this.#giveUp(queue, message);
+        else queue.messages.postpone(message, Infinity);
       }
     }
+  }
+
+  /** Returns the job that runs for a key, and plans to settle those that it replaces. Undefined: more must be held or read first. */
+  #merge(
+    queue: Queue,
+    topic: Topic,
+    first: HeldMessage,
+    plan: Plan,
+    turn: Turn,
+  ): HeldMessage | undefined {
+    const choice = this.#merging.choose(queue, topic, first, turn);
+    if ("survivor" in choice) {
+      for (const message of choice.merged)
+        plan.ended.push({ message: { ...message, tag: 0 }, how: SETTLED.merged });
+      return choice.survivor;
+    }
+    const { partition } = first;
+    plan.isMerging = true;
+    if ("reading" in choice) {
+      choice.reading.catch(() => undefined);
+      plan.reading = choice.reading;
+    } else {
+      plan.heldBelow = choice.heldBelow;
+      this.#first(queue, topic, partition, Infinity, plan);
+      // Records that cannot be read must not hold back the jobs before them.
+      plan.reading = (plan.reading ?? plan.cold)?.catch(() => {
+        turn.ends[partition] = 0;
+      });
+    }
+    return undefined;
   }
 
   /** Selects messages for leasing from a partition's records that the queue has not read yet. */
@@ -237,6 +305,7 @@ export class HandOut {
     let offset = this.#unseenOffset(queue, topic, partition);
     /** The newest decision about each key that the partition's new records have. */
     const keys = new Map<number, Decided>();
+    let isPassing = plan.heldBelow !== undefined;
     for (; offset < endOffset && plan.leased < limit && plan.looks < queueLooksMax; offset++) {
       if (this.#isFull(plan)) break;
       // A request starts one disk read, whatever the number of partitions.
@@ -254,8 +323,13 @@ export class HandOut {
       } else if (record.isForeign === true) plan.looks += 1;
       else if (this.#gather(queue, partition, record.keyHash, keys, plan))
         plan.looks += GATHERED_LOOK;
-      else if (plan.added < room) this.#decide(queue, partition, offset, record, keys, plan);
-      else break;
+      else if (plan.added < room) {
+        // A later record may replace this one.
+        const mayMerge =
+          queue.settings.isCoalescing && record.keyHash !== 0 && offset + 1 < endOffset;
+        isPassing ||= mayMerge === true;
+        this.#decide(queue, { partition, offset, isPassing }, record, keys, plan);
+      } else break;
     }
     plan.isBehind ||= offset < endOffset;
     if (offset <= nextOffset) return;
@@ -288,19 +362,16 @@ export class HandOut {
   /** Leases a new record, or sets it aside until its time or its key has come. */
   #decide(
     queue: Queue,
-    partition: number,
-    offset: number,
-    { keyHash, notBeforeMs }: UnseenRecord,
+    { partition, offset, isPassing }: PartitionOffset & { readonly isPassing: boolean },
+    { keyHash, notBeforeMs: readyMs }: UnseenRecord,
     keys: Map<number, Decided>,
     plan: Plan,
   ): void {
     const isBlocked = keys.has(keyHash) || this.#changes.isKeyHeld(queue, partition, keyHash);
     const nowMs = this.#replica.writes.entryMs;
-    const isPassed = plan.heldBelow !== undefined;
-    const isLeased =
-      !isBlocked && notBeforeMs <= nowMs && !isPassed && !isKeyPaused(queue, keyHash);
-    // Messages are leased in the order of these times, so those that are only passed keep about their order.
-    const readyMs = isPassed ? Math.max(notBeforeMs, nowMs) : notBeforeMs;
+    const isFree = !isBlocked && readyMs <= nowMs && !isKeyPaused(queue, keyHash);
+    const isLeased = isFree && !isPassing;
+    plan.hasPassed ||= isFree && isPassing;
     if (keyHash !== 0 && !isBlocked) this.#gathering.isFree(queue, partition, keyHash);
     const gathers = isBlocked && this.#gathering.isOneTooMany(queue, partition, keyHash);
     const attempts = gathers ? GATHERS : 0;
@@ -310,11 +381,11 @@ export class HandOut {
     plan.decided.push(decided);
     plan.added += 1;
     if (isLeased) plan.leased += 1;
-    else plan.looks += 1;
+    else plan.looks += isPassing ? PASSED_LOOK : 1;
   }
 
   #write(queue: Queue, topic: Topic, leaseMs: number, plan: Plan): LeasedMessage[] {
-    const { decided, lost, next } = plan;
+    const { decided, ended, next } = plan;
     const replica = this.#replica;
     const changes = this.#changes;
     replica.batcher.open(bytesOf(plan));
@@ -324,6 +395,7 @@ export class HandOut {
     const spanMs = timeoutMs === undefined ? 0 : grantedMs;
     const tag = replica.writes.openIndex % 2 ** 32;
     const messages: LeasedMessage[] = [];
+    for (const { message, how } of ended) changes.settle(queue, message, how);
     for (const { message, isNew, isLeased } of decided) {
       const how = isNew ? HELD.first : HELD.again;
       if (!isLeased) {
@@ -332,14 +404,29 @@ export class HandOut {
       }
       const attempts = message.attempts + 1;
       const readyMs = leasedUntilMs + pauseAfter(queue.settings, attempts);
-      const leased = { ...message, attempts, readyMs, leasedUntilMs, spanMs, tag };
+      const hasExpired = message.leasedUntilMs > 0 || hasMark(message, MARK.expired);
+      if (message.leasedUntilMs > 0) {
+        changes.totals.of(queue).retried += 1;
+        changes.totals.ended(queue, message.tag);
+      }
+      const marks = (message.marks ?? 0) | (hasExpired && changes.hasVerbs ? MARK.expired : 0);
+      const leased = { ...message, attempts, readyMs, leasedUntilMs, spanMs, tag, marks };
       changes.hold(queue, leased, how);
       const { partition, offset } = message;
       const lease = leaseText(leased);
-      messages.push({ partition, offset, attempt: attempts, lease, leasedUntilMs, timeoutMs });
+      messages.push({
+        partition,
+        offset,
+        attempt: attempts,
+        lease,
+        leasedUntilMs,
+        timeoutMs,
+        hasExpired,
+      });
     }
     changes.added(plan.added);
-    for (const message of lost) changes.settle(queue, message, SETTLED.lost);
+    if (plan.hasPassed) this.#passed.set(`${queue.id}`, true, replica.writes.openIndex);
+    if (plan.leased > 0) changes.totals.leased(tag, plan.leased, replica.batcher.timestampMs);
     for (const [partition, nextOffset] of next)
       changes.advance(queue, partition, nextOffset, topic);
     replica.batcher.close();

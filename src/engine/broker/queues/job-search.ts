@@ -3,14 +3,15 @@
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import type { DeadJob } from "../../../base/model/dead-job.ts";
 import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
-import type { Queue, QueueMessages, Topic } from "../../topics/mod.ts";
+import { newestFirst, type Queue, type QueueMessages, type Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { copiesOf, type Stretch, type TimedRecord } from "./batch-records.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
-import type { ReadRecords } from "./unseen.ts";
+import { describeAll, type ReadRecords } from "./unseen.ts";
 
 /** The states of a job, as the counts of its queue name them. */
 export type JobState = "ready" | "leased" | "delayed" | "dead";
@@ -24,6 +25,8 @@ interface JobFacts extends PartitionOffset {
   readonly untilMs?: number;
   /** Number of later jobs of its key that the queue does not hold one by one. */
   readonly followers?: number;
+  /** When a job that its queue keeps was given up. */
+  readonly timeMs?: number;
   /** The place of a dead job's letter in the dead-letter topic. */
   readonly letter?: PartitionOffset;
 }
@@ -50,6 +53,25 @@ export interface Letters {
   firstOffset(partition: number): number;
   /** Undefined for the letter of another queue, and for one that was brought back or discarded. */
   jobOf(letter: PartitionOffset, record: TimedRecord): Job | undefined;
+}
+
+/** Where a page of kept dead jobs ends. */
+export type KeptMark = Pick<DeadJob, "timeMs" | "partition" | "offset">;
+
+/** The dead jobs that a queue keeps, after a mark. Those whose records are deleted are about to be removed. */
+export function keptJobsOf(
+  queue: Queue,
+  { startOffset }: Topic,
+  isByTime: boolean,
+  after: KeptMark | undefined,
+): DeadJob[] {
+  const compare = isByTime
+    ? newestFirst
+    : (one: KeptMark, other: KeptMark) =>
+        one.partition - other.partition || one.offset - other.offset;
+  const isListed = (job: DeadJob): boolean =>
+    job.offset >= (startOffset[job.partition] ?? 0) && (!after || compare(after, job) < 0);
+  return queue.dead.all().filter(isListed).sort(compare);
 }
 
 const REDRIVE = encodeText(REDRIVE_GROUP);
@@ -117,6 +139,37 @@ export class JobSearch {
         return this.#letters(queue, topic, { partition, offset: first });
     }
     return Promise.resolve({ jobs: [], next: undefined });
+  }
+
+  /** The job at a place, in any state. */
+  async at(
+    queue: Queue,
+    topic: Topic,
+    foreseen: QueueMessages,
+    place: PartitionOffset,
+  ): Promise<Job & { readonly state: JobState | "settled" }> {
+    const { partition, offset } = place;
+    const record = await this.record(topic, place);
+    const batch = record && this.#read({ topicId: topic.id, ...place, maxRecords: 1, maxBytes: 1 });
+    const found = batch instanceof Promise ? await batch : batch;
+    const [facts] = found ? describeAll(queue, partition, offset, found).records : [];
+    const nowMs = this.#replica.writes.entryMs;
+    const held = describe(queue.messages, place, false, nowMs);
+    const dead = record && queue.dead.find(partition, offset);
+    if (held !== undefined) return { ...held, record };
+    if (dead !== undefined) return { ...dead, state: "dead", record };
+    const job = { ...place, attempts: 0, record };
+    const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
+    const isGathered = offset > (queue.messages.gathererOf(partition, keyHash)?.offset ?? offset);
+    const isSettled = isForeign || (offset < queue.nextOf(partition) && !isGathered);
+    if (isSettled) return { ...job, state: "settled" };
+    if (
+      queue.messages.hasKey(partition, keyHash) ||
+      describe(foreseen, place, true, nowMs)?.reason === "key"
+    )
+      return { ...job, state: "delayed", reason: "key" };
+    if (notBeforeMs <= nowMs) return { ...job, state: "ready" };
+    return { ...job, state: "delayed", reason: "delay", untilMs: notBeforeMs };
   }
 
   /** The record of a job; undefined if it is damaged or deleted. */

@@ -1,5 +1,5 @@
 // Finds the messages of work queues whose records were deleted before they were settled, without waiting for a worker. They
-// are counted as lost, and no longer block their keys.
+// are counted as lost, and no longer block their keys. The same sweep ends cancelled jobs, and dead ones without a record.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
@@ -11,6 +11,7 @@ import {
 import type { Replica } from "../../replica/mod.ts";
 import type { Looks, Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { KeptJobs } from "./kept-jobs.ts";
 import type { Gathering } from "./key-backlog.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { Wakeups } from "./wakeups.ts";
@@ -22,6 +23,7 @@ interface Parts {
   readonly wakeups: Wakeups;
   readonly changes: QueueChanges;
   readonly gathering: Gathering;
+  readonly kept: KeptJobs;
 }
 
 /** Settles the lost messages of all work queues, in small steps on the leader. */
@@ -53,6 +55,7 @@ export class LostMessages {
       const topic = state.byId(queue.topicId);
       if (topic === undefined || state.queues.byId(queue.id) !== queue) continue;
       let isDone = true;
+      this.#endCancelled(queue);
       for (let partition = 0; partition < topic.partitions; partition++)
         isDone = this.#sweep(queue, topic, partition, looks) && isDone;
       looks.left -= 1 + (topic.partitions >> 3);
@@ -66,9 +69,20 @@ export class LostMessages {
     this.#suspects.delete(queue);
   }
 
+  #endCancelled(queue: Queue): void {
+    const { replica, wakeups, changes } = this.#parts;
+    for (const message of queue.messages.cancelled.values())
+      if (message.leasedUntilMs > replica.writes.entryMs)
+        wakeups.wakeAt(queue, message.leasedUntilMs);
+      else if (!changes.isBusy(queue, message))
+        replica.writes.together(MESSAGE_SETTLED_BYTES, () =>
+          changes.settle(queue, message, SETTLED.discarded),
+        );
+  }
+
   /** Settles the lost messages of a partition. Returns whether none is left. */
   #sweep(queue: Queue, topic: Topic, partition: number, looks: Looks): boolean {
-    const { replica, changes, gathering } = this.#parts;
+    const { replica, changes, gathering, kept } = this.#parts;
     const { state, time, writes } = replica;
     const isMarks = queue.group === REDRIVEN_QUEUE;
     const passed = isMarks ? state.groups.get(topic.id, partition, GROUP) + 1 : 0;
@@ -91,6 +105,6 @@ export class LostMessages {
         );
       }
     }
-    return oldest >= floor;
+    return kept.sweep(queue, partition, floor, looks) && oldest >= floor;
   }
 }

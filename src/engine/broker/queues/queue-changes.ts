@@ -4,7 +4,7 @@
 
 import { putCommand } from "../../../base/model/command-codec.ts";
 import { FEATURE } from "../../../base/model/features.ts";
-import { GATHERS, type HeldMessage, type QueuePosition } from "../../../base/model/queue.ts";
+import { GATHERS, type HeldMessage, MARK, type QueuePosition } from "../../../base/model/queue.ts";
 import {
   HELD,
   putMessageHeld,
@@ -14,10 +14,14 @@ import {
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { abortedCountOf, type Queue, type Topic } from "../../topics/mod.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { JobTotals } from "./job-totals.ts";
 
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {
+  readonly totals: JobTotals;
   readonly #replica: Replica;
   /** Work queue messages as their last unapplied change leaves them. New messages are not listed: no request can change them before they are applied. */
   readonly #messages: Pending<HeldMessage | "settled">;
@@ -32,9 +36,12 @@ export class QueueChanges {
   readonly #held: SharedLimit;
   /** When each queue last had a message done, by the monotonic clock. */
   readonly #doneMs = new WeakMap<Queue, number>();
+  /** For queues with `leasedMax`: where unapplied log entries leave the end of each changed message's lease. */
+  readonly #leases: Pending<{ readonly queue: Queue; readonly untilMs: number } & PartitionOffset>;
 
-  /** @param messagesMax Limit of unsettled messages in all queues together. */
-  constructor(replica: Replica, shares: Shares, messagesMax: number) {
+  constructor(replica: Replica, shares: Shares, tuning: BrokerTuning) {
+    this.totals = new JobTotals(tuning.queueStartsMax);
+    this.#leases = replica.leadership.pending();
     this.#replica = replica;
     this.#messages = replica.leadership.pending();
     this.#added = replica.leadership.pending();
@@ -45,7 +52,7 @@ export class QueueChanges {
     const { state } = replica;
     this.#held = shares.limit({
       name: "queue_messages",
-      max: messagesMax,
+      max: tuning.queueMessagesMax,
       total: () => state.queues.heldCount + this.#added.weight,
       parts: partsByName(
         shares,
@@ -62,6 +69,32 @@ export class QueueChanges {
   /** Whether every node understands messages that come back, gatherers, and the counts of lost and redriven messages. */
   get mayReturn(): boolean {
     return this.#replica.state.featureLevel >= FEATURE.queueReturns;
+  }
+
+  /** Whether every node understands kept dead jobs, marks and merges. */
+  get hasVerbs(): boolean {
+    return this.#replica.state.featureLevel >= FEATURE.queueVerbs;
+  }
+
+  /** Number of further leases that a queue's `leasedMax` allows, counting unapplied log entries too. */
+  leasesLeft(queue: Queue): number {
+    const { leasedMax } = queue.settings;
+    if (leasedMax === undefined) return Infinity;
+    const nowMs = this.#replica.writes.entryMs;
+    let leased = queue.messages.counts(nowMs).leased;
+    for (const name of [...this.#leases.keys()]) {
+      const change = this.#leases.get(name);
+      if (change?.queue !== queue) continue;
+      const beforeMs = queue.messages.find(change.partition, change.offset)?.leasedUntilMs ?? 0;
+      leased += Number(change.untilMs > nowMs) - Number(beforeMs > nowMs);
+    }
+    return Math.max(0, leasedMax - leased);
+  }
+
+  #noteLease(queue: Queue, { partition, offset }: PartitionOffset, untilMs: number): void {
+    if (queue.settings.leasedMax === undefined) return;
+    const change = { queue, partition, offset, untilMs };
+    this.#leases.set(nameOf(queue, partition, offset), change, this.#replica.writes.openIndex);
   }
 
   /**
@@ -118,12 +151,22 @@ export class QueueChanges {
     batcher.addCommand((writer) => putMessageHeld(writer, queue.id, message, how));
     if (how !== HELD.first)
       this.#messages.set(nameOf(queue, partition, offset), message, openIndex);
+    if (how !== HELD.first || message.leasedUntilMs > 0)
+      this.#noteLease(queue, message, message.leasedUntilMs);
     if (keyHash === 0) return;
     const key = nameOf(queue, partition, keyHash);
     if (how !== HELD.again) this.#keys.set(key, true, openIndex);
     if (attempts === GATHERS) this.#gatherers.set(key, message, openIndex);
     else if (this.gathererOf(queue, partition, keyHash)?.offset === offset)
       this.#gatherers.set(key, "none", openIndex);
+  }
+
+  /** Holds a dead job again, as due and without attempts. */
+  revive(queue: Queue, { partition, offset }: PartitionOffset, keyHash: number): void {
+    const due = { attempts: 0, readyMs: this.#replica.writes.entryMs, leasedUntilMs: 0, tag: 0 };
+    const marks = this.hasVerbs ? MARK.redriven : 0;
+    this.hold(queue, { partition, offset, keyHash, marks, ...due }, HELD.back);
+    this.added(1);
   }
 
   /** Counts messages that the log entry being built adds to a queue, towards the limit of unsettled messages. */
@@ -141,7 +184,14 @@ export class QueueChanges {
     const { partition, offset } = message;
     batcher.addCommand((writer) => putMessageSettled(writer, queue.id, message, how));
     this.#messages.set(nameOf(queue, partition, offset), "settled", openIndex);
-    if (how === SETTLED.done) this.#doneMs.set(queue, this.#replica.clock.monotonicMs());
+    this.#noteLease(queue, message, 0);
+    if (how === SETTLED.done) {
+      this.#doneMs.set(queue, this.#replica.clock.monotonicMs());
+      this.totals.of(queue).done += 1;
+      this.totals.ended(queue, message.tag, batcher.timestampMs);
+    }
+    if (how === SETTLED.merged) this.totals.of(queue).merged += 1;
+    if (how === SETTLED.discarded) this.totals.of(queue).discarded += 1;
     if (how === SETTLED.dead) this.count(queue, partition, "deadCount", 1);
     if (how === SETTLED.lost) this.count(queue, partition, "lostCount", 1);
   }

@@ -1,35 +1,33 @@
 // Work queues, on the leader: creates and shows them, and connects the parts that lease their messages to workers, settle them
 // (acknowledge, retry, release or reject), count them, and bring dead letters back.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { FEATURE } from "../../../base/model/features.ts";
 import {
-  FIRST_POSITION,
   GATHERS,
   type HeldMessage,
+  hasMark,
+  MARK,
   type QueueSettings,
   type Settlement,
   type SettlementOutcome,
 } from "../../../base/model/queue.ts";
 import { SETTLED } from "../../../base/model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
-import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
+import type { Shares } from "../../../base/model/shares.ts";
 import type { TransactionAck } from "../../../base/model/transaction.ts";
 import type { Replica } from "../../replica/mod.ts";
 import {
-  compactedTopic,
+  noSuchPartition,
   noSuchTopic,
   type Queue,
   recordCountOf,
   type Topic,
-  wrongMode,
 } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
+import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
 import type { GroupMembers } from "../groups/group-members.ts";
-import { partsByName } from "../owned.ts";
 import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
@@ -37,47 +35,48 @@ import type { BrokerTuning } from "../tuning.ts";
 import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
-import { type FoundJobs, type JobRequest, JobSearch, type Letters } from "./job-search.ts";
+import {
+  type FoundJobs,
+  type Job,
+  type JobRequest,
+  JobSearch,
+  type JobState,
+  type KeptMark,
+  keptJobsOf,
+  type Letters,
+} from "./job-search.ts";
+import type { Totals } from "./job-totals.ts";
+import { KeptJobs } from "./kept-jobs.ts";
 import { Gathering } from "./key-backlog.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
 import { LostMessages } from "./lost-messages.ts";
+import { Merging } from "./merging.ts";
 import { QueueChanges } from "./queue-changes.ts";
 import { type MessageCounts, QueueCounts } from "./queue-counts.ts";
+import { type QueueRequest, QueueSetup } from "./queue-setup.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
-import { Steering, steeringRefusal } from "./steering.ts";
+import { Steering } from "./steering.ts";
 import { type ReadRecords, UnseenRecords } from "./unseen.ts";
 import { Wakeups } from "./wakeups.ts";
-import { type Leased, type LeaseRequest, noSuchQueue, WorkerLines } from "./worker-lines.ts";
-
-/** A request to make a consumer group a work queue, or to change the queue's settings. */
-export interface QueueRequest {
-  readonly topic: string;
-  readonly group: string;
-  /** Settings of the work queue. Omitted settings keep their current values, or get the defaults in a new queue. */
-  readonly settings: Partial<QueueSettings>;
-  /** Whether a new work queue starts at the topic's oldest record, or delivers only future records. */
-  readonly from: "earliest" | "latest";
-}
-
-const USUAL: QueueSettings = {
-  leaseMs: 30_000,
-  attemptsMax: 5,
-  backoffMs: [1000, 10_000, 60_000],
-  isOrderedByKey: false,
-  deadLetter: "",
-};
+import {
+  type Leased,
+  type LeaseRequest,
+  noSuchQueue,
+  type QueueName,
+  WorkerLines,
+} from "./worker-lines.ts";
 
 /** The message counts of a work queue by state, as the leader knows them. */
-export interface QueueStatus extends MessageCounts {
+export interface QueueStatus extends MessageCounts, Readonly<Totals> {
   /** Number of messages that were given up and not brought back by a redrive, and of all that were ever given up. */
   readonly dead: number;
   readonly deadTotal: number;
   /** Number of messages whose records were deleted before they were settled. */
   readonly lost: number;
-  /** Number of jobs that this node has discarded since its start. */
-  readonly discarded: number;
+  /** How many of the dead ones the queue keeps itself. */
+  readonly deadKept: number;
   readonly waitingWorkers: number;
   /** How long ago a worker last finished a job; undefined if this node has seen none as the leader. */
   readonly doneAgoMs?: number | undefined;
@@ -103,6 +102,7 @@ export interface HeldInQueue {
 export type QueueApi = Pick<
   Queues,
   | "set"
+  | "refusalOf"
   | "delete"
   | "has"
   | "show"
@@ -112,12 +112,14 @@ export type QueueApi = Pick<
   | "names"
   | "unsettled"
   | "jobs"
+  | "job"
+  | "keptJobs"
   | "letters"
   | "lease"
   | "settle"
   | "resend"
   | "memoryBytes"
-> & { readonly steering: Pick<Steering, "pause" | "discard"> };
+> & { readonly steering: Pick<Steering, "pause" | "discard" | "revive"> };
 
 /** The broker components that the work queues depend on. */
 interface QueueParts {
@@ -136,7 +138,6 @@ export class Queues {
   readonly stalls: Stalls;
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
-  readonly #members: GroupMembers;
   readonly #tuning: BrokerTuning;
   readonly #wakeups: Wakeups;
   readonly #changes: QueueChanges;
@@ -148,8 +149,8 @@ export class Queues {
   readonly #settling: Settling;
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
-  readonly #shares: Shares;
-  readonly #limit: SharedLimit;
+  readonly #kept: KeptJobs;
+  readonly #setup: QueueSetup;
 
   constructor(
     { replica, controls, groupCommits, members, records, rules, shares }: QueueParts,
@@ -157,36 +158,27 @@ export class Queues {
   ) {
     this.#replica = replica;
     this.#controls = controls;
-    this.#members = members;
     this.#tuning = tuning;
-    this.#shares = shares;
-    const { state } = replica;
-    this.#limit = shares.limit({
-      name: "queues",
-      max: tuning.queuesMax,
-      total: () => state.queues.size,
-      parts: partsByName(
-        shares,
-        () => replica.appliedIndex,
-        () => Array.from(state.queues.all(), ({ topicId }) => [state.byId(topicId)?.name, 1]),
-      ),
-    });
-    this.#changes = new QueueChanges(replica, shares, tuning.queueMessagesMax);
+    this.#setup = new QueueSetup({ replica, controls, members, shares }, tuning);
+    this.#changes = new QueueChanges(replica, shares, tuning);
     const read: ReadRecords = (request) => records.read(request);
     this.#unseen = new UnseenRecords(records, tuning);
     const wakeups = new Wakeups(replica, tuning);
     this.#wakeups = wakeups;
     this.#counts = new QueueCounts({ replica, wakeups, records, shares }, tuning);
-    this.#deadLetters = new DeadLetters(replica, this.#changes, read, rules);
     const changes = this.#changes;
+    const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
+    this.#kept = kept;
+    this.#deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
     const gathering = new Gathering(replica, changes, read, tuning);
     const giveUp = (queue: Queue, message: HeldMessage): void => {
       this.#deadLetters.giveUp(queue, message, "attempts").catch(rethrow);
     };
-    const parts = { replica, changes, unseen: this.#unseen, gathering, giveUp };
+    const merging = new Merging({ replica, changes, gathering, read }, tuning);
+    const parts = { replica, changes, unseen: this.#unseen, gathering, merging, giveUp };
     const handOut = new HandOut(parts, tuning);
-    this.#lines = new WorkerLines(replica, wakeups, handOut, tuning);
-    this.#lost = new LostMessages({ replica, wakeups, changes, gathering }, tuning);
+    this.#lines = new WorkerLines({ replica, wakeups, handOut, changes }, tuning);
+    this.#lost = new LostMessages({ replica, wakeups, changes, gathering, kept }, tuning);
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, lines: this.#lines, search: this.#search };
@@ -195,89 +187,21 @@ export class Queues {
     const discard = new Discard({ ...parts, handOut, read }, tuning);
     const find = this.#find.bind(this);
     this.steering = new Steering(
-      { replica, controls, discard, redrive: this.#redrive, find },
+      { replica, controls, discard, redrive: this.#redrive, kept, changes, find },
       tuning,
     );
     replica.leadership.onEnd(() => this.#drop());
   }
 
   /** Creates a work queue, or changes its settings. The result says whether the queue is new. */
-  set({
-    topic: topicName,
-    group,
-    settings: asked,
-    from,
-  }: QueueRequest): Promise<
-    Result<{ readonly isNew: boolean; readonly settings: QueueSettings }, Refusal>
-  > {
-    const { state } = this.#replica;
-    return this.#controls.submit(() => {
-      const refused = (refusal: Refusal) => ({ answer: fail(refusal) });
-      if (state.featureLevel < FEATURE.queues) return refused(NOT_YET);
-      const topic = state.byName(topicName);
-      if (topic === undefined || topic.isBeingDeleted) return refused(noSuchTopic(topicName));
-      const known = state.queues.byName(topic.id, group);
-      const settings = { ...(known?.settings ?? USUAL), ...asked };
-      if (settings.isRetaining && !this.#changes.mayReturn) return refused(CANNOT_RETAIN);
-      const isSteered = (settings.timeoutMs ?? settings.rate) !== undefined;
-      const refusal =
-        (isSteered ? steeringRefusal(this.#replica) : undefined) ??
-        this.#refusalOf(topic, group, known, settings);
-      if (refusal !== undefined) return refused(refusal);
-      const queueId = known?.id ?? state.topicIdMax + 1;
-      const set = { kind: "queueSet", queueId, topicId: topic.id, group, settings } as const;
-      // Records that were deleted before a queue existed are not among its lost messages.
-      const firsts = from === "latest" ? topic.nextOffset : topic.startOffset;
-      const positions = Array.from(known === undefined ? firsts : [], (nextOffset, partition) => ({
-        kind: "queueAdvanced" as const,
-        queueId,
-        partition,
-        ...FIRST_POSITION,
-        nextOffset,
-      })).filter(({ nextOffset }) => nextOffset > 0);
-      return {
-        commands: [set, ...positions],
-        outcome: () => succeed({ isNew: known === undefined, settings }),
-      };
-    }, topicName);
+  set(request: QueueRequest): ReturnType<QueueSetup["set"]> {
+    return this.#setup.set(request);
   }
 
-  /** Returns a refusal if a topic cannot have a work queue with the given settings; otherwise undefined. */
-  #refusalOf(
-    topic: Topic,
-    group: string,
-    known: Queue | undefined,
-    settings: QueueSettings,
-  ): Refusal | undefined {
-    const { state } = this.#replica;
-    if (topic.mode !== "sealed")
-      return refuse(
-        "invalid_parameter",
-        `Topic ${topic.name} is kept in memory only: it cannot have a work queue`,
-      );
-    if (topic.settings.mayHaveHoles) return compactedTopic(topic.name, "have a work queue");
-    if (state.byName(settings.deadLetter)?.settings.mayHaveHoles === true)
-      return compactedTopic(settings.deadLetter, "take dead letters");
-    if (settings.deadLetter === topic.name)
-      return refuse(
-        "invalid_parameter",
-        "dead_letter must be another topic than that of the queue",
-      );
-    if (known !== undefined)
-      return known.settings.isOrderedByKey === settings.isOrderedByKey
-        ? undefined
-        : refuse("invalid_parameter", `The order of queue ${group} cannot be changed`);
-    const name = encodeText(group);
-    for (let partition = 0; partition < topic.partitions; partition++)
-      if (state.groups.get(topic.id, partition, name) >= 0)
-        return wrongMode(group, "a cursor group");
-    if (this.#members.refusal(topic.id, group, []) !== undefined)
-      return wrongMode(group, "a cursor group");
-    const owner = this.#shares.ownerOfName(topic.name);
-    if (this.#limit.fits(owner)) return undefined;
-    const { fields, sentence } = this.#limit.refused(owner);
-    const message = `Cannot create another work queue: the limit is ${fields.max}${sentence}`;
-    return refuse("limit_exceeded", message, fields);
+  /** Why `set` would refuse a request now. */
+  refusalOf(request: QueueRequest): Refusal | undefined {
+    const planned = this.#setup.plan(request);
+    return planned.ok ? undefined : planned.error;
   }
 
   /** Deletes a work queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
@@ -301,25 +225,34 @@ export class Queues {
     return queue === undefined ? fail(noSuchQueue(topicName, group)) : succeed({ queue, topic });
   }
 
-  /** Finds a work queue. Before reporting that there is none, confirms that this node is still the leader and has applied every committed log entry. */
+  /** Finds work queues. Before reporting that one is missing, confirms that this node is still the leader and has applied every committed log entry. */
   #settledFind(
-    topic: string,
-    group: string,
-  ): Promise<Result<{ queue: Queue; topic: Topic }, Refusal>> {
+    first: QueueName,
+    later: readonly QueueName[] = [],
+  ): Promise<Result<[Queue, ...Queue[]], Refusal>> {
+    const findAll = (): Result<[Queue, ...Queue[]], Refusal> => {
+      const queues: Queue[] = [];
+      for (const { topic, group } of [first, ...later]) {
+        const found = this.#find(topic, group);
+        if (!found.ok) return found;
+        queues.push(found.value.queue);
+      }
+      return succeed(queues as [Queue, ...Queue[]]);
+    };
     const gate = this.#replica.gate.refusal;
-    const found = gate === undefined ? this.#find(topic, group) : fail(gate);
+    const found = gate === undefined ? findAll() : fail(gate);
     if (found.ok || gate !== undefined) return Promise.resolve(found);
-    return settled(this.#replica, () => Promise.resolve(this.#find(topic, group)));
+    return settled(this.#replica, () => Promise.resolve(findAll()));
   }
 
   /** Leases work queue messages to a worker. `leave` cancels the wait: the worker then gets no message, unless one was just leased to it. */
   lease(request: LeaseRequest): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     let leave: (() => void) | undefined;
     let hasLeft = false;
-    const leased = this.#settledFind(request.topic, request.group).then((found) => {
+    const leased = this.#settledFind(request, request.later).then((found) => {
       if (!found.ok) return found;
       const asked = hasLeft ? { ...request, isWaiting: false } : request;
-      const joined = this.#lines.join(found.value.queue, asked);
+      const joined = this.#lines.join(found.value, asked);
       leave = joined.leave;
       return joined.leased;
     });
@@ -338,8 +271,8 @@ export class Queues {
     readonly group: string;
     readonly settlements: readonly Settlement[];
   }): Promise<Result<readonly SettlementOutcome[], Refusal>> {
-    return this.#settledFind(request.topic, request.group).then((found) =>
-      found.ok ? this.#settling.settle(found.value.queue, request.settlements) : found,
+    return this.#settledFind(request).then((found) =>
+      found.ok ? this.#settling.settle(found.value[0], request.settlements) : found,
     );
   }
 
@@ -364,7 +297,7 @@ export class Queues {
     for (const queue of this.#replica.state.queues.all(topicId)) {
       if (!queue.settings.isRetaining) continue;
       // A redrive may be bringing any record back.
-      if (this.#redrive.isBusy) return 0;
+      if (this.#redrive.isBusy || this.#kept.reviving > 0) return 0;
       const looks = { left: this.#tuning.queueCountedPerStep };
       const oldest = queue.messages.offsetsOf(partition).oldest(looks);
       offset = Math.min(offset, oldest, queue.nextOf(partition));
@@ -380,6 +313,10 @@ export class Queues {
     if (id === undefined) return fail(notALease(ack.lease));
     const { queue } = found.value;
     const message = this.#settling.held(queue, id);
+    if (message !== undefined && hasMark(message, MARK.cancelled))
+      return fail(
+        refuse("lease_expired", `Message ${ack.lease} was cancelled`, { cancelled: true }),
+      );
     return message === undefined
       ? fail(
           refuse(
@@ -457,7 +394,8 @@ export class Queues {
       dead: queue.total("deadCount") - queue.total("redrivenCount"),
       deadTotal: queue.total("deadCount"),
       lost: queue.total("lostCount"),
-      discarded: this.steering.discardedOf(queue),
+      deadKept: queue.dead.size,
+      ...this.#changes.totals.of(queue),
       waitingWorkers: this.#lines.sizeOf(queue),
       doneAgoMs: this.#changes.doneAgoMs(queue),
       trouble: this.#deadLetters.troubleOf(queue) ?? (isFull ? "too_many_messages" : undefined),
@@ -513,6 +451,42 @@ export class Queues {
     return step.then(succeed);
   }
 
+  /** The job at a place, as of all that this leader has accepted. */
+  job(
+    name: QueueName,
+    place: PartitionOffset,
+  ): Promise<Result<Job & { readonly state: JobState | "settled" }, Refusal>> {
+    return settled(this.#replica, () => {
+      const found = this.#find(name.topic, name.group);
+      if (!found.ok) return Promise.resolve(found);
+      const { queue, topic } = found.value;
+      const { partition, offset } = place;
+      const end = topic.nextOffset[partition];
+      if (end === undefined) return Promise.resolve(fail(noSuchPartition(topic, partition)));
+      if (offset >= end) {
+        const message = `Partition ${partition} of ${topic.name} has no readable job at offset ${offset}`;
+        return Promise.resolve(fail(refuse("not_found", message)));
+      }
+      return this.#search
+        .at(queue, topic, this.#counts.foreseenMessages(queue), place)
+        .then(succeed);
+    });
+  }
+
+  /** The dead jobs that a queue keeps, after a mark. Each reads its record when it is called. */
+  keptJobs(
+    name: QueueName,
+    isByTime: boolean,
+    after: KeptMark | undefined,
+  ): IteratorObject<() => Promise<Job & KeptMark>> {
+    const found = this.#find(name.topic, name.group);
+    if (!found.ok) return [].values();
+    const { queue, topic } = found.value;
+    return keptJobsOf(queue, topic, isByTime, after)
+      .values()
+      .map((job) => () => this.#search.record(topic, job).then((record) => ({ ...job, record })));
+  }
+
   /** The dead jobs of a queue, for a reader of its dead-letter topic; undefined if it has none. */
   letters(topic: string, group: string): Result<Letters | undefined, Refusal> {
     const found = this.#find(topic, group);
@@ -555,16 +529,6 @@ export class Queues {
     this.#lines.refuseIfClosed();
   }
 }
-
-const NOT_YET = refuse(
-  "upgrade_pending",
-  "Cannot create work queues yet: some nodes of the cluster run an older version that does not support them",
-);
-
-const CANNOT_RETAIN = refuse(
-  "upgrade_pending",
-  "Cannot set retain yet: some nodes of the cluster run an older version that does not support it",
-);
 
 /** Rethrows the error of a broken invariant, which must stop the node. */
 function rethrow(error: unknown): void {

@@ -4,11 +4,12 @@ import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { editedRecord, type PackedRecord } from "../../../base/model/packed-headers.ts";
-import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
+import { MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordRules } from "../record-rules.ts";
-import { type Companion, copyRecord, readRecord } from "./dead-letters.ts";
+import { readRecord } from "./batch-records.ts";
+import { type Companion, copyRecord } from "./dead-letters.ts";
 import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { keyHashOf, type ReadRecords } from "./unseen.ts";
@@ -107,9 +108,7 @@ export class Revival {
     if (isHeld) {
       if (!this.hasRoom(queue)) return fail(QUEUES_FULL);
       writes.together(MESSAGE_HELD_BYTES + counted.bytes, () => {
-        const due = { attempts: 0, readyMs: writes.entryMs, leasedUntilMs: 0, tag: 0 };
-        changes.hold(queue, { partition, offset, keyHash, ...due }, HELD.back);
-        changes.added(1);
+        changes.revive(queue, origin, keyHash);
         counted.write();
       });
     } else this.#copy(believed, topic, counted);
@@ -140,13 +139,14 @@ export class Revival {
     changes.count(queue, counted, "redrivenCount", Math.min(1, deadCount - redrivenCount));
   }
 
-  /** Whether a queue holds a record, has gathered it, or has not reached it yet. */
+  /** Whether a queue holds or keeps a record, has gathered it, or has not reached it yet. */
   #isUnsettled(queue: Queue, origin: Origin, keyHash: number): boolean {
     const { partition, offset } = origin;
     const changes = this.#changes;
     return (
       offset >= queue.nextOf(partition) ||
       queue.messages.find(partition, offset) !== undefined ||
+      queue.dead.find(partition, offset) !== undefined ||
       changes.isBusy(queue, origin) ||
       offset > (changes.gathererOf(queue, partition, keyHash)?.offset ?? offset)
     );

@@ -3,7 +3,13 @@
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { HeldMessage, Settlement, SettlementOutcome } from "../../../base/model/queue.ts";
+import {
+  type HeldMessage,
+  hasMark,
+  MARK,
+  type Settlement,
+  type SettlementOutcome,
+} from "../../../base/model/queue.ts";
 import {
   HELD,
   MESSAGE_HELD_BYTES,
@@ -100,6 +106,16 @@ export class Settling {
     if (message === undefined) return this.#repeated(queue, settlement.kind, id);
     const { batcher, writes } = this.#replica;
     const { kind } = settlement;
+    const { totals } = this.#changes;
+    if (hasMark(message, MARK.cancelled)) {
+      if (kind !== "extend")
+        writes.together(MESSAGE_HELD_BYTES, () =>
+          this.#changes.settle(queue, message, SETTLED.discarded),
+        );
+      return "cancelled";
+    }
+    if (kind === "retry" || kind === "reject") totals.ended(queue, id.tag, writes.entryMs);
+    if (kind === "release") totals.ended(queue, id.tag);
     const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
     if (kind === "reject" || isExhausted) return "later";
     return writes.together(MESSAGE_HELD_BYTES, () => {
@@ -107,6 +123,7 @@ export class Settling {
         this.#changes.settle(queue, message, SETTLED.done);
         return OUTCOMES[kind];
       }
+      if (kind === "retry") totals.of(queue).retried += 1;
       const changed = this.#changed(queue, message, settlement);
       this.#changes.hold(queue, changed, HELD.again);
       // The time limit was lowered during the attempt.
@@ -118,6 +135,7 @@ export class Settling {
     const { settings } = queue;
     const nowMs = this.#replica.batcher.timestampMs;
     const pauseMs = pauseAfter(settings, message.attempts);
+    const marks = (message.marks ?? 0) & ~MARK.expired;
     switch (settlement.kind) {
       case "extend": {
         const { timeoutMs = Infinity } = settings;
@@ -130,16 +148,19 @@ export class Settling {
       }
       case "retry": {
         const delayMs = Math.min(settlement.delayMs ?? pauseMs, PAUSE_MS_MAX);
-        return { ...message, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
+        return { ...message, marks, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
       }
-      default:
+      default: {
+        const delayMs = (settlement.kind === "release" && settlement.delayMs) || 0;
+        const free = { leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
+        // A job that is postponed has run, and its worker lives.
         return {
           ...message,
+          ...free,
           attempts: message.attempts - 1,
-          leasedUntilMs: 0,
-          spanMs: 0,
-          readyMs: nowMs,
+          ...(delayMs > 0 && { marks }),
         };
+      }
     }
   }
 
@@ -148,11 +169,19 @@ export class Settling {
     const { partition, offset, tag } = id;
     const message = queue.messages.find(partition, offset);
     if (message === undefined) {
-      const isSettled = offset < queue.nextOf(partition) && (kind === "ack" || kind === "reject");
-      const { queues } = this.#replica.state;
-      return isSettled && queues.wasSettledBy(queue, partition, offset, tag)
-        ? OUTCOMES[kind]
-        : "expired";
+      if (offset >= queue.nextOf(partition)) return "expired";
+      const isDead = queue.dead.find(partition, offset) !== undefined || kind === "reject";
+      // If this node no longer knows, a repeated request must not get an error for finished work.
+      const { how, tag: known } = this.#replica.state.queues.settlementOf(
+        queue,
+        partition,
+        offset,
+      ) ?? { tag, how: isDead ? SETTLED.dead : SETTLED.done };
+      if (known !== tag) return "expired";
+      if (how === SETTLED.discarded) return "cancelled";
+      const isRepeat =
+        kind === "ack" ? how === SETTLED.done : kind === "reject" && how !== SETTLED.done;
+      return isRepeat ? OUTCOMES[kind] : "expired";
     }
     const isSame = message.tag === tag && message.leasedUntilMs === 0;
     return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";

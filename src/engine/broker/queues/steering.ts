@@ -1,4 +1,4 @@
-// An operator's requests to a work queue: pause and resume it or one of its keys, and discard waiting or dead jobs.
+// An operator's requests to a work queue: pause and resume it or one of its keys, discard jobs, and bring dead ones back.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -9,9 +9,11 @@ import { noSuchPartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import type { Discard, Discarded, Unwanted } from "./discard.ts";
+import type { Discard, Discarded, Unsettled, Unwanted } from "./discard.ts";
+import type { KeptJobs } from "./kept-jobs.ts";
 import { withPause } from "./pauses.ts";
-import type { Redrive } from "./redrive.ts";
+import type { QueueChanges } from "./queue-changes.ts";
+import type { Redrive, Redriven } from "./redrive.ts";
 
 type Outcome<T> = Promise<Result<T, Refusal>>;
 type Found = Result<{ readonly queue: Queue; readonly topic: Topic }, Refusal>;
@@ -21,11 +23,15 @@ interface QueueName {
   readonly group: string;
 }
 
-/** A request to discard jobs. */
-export interface DiscardRequest extends QueueName, Unwanted {
-  readonly isDead: boolean;
+/** A request about some of a queue's jobs. */
+interface JobsRequest extends QueueName, Unwanted {
   /** Why the client may not use a topic. */
   readonly refusalOf: (topic: string) => Refusal | undefined;
+}
+
+/** A request to discard jobs. */
+export interface DiscardRequest extends JobsRequest {
+  readonly state: Unsettled | "dead";
 }
 
 interface Parts {
@@ -33,6 +39,8 @@ interface Parts {
   readonly controls: Pick<Controls, "submit">;
   readonly discard: Discard;
   readonly redrive: Redrive;
+  readonly kept: KeptJobs;
+  readonly changes: QueueChanges;
   readonly find: (topic: string, group: string) => Found;
 }
 
@@ -45,20 +53,20 @@ export const steeringRefusal = ({ state }: Replica): Refusal | undefined =>
         "Cannot limit, pause or discard jobs yet: some nodes of the cluster run an older version that does not support it",
       );
 
+/** The refusal of a merge, a limit of leases or a cancellation below their feature level. */
+export const NO_VERBS = refuse(
+  "upgrade_pending",
+  "Cannot set coalesce or max_leased, or cancel jobs yet: some nodes of the cluster run an older version that does not support it",
+);
+
 /** Pauses queues and discards their jobs, on the leader. */
 export class Steering {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
-  readonly #discarded = new WeakMap<Queue, number>();
 
   constructor(parts: Parts, tuning: BrokerTuning) {
     this.#parts = parts;
     this.#tuning = tuning;
-  }
-
-  /** Number of a queue's jobs that this node has discarded since its start. */
-  discardedOf(queue: Queue): number {
-    return this.#discarded.get(queue) ?? 0;
   }
 
   #find({ topic, group }: QueueName): Found {
@@ -85,44 +93,56 @@ export class Steering {
   }
 
   discard(request: DiscardRequest): Outcome<Discarded> {
-    const { replica, discard } = this.#parts;
-    if (replica.gate.refusal !== undefined) return Promise.resolve(fail(replica.gate.refusal));
-    return settled(replica, () => {
-      const found = this.#find(request);
-      if (!found.ok) return Promise.resolve(found);
-      const { queue, topic } = found.value;
+    const { discard, changes } = this.#parts;
+    const { state } = request;
+    return this.#on<Discarded>(request, (queue, topic) => {
+      if (state === "dead")
+        return this.#takeDead(queue, request, false).then((done) => {
+          if (!done.ok) return done;
+          const { redriven: discarded, more } = done.value;
+          return succeed({ discarded, leased: 0, cancelled: 0, more });
+        });
       const { partition = 0 } = request.place ?? {};
-      const count = (more: number): void =>
-        void this.#discarded.set(queue, this.discardedOf(queue) + more);
-      if (request.isDead) return this.#discardDead(queue, request, count);
-      return partition < topic.partitions
-        ? discard.run(queue, topic, request, count)
-        : Promise.resolve(fail(noSuchPartition(topic, partition)));
+      const refusal =
+        (state === "waiting" || changes.hasVerbs ? undefined : NO_VERBS) ??
+        (partition < topic.partitions ? undefined : noSuchPartition(topic, partition));
+      return refusal ? Promise.resolve(fail(refusal)) : discard.run(queue, topic, request, state);
     });
   }
 
-  #discardDead(
-    { settings: { deadLetter } }: Queue,
-    { topic, group, key, place, max, refusalOf }: DiscardRequest,
-    count: (more: number) => void,
-  ): Outcome<Discarded> {
-    if (deadLetter === "")
-      return Promise.resolve(succeed({ discarded: 0, leased: 0, more: false }));
-    const refusal = refusalOf(deadLetter);
+  /** Gives a queue its dead jobs back. */
+  revive(request: JobsRequest): Outcome<Redriven> {
+    return this.#on(request, (queue) => this.#takeDead(queue, request, true));
+  }
+
+  #on<T>(name: QueueName, act: (queue: Queue, topic: Topic) => Outcome<T>): Outcome<T> {
+    const { replica } = this.#parts;
+    if (replica.gate.refusal !== undefined) return Promise.resolve(fail(replica.gate.refusal));
+    return settled(replica, () => {
+      const found = this.#find(name);
+      return found.ok ? act(found.value.queue, found.value.topic) : Promise.resolve(found);
+    });
+  }
+
+  /** Takes the dead jobs that a queue keeps, and then its dead letters. It has both if its settings have changed. */
+  #takeDead(queue: Queue, request: JobsRequest, isReviving: boolean): Outcome<Redriven> {
+    const { kept, redrive, changes } = this.#parts;
+    const { topic, group, key, place, max } = request;
+    const { deadLetter } = queue.settings;
+    const refusal = deadLetter === "" ? undefined : request.refusalOf(deadLetter);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
-    const only = { topic, group, key, place };
-    const request = {
-      topic: deadLetter,
-      max,
-      only,
-      mayWrite: () => true,
-      isDiscarding: true,
-    } as const;
-    return this.#parts.redrive.run(request).then((done) => {
-      if (!done.ok) return done;
-      const { redriven: discarded, more } = done.value;
-      count(discarded);
-      return succeed({ discarded, leased: 0, more });
+    return kept.take(queue, request, isReviving).then((taken) => {
+      if (!taken.ok) return taken;
+      const { count, more } = taken.value;
+      if (deadLetter === "" || more)
+        return succeed({ redriven: count, copied: 0, skipped: 0, more });
+      const letters = { topic: deadLetter, max: max - count, only: { topic, group, key, place } };
+      const how = { mayWrite: () => true, ...(!isReviving && { isDiscarding: true as const }) };
+      return redrive.run({ ...letters, ...how }).then((done) => {
+        if (!done.ok) return done;
+        if (!isReviving) changes.totals.of(queue).discarded += done.value.redriven;
+        return succeed({ ...done.value, redriven: count + done.value.redriven });
+      });
     });
   }
 }

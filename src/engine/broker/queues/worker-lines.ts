@@ -1,20 +1,29 @@
 // The workers that ask a work queue for messages, on the leader. They wait in FIFO order, and only `serve` gives them messages.
+// A worker that names several queues stands in the line of each.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { ColdFailure } from "../../../base/model/cold-reads.ts";
+import { ColdFailure, isColdWait } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
+import type { Turn } from "./merging.ts";
+import type { QueueChanges } from "./queue-changes.ts";
 import { Rates } from "./rates.ts";
 import type { Wakeups } from "./wakeups.ts";
 
-/** A worker's request to lease messages from a work queue. */
-export interface LeaseRequest {
+/** Names a work queue. */
+export interface QueueName {
   readonly topic: string;
   readonly group: string;
+}
+
+/** A worker's request to lease messages from a work queue. */
+export interface LeaseRequest extends QueueName {
+  /** Other queues, which fill the rest of the reply in this order. */
+  readonly later?: readonly QueueName[] | undefined;
   readonly limit: number;
   /** Duration of the lease in milliseconds. If undefined, the queue's default applies. */
   readonly leaseMs: number | undefined;
@@ -22,24 +31,42 @@ export interface LeaseRequest {
   readonly isWaiting: boolean;
 }
 
-/** The result of a lease request: the messages that the worker gets, or the reason why it gets none. */
-export type Leased = Result<
-  {
-    readonly topicId: number;
-    readonly messages: readonly LeasedMessage[];
-    /** How many more the queue's rate allows now; undefined without a rate, and in a pause. */
-    readonly rateLeft?: number | undefined;
-  },
-  Refusal
->;
+/** What a worker gets from one queue. */
+export interface Portion {
+  readonly topicId: number;
+  readonly messages: readonly LeasedMessage[];
+  /** How many more the queue's rate allows now; undefined without a rate, and in a pause. */
+  readonly rateLeft?: number | undefined;
+}
+
+/** The result of a lease request, with a portion for each of its queues. */
+export type Leased = Result<Portion & { readonly later: readonly Portion[] }, Refusal>;
 
 /** A worker whose lease request waits for messages. */
 interface Worker {
   readonly request: LeaseRequest;
+  readonly queues: readonly Queue[];
   readonly resolve: (leased: Leased) => void;
   readonly reject: (error: unknown) => void;
   /** Number of disk reads for which the request may still wait although it could get some messages at once. */
   readsLeft: number;
+  /** Whether all its queues were empty when it last asked, so that only their own events concern it. */
+  isIdle?: boolean;
+  /** Set while it waits for a merge in a queue. */
+  merge?: { readonly queue: Queue; readonly turn: Turn } | undefined;
+}
+
+/**
+ * Why a queue has no message for a worker. It is `empty`, or `changing` and may have one after that, or `busy` finding one, which
+ * later queues must not overtake. In the last two cases an event follows.
+ */
+type Lack = "empty" | "changing" | "busy";
+
+interface Parts {
+  readonly replica: Replica;
+  readonly wakeups: Wakeups;
+  readonly handOut: HandOut;
+  readonly changes: QueueChanges;
 }
 
 /** The waiting workers of all work queues. */
@@ -47,12 +74,14 @@ export class WorkerLines {
   readonly #replica: Replica;
   readonly #wakeups: Wakeups;
   readonly #handOut: HandOut;
+  readonly #changes: QueueChanges;
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
   /** The workers of each queue that has any, the first to come first. */
   readonly #lines = new Map<Queue, Set<Worker>>();
 
-  constructor(replica: Replica, wakeups: Wakeups, handOut: HandOut, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, handOut, changes }: Parts, tuning: BrokerTuning) {
+    this.#changes = changes;
     this.#replica = replica;
     this.#wakeups = wakeups;
     this.#handOut = handOut;
@@ -60,9 +89,9 @@ export class WorkerLines {
     this.#tuning = tuning;
   }
 
-  /** Number of messages that a queue's rate and pause let it lease now. */
+  /** Number of messages that a queue's rate, pause and limit of leases let it lease now. */
   allowed(queue: Queue): number {
-    return this.#rates.allowed(queue);
+    return Math.min(this.#rates.allowed(queue), this.#changes.leasesLeft(queue));
   }
 
   /** Number of workers that wait for messages of a queue. */
@@ -70,67 +99,104 @@ export class WorkerLines {
     return this.#lines.get(queue)?.size ?? 0;
   }
 
-  /** Puts a worker at the end of a queue's line. `leave` ends its wait with no message. */
+  /** Puts a worker at the end of the line of each of its queues. `leave` ends its wait with no message. */
   join(
-    queue: Queue,
+    queues: readonly [Queue, ...Queue[]],
     request: LeaseRequest,
   ): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     const { promise: leased, resolve, reject } = Promise.withResolvers<Leased>();
-    const worker = { request, resolve, reject, readsLeft: this.#tuning.queueReadsMax };
-    this.#lines.getOrInsertComputed(queue, () => new Set()).add(worker);
-    this.#wakeups.wake(queue);
+    const worker = { request, queues, resolve, reject, readsLeft: this.#tuning.queueReadsMax };
+    for (const queue of queues) this.#lines.getOrInsertComputed(queue, () => new Set()).add(worker);
+    this.#wakeups.wake(queues[0]);
     const leave = (): void => {
-      if (this.#remove(queue, worker)) resolve(this.#reply(queue, []));
+      if (this.#remove(worker)) resolve(this.#reply(worker, []));
     };
     return { leased, leave };
   }
 
-  /** Leases messages to a queue's workers until one gets none, and arranges the event after which that one may get some. */
+  /** Leases messages to a queue's workers, and arranges the event after which the others may get some. */
   serve(queue: Queue): void {
     const line = this.#lines.get(queue);
     if (line === undefined) return;
-    const { state, gate, writes } = this.#replica;
-    const topic = state.queues.byId(queue.id) === queue ? state.byId(queue.topicId) : undefined;
-    if (gate.refusal !== undefined || topic === undefined || topic.isBeingDeleted) {
-      this.#refuse(queue, gate.refusal ?? noSuchQueue(queue.topicName, queue.group));
+    /** A queue that had nothing for one worker is not asked for the next. */
+    const lacks = new Map<Queue, Lack>();
+    for (const worker of line) if (!worker.isIdle || !lacks.has(queue)) this.#serve(worker, lacks);
+  }
+
+  #serve(worker: Worker, lacks: Map<Queue, Lack>): void {
+    const { state, gate } = this.#replica;
+    const portions: (readonly LeasedMessage[])[] = [];
+    const gone = worker.queues.find(
+      (one) =>
+        state.queues.byId(one.id) !== one || state.byId(one.topicId)?.isBeingDeleted !== false,
+    );
+    const refusal = gate.refusal ?? (gone && noSuchQueue(gone.topicName, gone.group));
+    if (refusal !== undefined) {
+      if (this.#remove(worker)) worker.resolve(fail(refusal));
       return;
     }
-    for (const worker of line) {
-      const { leaseMs = queue.settings.leaseMs, limit: wanted } = worker.request;
-      const limit = Math.min(wanted, this.#rates.allowed(queue));
-      if (limit === 0) {
-        // The rate goes by the monotonic clock, and the log's clock may run at half its speed.
-        this.#wakeups.wakeAt(queue, writes.entryMs + this.#rates.waitMs(queue) / 2);
-        this.#answerImpatient(queue, line);
-        return;
-      }
-      if (this.#readsFirst(queue, topic, worker)) return;
-      const handed = this.#handOut.lease(queue, topic, limit, leaseMs);
-      if (handed.messages.length > 0) {
-        this.#grant(queue, worker, handed.messages);
-        continue;
-      }
-      this.#wakeups.wakeAt(queue, queue.messages.nextReadyMs);
-      if (handed.isBehind) this.#wakeups.retryLater(queue);
-      if (handed.reading !== undefined) this.#await(queue, worker, handed.reading);
-      // Otherwise the change wakes the queue when it is applied, and may leave a message for this worker.
-      else if (!handed.isChanged) this.#answerImpatient(queue, line);
-      return;
+    let [left, isEmpty] = [worker.request.limit, true];
+    for (const queue of worker.queues) {
+      const got = lacks.get(queue) ?? this.#ask(worker, queue, left);
+      if (typeof got === "string") lacks.set(queue, got);
+      portions.push(typeof got === "string" ? [] : got.messages);
+      left -= portions.at(-1)?.length ?? 0;
+      isEmpty &&= got === "empty";
+      if (got === "busy" || left === 0 || (typeof got !== "string" && got.isBusy)) break;
     }
+    worker.isIdle = isEmpty;
+    if (left < worker.request.limit) this.#grant(worker, portions);
+    else if (isEmpty && !worker.request.isWaiting && this.#remove(worker))
+      worker.resolve(this.#reply(worker, []));
+  }
+
+  #ask(
+    worker: Worker,
+    queue: Queue,
+    wanted: number,
+  ): Lack | { readonly messages: readonly LeasedMessage[]; readonly isBusy: boolean } {
+    const { state, writes } = this.#replica;
+    const topic = state.byId(queue.topicId) as Topic;
+    const { leaseMs = queue.settings.leaseMs } = worker.request;
+    const limit = Math.min(wanted, this.allowed(queue));
+    const known = worker.merge?.queue === queue ? worker.merge.turn : undefined;
+    if (known !== undefined) worker.merge = undefined;
+    if (limit === 0) {
+      // The rate goes by the monotonic clock, and the log's clock may run at half its speed.
+      const waitMs = this.#rates.allowed(queue) === 0 ? this.#rates.waitMs(queue) / 2 : Infinity;
+      this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.messages.nextMoveMs));
+      return "empty";
+    }
+    if (known === undefined && this.#readsFirst(queue, topic, worker)) return "busy";
+    const turn =
+      queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });
+    const handed = this.#handOut.lease(queue, topic, limit, leaseMs, turn);
+    const { messages, reading, isChanged, isBehind, isMerging } = handed;
+    const isReading = reading !== undefined && !isColdWait(reading);
+    const isBusy = isReading || isMerging || (isChanged && isBehind);
+    if (messages.length > 0) {
+      this.#rates.count(queue, messages.length);
+      return { messages, isBusy };
+    }
+    if (isMerging && turn) worker.merge = { queue, turn };
+    if (!isMerging) this.#wakeups.wakeAt(queue, queue.messages.nextReadyMs);
+    if (isBehind || isMerging) this.#wakeups.retryLater(queue);
+    if (reading !== undefined) this.#await(queue, worker, reading);
+    if (isBusy) return "busy";
+    return isChanged || reading !== undefined ? "changing" : "empty";
   }
 
   /** Refuses all workers if this node takes no writes now. */
   refuseIfClosed(): void {
     const refusal = this.#lines.size > 0 ? this.#replica.gate.refusal : undefined;
-    if (refusal !== undefined) for (const queue of this.#lines.keys()) this.#refuse(queue, refusal);
+    if (refusal !== undefined) for (const queue of this.#lines.keys()) this.serve(queue);
   }
 
   /** Answers a worker once the entry with its leases is applied. */
-  #grant(queue: Queue, worker: Worker, messages: readonly LeasedMessage[]): void {
+  #grant(worker: Worker, portions: readonly (readonly LeasedMessage[])[]): void {
     const { callbacks, writes } = this.#replica;
-    this.#rates.count(queue, messages.length);
-    this.#remove(queue, worker);
-    const reply = this.#reply(queue, messages);
+    this.#remove(worker);
+    const reply = this.#reply(worker, portions);
     callbacks.add(
       writes.openIndex,
       () => worker.resolve(reply),
@@ -158,32 +224,27 @@ export class WorkerLines {
     const failed = (error: unknown): void => {
       // The workers behind the first would each wait for the bucket as long again.
       for (const worker of error instanceof ColdFailure ? (this.#lines.get(queue) ?? []) : [first])
-        if (this.#remove(queue, worker)) worker.reject(error);
+        if (this.#remove(worker)) worker.reject(error);
     };
     void reading.catch(failed).then(() => this.#wakeups.wake(queue));
   }
 
-  /** Gives an empty reply to the workers that do not wait. */
-  #answerImpatient(queue: Queue, line: ReadonlySet<Worker>): void {
-    for (const worker of line)
-      if (!worker.request.isWaiting && this.#remove(queue, worker))
-        worker.resolve(this.#reply(queue, []));
-  }
-
-  #refuse(queue: Queue, refusal: Refusal): void {
-    for (const worker of this.#lines.get(queue) ?? [])
-      if (this.#remove(queue, worker)) worker.resolve(fail(refusal));
-  }
-
-  #reply(queue: Queue, messages: readonly LeasedMessage[]): Leased {
-    return succeed({ topicId: queue.topicId, messages, rateLeft: this.#rates.left(queue) });
+  #reply({ queues }: Worker, portions: readonly (readonly LeasedMessage[])[]): Leased {
+    const [first, ...later] = queues.map((queue, i) => ({
+      topicId: queue.topicId,
+      messages: portions[i] ?? [],
+      rateLeft: this.#rates.left(queue),
+    }));
+    return succeed({ ...(first as Portion), later });
   }
 
   /** Returns false if the worker has been answered already. */
-  #remove(queue: Queue, worker: Worker): boolean {
-    const line = this.#lines.get(queue);
-    if (line?.delete(worker) !== true) return false;
-    if (line.size === 0) this.#lines.delete(queue);
+  #remove(worker: Worker): boolean {
+    for (const queue of worker.queues) {
+      const line = this.#lines.get(queue);
+      if (line?.delete(worker) !== true) return false;
+      if (line.size === 0) this.#lines.delete(queue);
+    }
     return true;
   }
 }

@@ -6,16 +6,25 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
+import type { QueueName } from "../../../engine/broker/mod.ts";
 import type { LeaseVisitor } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { heldReply } from "./held-reply.ts";
 import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
+
+/** The writer takes only ASCII as text. */
+const asciiJson = (value: object): string =>
+  JSON.stringify(value).replace(
+    /[^ -~]/g,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 
 /** Builds the JSON reply to a work queue's lease request from the records of the leased messages. */
 export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   readonly #services: HttpServices;
   readonly #scope: Scope;
   readonly #writer = new RecordWriter();
+  readonly #namesQueues: boolean;
   #count = 0;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
@@ -23,24 +32,28 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     services: HttpServices,
     scope: Scope,
     results: readonly object[] | undefined,
-    encoding: Encoding = "text",
+    { encoding = "text", namesQueues }: { encoding: Encoding | undefined; namesQueues: boolean },
   ) {
+    this.#namesQueues = namesQueues;
     this.#writer.reset(0, encoding);
     this.#services = services;
     this.#scope = scope;
-    const shown = results === undefined ? "" : `"results":${JSON.stringify(results)},`;
+    const shown = results === undefined ? "" : `"results":${asciiJson(results)},`;
     this.#writer.text(`{"ok":true,${shown}"messages":[`);
   }
 
   message(
-    { partition, offset, attempt, lease, leasedUntilMs, timeoutMs }: LeasedMessage,
+    { partition, offset, attempt, lease, leasedUntilMs, timeoutMs, hasExpired }: LeasedMessage,
     cursor: RecordCursor,
+    { topic, group }: QueueName,
   ): void {
     const writer = this.#writer;
     if (this.#count > 0) writer.comma();
     writer.ofPartition(partition).record(offset, cursor.timestampMs, cursor);
     writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
     if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
+    if (hasExpired) writer.member('"expired":true');
+    if (this.#namesQueues) writer.member(asciiJson({ topic, group }).slice(1, -1));
     this.#count += 1;
   }
 

@@ -2,15 +2,26 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { decodeText } from "../../../base/lib/bytes.ts";
-import { fail } from "../../../base/lib/result.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
-import type { Job } from "../../../engine/broker/mod.ts";
+import { smallHeaders } from "../../../base/model/packed-headers.ts";
+import type { Job, JobState, KeptMark, QueueName } from "../../../engine/broker/mod.ts";
 import { newestDeadJobs, topicRefusal } from "../../serving/mod.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
+import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
-import { JobsQuery, JobsReply, QueuesQuery, QueuesReply } from "../schemas/queues.ts";
+import {
+  JobPath,
+  JobQuery,
+  JobReply,
+  JobsQuery,
+  JobsReply,
+  QueuesQuery,
+  QueuesReply,
+} from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 import { countedQueue, shownQueue } from "./queues.ts";
@@ -36,7 +47,7 @@ const JOBS: RouteDoc = {
   id: "listJobs",
   summary: "List the jobs of a work queue",
   description:
-    "Lists the jobs in one state with the beginning of their keys and values, by partition and offset, in pages. `order=newest` lists dead jobs by time. For dead jobs the token must cover the dead-letter topic.",
+    "Lists the jobs in one state with the beginning of their keys and values, by partition and offset, in pages. `order=newest` lists dead jobs by time. For dead letters the token must cover the dead-letter topic.",
   tag: "queues",
   access: "read",
   params: GroupPath,
@@ -45,10 +56,23 @@ const JOBS: RouteDoc = {
   mayRedirect: true,
 };
 
+const JOB: RouteDoc = {
+  ...JOBS,
+  path: "/broker/groups/:topic/:group/jobs/:partition/:offset",
+  id: "showJob",
+  summary: "Show the state of one job",
+  description:
+    "Tells whether the job at a partition and offset waits, runs, is dead or is settled.",
+  params: JobPath,
+  query: JobQuery,
+  reply: JobReply,
+};
+
 /** Creates the HTTP routes that list work queues and their jobs. */
 export const queueListRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, QUEUES, (call) => listQueues(services, call)),
   guarded(services, JOBS, (call) => listJobs(services, call)),
+  guarded(services, JOB, (call) => showJob(services, call)),
 ];
 
 function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
@@ -78,55 +102,129 @@ function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
   return largeJsonReply(services, grant.scope, { ok: true, queues, next_after: next });
 }
 
+async function showJob({ broker, deadlines }: HttpServices, call: Call): Promise<Outcome> {
+  const path = checkPath(JobPath, call.params);
+  if (!path.ok) return path;
+  const query = checkQuery(JobQuery, call.request.url);
+  if (!query.ok) return query;
+  const gate = broker.leaderGate();
+  if (gate !== undefined) return fail(gate);
+  const { partition, offset } = path.value;
+  const found = await deadlines.bound(broker.queues.job(path.value, { partition, offset }));
+  if (!found.ok) return found;
+  const job = shownJob(found.value, query.value.encoding === "b64");
+  return succeed(jsonReply({ ok: true, state: found.value.state, ...job }));
+}
+
+/** A page of jobs that is being filled. */
+interface Page {
+  readonly services: HttpServices;
+  readonly call: Call;
+  readonly queue: QueueName;
+  readonly jobs: object[];
+  readonly limit: number;
+  readonly lateMs: number;
+  /** Undefined for a job that is not wanted. */
+  readonly show: (job: Job) => object | undefined;
+}
+
+/** Where the next page of a list begins; undefined at its end. */
+type Next = Promise<Result<string | undefined, Refusal>>;
+
 async function listJobs(services: HttpServices, call: Call): Promise<Outcome> {
   const path = checkPath(GroupPath, call.params);
   if (!path.ok) return path;
   const query = checkQuery(JobsQuery, call.request.url);
   if (!query.ok) return query;
   const { state = "ready", limit = 100, order, after, key, encoding } = query.value;
-  if (order === "newest" && state !== "dead")
+  const isByTime = order === "newest";
+  if (isByTime && state !== "dead")
     return fail(invalidParameter("order", order, "needs state=dead"));
-  if (after !== undefined && Array.isArray(after) !== (order === "newest"))
+  const kept = after && "kept" in after ? after.kept : undefined;
+  const mark = after && !("kept" in after) ? after : undefined;
+  if (kept ? state !== "dead" : mark !== undefined && Array.isArray(mark) !== isByTime)
     return fail(
       invalidParameter("after", "set", "must be the next_after of a reply in the same order"),
     );
-  const refusalOf = (topic: string) => topicRefusal(call.grant, "read", topic);
-  const refusal = refusalOf(path.value.topic);
+  const refusal = topicRefusal(call.grant, "read", path.value.topic);
   if (refusal !== undefined) return fail(refusal);
-  const queue = await countedQueue(services, path.value);
-  if (!queue.ok) return queue;
-  const jobs: object[] = [];
-  const page = (next: string | null): Outcome =>
-    largeJsonReply(services, call.grant.scope, { ok: true, jobs, next_after: next });
-  const isWanted = (job: Job): boolean =>
-    key === undefined || Buffer.compare(key, job.record?.key ?? NO_KEY) === 0;
-  if (Array.isArray(after) || order === "newest") {
-    const found = await newestDeadJobs(services, call.grant, path.value, {
-      from: Array.isArray(after) ? after : undefined,
-      limit,
-      keep: (job) => (isWanted(job) ? shownJob(job, encoding === "b64") : undefined),
-    });
-    if (!found.ok) return found;
-    jobs.push(...found.value.items);
-    return page(found.value.next === undefined ? null : `n${found.value.next.join(".")}`);
-  }
+  const found = await countedQueue(services, path.value);
+  if (!found.ok) return found;
+  const show = (job: Job): object | undefined =>
+    key === undefined || Buffer.compare(key, job.record?.key ?? NO_KEY) === 0
+      ? shownJob(job, encoding === "b64")
+      : undefined;
   const lateMs = performance.now() + limits.JOB_SEARCH_MS_MAX;
+  const page: Page = { services, call, queue: path.value, jobs: [], limit, lateMs, show };
+  // A queue whose dead-letter topic was set later has both kinds of dead jobs. Those that it keeps are the older ones.
+  const lists: (() => Next)[] = [];
+  if (isByTime && !kept) lists.push(() => newestLetters(page, mark as number[] | undefined));
+  if (state === "dead" && (isByTime || !mark)) lists.push(() => keptJobs(page, isByTime, kept));
+  if (!isByTime) lists.push(() => byOffset(page, state, Array.isArray(mark) ? undefined : mark));
+  let next: string | undefined;
+  for (const list of lists) {
+    const listed = await list();
+    if (!listed.ok) return listed;
+    next = listed.value;
+    if (next !== undefined) break;
+  }
+  const reply = { ok: true, jobs: page.jobs, next_after: next ?? null };
+  return largeJsonReply(services, call.grant.scope, reply);
+}
+
+async function newestLetters(page: Page, from: readonly number[] | undefined): Next {
+  const { services, call, queue, limit, show: keep } = page;
+  const found = await newestDeadJobs(services, call.grant, queue, { from, limit, keep });
+  if (!found.ok) return found;
+  page.jobs.push(...found.value.items);
+  return succeed(found.value.next && `n${found.value.next.join(".")}`);
+}
+
+async function keptJobs(page: Page, isByTime: boolean, after: KeptMark | undefined): Next {
+  const { services, queue, jobs, limit, lateMs } = page;
+  let last = after ?? { timeMs: Number.MAX_SAFE_INTEGER, partition: 0, offset: 0 };
+  const here = () => succeed(`k${last.timeMs}.${last.partition}.${last.offset}`);
+  for (const read of services.broker.queues.keptJobs(queue, isByTime, after)) {
+    const job = await services.reading.run(read);
+    const shown = page.show(job);
+    if (shown && jobs.length === limit) return here();
+    if (shown) jobs.push(shown);
+    last = job;
+    if (performance.now() > lateMs) return here();
+  }
+  // The letters have no mark before their first.
+  const mayHaveLetters = !isByTime && jobs.length === limit && hasLetters(page);
+  return mayHaveLetters ? here() : succeed(undefined);
+}
+
+function hasLetters({ services, queue }: Page): boolean {
+  const found = services.broker.queues.letters(queue.topic, queue.group);
+  return found.ok && found.value !== undefined;
+}
+
+async function byOffset(
+  { services, call, queue, jobs, limit, lateMs, show }: Page,
+  state: JobState,
+  after: Pick<Job, "partition" | "offset"> | undefined,
+): Next {
+  const refusalOf = (topic: string) => topicRefusal(call.grant, "read", topic);
   let from = { partition: after?.partition ?? 0, offset: (after?.offset ?? -1) + 1 };
   for (;;) {
-    const request = { ...path.value, state, from, refusalOf };
+    const request = { ...queue, state, from, refusalOf };
     const found = await services.reading.run(() => services.broker.queues.jobs(request));
     if (!found.ok) return found;
     for (const job of found.value.jobs) {
-      if (!isWanted(job)) continue;
+      const shown = show(job);
+      if (shown === undefined) continue;
       // The page ends before the first job that does not fit, so that the last page is never empty.
-      if (jobs.length === limit) return page(markBefore(from));
-      jobs.push(shownJob(job, encoding === "b64"));
+      if (jobs.length === limit) return succeed(markBefore(from));
+      jobs.push(shown);
       const { partition, offset } = job.letter ?? job;
       from = { partition, offset: offset + 1 };
     }
-    if (found.value.next === undefined) return page(null);
+    if (found.value.next === undefined) return succeed(undefined);
     from = found.value.next;
-    if (performance.now() > lateMs) return page(markBefore(from));
+    if (performance.now() > lateMs) return succeed(markBefore(from));
   }
 }
 
@@ -139,12 +237,15 @@ function shownJob({ record, ...job }: Job, isBase64: boolean): object {
     const text = start === undefined ? null : isBase64 ? start.toBase64() : decodeText(start);
     return { [isBase64 ? `${name}_b64` : name]: text, [`${name}_bytes`]: bytes?.length ?? 0 };
   };
+  const { JOB_SHOWN_HEADERS_MAX: max, JOB_SHOWN_HEADER_BYTES_MAX: bytesMax } = limits;
+  const headers = record ? smallHeaders(record.headers, max, bytesMax) : [];
   return {
     partition: job.partition,
     offset: job.offset,
-    timestamp_ms: record?.timestampMs ?? null,
+    timestamp_ms: job.timeMs ?? record?.timestampMs ?? null,
     ...part("key", record?.key),
     ...part("value", record?.isNull ? undefined : record?.value),
+    headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
     attempts: job.attempts,
     reason: job.reason,
     until_ms: job.untilMs,

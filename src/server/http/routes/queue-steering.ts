@@ -1,14 +1,21 @@
-// The HTTP routes that pause and resume a work queue or one of its keys, and discard its jobs.
+// The HTTP routes that pause and resume a work queue or one of its keys, discard its jobs, and bring its dead ones back.
 
 import type { InferOutput } from "valibot";
-import { fail, succeed } from "../../../base/lib/result.ts";
-import { refuse } from "../../../base/model/errors.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { topicRefusal } from "../../serving/mod.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath } from "../schemas/check.ts";
-import { DiscardBody, DiscardReply, PauseBody, PauseReply } from "../schemas/queues.ts";
+import {
+  DiscardBody,
+  DiscardReply,
+  PauseBody,
+  PauseReply,
+  RedriveReply,
+  ReviveBody,
+} from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 import { keyIn, shownPause } from "./queues.ts";
@@ -45,11 +52,22 @@ const DISCARD: RouteDoc = {
   ...OF_QUEUE,
   path: "/broker/groups/:topic/:group/discard",
   id: "discardJobs",
-  summary: "Discard waiting or dead jobs",
+  summary: "Discard or cancel jobs",
   description:
     "The queue never hands out these jobs, and no redrive brings them back. Their records and dead letters stay in their topics.",
   body: DiscardBody,
   reply: DiscardReply,
+};
+
+const REVIVE: RouteDoc = {
+  ...OF_QUEUE,
+  path: "/broker/groups/:topic/:group/redrive",
+  id: "redriveQueue",
+  summary: "Run the dead jobs of a queue again",
+  description:
+    "Gives the queue those that it keeps, and its dead letters: all, or those with a key or a place.",
+  body: ReviveBody,
+  reply: RedriveReply,
 };
 
 /** Creates the HTTP routes that steer work queues. */
@@ -61,6 +79,9 @@ export const queueSteeringRoutes = (services: HttpServices): readonly Route[] =>
   ),
   guarded(services, DISCARD, (call) =>
     withJson(services, call, DiscardBody, (body) => discard(services, call, body)),
+  ),
+  guarded(services, REVIVE, (call) =>
+    withJson(services, call, ReviveBody, (body) => revive(services, call, body)),
   ),
 ];
 
@@ -80,32 +101,52 @@ async function pause(
   return done.ok ? succeed(jsonReply({ ok: true, ...shownPause(done.value) })) : done;
 }
 
-async function discard(
-  { broker, deadlines }: HttpServices,
-  call: Call,
-  body: InferOutput<typeof DiscardBody>,
-): Promise<Outcome> {
+type Chosen = Parameters<HttpServices["broker"]["queues"]["steering"]["revive"]>[0];
+
+/** The jobs that a request names. */
+function chosenBy(call: Call, body: InferOutput<typeof ReviveBody>): Result<Chosen, Refusal> {
   const path = checkPath(GroupPath, call.params);
   if (!path.ok) return path;
   const key = keyIn(body);
   if (!key.ok) return key;
-  const { state = "waiting", partition, offset, limit = 1000 } = body;
+  const { partition, offset, limit = 1000 } = body;
   if (offset === undefined && partition !== undefined)
     return fail(invalidParameter("partition", partition, "needs offset"));
   if (offset !== undefined && partition === undefined)
     return fail(invalidParameter("offset", offset, "needs partition"));
   const place = partition === undefined || offset === undefined ? undefined : { partition, offset };
-  if (key.value === undefined && place === undefined)
-    return fail(refuse("missing_fields", "Name the jobs by key, key_b64, or partition and offset"));
-  const done = await deadlines.bound(
-    broker.queues.steering.discard({
-      ...path.value,
-      isDead: state === "dead",
-      key: key.value,
-      place,
-      max: limit,
-      refusalOf: (topic) => topicRefusal(call.grant, "write", topic),
-    }),
-  );
+  const refusalOf = (topic: string) => topicRefusal(call.grant, "write", topic);
+  return succeed({ ...path.value, key: key.value, place, max: limit, refusalOf });
+}
+
+async function discard(
+  { broker, deadlines }: HttpServices,
+  call: Call,
+  body: InferOutput<typeof DiscardBody>,
+): Promise<Outcome> {
+  const chosen = chosenBy(call, body);
+  if (!chosen.ok) return chosen;
+  const { state = "waiting", all = false } = body;
+  const isNamed = (chosen.value.key ?? chosen.value.place) !== undefined;
+  if (all && isNamed) return fail(invalidParameter("all", all, "excludes a key and a place"));
+  if (!all && !isNamed)
+    return fail(
+      refuse(
+        "missing_fields",
+        'Name the jobs by key, key_b64, or partition and offset, or set "all":true',
+      ),
+    );
+  const done = await deadlines.bound(broker.queues.steering.discard({ ...chosen.value, state }));
+  return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
+}
+
+async function revive(
+  { broker, deadlines }: HttpServices,
+  call: Call,
+  body: InferOutput<typeof ReviveBody>,
+): Promise<Outcome> {
+  const chosen = chosenBy(call, body);
+  if (!chosen.ok) return chosen;
+  const done = await deadlines.bound(broker.queues.steering.revive(chosen.value));
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }

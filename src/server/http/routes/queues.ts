@@ -5,48 +5,27 @@ import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { type Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
-import type { QueueSettings, Settlement } from "../../../base/model/queue.ts";
+import type { QueueSettings } from "../../../base/model/queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";
-import {
-  createOnDemand,
-  groupRefusal,
-  type LeaseRequest,
-  leaseMessages,
-  topicRefusal,
-  waitMsOf,
-} from "../../serving/mod.ts";
-import { type Answer, type Client, type Operation, operationRoute } from "../operation.ts";
+import { createOnDemand, groupRefusal, topicRefusal } from "../../serving/mod.ts";
+import { operationRoute } from "../operation.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
-import { LeasedRecords } from "../reply/leased-records.ts";
-import type { Encoding } from "../reply/record-writer.ts";
 import { jsonReply } from "../reply/replies.ts";
-import {
-  type Call,
-  claimOf,
-  guarded,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-  withJson,
-} from "../route.ts";
+import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
-  LeaseBody,
-  LeaseQuery,
-  LeaseReply,
   LeasesQuery,
   LeasesReply,
   QueueBody,
   RedriveBody,
   RedriveReply,
   SetQueueReply,
-  SettleBody,
-  SettleReply,
 } from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { LEASE_OPERATION, SETTLE_OPERATION } from "./leases.ts";
 
 const SET: RouteDoc = {
   method: "PUT",
@@ -76,33 +55,6 @@ const LIST: RouteDoc = {
   mayRedirect: true,
 };
 
-const LEASE: RouteDoc = {
-  method: "POST",
-  path: "/broker/lease",
-  id: "lease",
-  summary: "Get messages to work on",
-  description:
-    "Hands out messages of a work queue. Nobody else gets them until `leased_until_ms`. Settle each one before that time; otherwise the queue hands it out again.",
-  tag: "queues",
-  access: "consume",
-  query: LeaseQuery,
-  body: LeaseBody,
-  reply: LeaseReply,
-};
-
-const SETTLE: RouteDoc = {
-  method: "POST",
-  path: "/broker/settle",
-  id: "settle",
-  summary: "Settle messages",
-  description:
-    "Says what became of messages: `ack` when the work is done, `retry` when it failed, `release` to give a message back, `reject` when it can never be processed, and `extend` to get more time. Sending the same request again gives the same answer.",
-  tag: "queues",
-  access: "consume",
-  body: SettleBody,
-  reply: SettleReply,
-};
-
 const REDRIVE: RouteDoc = {
   method: "POST",
   path: "/broker/redrive",
@@ -115,22 +67,6 @@ const REDRIVE: RouteDoc = {
   body: RedriveBody,
   hasUrlFields: true,
   reply: RedriveReply,
-};
-
-/** Hands out messages of a work queue. */
-export const LEASE_OPERATION: Operation<InferOutput<typeof LeaseBody>, Lease> = {
-  doc: LEASE,
-  schema: LeaseBody,
-  check: checkLease,
-  run: lease,
-};
-
-/** Settles messages of a work queue. */
-export const SETTLE_OPERATION: Operation<InferOutput<typeof SettleBody>, Settle> = {
-  doc: SETTLE,
-  schema: SettleBody,
-  check: checkSettle,
-  run: settle,
 };
 
 /** Creates the HTTP routes of work queues. */
@@ -192,10 +128,6 @@ async function set(
   const refusal = topicRefusal(call.grant, "write", deadLetter ?? topic);
   if (refusal !== undefined) return fail(refusal);
   const { broker, deadlines } = services;
-  if (typeof deadLetter === "string" && broker.topic(deadLetter) === undefined) {
-    const created = await createOnDemand(services, deadLetter, { mode: "sealed" });
-    if (!created.ok) return created;
-  }
   const settings = {
     ...(body.lease_ms !== undefined && { leaseMs: body.lease_ms }),
     ...(body.max_attempts !== undefined && { attemptsMax: body.max_attempts }),
@@ -204,9 +136,19 @@ async function set(
     ...(deadLetter !== undefined && { deadLetter: deadLetter ?? "" }),
     ...(body.retain !== undefined && { isRetaining: body.retain || undefined }),
     ...(body.timeout_ms !== undefined && { timeoutMs: body.timeout_ms ?? undefined }),
+    ...(body.coalesce !== undefined && { isCoalescing: body.coalesce || undefined }),
+    ...(body.max_leased !== undefined && { leasedMax: body.max_leased ?? undefined }),
     ...(rate !== undefined && { rate: rate ? { max: rate.max, perMs: rate.per_ms } : undefined }),
   };
-  const done = await deadlines.bound(broker.queues.set({ topic, group, settings, from }));
+  const request = { topic, group, settings, from };
+  if (typeof deadLetter === "string" && broker.topic(deadLetter) === undefined) {
+    // A request that is refused must leave no topic behind.
+    const bad = broker.leaderGate() ?? broker.queues.refusalOf(request);
+    if (bad !== undefined) return fail(bad);
+    const created = await createOnDemand(services, deadLetter, { mode: "sealed" });
+    if (!created.ok) return created;
+  }
+  const done = await deadlines.bound(broker.queues.set(request));
   if (!done.ok) return done;
   const { isNew, settings: now } = done.value;
   return succeed(jsonReply({ ok: true, created: isNew, ...shownSettings(now) }));
@@ -223,6 +165,8 @@ const shownSettings = (settings: QueueSettings) => ({
   timeout_ms: settings.timeoutMs ?? null,
   rate: settings.rate ? { max: settings.rate.max, per_ms: settings.rate.perMs } : null,
   ...shownPause(settings),
+  coalesce: settings.isCoalescing === true,
+  max_leased: settings.leasedMax ?? null,
 });
 
 /** What of a queue is paused, as replies show it. */
@@ -240,7 +184,14 @@ const shownStatus = (status: QueueStatus) => ({
   delayed: status.delayed,
   uncounted: status.uncounted,
   dead: status.dead,
+  dead_kept: status.deadKept,
   lost: status.lost,
+  done: status.done,
+  retried: status.retried,
+  merged: status.merged,
+  forgotten: status.forgotten,
+  runs: status.runs,
+  run_ms: Math.round(status.runMs),
   waiting_workers: status.waitingWorkers,
   done_ago_ms: status.doneAgoMs,
   trouble: status.trouble ?? null,
@@ -297,91 +248,3 @@ function list(services: HttpServices, call: Call): Outcome {
   }));
   return largeJsonReply(services, call.grant.scope, { ok: true, messages });
 }
-
-/** A checked request for messages. */
-interface Lease extends Omit<LeaseRequest, "signal"> {
-  readonly encoding: Encoding | undefined;
-}
-
-function checkLease(call: Call, body: InferOutput<typeof LeaseBody>): Result<Lease, Refusal> {
-  const { topic, group, limit = 1, lease_ms: leaseMs } = body;
-  const refusal = groupRefusal(call.grant, body, "consume");
-  if (refusal !== undefined) return fail(refusal);
-  const query = checkQuery(LeaseQuery, call.request.url);
-  if (!query.ok) return query;
-  const { ack: acks = [], wait_ms: waitMs = 0, encoding = query.value.encoding } = body;
-  return succeed({
-    scope: call.grant.scope,
-    topic,
-    group,
-    limit,
-    leaseMs,
-    acks,
-    waitMs: waitMsOf(call.grant, waitMs),
-    claim: waitMs > 0 ? claimOf(call, { topic, group }) : undefined,
-    encoding,
-  });
-}
-
-function lease(services: HttpServices, checked: Lease, { signal }: Client): Promise<Answer> {
-  const { scope, topic, group, limit, leaseMs, acks, waitMs, claim, encoding } = checked;
-  const request = { scope, topic, group, limit, leaseMs, acks, waitMs, claim, signal };
-  return leaseMessages(services, request, (outcomes) => {
-    const results = outcomes?.map((outcome, i) => ({ lease: acks[i], outcome }));
-    return new LeasedRecords(services, scope, results, encoding);
-  });
-}
-
-/** A checked request to settle messages. */
-interface Settle extends QueueName {
-  readonly settlements: readonly Settlement[];
-}
-
-function checkSettle(call: Call, body: InferOutput<typeof SettleBody>): Result<Settle, Refusal> {
-  const { topic, group } = body;
-  const refusal = groupRefusal(call.grant, body, "consume");
-  if (refusal !== undefined) return fail(refusal);
-  const settlements = settlementsOf(body);
-  if (settlements.length === 0)
-    return fail(
-      refuse(
-        "missing_fields",
-        "Name at least one message in ack, retry, release, reject or extend",
-      ),
-    );
-  if (settlements.length > limits.LEASED_MESSAGES_MAX) {
-    const max = limits.LEASED_MESSAGES_MAX;
-    const message = `Cannot settle ${settlements.length} messages at once: the limit is ${max}`;
-    return fail(refuse("payload_too_large", message, { max_parts: max }));
-  }
-  return succeed({ topic, group, settlements });
-}
-
-async function settle({ broker, deadlines }: HttpServices, request: Settle): Promise<Answer> {
-  const done = await deadlines.bound(broker.queues.settle(request));
-  if (!done.ok) return done;
-  const { settlements } = request;
-  const results = done.value.map((outcome, i) => ({ lease: settlements[i]?.lease, outcome }));
-  return succeed(`${JSON.stringify({ ok: true, results, synced: true })}\n`);
-}
-
-const settlementsOf = (body: InferOutput<typeof SettleBody>): readonly Settlement[] => [
-  ...(body.ack ?? []).map((name) => ({ kind: "ack" as const, lease: name })),
-  ...(body.retry ?? []).map(({ lease: name, delay_ms: delayMs, reason = "" }) => ({
-    kind: "retry" as const,
-    lease: name,
-    delayMs,
-    reason,
-  })),
-  ...(body.release ?? []).map((name) => ({ kind: "release" as const, lease: name })),
-  ...(body.reject ?? []).map(({ lease: name, reason = "" }) => ({
-    kind: "reject" as const,
-    lease: name,
-    reason,
-  })),
-  ...(body.extend ?? []).map(({ lease: name, lease_ms: leaseMs }) => ({
-    kind: "extend" as const,
-    lease: name,
-    leaseMs,
-  })),
-];

@@ -17,6 +17,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   pauseQueue: {},
   resumeQueue: {},
   discardJobs: { key: "customer-7" },
+  redriveQueue: { key: "customer-7" },
   redrive: { from: "failed" },
   setSchedule: { at_ms: 4_102_444_800_000, value: { task: "invoices" } },
   deleteBefore: { topic: "orders", partition: 0, before_offset: 1 },

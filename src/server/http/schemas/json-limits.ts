@@ -8,7 +8,7 @@ import { excessOf, type JsonShape } from "../../../base/lib/json-shape.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { DecodeRecordsBody } from "./decode.ts";
 import { TransactionBody } from "./keys.ts";
-import { SettleBody } from "./queues.ts";
+import { SettleBody } from "./leases.ts";
 import { CommitParts, HeldFilesBody } from "./requests.ts";
 import { SqlBody } from "./sql.ts";
 import { JoinBody, QueryBody } from "./streams.ts";

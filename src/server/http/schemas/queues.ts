@@ -11,17 +11,22 @@ import {
   labelInBody,
   nameInBody,
   nameInQuery,
+  offsetInPath,
   pageMark,
   parsed,
+  partitionInPath,
   word,
 } from "./parameters.ts";
-import { count, RecordReply, yes } from "./replies.ts";
+import { count, yes } from "./replies.ts";
+import { GroupPath } from "./requests.ts";
 
 const LEASE_MS_MIN = 100;
-const leaseMs = (description: string) =>
+/** The schema of the duration of a lease. */
+export const leaseMs = (description: string) =>
   v.optional(integerInBody(LEASE_MS_MIN, limits.LEASE_MS_MAX, description));
 
-const textInBody = (description: string) =>
+/** The schema of a string in a body. */
+export const textInBody = (description: string) =>
   v.pipe(v.string("must be a text"), v.description(description));
 
 /** Body of a request that turns a consumer group into a work queue. */
@@ -61,7 +66,7 @@ export const QueueBody = v.object({
   dead_letter: v.optional(
     v.nullable(
       nameInBody(
-        "Topic that gets copies of the messages that are given up. It is created if necessary. `null`, the default: they are dropped.",
+        "Topic that gets copies of the messages that are given up. It is created if necessary. `null`, the default: the queue keeps them while their records exist.",
       ),
     ),
   ),
@@ -98,102 +103,29 @@ export const QueueBody = v.object({
       ),
     ),
   ),
+  coalesce: v.optional(
+    v.pipe(
+      v.boolean("must be true or false"),
+      v.description(
+        "`true`: when a key has its turn, only its newest due job is handed out, and the older ones are settled as merged. Needs `order` `key`. Default `false`.",
+      ),
+    ),
+  ),
+  max_leased: v.optional(
+    v.nullable(
+      integerInBody(
+        1,
+        limits.QUEUE_LEASED_MAX,
+        "All workers together have at most so many jobs at one time. `null`, the default: no limit.",
+      ),
+    ),
+  ),
   from: v.optional(
     v.pipe(
       anyCase(v.picklist(["earliest", "latest"], "must be one of earliest, latest")),
       v.description(
         "Where a new queue begins: with the first record of the topic, or with the next one that is written. Default `earliest`.",
       ),
-    ),
-  ),
-});
-
-const place = {
-  topic: nameInBody("Name of the topic."),
-  group: labelInBody("Name of the group."),
-};
-
-/** Body of a worker's request to lease messages from a work queue. */
-export const LeaseBody = v.object({
-  ...place,
-  limit: v.optional(
-    integerInBody(1, limits.LEASED_MESSAGES_MAX, "Maximum number of messages. Default 1."),
-  ),
-  wait_ms: v.optional(
-    integerInBody(
-      0,
-      Number.MAX_SAFE_INTEGER,
-      "Milliseconds to wait for a message when there is none, up to 55000. Default 0.",
-    ),
-  ),
-  lease_ms: leaseMs(
-    "Milliseconds until other workers can get the messages. Default: the setting of the queue.",
-  ),
-  encoding: v.optional(
-    v.pipe(
-      anyCase(v.picklist(["text", "b64"], "must be one of text, b64")),
-      v.description("`b64`: keys and values come as `key_b64` and `value_b64`, with any bytes."),
-    ),
-  ),
-  ack: v.optional(
-    v.pipe(
-      v.array(v.string("must be a text")),
-      v.maxLength(
-        limits.LEASED_MESSAGES_MAX,
-        `must have at most ${limits.LEASED_MESSAGES_MAX} items`,
-      ),
-      v.description(
-        "Leases of messages that are done. They are settled by the same log entry, which saves a request per message.",
-      ),
-    ),
-  ),
-});
-
-/** URL parameters of a lease request. */
-export const LeaseQuery = v.object({
-  encoding: word(["text", "b64"], "The same as `encoding` in the body."),
-});
-
-const lease = textInBody("The `lease` of the message, as it was handed out.");
-
-/** Body of a request that settles leased messages (ack, retry, release, reject or extend). */
-export const SettleBody = v.object({
-  ...place,
-  ack: v.optional(v.pipe(v.array(lease), v.description("Leases of messages that are done."))),
-  retry: v.optional(
-    v.array(
-      v.object({
-        lease,
-        delay_ms: v.optional(
-          integerInBody(
-            0,
-            limits.QUEUE_PAUSE_MS_MAX,
-            "Milliseconds until the next attempt. Default: as `backoff_ms` of the queue says.",
-          ),
-        ),
-        reason: v.optional(textInBody("Why the attempt failed, for the dead-letter topic.")),
-      }),
-    ),
-  ),
-  release: v.optional(
-    v.pipe(
-      v.array(lease),
-      v.description(
-        "Leases of messages that other workers should get now. This does not count as an attempt.",
-      ),
-    ),
-  ),
-  reject: v.optional(
-    v.array(
-      v.object({
-        lease,
-        reason: v.optional(textInBody("Why it can never be processed, for the dead-letter topic.")),
-      }),
-    ),
-  ),
-  extend: v.optional(
-    v.array(
-      v.object({ lease, lease_ms: leaseMs("Milliseconds from now. Default: as the queue says.") }),
     ),
   ),
 });
@@ -212,14 +144,7 @@ const jobKey = {
 /** Body of a request that pauses or resumes a queue, or one key. */
 export const PauseBody = v.object(jobKey);
 
-/** Body of a request that discards jobs. */
-export const DiscardBody = v.object({
-  state: v.optional(
-    v.pipe(
-      anyCase(v.picklist(["waiting", "dead"], "must be one of waiting, dead")),
-      v.description("`waiting`, the default: ready and delayed jobs."),
-    ),
-  ),
+const someJobs = {
   ...jobKey,
   partition: v.optional(
     integerInBody(0, PARTITIONS_PER_TOPIC_MAX - 1, "The partition of one job."),
@@ -234,6 +159,37 @@ export const DiscardBody = v.object({
   limit: v.optional(
     integerInBody(1, limits.REDRIVEN_MESSAGES_MAX, "Maximum number of jobs. Default 1000."),
   ),
+};
+
+/** Body of a request that discards jobs. */
+export const DiscardBody = v.object({
+  state: v.optional(
+    v.pipe(
+      anyCase(
+        v.picklist(
+          ["waiting", "dead", "leased", "unsettled"],
+          "must be one of waiting, dead, leased, unsettled",
+        ),
+      ),
+      v.description(
+        "`waiting`, the default: ready and delayed jobs. `leased` cancels running jobs, and `unsettled` does both.",
+      ),
+    ),
+  ),
+  all: v.optional(
+    v.pipe(v.boolean("must be true or false"), v.description("`true`: every job in that state.")),
+  ),
+  ...someJobs,
+});
+
+/** Body of a request that gives one queue its dead jobs back. */
+export const ReviveBody = v.object(someJobs);
+
+/** The path of one job. */
+export const JobPath = v.object({
+  ...GroupPath.entries,
+  partition: partitionInPath(),
+  offset: offsetInPath(),
 });
 
 /** Body of a redrive request, which gives dead letters back to their queues. */
@@ -281,6 +237,7 @@ export const DiscardReply = v.strictObject({
   ok: yes,
   discarded: count,
   leased: v.pipe(count, v.description("Such jobs that stay, because a worker has them.")),
+  cancelled: v.pipe(count, v.description("Leased jobs that are discarded when their lease ends.")),
   more: v.pipe(v.boolean(), v.description("Whether `limit` was reached before the last job.")),
 });
 
@@ -295,6 +252,8 @@ const settings = {
   timeout_ms: v.nullable(count),
   rate: v.nullable(v.strictObject({ max: count, per_ms: count })),
   ...pause,
+  coalesce: v.boolean(),
+  max_leased: v.nullable(count),
 };
 
 /** Reply to a request that creates or changes a work queue. */
@@ -323,6 +282,13 @@ const queueEntries = {
     v.description("Messages that were given up, and that no redrive has brought back."),
   ),
   lost: v.pipe(count, v.description("Messages that were deleted before they were settled.")),
+  dead_kept: v.pipe(count, v.description("Dead jobs that the queue keeps itself.")),
+  done: v.pipe(count, v.description("Counts from the start of this node, like the next five.")),
+  retried: count,
+  merged: count,
+  forgotten: v.pipe(count, v.description("Dead jobs that are kept nowhere.")),
+  runs: v.pipe(count, v.description("Attempts that a worker has ended with a result.")),
+  run_ms: v.pipe(count, v.description("The time of those attempts.")),
   waiting_workers: count,
   done_ago_ms: v.optional(
     v.pipe(
@@ -371,6 +337,9 @@ export const JobsQuery = v.object({
   ),
   after: parsed(
     (text) => {
+      const kept = /^k(\d{1,16})\.(\d{1,3})\.(\d{1,15})$/.exec(text)?.map(Number);
+      if (kept)
+        return { kept: { timeMs: kept[1] ?? 0, partition: kept[2] ?? 0, offset: kept[3] ?? 0 } };
       // A page by time ends at an offset in each partition.
       if (/^n\d{1,15}(?:\.\d{1,15}){0,999}$/.test(text))
         return text.slice(1).split(".").map(Number);
@@ -388,88 +357,57 @@ const described = <Schema extends v.GenericSchema>(schema: Schema, description: 
   v.pipe(schema, v.description<v.InferOutput<Schema>, string>(description));
 const jobPart = v.optional(described(v.nullable(v.string()), "The first 1024 bytes."));
 
+const job = {
+  partition: count,
+  offset: count,
+  timestamp_ms: described(
+    v.nullable(count),
+    "When the job was written, or when a dead one was given up. `null`: its record cannot be read.",
+  ),
+  key: jobPart,
+  key_b64: jobPart,
+  key_bytes: count,
+  value: jobPart,
+  value_b64: jobPart,
+  value_bytes: count,
+  headers: v.optional(described(v.record(v.string(), v.string()), "The first small ones.")),
+  attempts: described(count, "How often it was handed out."),
+  reason: v.optional(
+    described(
+      v.string(),
+      "Why a job is delayed: `delay`, `backoff` or `key`. Why a dead job was given up.",
+    ),
+  ),
+  until_ms: v.optional(described(count, "When its lease, delay or backoff ends.")),
+  followers: v.optional(
+    described(count, "Later jobs of its key that wait too, and are not listed."),
+  ),
+  letter: v.optional(
+    described(
+      v.strictObject({ partition: count, offset: count }),
+      "Where a dead job is in the dead-letter topic. A redrive takes these numbers.",
+    ),
+  ),
+};
+
 /** Reply that lists the jobs of a work queue. */
 export const JobsReply = v.strictObject({
   ok: yes,
-  jobs: v.array(
-    v.strictObject({
-      partition: count,
-      offset: count,
-      timestamp_ms: described(
-        v.nullable(count),
-        "When the job was written, or when a dead one was given up. `null`: its record cannot be read.",
-      ),
-      key: jobPart,
-      key_b64: jobPart,
-      key_bytes: count,
-      value: jobPart,
-      value_b64: jobPart,
-      value_bytes: count,
-      attempts: described(count, "How often it was handed out."),
-      reason: v.optional(
-        described(
-          v.string(),
-          "Why a job is delayed: `delay`, `backoff` or `key`. Why a dead job was given up.",
-        ),
-      ),
-      until_ms: v.optional(described(count, "When its lease, delay or backoff ends.")),
-      followers: v.optional(
-        described(count, "Later jobs of its key that wait too, and are not listed."),
-      ),
-      letter: v.optional(
-        described(
-          v.strictObject({ partition: count, offset: count }),
-          "Where a dead job is in the dead-letter topic. A redrive takes these numbers.",
-        ),
-      ),
-    }),
-  ),
+  jobs: v.array(v.strictObject(job)),
   next_after: nextAfter,
 });
 
-const results = v.array(
-  v.strictObject({
-    lease: v.string(),
-    outcome: v.pipe(
-      v.picklist(["acked", "retried", "released", "rejected", "extended", "expired"]),
-      v.description(
-        "`expired`: the worker did not have the message any more, and nothing was changed.",
-      ),
-    ),
-  }),
-);
+/** URL parameters of the request for one job. */
+export const JobQuery = v.pick(JobsQuery, ["encoding"]);
 
-/** Reply with the messages that a work queue has leased to a worker. */
-export const LeaseReply = v.strictObject({
+/** Reply that describes one job. */
+export const JobReply = v.strictObject({
   ok: yes,
-  results: v.optional(v.pipe(results, v.description("The outcomes of `ack`."))),
-  messages: v.array(
-    v.looseObject({
-      ...RecordReply.entries,
-      attempt: v.pipe(count, v.description("How often the message was handed out, now included.")),
-      lease: v.pipe(v.string(), v.description("Names the message when it is settled.")),
-      leased_until_ms: count,
-      timeout_ms: v.optional(
-        v.pipe(count, v.description("The queue's time limit for this attempt, if it has one.")),
-      ),
-    }),
+  state: described(
+    v.picklist(["ready", "leased", "delayed", "dead", "settled"]),
+    "`settled`: done, merged, discarded, lost, or moved to the dead-letter topic.",
   ),
-  count,
-  rate_left: v.optional(
-    v.pipe(
-      count,
-      v.description(
-        "How many more messages the queue's rate allows now. Absent without a rate, and in a pause.",
-      ),
-    ),
-  ),
-});
-
-/** Reply to a request that settles leased messages (ack, retry, release, reject or extend). */
-export const SettleReply = v.strictObject({
-  ok: yes,
-  results,
-  synced: yes,
+  ...job,
 });
 
 /** Reply that lists the leased and waiting messages of a work queue. */

@@ -4,7 +4,7 @@ import { succeed } from "../../../base/lib/result.ts";
 import { checkingRoute, type Operation } from "../operation.ts";
 import type { Route } from "../route.ts";
 import { COMMIT_OPERATION } from "../routes/commit.ts";
-import { LEASE_OPERATION, SETTLE_OPERATION } from "../routes/queues.ts";
+import { LEASE_OPERATION, SETTLE_OPERATION } from "../routes/leases.ts";
 import type { RouteServices, WriteServices } from "../services.ts";
 import type { OutgoingRequests } from "./outgoing-requests.ts";
 

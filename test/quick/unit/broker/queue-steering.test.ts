@@ -16,7 +16,13 @@ const pause = (jobs, key) => jobs.node.good(pausing(jobs, true, key));
 const resume = (jobs, key) => jobs.node.good(pausing(jobs, false, key));
 const discarding = (jobs, { key, offset, partition = 0, max = 1000, isDead = false }) =>
   steering(jobs).discard({
-    ...{ ...QUEUE, key: keyOf(key), max, isDead, refusalOf: () => undefined },
+    ...{
+      ...QUEUE,
+      key: keyOf(key),
+      max,
+      state: isDead ? "dead" : "waiting",
+      refusalOf: () => undefined,
+    },
     place: offset === undefined ? undefined : { partition, offset },
   });
 const discard = (jobs, which) => jobs.node.good(discarding(jobs, which));
@@ -162,10 +168,20 @@ describe.each([true, false])("a discard, in a queue with order by key %p,", (isO
     put(jobs, "abaaaabaac");
     const [{ lease }] = jobs.lease(1);
 
-    expect(discard(jobs, { key: "a" })).toEqual({ discarded: 6, leased: 1, more: false });
+    expect(discard(jobs, { key: "a" })).toEqual({
+      discarded: 6,
+      leased: 1,
+      cancelled: 0,
+      more: false,
+    });
 
     expect(jobs.status().discarded).toBe(6);
-    expect(discard(jobs, { key: "a" })).toEqual({ discarded: 0, leased: 1, more: false });
+    expect(discard(jobs, { key: "a" })).toEqual({
+      discarded: 0,
+      leased: 1,
+      cancelled: 0,
+      more: false,
+    });
     expect(jobs.settle("ack", lease)).toBe("acked");
     jobs.node = jobs.node.crashed(SHORT_CHAINS);
     jobs.put("later", "a");
@@ -187,8 +203,18 @@ describe.each([true, false])("a discard, in a queue with order by key %p,", (isO
   test("stops at its limit, and says so", () => {
     const jobs = fresh();
     put(jobs, "aaaaa");
-    expect(discard(jobs, { key: "a", max: 3 })).toEqual({ discarded: 3, leased: 0, more: true });
-    expect(discard(jobs, { key: "a", max: 2 })).toEqual({ discarded: 2, leased: 0, more: false });
+    expect(discard(jobs, { key: "a", max: 3 })).toEqual({
+      discarded: 3,
+      leased: 0,
+      cancelled: 0,
+      more: true,
+    });
+    expect(discard(jobs, { key: "a", max: 2 })).toEqual({
+      discarded: 2,
+      leased: 0,
+      cancelled: 0,
+      more: false,
+    });
   });
 
   test("drops dead jobs, so that a redrive brings back only the others", () => {

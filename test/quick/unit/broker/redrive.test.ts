@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { headerListOf, plainOf, textHeader } from "../../../../src/base/model/header-list.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
-import { readRecord } from "../../../../src/engine/broker/queues/dead-letters.ts";
+import { readRecord } from "../../../../src/engine/broker/queues/batch-records.ts";
 import type { LetterFilter } from "../../../../src/engine/broker/queues/redrive.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 

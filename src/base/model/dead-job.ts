@@ -1,0 +1,56 @@
+// The keyed value of a dead job that its queue keeps, because it has no dead-letter topic. Needs `FEATURE.queueVerbs`.
+//
+//   key: queue id u32 | offset u64        value: time u64 | attempts u16 | reason as UTF-8
+
+import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { KEYED_TABLE, type KeyedCommand, type KeyedPlace } from "./keyed-commands.ts";
+
+/** A job that was given up. Its record is still in its topic. */
+export interface DeadJob {
+  readonly partition: number;
+  readonly offset: number;
+  readonly timeMs: number;
+  readonly attempts: number;
+  readonly reason: string;
+}
+
+type QueueIds = { readonly id: number; readonly topicId: number };
+type Place = Pick<DeadJob, "partition" | "offset">;
+
+/** The most that a command about a dead job takes besides its reason. */
+export const DEAD_JOB_BYTES = 48;
+
+const placeOf = ({ id, topicId }: QueueIds, { partition, offset }: Place): KeyedPlace => ({
+  table: KEYED_TABLE.deadJob,
+  topicId,
+  partition,
+  key: new ByteWriter(12).u32(id).u64(offset).written(),
+});
+
+/** The command that keeps a dead job. */
+export const deadJobKept = (queue: QueueIds, job: DeadJob): KeyedCommand => ({
+  kind: "keyedSet",
+  ...placeOf(queue, job),
+  value: new ByteWriter(64).u64(job.timeMs).u16(job.attempts).raw(encodeText(job.reason)).written(),
+});
+
+/** The command that removes a dead job. */
+export const deadJobRemoved = (queue: QueueIds, place: Place): KeyedCommand => ({
+  kind: "keyedRemoved",
+  ...placeOf(queue, place),
+});
+
+/** The id of the queue in the key of a dead job. */
+export const queueOfDeadJob = ({ key }: KeyedPlace): number => viewOf(key).getUint32(0, true);
+
+/** The offset in the key of a dead job. */
+export const offsetOfDeadJob = ({ key }: KeyedPlace): number => getU64(viewOf(key), 4);
+
+/** Decodes a dead job. */
+export const decodeDeadJob = (place: KeyedPlace, value: Uint8Array): DeadJob => ({
+  partition: place.partition,
+  offset: offsetOfDeadJob(place),
+  timeMs: getU64(viewOf(value), 0),
+  attempts: viewOf(value).getUint16(8, true),
+  reason: decodeText(value.subarray(10)),
+});

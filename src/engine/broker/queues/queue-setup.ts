@@ -1,0 +1,177 @@
+// Creates work queues and changes their settings, on the leader.
+
+import { encodeText } from "../../../base/lib/bytes.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { FEATURE } from "../../../base/model/features.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import { FIRST_POSITION, type QueueSettings } from "../../../base/model/queue.ts";
+import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
+import type { Replica } from "../../replica/mod.ts";
+import {
+  compactedTopic,
+  noSuchTopic,
+  type Queue,
+  type Topic,
+  wrongMode,
+} from "../../topics/mod.ts";
+import type { Controls } from "../controls.ts";
+import type { GroupMembers } from "../groups/group-members.ts";
+import { partsByName } from "../owned.ts";
+import type { BrokerTuning } from "../tuning.ts";
+import { NO_VERBS, steeringRefusal } from "./steering.ts";
+
+/** A request to make a consumer group a work queue, or to change the queue's settings. */
+export interface QueueRequest {
+  readonly topic: string;
+  readonly group: string;
+  /** Settings of the work queue. Omitted settings keep their current values, or get the defaults in a new queue. */
+  readonly settings: Partial<QueueSettings>;
+  /** Whether a new work queue starts at the topic's oldest record, or delivers only future records. */
+  readonly from: "earliest" | "latest";
+}
+
+const USUAL: QueueSettings = {
+  leaseMs: 30_000,
+  attemptsMax: 5,
+  backoffMs: [1000, 10_000, 60_000],
+  isOrderedByKey: false,
+  deadLetter: "",
+};
+
+interface Parts {
+  readonly replica: Replica;
+  readonly controls: Pick<Controls, "submit">;
+  readonly members: GroupMembers;
+  readonly shares: Shares;
+}
+
+/** Decides on the settings of work queues. */
+export class QueueSetup {
+  readonly #replica: Replica;
+  readonly #controls: Parts["controls"];
+  readonly #members: GroupMembers;
+  readonly #shares: Shares;
+  readonly #limit: SharedLimit;
+
+  constructor({ replica, controls, members, shares }: Parts, tuning: BrokerTuning) {
+    this.#replica = replica;
+    this.#controls = controls;
+    this.#members = members;
+    this.#shares = shares;
+    const { state } = replica;
+    this.#limit = shares.limit({
+      name: "queues",
+      max: tuning.queuesMax,
+      total: () => state.queues.size,
+      parts: partsByName(
+        shares,
+        () => replica.appliedIndex,
+        () => Array.from(state.queues.all(), ({ topicId }) => [state.byId(topicId)?.name, 1]),
+      ),
+    });
+  }
+
+  /** The settings that a request would leave. */
+  plan({
+    topic: name,
+    group,
+    settings: asked,
+  }: QueueRequest): Result<
+    { readonly topic: Topic; readonly known: Queue | undefined; readonly settings: QueueSettings },
+    Refusal
+  > {
+    const { state } = this.#replica;
+    if (state.featureLevel < FEATURE.queues) return fail(NOT_YET);
+    const topic = state.byName(name);
+    if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
+    const known = state.queues.byName(topic.id, group);
+    const settings = { ...(known?.settings ?? USUAL), ...asked };
+    if (settings.isRetaining && state.featureLevel < FEATURE.queueReturns)
+      return fail(CANNOT_RETAIN);
+    if (settings.isCoalescing && !settings.isOrderedByKey)
+      return fail(invalidParameter("coalesce", true, 'needs "order":"key"'));
+    const hasVerbs = (settings.isCoalescing ?? settings.leasedMax) !== undefined;
+    if (hasVerbs && state.featureLevel < FEATURE.queueVerbs) return fail(NO_VERBS);
+    const isSteered = (settings.timeoutMs ?? settings.rate) !== undefined;
+    const refusal =
+      (isSteered ? steeringRefusal(this.#replica) : undefined) ??
+      this.#refusalOf(topic, group, known, settings);
+    return refusal === undefined ? succeed({ topic, known, settings }) : fail(refusal);
+  }
+
+  set(
+    request: QueueRequest,
+  ): Promise<Result<{ readonly isNew: boolean; readonly settings: QueueSettings }, Refusal>> {
+    const { state } = this.#replica;
+    const { topic: topicName, group, from } = request;
+    return this.#controls.submit(() => {
+      const planned = this.plan(request);
+      if (!planned.ok) return { answer: planned };
+      const { topic, known, settings } = planned.value;
+      const queueId = known?.id ?? state.topicIdMax + 1;
+      const set = { kind: "queueSet", queueId, topicId: topic.id, group, settings } as const;
+      // Records that were deleted before a queue existed are not among its lost messages.
+      const firsts = from === "latest" ? topic.nextOffset : topic.startOffset;
+      const positions = Array.from(known === undefined ? firsts : [], (nextOffset, partition) => ({
+        kind: "queueAdvanced" as const,
+        queueId,
+        partition,
+        ...FIRST_POSITION,
+        nextOffset,
+      })).filter(({ nextOffset }) => nextOffset > 0);
+      return {
+        commands: [set, ...positions],
+        outcome: () => succeed({ isNew: known === undefined, settings }),
+      };
+    }, topicName);
+  }
+
+  /** Returns a refusal if a topic cannot have a work queue with the given settings; otherwise undefined. */
+  #refusalOf(
+    topic: Topic,
+    group: string,
+    known: Queue | undefined,
+    settings: QueueSettings,
+  ): Refusal | undefined {
+    const { state } = this.#replica;
+    if (topic.mode !== "sealed")
+      return refuse(
+        "invalid_parameter",
+        `Topic ${topic.name} is kept in memory only: it cannot have a work queue`,
+      );
+    if (topic.settings.mayHaveHoles) return compactedTopic(topic.name, "have a work queue");
+    if (state.byName(settings.deadLetter)?.settings.mayHaveHoles === true)
+      return compactedTopic(settings.deadLetter, "take dead letters");
+    if (settings.deadLetter === topic.name)
+      return refuse(
+        "invalid_parameter",
+        "dead_letter must be another topic than that of the queue",
+      );
+    if (known !== undefined)
+      return known.settings.isOrderedByKey === settings.isOrderedByKey
+        ? undefined
+        : refuse("invalid_parameter", `The order of queue ${group} cannot be changed`);
+    const name = encodeText(group);
+    for (let partition = 0; partition < topic.partitions; partition++)
+      if (state.groups.get(topic.id, partition, name) >= 0)
+        return wrongMode(group, "a cursor group");
+    if (this.#members.refusal(topic.id, group, []) !== undefined)
+      return wrongMode(group, "a cursor group");
+    const owner = this.#shares.ownerOfName(topic.name);
+    if (this.#limit.fits(owner)) return undefined;
+    const { fields, sentence } = this.#limit.refused(owner);
+    const message = `Cannot create another work queue: the limit is ${fields.max}${sentence}`;
+    return refuse("limit_exceeded", message, fields);
+  }
+}
+
+const NOT_YET = refuse(
+  "upgrade_pending",
+  "Cannot create work queues yet: some nodes of the cluster run an older version that does not support them",
+);
+
+const CANNOT_RETAIN = refuse(
+  "upgrade_pending",
+  "Cannot set retain yet: some nodes of the cluster run an older version that does not support it",
+);

@@ -1,0 +1,70 @@
+// The dead jobs that one work queue keeps, as the log defines them.
+
+import { encodeText } from "../../base/lib/bytes.ts";
+import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
+import { type DeadJob, decodeDeadJob, offsetOfDeadJob } from "../../base/model/dead-job.ts";
+import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
+import { OffsetBuckets } from "./offset-buckets.ts";
+
+/** Orders dead jobs by time, the last first. */
+export const newestFirst = (
+  one: Pick<DeadJob, "timeMs" | "partition" | "offset">,
+  other: typeof one,
+): number =>
+  other.timeMs - one.timeMs || other.partition - one.partition || other.offset - one.offset;
+
+/** The dead jobs of one queue, by partition and offset. */
+export class DeadJobs {
+  readonly sum = new PrintSum();
+  size = 0;
+  /** Number of characters in all reasons. */
+  chars = 0;
+  readonly #queueId: number;
+  readonly #jobs: Map<number, DeadJob>[] = [];
+  readonly #buckets: OffsetBuckets[] = [];
+
+  constructor(queueId: number) {
+    this.#queueId = queueId;
+  }
+
+  find(partition: number, offset: number): DeadJob | undefined {
+    return this.#jobs[partition]?.get(offset);
+  }
+
+  offsetsOf(partition: number): OffsetBuckets {
+    this.#buckets[partition] ??= new OffsetBuckets((at) => this.find(partition, at) !== undefined);
+    return this.#buckets[partition];
+  }
+
+  /** All of them, in no particular order. */
+  all(): DeadJob[] {
+    return this.#jobs.flatMap((jobs) => [...jobs.values()]);
+  }
+
+  /** Applies a command of the table `deadJob`. */
+  apply(command: KeyedCommand): void {
+    const known = this.find(command.partition, offsetOfDeadJob(command));
+    if (known !== undefined) this.#count(known, -1);
+    if (command.kind === "keyedSet") this.#count(decodeDeadJob(command, command.value), 1);
+  }
+
+  #count(job: DeadJob, by: 1 | -1): void {
+    const { partition, offset } = job;
+    this.#jobs[partition] ??= new Map();
+    if (by > 0) {
+      this.#jobs[partition].set(offset, job);
+      this.sum.add(this.#print(job));
+    } else {
+      this.#jobs[partition].delete(offset);
+      this.sum.subtract(this.#print(job));
+    }
+    this.offsetsOf(partition).count(offset, by);
+    this.size += by;
+    this.chars += by * job.reason.length;
+  }
+
+  #print(job: DeadJob): Fingerprint {
+    const fields = [job.partition, job.offset, job.timeMs, job.attempts, job.reason];
+    return this.sum.print().number(this.#queueId).bytes(encodeText(fields.join()));
+  }
+}

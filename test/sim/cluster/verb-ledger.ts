@@ -1,0 +1,136 @@
+// Judges what work queues do beyond leasing and settling: they keep dead jobs, merge and cancel jobs, and limit their leases.
+
+import { offsetOfDeadJob, queueOfDeadJob } from "../../../src/base/model/dead-job.ts";
+import { FEATURE } from "../../../src/base/model/features.ts";
+import type { KeyedCommand } from "../../../src/base/model/keyed-commands.ts";
+import { type HeldMessage, hasMark, MARK } from "../../../src/base/model/queue.ts";
+import { claim } from "../shadow.ts";
+import type { LedgerQueue, QueueLedger } from "./queue-ledger.ts";
+
+const UNAPPLIED_MAX = 8;
+
+const keyOf = ({ topic }: LedgerQueue, { partition, offset }: HeldMessage): string | undefined =>
+  topic.partitions[partition]?.records[offset]?.produce.key?.toBase64();
+
+/** A part of `QueueLedger`. */
+export class VerbLedger {
+  readonly counts = { kept: 0, revived: 0, merged: 0, cancelled: 0, atMax: 0 };
+  /** Whether the limit of dead jobs is within reach. */
+  mayForget = false;
+  readonly #ledger: QueueLedger;
+  readonly #kept = new Set<string>();
+  readonly #merging = new Set<LedgerQueue>();
+  /** The jobs that came back at a level that marks them. */
+  readonly #marked = new Set<string>();
+  #level = 0;
+  /** The last entry that a leader may have built before it applied the level. */
+  #raisedBy = 0;
+  /** What the current entry has begun, and must finish. */
+  readonly #dying = new Set<string>();
+  readonly #removed = new Map<string, boolean>();
+  #merged: { readonly queue: LedgerQueue; readonly job: HeldMessage }[] = [];
+
+  constructor(ledger: QueueLedger) {
+    this.#ledger = ledger;
+  }
+
+  hasKept({ id }: LedgerQueue): boolean {
+    return this.#kept.values().some((name) => name.startsWith(`${id} `));
+  }
+
+  hasMerged(queue: LedgerQueue): boolean {
+    return this.#merging.has(queue);
+  }
+
+  /** Notes a job that is given up without a letter. */
+  died({ id }: LedgerQueue, place: string): void {
+    this.#dying.add(`${id} ${place}`);
+  }
+
+  /** Checks a command that keeps or removes a dead job. */
+  dead(command: KeyedCommand, level: number): void {
+    claim(level >= FEATURE.queueVerbs, "A dead job is kept too early");
+    const queue = this.#ledger.byId(queueOfDeadJob(command));
+    if (queue?.topic.isAlive !== true) return;
+    const [partition, offset] = [command.partition, offsetOfDeadJob(command)];
+    const name = `${queue.id} ${partition}/${offset}`;
+    if (command.kind === "keyedSet") {
+      claim(this.#dying.delete(name), `Job ${name} is kept, and has not died`);
+      this.#kept.add(name);
+      this.counts.kept += 1;
+      return;
+    }
+    claim(this.#kept.delete(name), `Dead job ${name} is removed twice`);
+    const isDeleted = offset < (queue.topic.partitions[partition]?.floor ?? 0);
+    this.#removed.set(name, isDeleted || this.#ledger.isUnwanted(queue, { partition, offset }));
+  }
+
+  /** True if a settled job that is held again was a kept one. */
+  comesBack({ id }: LedgerQueue, place: string): true | undefined {
+    const name = `${id} ${place}`;
+    claim(!this.#kept.has(name), `Job ${name} comes back, and stays dead`);
+    if (this.#level >= FEATURE.queueVerbs) this.#marked.add(name);
+    if (!this.#removed.delete(name)) return undefined;
+    this.counts.revived += 1;
+    return true;
+  }
+
+  merged(queue: LedgerQueue, job: HeldMessage, nowMs: number): void {
+    const name = `${queue.id} ${job.partition}/${job.offset}`;
+    const record = queue.topic.partitions[job.partition]?.records[job.offset];
+    const isAllowed =
+      queue.settings.some(({ isCoalescing }) => isCoalescing) &&
+      keyOf(queue, job) !== undefined &&
+      job.readyMs <= nowMs &&
+      record?.copiedFor === undefined &&
+      !this.#marked.has(name);
+    claim(isAllowed, `Job ${name} must not be merged`);
+    this.#merging.add(queue);
+    this.#merged.push({ queue, job });
+    this.counts.merged += 1;
+  }
+
+  /** Checks the new state of a job, which its queue has already. */
+  held(
+    queue: LedgerQueue,
+    before: HeldMessage | undefined,
+    after: HeldMessage,
+    nowMs: number,
+  ): void {
+    const what = `Job ${queue.id} ${after.partition}/${after.offset}`;
+    claim(!before || !hasMark(before, MARK.cancelled), `${what} goes on after its cancellation`);
+    if (hasMark(after, MARK.cancelled)) {
+      claim(this.#ledger.isUnwanted(queue, after), `${what} is cancelled, and nobody asked for it`);
+      this.counts.cancelled += 1;
+    }
+    const isLease = after.leasedUntilMs > 0 && after.attempts > (before?.attempts ?? 0);
+    if (!isLease) return;
+    const isReplaced = ({ queue: its, job }: { queue: LedgerQueue; job: HeldMessage }): boolean =>
+      its === queue &&
+      job.partition === after.partition &&
+      job.offset < after.offset &&
+      keyOf(queue, job) === keyOf(queue, after);
+    this.#merged = this.#merged.filter((one) => !isReplaced(one));
+    const max = Math.max(...queue.settings.map(({ leasedMax = Infinity }) => leasedMax));
+    const leased = [...queue.held.values()].filter((one) => one.leasedUntilMs > nowMs).length;
+    claim(leased <= max, `${what} is one of ${leased} leased jobs, and the limit is ${max}`);
+    if (leased === max) this.counts.atMax += 1;
+  }
+
+  entryEnds(index: number, level: number): void {
+    const [merged] = this.#merged;
+    claim(
+      !merged,
+      `Entry ${index} merges job ${merged?.job.offset} without a later one of its key`,
+    );
+    const [dropped] = this.#dying;
+    const mayDrop = this.mayForget || this.#level < FEATURE.queueVerbs || index <= this.#raisedBy;
+    claim(dropped === undefined || mayDrop, `Entry ${index} drops job ${dropped}`);
+    for (const [name, isAllowed] of this.#removed)
+      claim(isAllowed || this.mayForget, `Entry ${index} forgets the dead job ${name}`);
+    this.#dying.clear();
+    this.#removed.clear();
+    if (level > this.#level) this.#raisedBy = index + UNAPPLIED_MAX;
+    this.#level = level;
+  }
+}

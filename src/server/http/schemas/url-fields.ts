@@ -22,9 +22,9 @@ const PLACES = new Set(["partition", "offset"]);
 /** One wrong letter in a shorter field gives an unrelated word, such as `hey` for `key`. */
 const TYPO_CHARS_MIN = 5;
 /** With any separator, also a percent-encoded one, and with a letter of `run` missing or swapped. */
-const DRY_RUN = /[?&]dry(?:[-_.+]|%[\da-f]{2})?[run]{2,3}(?:=(?!(?:0|false|no|off)?(?:&|$))|&|$)/i;
+const DRY_RUN = /[?&]dry(?:[-_.+]|%[\da-f]{2})?[run]{2,3}(?:=(?!(?:0|false|no|off)(?:&|$))|&|$)/i;
 
-/** Whether a URL asks for a dry run, in any spelling. */
+/** Whether a URL asks for a dry run, in any spelling. An empty value does: it may come from a variable that was not set. */
 export const isDryRunUrl = (url: string): boolean => DRY_RUN.test(url);
 
 /**

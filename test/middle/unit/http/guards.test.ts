@@ -53,7 +53,7 @@ test("a transaction warns of an idempotency key in its URL", async () => {
   ]);
 });
 
-test.each(["dry_run=1", "dry_run", "dryRun=true", "x=1&DRY-RUN=yes"])(
+test.each(["dry_run=1", "dry_run", "dry_run=", "dry_run=&x=1", "dryRun=true", "x=1&DRY-RUN=yes"])(
   "a reset with %s changes nothing",
   async (query) => {
     const { json } = await client.post(`/broker/groups/t/g/reset?${query}`, { to: "latest" });
@@ -70,6 +70,13 @@ test.each([
   ["POST", "/broker/topics/t/produce?dry_run=1", "x"],
   ["POST", "/broker/txn?dry_run=1", '{"produce":[{"topic":"t","value":"x"}]}'],
   ["POST", "/broker/delete-before", '{"topic":"t","partition":0,"before_offset":1,"dry_run":true}'],
+  ["DELETE", "/kv/n/k?dry_run=", undefined],
+  ["POST", "/broker/topics/t/produce?dry_run=", "x"],
+  ["POST", "/broker/topics/t/produce-ndjson?partition=0&dry_run=&key=k", "x"],
+  ["POST", "/broker/txn?dry_run=", '{"produce":[{"topic":"t","value":"x"}]}'],
+  ["POST", "/broker/groups/t/g/discard?key=k&dry_run=", undefined],
+  ["POST", "/broker/delete-before", '{"topic":"t","partition":0,"before_offset":1,"dry_run":""}'],
+  ["DELETE", "/broker/topics/t?dry_run=", undefined],
 ])("%s %s has no dry run, and does nothing", async (method, path, body) => {
   const refused = await client.refused(
     client.call(method, path, body ? { body } : {}),

@@ -3,12 +3,12 @@
 import { PAGES_BY_NAME } from "../../server/manual/mod.ts";
 import {
   CA_OPTION,
-  CLIENT_COMMANDS,
   DECODE_OPTION,
   JSON_OPTION,
   TOKEN_FILE_OPTION,
   TOKEN_OPTION,
-} from "./client/table.ts";
+} from "./client/options.ts";
+import { CLIENT_COMMANDS } from "./client/table.ts";
 import type { CommandFacts, Option } from "./option.ts";
 
 const BACKUP_ARGUMENT = {

@@ -201,6 +201,64 @@ test("a queue runs a command for each message, and repeats those that fail", asy
   expect([code, complaints]).toEqual([64, expect.stringContaining("<command> is missing")]);
 }, 300_000);
 
+test("a queue's dead jobs are listed, retried and discarded, and the queue is emptied", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const run = async (script: string) => linesOf((await shell(node.url, script)).out);
+  const queue = (action: string, flags = "") => run(`ayder queue ${action} t q ${flags}`);
+  await run("seq 3 | ayder produce t --partition 0");
+  expect(await queue("create", "--attempts 1 --by-key --coalesce --max-leased 2")).toMatchObject([
+    { coalesce: true, max_leased: 2 },
+  ]);
+  await queue("work", "--until-empty -- sh -c 'echo one >&2; echo two >&2; exit 3'");
+  const dead = { state: "dead", attempts: 1, reason: "exit status 3: two\none\ntwo" };
+  expect(await queue("jobs", "--dead")).toMatchObject([dead, dead, dead]);
+  expect(await queue("jobs", "--job 0:1")).toMatchObject([{ ...dead, value: "2" }]);
+  const { complaints } = await shell(node.url, "ayder queue redrive t q");
+  expect(complaints).toContain("ayder queue retry t q");
+  expect(await queue("discard", "--dead --job 0:0")).toMatchObject([{ discarded: 1 }]);
+  expect(await queue("retry", "--job 0:1")).toMatchObject([{ redriven: 1 }]);
+  expect(await queue("retry")).toMatchObject([{ redriven: 1 }]);
+
+  await call(node.url, "/broker/lease", { method: "POST", body: '{"topic":"t","group":"q"}' });
+  expect(await queue("cancel", "--job 0:1")).toMatchObject([{ cancelled: 1 }]);
+  await run("seq 10500 | ayder produce t --partition 0");
+  expect(await queue("jobs", "--limit 1200")).toHaveLength(1200);
+  for (const flags of ["", "--all --key k", "--all --limit 1", "--all --state dead"])
+    expect(await queue("discard", `${flags} --json`)).toMatchObject([
+      { error: "invalid_arguments" },
+    ]);
+  expect(await queue("discard", "--all")).toMatchObject([{ discarded: 10_501 }]);
+  expect(await queue("jobs", "--job 0:2")).toMatchObject([{ state: "settled" }]);
+  expect(await queue("create", "--no-coalesce --max-leased none")).toMatchObject([
+    { coalesce: false, max_leased: null },
+  ]);
+}, 300_000);
+
+test.each([
+  [
+    "create t q --coalesce",
+    400,
+    "Parameter coalesce is true: it is not known",
+    "the setting coalesce",
+  ],
+  ["create t q --max-leased 2", 200, "", "the setting max_leased"],
+  ["discard t q --all", 400, "Parameter all is true: it is not known", "the emptying of a queue"],
+  ["retry t q", 404, "No route has the path", "the redrive of one queue"],
+])(
+  "queue %s names the feature that an older node lacks",
+  async (words, status, message, feature) => {
+    const error = status === 404 ? "route_not_found" : "invalid_parameter";
+    const reply = status === 200 ? { ok: true } : { ok: false, error, message };
+    await using older = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      fetch: () => Response.json(reply, { status }),
+    });
+    const { code, complaints } = await shell(older.url.origin, `ayder queue ${words}`);
+    expect([code, complaints]).toEqual([1, expect.stringContaining(`the node lacks ${feature}`)]);
+  },
+);
+
 test("statements print their rows as lines", async () => {
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
   const run = (script: string) => shell(node.url, script);

@@ -108,6 +108,21 @@ test("a command that outlasts the queue's time limit is ended, and its job fails
   await queue.appears("ended");
 });
 
+test("the command of a cancelled job is ended, and the job does not run again", async () => {
+  await using queue = await single({ lease_ms: LEASE_MS, max_attempts: 5 });
+  await queue.ayder.produce("t", "hangs");
+  using worker = queue.work(
+    ["--until-empty"],
+    sh("trap 'touch ended; exit' TERM; touch begun; sleep 600 & wait"),
+  );
+  await queue.appears("begun");
+  await runCommand(["queue", "cancel", "t", "w", "--all", "--url", queue.url]);
+
+  await queue.appears("ended");
+  expect((await worker.ended).out).toContain("cancelled");
+  expect(await queue.status()).toMatchObject(SETTLED);
+});
+
 test("a worker extends a lease whatever its wall clock says", async () => {
   await using queue = await single({ lease_ms: LEASE_MS });
   await queue.ayder.produce("t", "x");

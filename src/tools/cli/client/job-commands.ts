@@ -7,9 +7,11 @@ import type { Job } from "../../../client/client/mod.ts";
 
 /** The time between SIGTERM and SIGKILL for a command that must end. */
 export const GRACE_MS = 5000;
-const REASON_CHARS_MAX = 200;
-/** How much of the end of standard error is kept to find its last line. */
-const TAIL_BYTES = 4096;
+/** What a node keeps of a reason, and the most of its first line. */
+const REASON_CHARS_MAX = 4000;
+const SUMMARY_CHARS_MAX = 200;
+/** How much of the end of standard error is kept: enough for a reason in any script. */
+const TAIL_BYTES = 4 * REASON_CHARS_MAX;
 /** How long standard error may stay open after the command has ended: a background child can hold it. */
 const DRAIN_MS = 100;
 /** The exit statuses of `env` for a program that it cannot start. */
@@ -36,12 +38,12 @@ export class JobCommands implements Disposable {
   async run(job: Job): Promise<string | undefined> {
     const child = this.#start(job);
     this.#children.add(child);
-    if (job.timeoutMs !== undefined)
-      job.signal.addEventListener("abort", () => {
-        if (!this.#children.has(child)) return;
-        signalGroup(child, "SIGTERM");
-        setTimeout(() => this.#children.has(child) && signalGroup(child, "SIGKILL"), GRACE_MS);
-      });
+    job.signal.addEventListener("abort", () => {
+      const mustEnd = job.timeoutMs !== undefined || job.signal.reason?.code === "cancelled";
+      if (!mustEnd || !this.#children.has(child)) return;
+      signalGroup(child, "SIGTERM");
+      setTimeout(() => this.#children.has(child) && signalGroup(child, "SIGKILL"), GRACE_MS);
+    });
     let tail = Buffer.alloc(0);
     let written: Promise<unknown> | undefined;
     const reading = this.#read(child.stderr, async (piece) => {
@@ -55,12 +57,13 @@ export class JobCommands implements Disposable {
     await Promise.race([reading.then(() => written), Bun.sleep(DRAIN_MS)]);
     if (code === 0) return undefined;
     if (NOT_STARTED.includes(code)) await Promise.race([reading, Bun.sleep(NOT_STARTED_DRAIN_MS)]);
-    const last = tail.toString().trim().split("\n").at(-1) ?? "";
+    const text = tail.toString().trim();
+    const last = text.slice(text.lastIndexOf("\n") + 1);
     // Depending on the locale, `env` escapes the other characters of the name.
     const isNamed = this.#program.split(/[^\w./-]+/).every((part) => last.includes(part));
     if (NOT_STARTED.includes(code) && last.startsWith("env: ") && isNamed)
       throw this.#cannotStart(last.slice(last.lastIndexOf(": ") + 2));
-    return `exit status ${code}${last === "" ? "" : `: ${last}`}`.slice(0, REASON_CHARS_MAX);
+    return reasonOf(`exit status ${code}${last === "" ? "" : `: ${last}`}`, text);
   }
 
   /** Sends a signal to the running commands and their children. */
@@ -96,6 +99,15 @@ export class JobCommands implements Disposable {
   #cannotStart(why: string): FatalError {
     return new FatalError("invalid_arguments", `Cannot start ${this.#program}: ${why}`);
   }
+}
+
+/** Lists show only the first line, so that is a summary. The last whole lines of `text` that fit follow it. */
+function reasonOf(summary: string, text: string): string {
+  const first = summary.slice(0, SUMMARY_CHARS_MAX).toWellFormed();
+  if (first === summary && !text.includes("\n")) return first;
+  const from = text.length - (REASON_CHARS_MAX - first.length - 1);
+  const start = from <= 0 ? 0 : text.indexOf("\n", from - 1) + 1 || from;
+  return `${first}\n${text.slice(start).toWellFormed()}`;
 }
 
 function signalGroup({ pid }: Bun.Subprocess, name: NodeJS.Signals): void {

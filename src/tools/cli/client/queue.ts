@@ -1,11 +1,11 @@
-// `ayder queue`: lists, creates, shows and steers work queues, sends dead letters back, and runs a command or sends a webhook for each message.
+// `ayder queue`: lists, creates, shows and steers work queues, and runs a command or sends a webhook for each message.
 
 import { durationMs } from "../../../base/lib/duration.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
 import { JobCommands } from "./job-commands.ts";
-import { allGroups, groupPath, groupsRequest, noteMissingTopic } from "./lookups.ts";
+import { allGroups, groupPath, groupsRequest } from "./lookups.ts";
 import {
   type Fields,
   needed,
@@ -16,6 +16,7 @@ import {
   sendForJson,
 } from "./plan.ts";
 import { pusher } from "./push.ts";
+import { discard, listJobs, missingFeature, needing, redrive, retry } from "./queue-jobs.ts";
 import { runWorker } from "./worker.ts";
 
 /** Builds the request of `ayder queue`, and the function that runs the command. */
@@ -33,7 +34,9 @@ export function queue(given: Given<"queue">): Plan {
   if (action === "show") return show({ act: `show ${what}`, path });
   const steering = { act: `${action} ${what}`, method: "POST", path: `${path}/${action}` } as const;
   if (action === "pause" || action === "resume") return pause(given, steering);
-  if (action === "discard") return discard(given, steering);
+  if (action === "jobs") return listJobs(given, { what, path });
+  if (action === "retry") return retry(given, { what, path });
+  if (action === "discard" || action === "cancel") return discard(given, { what, path });
   if (action === "work" && command.length === 0)
     throw new FatalError("invalid_arguments", "<command> is missing");
   const start = (session: Session) =>
@@ -59,18 +62,18 @@ function rateOf(text: string): { max: number; per_ms: number } {
   throw new FatalError("invalid_arguments", `--rate ${text}: must be a rate like 20/1s, or none`);
 }
 
-function placeOf(flag: string, text: string | undefined): { partition?: number; offset?: number } {
-  if (text === undefined) return {};
-  const [, partition, offset] = /^(\d+):(\d+)$/.exec(text) ?? [];
-  if (offset !== undefined) return { partition: Number(partition), offset: Number(offset) };
-  throw new FatalError("invalid_arguments", `${flag} ${text}: must be PARTITION:OFFSET`);
+function countOf(flag: string, text: string): number {
+  if (/^\d{1,15}$/.test(text)) return Number(text);
+  throw new FatalError("invalid_arguments", `${flag} ${text}: must be a number, or none`);
 }
 
 function create(
   { values }: Given<"queue">,
   request: { readonly act: string; readonly path: string },
 ): Plan {
-  const { lease, "time-limit": limit, rate } = values;
+  const { lease, "time-limit": limit, rate, coalesce, "max-leased": most } = values;
+  if (coalesce && values["no-coalesce"])
+    throw new FatalError("invalid_arguments", "--coalesce and --no-coalesce contradict each other");
   const body = {
     mode: "queue",
     ...(lease !== undefined && { lease_ms: timeOf("--lease", lease) }),
@@ -82,15 +85,25 @@ function create(
     ...(values["dead-letter"] !== undefined && { dead_letter: values["dead-letter"] }),
     ...(values["by-key"] && { order: "key" }),
     ...(values.retain && { retain: true }),
+    ...((coalesce || values["no-coalesce"]) && { coalesce }),
+    ...(most !== undefined && {
+      max_leased: most === "none" ? null : countOf("--max-leased", most),
+    }),
   };
   const put = { ...request, method: "PUT", body } as const;
-  return {
+  const newer = ["coalesce", "max_leased"].filter((name) => name in body);
+  const feature = `the setting${newer.length > 1 ? "s" : ""} ${newer.join(" and ")}`;
+  const plan: Plan = {
     request: put,
     run: async (session) => {
       const reply = await sendForJson(session, put);
+      // Some older nodes ignore the settings that they do not know.
+      if (newer.some((name) => !(name in reply)))
+        throw missingFeature("The queue has only its other settings", feature);
       printOutcome(session, reply, reply["created"] === true ? "Created" : "Changed");
     },
   };
+  return newer.length > 0 ? needing(feature, plan) : plan;
 }
 
 /** @param only The name of the queues to list; empty for all. */
@@ -166,58 +179,6 @@ function pause({ values: { key, job, dead } }: Given<"queue">, steering: Plan["r
     run: async (session) => {
       const reply = await sendForJson(session, request);
       printOutcome(session, reply, `Paused: ${pausedOf(reply).replace("-", "nothing")}`);
-    },
-  };
-}
-
-function discard({ values: { key, job, dead } }: Given<"queue">, steering: Plan["request"]): Plan {
-  if ((key ?? job) === undefined)
-    throw new FatalError("invalid_arguments", "--key or --job is missing");
-  const body = { state: dead ? "dead" : "waiting", key, ...placeOf("--job", job), limit: 10_000 };
-  const request = { ...steering, body };
-  return {
-    request,
-    run: async (session) => {
-      const replies = await untilNoMore(session, request);
-      const sum = {
-        ok: true,
-        discarded: sumOf(replies, "discarded"),
-        leased: sumOf(replies.slice(-1), "leased"),
-      };
-      const leased = sum.leased > 0 ? `, ${sum.leased} left with their workers` : "";
-      printOutcome(session, sum, `${sum.discarded} jobs discarded${leased}`);
-    },
-  };
-}
-
-async function untilNoMore(session: Session, request: Plan["request"]): Promise<Fields[]> {
-  const replies: Fields[] = [];
-  do replies.push(await sendForJson(session, request));
-  while (replies.at(-1)?.["more"] === true);
-  return replies;
-}
-
-const sumOf = (replies: readonly Fields[], name: string): number =>
-  replies.reduce((sum, reply) => sum + Number(reply[name] ?? 0), 0);
-
-function redrive({ words: [, topic, group], values }: Given<"queue">): Plan {
-  const { origin, key, letter } = values;
-  const place = placeOf("--letter", letter);
-  const request = {
-    act: `send the messages of ${topic} back`,
-    method: "POST",
-    path: "/broker/redrive",
-    body: { from: topic, limit: 10_000, topic: origin, group, key, ...place },
-  } as const;
-  return {
-    request,
-    run: async (session) => {
-      const replies = await untilNoMore(session, request);
-      const [redriven, copied] = [sumOf(replies, "redriven"), sumOf(replies, "copied")];
-      const sum = { ok: true, redriven, copied, skipped: sumOf(replies, "skipped") };
-      const skipped = sum.skipped > 0 ? `, ${sum.skipped} skipped` : "";
-      printOutcome(session, sum, `${sum.redriven} messages sent back${skipped}`);
-      if (origin !== undefined && redriven === 0) await noteMissingTopic(session, origin);
     },
   };
 }

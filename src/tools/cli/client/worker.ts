@@ -94,7 +94,9 @@ function report(
   counts[outcome] += 1;
   if (isJson) voice.print(JSON.stringify({ outcome, partition, offset, attempt, reason }));
   else {
-    if (reason !== undefined) voice.complain(`Message ${partition}/${offset}: ${reason}`);
+    // The further lines are the command's standard error, which has been passed on.
+    if (reason !== undefined)
+      voice.complain(`Message ${partition}/${offset}: ${reason.split("\n", 1)[0]}`);
     voice.progress(`${counts.done} done, ${counts.failed} failed`);
   }
 }

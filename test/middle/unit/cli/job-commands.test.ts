@@ -6,7 +6,8 @@ import { JobCommands } from "../../../../src/tools/cli/client/job-commands.ts";
 import { hasTools } from "../../../support/available.ts";
 
 const withShell = test.if(hasTools("sh", "env", "sleep"));
-const JOB = { partition: 0, offset: 0, attempt: 1, bytes: new Uint8Array(1) } as Job;
+const { signal } = new AbortController();
+const JOB = { partition: 0, offset: 0, attempt: 1, bytes: new Uint8Array(1), signal } as Job;
 
 /** Runs a command while nobody reads the worker's standard error. */
 async function runUnread(...command: string[]): Promise<string | undefined> {
@@ -48,4 +49,30 @@ withShell("a command cannot start when the system refuses another process", asyn
 withShell("a command that does not find another program has failed", async () => {
   const reason = await runUnread("sh", "-c", "echo 'env: other: Gone' >&2; exit 127");
   expect(reason).toBe("exit status 127: env: other: Gone");
+});
+
+/** The reason of a command that writes this to standard error, and fails. */
+async function reasonAfter(text: string): Promise<string> {
+  using _write = spyOn(process.stderr, "write").mockImplementation((_piece, written) => {
+    (written as () => void)();
+    return true;
+  });
+  using commands = new JobCommands(["sh", "-c", "cat >&2; exit 1"]);
+  return (await commands.run({ ...JOB, bytes: Buffer.from(text) } as unknown as Job)) ?? "";
+}
+
+withShell("a reason has a summary, and then the last whole lines that fit", async () => {
+  expect(await reasonAfter("Trace:\n  at a\nBroken\n")).toBe(
+    "exit status 1: Broken\nTrace:\n  at a\nBroken",
+  );
+  const lines = Array.from({ length: 5000 }, (_, n) => `行 ${n}`);
+  const reason = await reasonAfter(lines.join("\n"));
+  const [first, ...rest] = reason.split("\n");
+  expect([first, rest]).toEqual(["exit status 1: 行 4999", lines.slice(-rest.length)]);
+  expect(reason.length).toBeWithin(3990, 4001);
+});
+
+withShell("a reason has the end of a line that is too long, in whole characters", async () => {
+  const reason = await reasonAfter(`${"😀".repeat(3000)} end`);
+  expect([reason.length, reason.isWellFormed(), reason.slice(-4)]).toEqual([4000, true, " end"]);
 });

@@ -1,0 +1,246 @@
+// The actions of `ayder queue` on chosen jobs: lists them, sends dead ones back, and discards or cancels them.
+
+import { FatalError } from "../../../base/lib/fatal.ts";
+import { typedWord } from "../escape.ts";
+import { NodeUnavailable } from "../node-client.ts";
+import type { Given } from "../parse.ts";
+import { groupPath, noteMissingTopic } from "./lookups.ts";
+import {
+  type Fields,
+  type NodeRequest,
+  type Plan,
+  printOutcome,
+  printRows,
+  queryOf,
+  type Session,
+  sendForJson,
+} from "./plan.ts";
+
+/** A queue: its name in messages, and its path. */
+interface Queue {
+  readonly what: string;
+  readonly path: string;
+}
+
+/** The most jobs of one change, and of one page. */
+const CHANGED_MAX = 10_000;
+const PAGE_MAX = 1000;
+const LISTED_DEFAULT = 100;
+const VALUE_CHARS_MAX = 60;
+
+/** The error for a node that is too old. */
+export const missingFeature = (outcome: string, feature: string): NodeUnavailable =>
+  new NodeUnavailable(`${outcome}: the node lacks ${feature}. Upgrade it beyond 0.5.0`, false);
+
+/** The status of a queue, to explain an outcome; undefined if the node does not give it. */
+async function statusOf(session: Session, path: string): Promise<Fields | undefined> {
+  try {
+    const status = await sendForJson(session, { act: "show the queue", path });
+    return status["mode"] === "queue" ? status : undefined;
+  } catch (error) {
+    if (error instanceof NodeUnavailable) return undefined;
+    throw error;
+  }
+}
+
+const isOfOlderNode = (status: Fields | undefined): boolean =>
+  status !== undefined && !("dead_kept" in status);
+
+/** How an older node refuses a field or a state that it does not know. */
+const UNKNOWN =
+  /^Parameter (?:all|coalesce|max_leased) .*: it is not known|must be one of waiting, dead$/;
+
+/** A plan that names its feature if an older node refuses it, whose own words would mislead. */
+export const needing = (feature: string, { request, run }: Plan): Plan => ({
+  request,
+  run: (session) =>
+    run(session).catch((cause: unknown) => {
+      const { error, message } = cause instanceof NodeUnavailable ? cause.refusal : ({} as Fields);
+      if (error === "route_not_found" || UNKNOWN.test(String(message)))
+        throw missingFeature(`Cannot ${request.act}`, feature);
+      throw cause;
+    }),
+});
+
+/** An option without effect usually gets only a note. But without one of these, a command would take other jobs than were meant. */
+function refuseOptions(
+  { values }: Given<"queue">,
+  what: string,
+  names: readonly (keyof typeof values)[],
+): void {
+  const name = names.find((one) => values[one] !== undefined && values[one] !== false);
+  if (name !== undefined)
+    throw new FatalError("invalid_arguments", `--${name} does not go with ${what}`);
+}
+
+function placeOf(flag: string, text: string | undefined): { partition?: number; offset?: number } {
+  if (text === undefined) return {};
+  const [, partition, offset] = /^(\d+):(\d+)$/.exec(text) ?? [];
+  if (offset !== undefined) return { partition: Number(partition), offset: Number(offset) };
+  throw new FatalError("invalid_arguments", `${flag} ${text}: must be PARTITION:OFFSET`);
+}
+
+/** The plan of `jobs`. */
+export function listJobs(given: Given<"queue">, queue: Queue): Plan {
+  const { job, key, dead, limit = LISTED_DEFAULT } = given.values;
+  if (job !== undefined) return showJob(given, queue);
+  const state = dead ? "dead" : (given.values.state ?? "ready");
+  const order = state === "dead" ? "newest" : undefined;
+  const pageOf = (left: number, after?: string): NodeRequest => ({
+    act: `list the jobs of ${queue.what}`,
+    path: `${queue.path}/jobs${queryOf({ state, order, key, limit: Math.min(left, PAGE_MAX), after })}`,
+  });
+  return {
+    request: pageOf(limit),
+    run: async (session) => {
+      let left = limit;
+      let after: string | undefined;
+      do {
+        const page = await sendForJson(session, pageOf(left, after));
+        const jobs = (page["jobs"] as readonly Fields[]).map((one) => ({ state, ...one }));
+        if (jobs.length > 0 || after === undefined) printJobs(session, jobs);
+        left -= jobs.length;
+        after = (page["next_after"] as string | null) ?? undefined;
+      } while (after !== undefined && left > 0);
+      if (after !== undefined) session.voice.complain("There may be more jobs: raise --limit");
+      if (state !== "dead" || left < limit) return;
+      const status = await statusOf(session, queue.path);
+      if (isOfOlderNode(status) && status?.["dead_letter"] === null)
+        throw missingFeature(
+          `Cannot list the dead jobs of ${queue.what}`,
+          "dead jobs without a dead-letter topic",
+        );
+    },
+  };
+}
+
+function showJob(given: Given<"queue">, queue: Queue): Plan {
+  refuseOptions(given, "--job", ["key", "dead", "state"]);
+  const { partition, offset } = placeOf("--job", given.values.job);
+  const request = {
+    act: `show the job ${partition}:${offset} of ${queue.what}`,
+    path: `${queue.path}/jobs/${partition}/${offset}`,
+  };
+  return needing("the state of one job", {
+    request,
+    run: async (session) => {
+      const job: Fields = { partition, offset, ...(await sendForJson(session, request)) };
+      printJobs(session, [job]);
+      const lines = String(job["reason"] ?? "").split(/\r?\n/);
+      if (!session.isJson && lines.length > 1)
+        for (const line of ["", ...lines]) session.voice.print(line.replaceAll("\t", "    "));
+    },
+  });
+}
+
+/** A table has the first line of each reason. */
+function printJobs(session: Session, jobs: readonly Fields[]): void {
+  const start = (text: unknown): string => String(text ?? "-").slice(0, VALUE_CHARS_MAX);
+  printRows(session, jobs, ["JOB", "STATE", "ATTEMPTS", "KEY", "VALUE", "REASON"], (job) => [
+    `${job["partition"]}:${job["offset"]}`,
+    String(job["state"]),
+    (job["attempts"] as number | undefined) ?? "-",
+    start(job["key"]),
+    start(job["value"]),
+    String(job["reason"] || "-").replace(/\r?\n.*/s, " …"),
+  ]);
+}
+
+/** The plan of `discard` and of `cancel`. */
+export function discard(given: Given<"queue">, queue: Queue): Plan {
+  const { key, job, all, dead, leased } = given.values;
+  const [action = ""] = given.words;
+  const isCancel = action === "cancel";
+  const cancels = isCancel || leased;
+  refuseOptions(given, action, ["state", "limit"]);
+  if (cancels) refuseOptions(given, isCancel ? action : "--leased", ["dead"]);
+  if (all) refuseOptions(given, "--all", ["key", "job", "letter", "origin"]);
+  else if ((key ?? job) === undefined)
+    throw new FatalError("invalid_arguments", "--key or --job is missing, or --all for all jobs");
+  const waiting = leased ? "unsettled" : "waiting";
+  const state = isCancel ? "leased" : dead ? "dead" : waiting;
+  const request = {
+    act: `${action} jobs of ${queue.what}`,
+    method: "POST",
+    path: `${queue.path}/discard`,
+    body: { state, key, ...placeOf("--job", job), ...(all && { all }), limit: CHANGED_MAX },
+  } as const;
+  const plan: Plan = {
+    request,
+    run: async (session) => {
+      const replies = await untilNoMore(session, request);
+      const [discarded, cancelled] = [sumOf(replies, "discarded"), sumOf(replies, "cancelled")];
+      const left = sumOf(replies.slice(-1), "leased");
+      const words = [
+        ...(isCancel ? [] : [`${discarded} jobs discarded`]),
+        ...(cancels ? [`${cancelled} jobs cancelled`] : []),
+        ...(left > 0 ? [`${left} left with their workers`] : []),
+      ];
+      const sum = { ok: true, discarded, leased: left, ...(cancels && { cancelled }) };
+      printOutcome(session, sum, words.join(", "));
+    },
+  };
+  if (cancels) return needing("the cancelling of leased jobs", plan);
+  return all ? needing("the emptying of a queue", plan) : plan;
+}
+
+async function untilNoMore(session: Session, request: Plan["request"]): Promise<Fields[]> {
+  const replies: Fields[] = [];
+  do replies.push(await sendForJson(session, request));
+  while (replies.at(-1)?.["more"] === true);
+  return replies;
+}
+
+const sumOf = (replies: readonly Fields[], name: string): number =>
+  replies.reduce((sum, reply) => sum + Number(reply[name] ?? 0), 0);
+
+/** Returns how many jobs are back. */
+async function sendBack(session: Session, request: NodeRequest): Promise<number> {
+  const replies = await untilNoMore(session, request);
+  const [redriven, copied] = [sumOf(replies, "redriven"), sumOf(replies, "copied")];
+  const sum = { ok: true, redriven, copied, skipped: sumOf(replies, "skipped") };
+  const skipped = sum.skipped > 0 ? `, ${sum.skipped} skipped` : "";
+  printOutcome(session, sum, `${redriven} messages sent back${skipped}`);
+  return redriven;
+}
+
+/** The plan of `retry`, which starts from a queue. */
+export function retry(given: Given<"queue">, queue: Queue): Plan {
+  refuseOptions(given, "retry", ["letter", "origin", "state", "leased", "limit"]);
+  const { key, job } = given.values;
+  const request = {
+    act: `retry the dead jobs of ${queue.what}`,
+    method: "POST",
+    path: `${queue.path}/redrive`,
+    body: { key, ...placeOf("--job", job), limit: CHANGED_MAX },
+  } as const;
+  return needing("the redrive of one queue", {
+    request,
+    run: async (session) => void (await sendBack(session, request)),
+  });
+}
+
+/** The plan of `redrive`, which starts from a dead-letter topic. */
+export function redrive({ words: [, topic = "", group], values }: Given<"queue">): Plan {
+  const { origin, key, letter } = values;
+  const place = placeOf("--letter", letter);
+  const request = {
+    act: `send the messages of ${topic} back`,
+    method: "POST",
+    path: "/broker/redrive",
+    body: { from: topic, limit: CHANGED_MAX, topic: origin, group, key, ...place },
+  } as const;
+  return {
+    request,
+    run: async (session) => {
+      if ((await sendBack(session, request)) > 0) return;
+      if (origin !== undefined) await noteMissingTopic(session, origin);
+      if (group === undefined) return;
+      const status = await statusOf(session, groupPath(topic, group));
+      if (Number(status?.["dead"]) > 0 && !isOfOlderNode(status))
+        session.voice.complain(
+          `redrive takes a dead-letter topic. For the dead jobs of this queue: ayder queue retry ${typedWord(topic)} ${typedWord(group)}`,
+        );
+    },
+  };
+}

@@ -105,6 +105,57 @@ describe.if(hasTools("chromium"))("steering and questions in the console", () =>
     expect((await api("groups/hooks/send/jobs?state=dead")).jobs).toMatchObject([{ key: "ada" }]);
   });
 
+  test("a queue without a dead-letter topic shows, retries and discards its dead jobs, and is charted, limited and emptied", async () => {
+    const queue = { topic: "mails", group: "send" };
+    const status = () => api("groups/mails/send");
+    const lease = async (limit: number): Promise<string[]> =>
+      (await api("lease", { ...queue, limit, lease_ms: 600_000 })).messages.map(
+        (job: { lease: string }) => job.lease,
+      );
+    await ayder.topics.create("mails", { partitions: 1 });
+    await api("groups/mails/send", { mode: "queue", order: "key" }, "PUT");
+    for (const key of "abcdefgh") await ayder.produce("mails", `to ${key}`, { key });
+    const reason = "Error: <b>no route</b>\n    at send (mail.js:7)";
+    await api("settle", { ...queue, reject: (await lease(3)).map((lease) => ({ lease, reason })) });
+    const [running, finished] = await lease(2);
+    await open("queues/mails/send?state=dead", async (page) => {
+      await page.getByText("3 of 3 jobs").waitFor();
+      await api("settle", { ...queue, ack: [finished] });
+      await page.getByText("1 job done").waitFor();
+      await page
+        .getByRole("figure", { name: "Run time" })
+        .getByText(/\d m?s/)
+        .waitFor();
+      await page.getByRole("link", { name: "0:0" }).click();
+      expect(await page.locator("pre", { hasText: "no route" }).textContent()).toBe(reason);
+      await answer(page, "Discard job", "The dead job 0:0");
+      await page.getByText("2 of 2 jobs").waitFor();
+      await button(page.getByRole("row", { name: "0:1" }), "Retry").click();
+      await page.getByText("1 of 1 job").waitFor();
+      await answer(page, "Retry all", "the dead jobs of send");
+      await page.getByText("No dead jobs").waitFor();
+
+      await page.getByRole("link", { name: "Leased 1" }).click();
+      await page.getByRole("link", { name: "0:3" }).click();
+      await answer(page, "Cancel job", "The leased job 0:3 is cancelled");
+      await page.getByText("1 job is cancelled").waitFor();
+      const { results } = await api("settle", { ...queue, extend: [{ lease: running }] });
+      expect(results).toMatchObject([{ cancelled: true }]);
+      await button(page, "Empty queue").click();
+      await button(page, "Discard all").click();
+      expect(await status()).toMatchObject({ ready: 5 });
+      await button(page.getByRole("dialog", { name: "Discard all?" }), "Discard all").click();
+      await page.getByText("5 jobs are discarded").waitFor();
+
+      await page.getByRole("link", { name: "Settings" }).click();
+      await page.getByLabel("Jobs at a time").fill("7");
+      await page.getByLabel("Coalescing").selectOption("true");
+      await answer(page, "Save settings", "A waiting job never runs");
+      await page.getByRole("link", { name: "7 jobs" }).waitFor();
+    });
+    expect(await status()).toMatchObject({ ready: 0, dead_kept: 0, coalesce: true, max_leased: 7 });
+  });
+
   test("compaction, a short retention and a tombstone are asked about in words", async () => {
     await ayder.topics.create("audit", { partitions: 1 });
     await open("topics/audit?tab=settings", async (page) => {

@@ -190,8 +190,8 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
       await button(page, "Create queue").click();
       await page.getByText("20 of 20 jobs").waitFor();
       await link(page, "Dead 0").click();
-      await page.getByText("This queue has no dead-letter topic").waitFor();
-      await link(page, "settings").click();
+      await page.getByText("No dead jobs").waitFor();
+      await link(page, "Settings").click();
       await page.getByLabel("Dead-letter topic").fill("thumbnails.dead");
       await page.getByLabel("Backoff").fill("0.5, soon");
       await button(page, "Save settings").click();
@@ -220,7 +220,7 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
       ready: ["groups/emails/send", "40 of 40 jobs"],
       leased: ["queues/emails/send?state=leased", "5 of 5 jobs"],
       delayed: ["queues/emails/send?state=delayed", "8 of 8 jobs"],
-      dropped: ["queues/webhooks/deliver?state=dead", "no dead-letter topic"],
+      none: ["queues/webhooks/deliver?state=dead", "No dead jobs"],
       settings: ["queues/emails/send?tab=settings", "Lease in seconds"],
       dead: ["queues/emails/send?state=dead", "SMTP 550"],
     } as const;

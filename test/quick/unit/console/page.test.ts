@@ -3,6 +3,11 @@
 import { expect, test } from "bun:test";
 import { CONSOLE } from "../../../../src/server/console/mod.ts";
 import { sentenceOf } from "../../../../src/server/console/page/names.ts";
+import {
+  pointsOf,
+  type Reading,
+  withReading,
+} from "../../../../src/server/console/page/views/queues/samples.ts";
 import { seriesOf } from "../../../../src/server/console/page/views/sql/series.ts";
 import { noteOf } from "../../../../src/server/console/page/views/topics/note.ts";
 
@@ -105,4 +110,24 @@ test.each([
 ])("the names in the problem %j are set off, and no other word", (message, subject, marked) => {
   const sentence = sentenceOf({ code: "", severity: "warning", docs: "", message, ...subject });
   expect(sentence.replaceAll("\u2068", "[").replaceAll("\u2069", "]")).toBe(marked);
+});
+
+test("a queue's chart has rates and mean run times, and a gap where its counters start again", () => {
+  const readings = [
+    [10_000, 100, 5, 105, 1000],
+    [10_050, 104, 5, 109, 1040],
+    [12_000, 108, 7, 115, 1300],
+    [14_000, 3, 0, 3, 30],
+    [16_000, 3, 0, 3, 30],
+  ].reduce<readonly Reading[]>(
+    (all, [timeMs, done, retried, runs, run_ms]) =>
+      withReading(all, { timeMs, done, retried, runs, run_ms } as Reading),
+    [],
+  );
+  expect(pointsOf(readings).map(Object.values)).toEqual([
+    [10_000, null, null, null],
+    [12_000, 4, 1, 30],
+    [14_000, null, null, null],
+    [16_000, 0, 0, null],
+  ]);
 });

@@ -69,6 +69,8 @@ interface ActionProps {
   readonly on?: Subject;
   /** Builds the call from the form's values. It may throw an error that names a wrong value. */
   readonly call: (values: Values) => Call;
+  /** Makes the call, if one request is not enough. */
+  readonly send?: (call: Call) => Promise<Fields>;
   /** Runs after a success, and returns what the user is told. */
   readonly done: (reply: Fields, values: Values) => string;
   /** For a destructive action: what will be lost, or undefined if these values lose nothing. The user is asked first. */
@@ -77,7 +79,7 @@ interface ActionProps {
 
 /** Makes an action's call unless one is under way. */
 function useRun(
-  { call, done }: ActionProps,
+  { call, send = ask, done }: ActionProps,
   failed: (words: string) => void,
   succeeded?: () => void,
 ) {
@@ -90,7 +92,7 @@ function useRun(
     setBusy(true);
     showToast({ text: "", isBad: false });
     try {
-      showToast({ text: done(await ask(call(values)), values), isBad: false });
+      showToast({ text: done(await send(call(values)), values), isBad: false });
       succeeded?.();
     } catch (error) {
       const typed = [values["topic"], values["name"], values["group"]];

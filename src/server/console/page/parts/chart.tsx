@@ -23,11 +23,13 @@ interface ChartProps {
   readonly height?: number;
   /** The number of the first line's colour. */
   readonly colour?: number;
+  /** Marks each value, for lines with so many gaps that a value may stand alone. */
+  readonly hasDots?: boolean;
 }
 
 function optionsOf(
   box: HTMLElement,
-  { lines, format, height = 150, colour = 0 }: ChartProps,
+  { lines, format, height = 150, colour = 0, hasDots = false }: ChartProps,
   point: (index: number | undefined) => void,
 ): uPlot.Options {
   const style = (name: string): string => getComputedStyle(box).getPropertyValue(name).trim();
@@ -65,7 +67,7 @@ function optionsOf(
         return {
           stroke,
           width: 1.75,
-          points: { show: false },
+          points: { show: hasDots, size: 4, fill: stroke },
           ...(i === 0 && { fill: () => `${stroke()}1f` }),
         };
       }),

@@ -1,4 +1,4 @@
-// The jobs of a queue in one state, of all keys or of one, with their retry and their discard.
+// The jobs of a queue in one state, of all keys or of one, with their retry, discard and cancelling.
 
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
@@ -37,17 +37,15 @@ const WAITS: Readonly<Record<string, string>> = {
   key: "Behind a job with its key",
 };
 
-function reasonOf({ reason = "", letter, followers }: Job): string | undefined {
-  if (letter !== undefined)
+function reasonOf({ reason = "", followers }: Job, state: State): string | undefined {
+  if (state === "dead")
     return reason === "attempts" ? "No attempt was left" : reason || "No reason given";
   return followers ? `${WAITS[reason] ?? "First"}, with ${whole(followers)} more` : WAITS[reason];
 }
 
-/** A job can die twice, so a dead one is known by its letter. */
-function idOf(job: Job): string {
-  const { partition, offset } = job.letter ?? job;
-  return `${partition}/${offset}`;
-}
+/** A job can die twice, so one with a letter is known by that. */
+const idOf = ({ partition, offset, letter }: Job): string =>
+  letter ? `letter/${letter.partition}/${letter.offset}` : `${partition}/${offset}`;
 
 const timeOf = (timeMs: number | null | undefined): VNode =>
   typeof timeMs === "number" ? (
@@ -56,10 +54,13 @@ const timeOf = (timeMs: number | null | undefined): VNode =>
     <span class="quiet">–</span>
   );
 
-const redrive = (
-  { dead_letter: from, topic, group }: QueueFacts,
-  which: object | undefined,
-): Call => withJson("/broker/redrive", { from, topic, group, ...which });
+/** Letters take the route that also works during an upgrade. */
+function redrive(queue: QueueFacts, hasLetters: boolean, which: object): Call {
+  const { dead_letter: from, topic, group } = queue;
+  return hasLetters
+    ? withJson("/broker/redrive", { from, topic, group, ...which })
+    : withJson(`${groupPath(queue)}/redrive`, which);
+}
 
 function retried({ redriven, skipped, more }: Fields): string {
   if (redriven === 0 && skipped === 0) return "Nothing was left to retry";
@@ -93,15 +94,17 @@ function Detail({
   );
   const keyBytes = bytesOf(job.key_b64 ?? null);
   const key = keyBytes?.length === job.key_bytes ? textOf(keyBytes as Uint8Array) : undefined;
+  const reason = reasonOf(job, state);
+  const isTrace = reason?.includes("\n") === true;
   const facts: Readonly<Record<string, ComponentChildren>> = {
-    Reason: reasonOf(job),
+    Reason: !isTrace && reason,
     Key: key ? (
       <a href={href(["queues", queue.topic, queue.group], { state, key })}>{key}</a>
     ) : (
       keyBytes && <Preview bytes={keyBytes} />
     ),
     Attempts: `${job.attempts} of ${queue.max_attempts}`,
-    [job.letter ? "Died" : "Written"]: job.timestamp_ms !== null && moment(job.timestamp_ms),
+    [state === "dead" ? "Died" : "Written"]: job.timestamp_ms !== null && moment(job.timestamp_ms),
     [job.reason ? "Due" : "Lease ends"]: job.until_ms !== undefined && moment(job.until_ms),
     Message: link(queue.topic, job),
     "Dead letter": job.letter && link(topic, job.letter),
@@ -116,15 +119,19 @@ function Detail({
       <div>
         <Shown of={loaded}>{() => record && <ValueView bytes={value} />}</Shown>
       </div>
-      {state !== "leased" && (
-        <div class="area">
-          <Discard
-            queue={queue}
-            isDead={state === "dead"}
-            which={{ partition: job.partition, offset: job.offset }}
-          />
+      {isTrace && (
+        <div class="area value">
+          <span class="quiet">Reason</span>
+          <pre class="wrapped">{reason}</pre>
         </div>
       )}
+      <div class="area">
+        <Discard
+          queue={queue}
+          state={state}
+          which={{ partition: job.partition, offset: job.offset }}
+        />
+      </div>
     </div>
   );
 }
@@ -157,8 +164,8 @@ function columnsOf(queue: QueueFacts, state: State, link: (job: Job) => VNode): 
       label: "Reason",
       isMinor: !isDead,
       cell: (job) => (
-        <span class="key reason" title={reasonOf(job)}>
-          {reasonOf(job)}
+        <span class="key reason" title={reasonOf(job, state)}>
+          {reasonOf(job, state)?.trim().split("\n", 1)[0]}
         </span>
       ),
     },
@@ -177,8 +184,12 @@ function columnsOf(queue: QueueFacts, state: State, link: (job: Job) => VNode): 
     isDead && {
       label: "Actions",
       kind: "actions",
-      cell: ({ letter }) => (
-        <Retry queue={queue} label="Retry" call={() => redrive(queue, letter)} />
+      cell: ({ letter, partition, offset }) => (
+        <Retry
+          queue={queue}
+          label="Retry"
+          call={() => redrive(queue, letter !== undefined, letter ?? { partition, offset })}
+        />
       ),
     },
   ];
@@ -202,19 +213,9 @@ function NoJobs({ queue, state }: { readonly queue: QueueFacts; readonly state: 
       {state === "dead" &&
         (dead === 0
           ? `A job is given up when a worker rejects it, or after ${counted(queue.max_attempts, "attempt")}.`
-          : `The count includes jobs whose letters are not in ${named(letters)}, or no longer.`)}
-    </Empty>
-  );
-}
-
-function NoLetters({ queue }: { readonly queue: QueueFacts }): VNode {
-  const { topic, group, dead } = queue;
-  const call = withJson(groupPath(queue), { mode: "queue", dead_letter: `${topic}.dead` }, "PUT");
-  return (
-    <Empty title="This queue has no dead-letter topic" call={call}>
-      It drops the jobs that it gives up{dead > 0 && ` (${whole(dead)} so far)`}, so they can be
-      neither seen nor retried. To keep them from now on, name a topic in the{" "}
-      <a href={href(["queues", topic, group], { tab: "settings" })}>settings</a>.
+          : letters === null
+            ? "The count includes jobs that the queue does not keep, such as those whose records are gone."
+            : `The count includes jobs whose letters are not in ${named(letters)}, or no longer.`)}
     </Empty>
   );
 }
@@ -243,7 +244,9 @@ const RetryAll = ({
     label={only === undefined ? "Retry all" : "Retry key"}
     isPrimary
     warning={`Workers get the dead jobs of ${only === undefined ? named(queue.group) : `the key ${named(only)}`} again, up to ${whole(JOBS_MAX)} at a time. Each starts at its first attempt.`}
-    call={() => redrive(queue, { key: only, limit: JOBS_MAX })}
+    call={() =>
+      redrive(queue, queue.dead_letter !== null && !queue.dead_kept, { key: only, limit: JOBS_MAX })
+    }
   />
 );
 
@@ -259,7 +262,7 @@ export function Jobs({
 }): VNode {
   const { topic, group, dead_letter: letters } = queue;
   const mayRead = useMay("read", { name: letters ?? topic });
-  const isHidden = state === "dead" && (letters === null || !mayRead);
+  const isHidden = state === "dead" && letters !== null && !mayRead;
   const order = state === "dead" ? "newest" : undefined;
   const query = queryOf({ state, order, key, limit: PAGE_JOBS, after, encoding: "b64" });
   const call = { path: `${groupPath(queue)}/jobs${query}` };
@@ -267,11 +270,7 @@ export function Jobs({
   if (isHidden)
     return (
       <Card isFlush>
-        {mayRead ? (
-          <NoLetters queue={queue} />
-        ) : (
-          <Empty title={`This token does not cover the dead-letter topic ${named(letters)}`} />
-        )}
+        <Empty title={`This token does not cover the dead-letter topic ${named(letters)}`} />
       </Card>
     );
   const to = (more: Address["query"]): string =>
@@ -292,9 +291,7 @@ export function Jobs({
         value={key}
         onSearch={(text) => go(["queues", topic, group], { state, key: text })}
       />
-      {hasJobs && key && state !== "leased" && (
-        <Discard queue={queue} isDead={state === "dead"} which={{ key }} />
-      )}
+      {hasJobs && key && <Discard queue={queue} state={state} which={{ key }} />}
       {hasJobs && state === "dead" && <RetryAll queue={queue} only={key || undefined} />}
     </>
   );

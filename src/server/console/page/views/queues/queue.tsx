@@ -1,4 +1,4 @@
-// One work queue: its steering, its counts, a tab for the jobs of each state, and its settings.
+// One work queue: its steering, its charts, its counts, a tab for the jobs of each state, and its settings.
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
@@ -11,6 +11,7 @@ import { Badge, Page, Shown, Tabs } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { QueueFacts } from "../../replies.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
+import { Activity } from "./activity.tsx";
 import { Jobs, STATES, type State } from "./jobs.tsx";
 import "./queues.css";
 import { Settings } from "./settings.tsx";
@@ -99,6 +100,7 @@ export function Queue({
               </p>
             )}
             <Steering queue={queue} state={stateOf(queue, stuck)} />
+            <Activity queue={queue} />
             <Tabs current={tab} tabs={tabsOf(queue)} />
             {tab === "settings" ? (
               <Settings queue={queue} />

@@ -3,7 +3,6 @@
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/client/mod.ts";
 import { go } from "../../address.ts";
-import { counted } from "../../format.ts";
 import { named } from "../../names.ts";
 import { type Fields, withJson } from "../../node.ts";
 import { Form, FormButton, type Values } from "../../parts/action.tsx";
@@ -28,17 +27,18 @@ function limitsOf({ timeout, max, per }: Values): object {
 }
 
 /** What these settings would cost a queue. */
-function lossesOf(queue: Fields, { letters = "", retain, attempts }: Values): string | undefined {
+function lossesOf(queue: Fields, { letters = "", retain, coalesce }: Values): string | undefined {
   const [before, after] = [queue.dead_letter, letters.trim()];
   const losses = [
     before !== null &&
       after !== before &&
       `The dead jobs in ${named(before)} can no longer be retried.`,
-    before !== null && after === "" && "Jobs that are given up will be dropped.",
-    after === "" &&
-      attempts &&
-      Number(attempts) < queue.max_attempts &&
-      `Jobs that have failed ${counted(Number(attempts), "time")} are dropped.`,
+    before !== null &&
+      after === "" &&
+      `Jobs that are given up are then kept only while their records are in ${named(queue.topic)}.`,
+    !queue.coalesce &&
+      coalesce === "true" &&
+      "A waiting job never runs if a newer one with its key is due.",
     queue.retain &&
       retain === "false" &&
       `The retention of ${named(queue.topic)} deletes old jobs, also unfinished ones.`,
@@ -46,8 +46,24 @@ function lossesOf(queue: Fields, { letters = "", retain, attempts }: Values): st
   return losses.filter(Boolean).join(" ") || undefined;
 }
 
+/** The settings that a cluster has only after its upgrade. They are sent if they change, so that all others can be saved before. */
+function newerOf(queue: Fields, { coalesce, leased }: Values): object {
+  const [merges, most] = [coalesce === "true", leased ? Number(leased) : null];
+  return {
+    ...(merges !== (queue.coalesce ?? false) && { coalesce: merges }),
+    ...(most !== (queue.max_leased ?? null) && { max_leased: most }),
+  };
+}
+
+/** Throws if an older leader has ignored a setting. */
+function checkEcho(reply: Fields, values: Values): void {
+  const ignored = Object.keys(newerOf({}, values)).filter((name) => !(name in reply));
+  if (ignored.length > 0)
+    throw new Error(`Saved without ${ignored.join(" and ")}: the leader needs an upgrade`);
+}
+
 /** Other empty fields are left to the node, which keeps their values or takes its defaults. */
-function setCall(name: GroupName, values: Values): Call {
+function setCall(queue: GroupName, values: Values): Call {
   const { lease, attempts, backoff, letters, retain, order, from } = values;
   const body = {
     mode: "queue",
@@ -57,10 +73,11 @@ function setCall(name: GroupName, values: Values): Call {
     ...(letters !== undefined && { dead_letter: letters.trim() || null }),
     ...(retain && { retain: retain === "true" }),
     ...limitsOf(values),
+    ...newerOf(queue, values),
     order,
     from,
   };
-  return withJson(groupPath(name), body, "PUT");
+  return withJson(groupPath(queue), body, "PUT");
 }
 
 const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
@@ -92,8 +109,25 @@ const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
       name="letters"
       value={queue?.dead_letter ?? ""}
       placeholder="none"
-      hint="Keeps the jobs that are given up, and is created if necessary. Without it they are dropped."
+      hint="Gets copies of the jobs that are given up, and is created if necessary. Without it, the queue keeps them while their records exist."
     />
+    <Field
+      label="Jobs at a time"
+      name="leased"
+      type="number"
+      value={queue?.max_leased ?? ""}
+      placeholder="unlimited"
+      hint="The most that all workers together have."
+    />
+    {queue?.order !== "none" && (
+      <Field
+        label="Coalescing"
+        name="coalesce"
+        value={String(queue?.coalesce ?? false)}
+        options={{ false: "every job runs", true: "the newest due job of a key runs" }}
+        hint="Only for a queue that runs one job of a key at a time."
+      />
+    )}
   </>
 );
 
@@ -111,7 +145,10 @@ export const Settings = ({ queue }: { readonly queue: Fields }): VNode => (
       needs="admin"
       warning={(values) => lossesOf(queue, values)}
       call={(values) => setCall(queue, values)}
-      done={() => "The settings are saved"}
+      done={(reply, values) => {
+        checkEcho(reply, values);
+        return "The settings are saved";
+      }}
     >
       <SettingFields queue={queue} />
       <Field
@@ -159,9 +196,10 @@ export const NewQueue = (): VNode => (
     call={(values) =>
       setCall(nameOf(values), { ...values, letters: values["letters"] || undefined })
     }
-    done={({ created }, values) => {
+    done={(reply, values) => {
+      checkEcho(reply, values);
       go(["queues", nameOf(values).topic, nameOf(values).group]);
-      return created
+      return reply.created
         ? "The queue is created"
         : "The queue existed already, and has these settings now";
     }}

@@ -1,11 +1,11 @@
-// Steers a queue: shows its time limit and its rate, pauses and resumes it or a key, and discards jobs.
+// Steers a queue: shows its limits, pauses and resumes it or a key, and discards or cancels jobs.
 
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/client/mod.ts";
 import { href } from "../../address.ts";
 import { counted, inWords, whole } from "../../format.ts";
 import { named } from "../../names.ts";
-import { type Fields, withJson } from "../../node.ts";
+import { ask, type Fields, withJson } from "../../node.ts";
 import { Action, FormButton } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card } from "../../parts/layout.tsx";
@@ -14,44 +14,94 @@ import { groupPath } from "../groups/reset.tsx";
 
 /** The most jobs that one redrive or one discard takes. */
 export const JOBS_MAX = 10_000;
+/** Ends a discard whose queue is filled as fast as it is emptied. */
+const ROUNDS_MAX = 1000;
 
 const steer = (queue: Fields, verb: string, body: object): Call =>
   withJson(`${groupPath(queue)}/${verb}`, body);
 
-const discarded = ({ discarded: count, leased, more }: Fields): string =>
+const discarded = ({ discarded: count, cancelled, leased, more }: Fields): string =>
   [
-    `${counted(count, "job is", "jobs are")} discarded`,
+    ...(count > 0 || !cancelled ? [`${counted(count, "job is", "jobs are")} discarded`] : []),
+    ...(cancelled > 0 ? [`${counted(cancelled, "job is", "jobs are")} cancelled`] : []),
     ...(leased > 0 ? [`${whole(leased)} with a worker stayed`] : []),
     ...(more ? ["discard again for the rest"] : []),
   ].join("; ");
 
-/** Discards one job, or the jobs of a key, after a question. */
+/** Repeats a discard while jobs are left, and adds up the replies. */
+async function discardAll(call: Call): Promise<Fields> {
+  let sum: Fields = { discarded: 0, cancelled: 0, more: true };
+  for (let round = 0; sum.more && round < ROUNDS_MAX; round++) {
+    const reply = await ask(call);
+    const cancelled = sum.cancelled + (reply.cancelled ?? 0);
+    sum = { ...reply, discarded: sum.discarded + reply.discarded, cancelled };
+  }
+  return sum;
+}
+
+const TOLD = "A worker learns it when it next extends the lease";
+
+/** What a discard does to the jobs in each of its states. */
+const FATES = {
+  waiting: "discarded, and will never reach a worker",
+  leased: `cancelled, and will not run again. ${TOLD}`,
+  dead: "discarded, and can never be retried",
+  unsettled: `discarded or cancelled, and will not run again. ${TOLD}`,
+} as const;
+
+/** Discards or cancels one job, or the jobs of a key, after a question. */
 export function Discard({
   queue,
-  isDead,
+  state: shown,
   which,
 }: {
   readonly queue: Fields;
-  readonly isDead: boolean;
+  readonly state: "ready" | "delayed" | "leased" | "dead";
   readonly which:
     | { readonly key: string }
     | { readonly partition: number; readonly offset: number };
 }): VNode {
-  const state = isDead ? "dead" : "waiting";
+  const state = shown === "leased" || shown === "dead" ? shown : "waiting";
   const jobs =
     "key" in which
       ? `All ${state} jobs with the key ${named(which.key)} are`
       : `The ${state} job ${which.partition}:${which.offset} is`;
   return (
     <Action
-      label={"key" in which ? "Discard key" : "Discard job"}
+      label={`${state === "leased" ? "Cancel" : "Discard"} ${"key" in which ? "key" : "job"}`}
       needs="write"
-      warning={`${jobs} discarded, and ${isDead ? "can never be retried" : "will never reach a worker"}. The messages stay in their topic.`}
+      warning={`${jobs} ${FATES[state]}. The messages stay in their topic.`}
       call={() => steer(queue, "discard", { state, ...which, limit: JOBS_MAX })}
-      done={discarded}
+      send={discardAll}
+      done={(reply) =>
+        state === "leased" && !reply.cancelled ? "No such job is leased any more" : discarded(reply)
+      }
     />
   );
 }
+
+const EMPTIED = {
+  waiting: "ready and delayed jobs",
+  unsettled: "ready, delayed and leased jobs",
+  dead: "dead jobs",
+} as const;
+
+const EmptyQueue = ({ queue }: { readonly queue: Fields }): VNode => (
+  <FormButton
+    opener="Empty queue"
+    label="Discard all"
+    needs="write"
+    warning={(values) => {
+      const state = values["state"] as keyof typeof EMPTIED;
+      return `All ${EMPTIED[state]} of ${named(queue.group)} are ${FATES[state]}. The messages stay in their topic.`;
+    }}
+    call={({ state }) => steer(queue, "discard", { state, all: true, limit: JOBS_MAX })}
+    send={discardAll}
+    done={discarded}
+  >
+    <Field label="Which jobs" name="state" value="waiting" options={EMPTIED} />
+  </FormButton>
+);
 
 const PauseKey = ({ queue }: { readonly queue: Fields }): VNode => (
   <FormButton
@@ -89,6 +139,7 @@ export function Steering({
   const settings = href(["queues", topic, group], { tab: "settings" });
   const actions = (
     <>
+      <EmptyQueue queue={queue} />
       {queue.order === "key" && <PauseKey queue={queue} />}
       <Action
         label={paused ? "Resume queue" : "Pause queue"}
@@ -112,6 +163,18 @@ export function Steering({
             {rate ? `${counted(rate.max, "job")} in ${inWords(rate.per_ms)}` : "unlimited"}
           </a>
         </dd>
+        <dt>At a time</dt>
+        <dd>
+          <a href={settings}>{queue.max_leased ? counted(queue.max_leased, "job") : "unlimited"}</a>
+        </dd>
+        {queue.coalesce && (
+          <>
+            <dt>Coalescing</dt>
+            <dd>
+              <a href={settings}>only the newest due job of a key runs</a>
+            </dd>
+          </>
+        )}
         {keys.length > 0 && (
           <>
             <dt>Paused keys</dt>

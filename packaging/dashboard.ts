@@ -14,6 +14,7 @@ const rate = (metric: string, filter = ""): string =>
 /** The PromQL expression for a quantile of a latency histogram. */
 const quantile = (share: number, metric: string, filter = ""): string =>
   `histogram_quantile(${share}, sum by (le) (${rate(`${metric}_bucket`, filter)}))`;
+const byQueue = (metric: string): string => `sum by (topic, group) (${rate(metric)})`;
 const WRITES = ', route=~".*produce.*"';
 
 /** The diagrams, three in a row, under their headings. */
@@ -85,6 +86,25 @@ const SECTIONS: Readonly<Record<string, readonly Diagram[]>> = {
         `sum by (topic, group) (increase(ayder_queue_dead_total{${NODES}}[1h]))`,
         "{{topic}} {{group}}",
       ],
+    ],
+    [
+      "Jobs done and retried",
+      "ops",
+      [byQueue("ayder_queue_done_total"), "{{topic}} {{group}} done"],
+      [byQueue("ayder_queue_retried_total"), "{{topic}} {{group}} retried"],
+    ],
+    [
+      "Mean run time of jobs",
+      "s",
+      [
+        `${byQueue("ayder_queue_run_seconds_total")} / ${byQueue("ayder_queue_runs_total")}`,
+        "{{topic}} {{group}}",
+      ],
+    ],
+    [
+      "Dead jobs that queues keep",
+      "none",
+      [`max by (topic, group) (ayder_queue_dead_kept_messages{${NODES}})`, "{{topic}} {{group}}"],
     ],
   ],
   Nodes: [

@@ -221,8 +221,10 @@ export function retry(given: Given<"queue">, queue: Queue): Plan {
 }
 
 /** The plan of `redrive`, which starts from a dead-letter topic. */
-export function redrive({ words: [, topic = "", group], values }: Given<"queue">): Plan {
-  const { origin, key, letter } = values;
+export function redrive(given: Given<"queue">): Plan {
+  refuseOptions(given, "redrive", ["state", "leased", "limit"]);
+  const [, topic = "", group] = given.words;
+  const { origin, key, letter } = given.values;
   const place = placeOf("--letter", letter);
   const request = {
     act: `send the messages of ${topic} back`,

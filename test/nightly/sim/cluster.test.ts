@@ -25,6 +25,11 @@ type Reach = [
 /** Cases that a simulation with these features must reach, or its judges would check nothing. */
 const REACHES: Reach[] = [
   [["queues", "retention"], "held copied gathered", ({ ledger }) => ledger.queues.counts],
+  [
+    ["queues", "steering"],
+    "kept revived merged cancelled atMax",
+    ({ ledger }) => ledger.queues.verbs.counts,
+  ],
   [["producers"], "repeated", ({ producers }) => producers.counts],
   [
     ["groups"],

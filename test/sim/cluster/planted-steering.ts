@@ -1,10 +1,13 @@
-// Planted bugs in the time limits, rates and pauses of work queues.
+// Planted bugs in the limits, pauses and merges of work queues.
 
+import { Merging } from "../../../src/engine/broker/queues/merging.ts";
+import { QueueChanges } from "../../../src/engine/broker/queues/queue-changes.ts";
 import { Rates } from "../../../src/engine/broker/queues/rates.ts";
 import { MessageTable } from "../../../src/engine/topics/message-table.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { allowed } = Rates.prototype;
+const { choose } = Merging.prototype;
 const { write } = MessageTable.prototype;
 
 /** The bugs by name. */
@@ -29,6 +32,27 @@ export const STEERING_BUGS = {
       replace(Rates.prototype, {
         allowed(queue) {
           return queue.settings.isPaused && !queue.settings.rate ? 1 : allowed.call(this, queue);
+        },
+      }),
+    ],
+  },
+  /** The limit of leases counts only those that are applied. */
+  steering_leases_undercounted: {
+    plant: () => [
+      replace(QueueChanges.prototype, {
+        leasesLeft: ({ settings, messages }) =>
+          Math.max(0, (settings.leasedMax ?? Infinity) - messages.leases(0, 1000).length),
+      }),
+    ],
+  },
+  /** Jobs are merged by the hash of their keys. */
+  steering_merged_by_hash: {
+    plant: () => [
+      replace(Merging.prototype, {
+        choose(queue, topic, first, turn) {
+          for (const { offset } of queue.messages.ofKey(first.partition, first.keyHash, 1000))
+            turn.keys.set(`${first.partition} ${offset}`, "=");
+          return choose.call(this, queue, topic, first, turn);
         },
       }),
     ],

@@ -88,7 +88,7 @@ export class QueueCalls {
     else if (queue === undefined || act < 3) this.#set(client, topic, group);
     else if (act < 5) this.#delete(client, topic, group);
     else if (act < 15 && ledger.queues.hasLetters) this.#redrive(client, topic, group);
-    else if (act < 22 && ledger.queues.verbs.hasKept(queue)) this.#revive(client, queue);
+    else if (act < 40 && ledger.queues.verbs.hasKept(queue)) this.#revive(client, queue);
     else if (act < 55 || this.#taken.length === 0) this.#lease(client, queue);
     else this.#settle(client);
   }

@@ -142,6 +142,12 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   steering_start_forgotten: [11, /is leased for \d+ ms, and its limit is/, ["queues", "steering"]],
   steering_rate_per_request: [8, /hands out \d+ jobs in/, ["queues", "steering"]],
   steering_pause_ignored: [7, /is handed out in a pause/, ["queues", "steering"]],
+  steering_leases_undercounted: [9, /leased jobs, and the limit is/, ["queues", "steering"]],
+  steering_merged_by_hash: [
+    22,
+    /merges job \d+ without a later one|must not be merged/,
+    ["queues", "steering"],
+  ],
   wake_by_record_forgotten: [7, DUE_JOB, ["queues"]],
   wake_by_time_forgotten: [1, DUE_JOB, ["queues"]],
   wake_by_rate_forgotten: [3, DUE_JOB, ["queues", "steering"]],

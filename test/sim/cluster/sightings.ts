@@ -144,7 +144,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   steering_pause_ignored: [7, /is handed out in a pause/, ["queues", "steering"]],
   steering_leases_undercounted: [9, /leased jobs, and the limit is/, ["queues", "steering"]],
   steering_merged_by_hash: [
-    22,
+    9,
     /merges job \d+ without a later one|must not be merged/,
     ["queues", "steering"],
   ],

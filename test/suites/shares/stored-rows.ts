@@ -101,6 +101,13 @@ async function untilUsed(scene: Scene, table: string, scope: string, amount: num
   );
 }
 
+async function deadJobs(scene: Scene, team: string, topic: string, jobs: number) {
+  await queueWithJobs(scene, team, topic, jobs);
+  const { messages } = await lease(scene, team, topic, 10_000);
+  const reject = messages.map((message) => ({ lease: message.lease }));
+  await succeeds(scene, team, "POST", "/broker/settle", { topic, group: "q", reject });
+}
+
 const rocket = (name: string) => ({ name, partitions: 8, mode: "rocket" });
 
 async function fillRocket(scene: Scene) {
@@ -177,6 +184,20 @@ export const STORED_ROWS: readonly Row[] = [
     use: async (scene, round) => {
       await queueWithJobs(scene, "a", `a.${round}`, 1);
       expect((await lease(scene, "a", `a.${round}`, 10_000)).messages).toHaveLength(1);
+    },
+  },
+  {
+    tables: ["dead_jobs"],
+    tuning: { broker: { deadJobsMax: 16 } },
+    fills: {
+      http: async (scene) => {
+        for (let i = 0; i < 6; i++) await deadJobs(scene, "b", `b.${i}`, 16);
+        await untilUsed(scene, "dead_jobs", "b.*", 16);
+      },
+    },
+    use: async (scene, round) => {
+      await deadJobs(scene, "a", `a.${round}`, 1);
+      await untilUsed(scene, "dead_jobs", "a.*", round);
     },
   },
   {

@@ -42,7 +42,7 @@ export interface Taken {
   more: boolean;
 }
 
-const REMOVED_BYTES = DEAD_JOB_BYTES + QUEUE_ADVANCED_BYTES;
+const REMOVAL_RESERVED_BYTES = DEAD_JOB_BYTES + QUEUE_ADVANCED_BYTES;
 
 /** The dead jobs that queues keep, on the leader. */
 export class KeptJobs {
@@ -90,7 +90,8 @@ export class KeptJobs {
     const reason = whole.slice(0, Math.min(charsMax, isShort ? deadReasonCharsMin : Infinity));
     const hasRoom = this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size;
     const oldest = hasRoom ? undefined : this.#oldest(queue, message.partition);
-    const bytes = MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVED_BYTES + 3 * reason.length;
+    const bytes =
+      MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * reason.length;
     writes.together(bytes, () => {
       changes.settle(queue, message, SETTLED.dead);
       if (!hasRoom || !changes.hasVerbs) changes.totals.of(queue).forgotten += 1;
@@ -142,7 +143,10 @@ export class KeptJobs {
     for (let at = oldest; at < floor && looks.left > 0; at = offsets.seek(at + 1, floor, looks)) {
       const job = this.#find(queue, { partition, offset: at });
       looks.left -= 8;
-      if (job) this.#parts.replica.writes.together(REMOVED_BYTES, () => this.#release(queue, job));
+      if (job)
+        this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () =>
+          this.#release(queue, job),
+        );
     }
     return oldest >= floor;
   }
@@ -185,7 +189,7 @@ export class KeptJobs {
       taken.more = taken.count === max;
       if (taken.more) break;
       if (isReviving && changes.roomFor(queue) === 0) return fail(QUEUES_FULL);
-      writes.together(REMOVED_BYTES + MESSAGE_HELD_BYTES, () => {
+      writes.together(REMOVAL_RESERVED_BYTES + MESSAGE_HELD_BYTES, () => {
         this.#release(queue, job);
         if (isReviving) changes.revive(queue, job, keyHashOf(queue, record.key));
         else changes.totals.of(queue).discarded += 1;

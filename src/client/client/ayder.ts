@@ -8,7 +8,7 @@ import { Keys } from "./keys.ts";
 import type { Message, Value } from "./messages.ts";
 import { optionCheck } from "./options.ts";
 import { type Produced, type ProduceOptions, Producer } from "./producer.ts";
-import { Queue } from "./queue.ts";
+import { QueueSet, type WorkTopics } from "./queue-set.ts";
 import { Queues } from "./queues.ts";
 import { Schedules } from "./schedules.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
@@ -99,9 +99,9 @@ export class Ayder {
     return sql(this.cluster, statement, options);
   }
 
-  /** Runs a handler for each job of a work queue. Creates the queue and its topic if they are missing. */
-  work(topic: string, group: string, handler: JobHandler, options?: WorkOptions): Worker {
-    return new Worker(new Queue(this.cluster, topic, group), this.#tracing, handler, options);
+  /** Runs a handler for each job of a work queue, or of several by priority. Creates the queues and topics that are missing. */
+  work(topics: WorkTopics, group: string, handler: JobHandler, options?: WorkOptions): Worker {
+    return new Worker(new QueueSet(this.cluster, topics, group), this.#tracing, handler, options);
   }
 
   /** Joins a group whose members share the partitions of a topic. What the handler adds to `txn` is stored exactly once. */

@@ -1,8 +1,10 @@
 // Sends requests to a cluster: finds and follows its leader, and repeats what may be repeated until the deadline of the call.
 
 import { AyderError, type AyderErrorCode, causeOf, codeOf, isUntrusted } from "./errors.ts";
+import { bodyOf } from "./messages.ts";
 import type { Warn } from "./options.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
+import { untraced } from "./untraced.ts";
 import { after, onAbort, orAbort, pause } from "./waiting.ts";
 
 /** How a client reaches a cluster. */
@@ -38,13 +40,14 @@ export interface Call extends CallOptions {
   readonly method?: string | undefined;
   /** The path with its query. */
   readonly path: string;
-  readonly body?: string | Uint8Array | undefined;
+  /** A plain object or an array is sent as JSON. */
+  readonly body?: string | Uint8Array | object | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
   /** Whether a second execution does no harm, as under an idempotency key. Default: only for `GET`. */
   readonly isRepeatable?: boolean | undefined;
   /** Ends the call before its deadline after so many requests: redirects count, and those with an expired token do not. */
   readonly attemptsMax?: number | undefined;
-  /** How long the node may hold the request on purpose. The deadline is later by as much. */
+  /** How long the node may hold the request on purpose. The deadline is later by as much, and the request is not traced. */
   readonly waitMs?: number | undefined;
   /** An earlier deadline between attempts, which holds only while none of them can have been stored. */
   readonly unsentMs?: number | undefined;
@@ -165,7 +168,8 @@ export class Cluster {
     }));
   }
 
-  async #repeat<T>(call: Call, read: (reply: Response, attempt: Attempt) => T | Promise<T>) {
+  async #repeat<T>(given: Call, read: (reply: Response, attempt: Attempt) => T | Promise<T>) {
+    const call = typeof given.body === "object" ? { ...given, body: bodyOf(given.body) } : given;
     const { signal, isRepeatable = methodOf(call) === "GET" } = call;
     const endMs = performance.now() + (call.timeoutMs ?? this.timeoutMs) + (call.waitMs ?? 0);
     const unsentEndMs = Math.min(endMs, performance.now() + (call.unsentMs ?? Infinity));
@@ -228,8 +232,8 @@ export class Cluster {
 
   #watch(node: string): SilenceWatch {
     const probe = (signal: AbortSignal) =>
-      this.#fetch(`${node}/health`, { ...ownConnection(node), signal }).then((reply) =>
-        reply.text(),
+      untraced(() => this.#fetch(`${node}/health`, { ...ownConnection(node), signal })).then(
+        (reply) => reply.text(),
       );
     const watch = new SilenceWatch(probe, this.#silenceMs);
     this.#watches.set(node, watch);
@@ -254,14 +258,16 @@ export class Cluster {
     attempt.isSent = true;
     const headers: Record<string, string> = { ...call.headers, authorization: `Bearer ${token}` };
     if (this.#wantsForward) headers["ayder-forward"] = "1";
-    const reply = await this.#fetch(node + call.path, {
-      method: methodOf(call),
-      headers,
-      body: (call.body ?? null) as string | null,
-      // `fetch` would not send the token to another node.
-      redirect: "manual",
-      signal: control.signal,
-    });
+    const send = (): Promise<Response> =>
+      this.#fetch(node + call.path, {
+        method: methodOf(call),
+        headers,
+        body: (call.body ?? null) as string | null,
+        // `fetch` would not send the token to another node.
+        redirect: "manual",
+        signal: control.signal,
+      });
+    const reply = await (call.waitMs ? untraced(send) : send());
     watch.heard();
     return reply;
   }

@@ -4,7 +4,8 @@ import type { ErrorCode } from "../../base/model/errors.ts";
 
 /**
  * Why a call failed: a code of the HTTP API, or one of the client's own. `unreachable`: no node answered in time.
- * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`: a handler was aborted.
+ * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`, `cancelled`: a
+ * handler was aborted.
  * `webhook_failed`, `address_refused`: `deliver` got no 2xx, or did not connect to an address that is not public.
  */
 export type AyderErrorCode =
@@ -13,6 +14,7 @@ export type AyderErrorCode =
   | "bad_reply"
   | "handler_timeout"
   | "stopped"
+  | "cancelled"
   | "webhook_failed"
   | "address_refused";
 
@@ -71,8 +73,33 @@ export const timedOut = (limitMs: number): AyderError =>
 /** Why a handler is aborted by `stop`. */
 export const stopped = (): AyderError => new AyderError("stopped", "The time of stop() is over");
 
+/** Why a handler is aborted by a cancellation of its job. */
+export const cancelled = (): AyderError => new AyderError("cancelled", "The job was cancelled");
+
+/** The error for a feature that the cluster lacks. It keeps the code of the node's refusal, and has the name in `reply.feature`. */
+export function tooOld(feature: string, refusal?: AyderError): AyderError {
+  const { code = "invalid_parameter", status = 0, reply = {} } = refusal ?? {};
+  const message = `The cluster does not have ${feature} yet: upgrade all its nodes`;
+  return new AyderError(code, message, { status, reply: { ...reply, feature }, cause: refusal });
+}
+
+/**
+ * A `catch` that names the feature if an older cluster has refused it.
+ * @param oldMessage Matches how an older node refuses the feature's parameter.
+ */
+export const needing =
+  (feature: string, oldMessage?: RegExp) =>
+  (error: unknown): never => {
+    if (!(error instanceof AyderError)) throw error;
+    const isOld =
+      error.code === "route_not_found" ||
+      error.code === "upgrade_pending" ||
+      (error.code === "invalid_parameter" && oldMessage?.test(error.message) === true);
+    throw isOld ? tooOld(feature, error) : error;
+  };
+
 /** An error and its causes, the innermost last. */
-function chainOf(error: unknown): { readonly code?: unknown; readonly message?: unknown }[] {
+export function chainOf(error: unknown): Partial<Record<"code" | "message" | "stack", unknown>>[] {
   const chain = [];
   // The causes may form a circle.
   for (

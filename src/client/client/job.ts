@@ -1,5 +1,6 @@
 // A message of a work queue in the hands of a worker, and what its handler has decided about it.
 
+import { chainOf } from "./errors.ts";
 import { Message, type WireMessage } from "./messages.ts";
 
 /** A leased message as the API returns it. */
@@ -8,24 +9,37 @@ export interface WireJob extends WireMessage {
   readonly attempt: number;
   /** The queue's time limit. */
   readonly timeout_ms?: number;
+  /** Whether the attempt before ended because its lease expired. */
+  readonly expired?: boolean;
+  /** Only in a lease over several queues. */
+  readonly topic?: string;
+  readonly group?: string;
 }
 
 /** How a job is settled. */
 export interface Verdict {
   readonly kind: "ack" | "retry" | "release" | "reject";
   readonly reason?: string | undefined;
+  /** What the node gets in the place of `reason`: the same with its stack trace. */
+  readonly trace?: string | undefined;
   readonly delayMs?: number | undefined;
 }
 
 /** The node keeps no more of a reason, and takes no longer delay. */
-const REASON_CHARS_MAX = 1000;
+const REASON_CHARS_MAX = 4000;
 const DELAY_MS_MAX = 2_592_000_000;
+/** The text of an error leaves room for its stack trace. */
+const TEXT_CHARS_MAX = 1000;
+/** A line of a stack trace in V8 and Bun, or in Firefox and Safari. */
+const FRAME = /^\s+at |^\S*@.*:\d+$/;
 
 /** What a worker knows about one lease. Times are those of `performance.now()`. */
 export class Hold {
   readonly job: Job;
   readonly arrivedMs = performance.now();
   readonly queueLimitMs: number;
+  /** Whether the attempt before has expired, so that this job may have crashed its worker. */
+  readonly isSuspect: boolean;
   /** When the handler began. */
   beganMs: number | undefined;
   /** Ends the wait for the handler. Set while that runs. */
@@ -36,6 +50,9 @@ export class Hold {
   renewedMs: number;
   /** Whether the node has said that the lease is over. */
   isOver = false;
+  isCancelled = false;
+  /** The place of the job's queue in a strict order; 0 is the highest. */
+  rank = 0;
   verdict: Verdict | undefined;
   /** Made on demand, because most handlers never ask for the signal. */
   #lost: AbortController | undefined;
@@ -44,6 +61,7 @@ export class Hold {
     this.job = new Job(topic, group, wire, this);
     this.renewedMs = renewedMs;
     this.queueLimitMs = wire.timeout_ms ?? Infinity;
+    this.isSuspect = wire.expired === true;
   }
 
   decide(verdict: Verdict): void {
@@ -86,43 +104,70 @@ export class Job extends Message {
     this.#hold = hold;
   }
 
-  /** Aborted when the lease is lost, or the time of the attempt or of `stop` is over. Another worker may then have the job. */
+  /** Aborted when the job is cancelled, its lease is lost, or the time of the attempt or of `stop` is over. */
   get signal(): AbortSignal {
     return this.#hold.lost.signal;
   }
 
   /** Fails this attempt. The next one comes after `delayMs` (30 days at most), or after the backoff of the queue. */
   retry({ delayMs, reason }: { readonly delayMs?: number; readonly reason?: unknown } = {}): void {
-    if (Number.isNaN(Number(delayMs ?? 0))) throw new TypeError("delayMs must be a number");
-    this.#hold.decide({
-      kind: "retry",
-      reason: reasonOf(reason),
-      delayMs: delayMs === undefined ? undefined : within(Math.ceil(delayMs), DELAY_MS_MAX),
-    });
+    this.#hold.decide({ kind: "retry", ...explained(reason), delayMs: delayOf(delayMs) });
   }
 
-  /** Gives the job up without further attempts. It goes to the dead-letter topic, if the queue has one. */
+  /** Gives the job up without further attempts. The queue keeps it as dead, or moves it to its dead-letter topic. */
   reject(reason?: unknown): void {
-    this.#hold.decide({ kind: "reject", reason: reasonOf(reason) });
+    this.#hold.decide({ kind: "reject", ...explained(reason) });
   }
 
-  /** Gives the job back at once. This does not count as an attempt. */
-  release(): void {
-    this.#hold.decide({ kind: "release" });
+  /** Gives the job back, to be handed out at once or after `delayMs` (30 days at most). This does not count as an attempt. */
+  release(options?: { readonly delayMs?: number | undefined }): void {
+    this.#hold.decide({ kind: "release", delayMs: delayOf(options?.delayMs) });
   }
 }
 
-const within = (value: number, max: number): number => Math.max(0, Math.min(value, max));
+function delayOf(delayMs: number | undefined): number | undefined {
+  if (delayMs === undefined) return undefined;
+  if (Number.isNaN(Number(delayMs))) throw new TypeError("delayMs must be a number");
+  return Math.max(0, Math.min(Math.ceil(delayMs), DELAY_MS_MAX));
+}
+
+const explained = (reason: unknown): Pick<Verdict, "reason" | "trace"> => ({
+  reason: reasonOf(reason),
+  trace: traceOf(reason),
+});
+
+/** `instanceof` alone would miss an error of another realm, as under Jest. */
+const isError = (value: unknown): boolean =>
+  value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+
+/** Half of a surrogate pair is no UTF-8. */
+const cut = (text: string, charsMax: number): string =>
+  text.slice(0, charsMax).replace(/\p{Surrogate}/gu, "\ufffd");
 
 /** A short text for anything that a handler can throw. */
 export function reasonOf(reason: unknown): string | undefined {
   if (reason === undefined) return undefined;
   try {
-    const isPlain = typeof reason === "object" && !(reason instanceof Error);
-    const text = (isPlain ? JSON.stringify(reason) : String(reason)).slice(0, REASON_CHARS_MAX);
-    // Half of a surrogate pair is no UTF-8.
-    return text.replace(/\p{Surrogate}/gu, "\ufffd");
+    const isPlain = typeof reason === "object" && !isError(reason);
+    return cut(isPlain ? JSON.stringify(reason) : String(reason), TEXT_CHARS_MAX);
   } catch {
     return "An error that has no text";
+  }
+}
+
+/** An error with its stack trace and its causes, or a long text. Undefined if `reasonOf` says all. */
+function traceOf(reason: unknown): string | undefined {
+  if (typeof reason === "string")
+    return reason.length > TEXT_CHARS_MAX ? cut(reason, REASON_CHARS_MAX) : undefined;
+  try {
+    if (!isError(reason)) return undefined;
+    const parts = chainOf(reason).map((error) => {
+      const lines = typeof error.stack === "string" ? error.stack.split("\n") : [];
+      return [reasonOf(error), ...lines.filter((line) => FRAME.test(line))].join("\n");
+    });
+    return cut(parts.join("\nCaused by: "), REASON_CHARS_MAX);
+  } catch {
+    // A getter of the error has thrown.
+    return undefined;
   }
 }

@@ -48,6 +48,10 @@ export function contentOf(value: Value): Uint8Array | string {
 
 const kindOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);
 
+/** The body of a request: JSON for what `fetch` would send as "[object Object]". */
+export const bodyOf = (body: object): object | string =>
+  kindOf(body) === "Object" || Array.isArray(body) ? contentOf(body) : body;
+
 /** Returns its argument, unless that is an object whose content JSON would drop, such as a Map or a Promise. */
 export function refuseOpaque<T>(value: T): T {
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;

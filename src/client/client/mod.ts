@@ -10,11 +10,22 @@ export { followEvents } from "./events.ts";
 export type { GroupStatus, Groups, Position } from "./groups.ts";
 export type { Job } from "./job.ts";
 export type { Entry, KeyEvent, Keys, KeyWriteOptions, WatchOptions } from "./keys.ts";
+export type { JobListOptions, JobState, ListedJob } from "./listed-jobs.ts";
 export { Content, type Header, Message, type Value, type WireMessage } from "./messages.ts";
 export type { StopOptions } from "./options.ts";
 export type { Produced, ProduceOptions } from "./producer.ts";
 export type { JobOutcome, QueueSettings } from "./queue.ts";
-export type { DiscardOptions, KeyOptions, QueueStatus, Queues, RedriveOptions } from "./queues.ts";
+export type { WorkSource, WorkTopics } from "./queue-set.ts";
+export type {
+  CancelOptions,
+  DiscardOptions,
+  EmptyOptions,
+  KeyOptions,
+  QueueListOptions,
+  QueueStatus,
+  Queues,
+  RedriveOptions,
+} from "./queues.ts";
 export type { Schedule, ScheduleListOptions, Schedules } from "./schedules.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";
 export type { TailOptions } from "./tail.ts";

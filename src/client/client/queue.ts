@@ -1,8 +1,8 @@
 // The calls that a worker makes to its work queue.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { unless } from "./errors.ts";
-import type { Hold, Verdict, WireJob } from "./job.ts";
+import { needing, tooOld, unless } from "./errors.ts";
+import type { Hold, Verdict } from "./job.ts";
 import { bytesOf, fromBase64 } from "./messages.ts";
 import { groupPathOf } from "./paths.ts";
 
@@ -14,7 +14,7 @@ export interface QueueSettings {
   readonly backoffMs?: readonly number[] | undefined;
   /** `key`: jobs with the same key run one after the other. */
   readonly order?: "none" | "key" | undefined;
-  /** The topic for jobs that are given up. Without one they are dropped. */
+  /** The topic for jobs that are given up. Without one the queue itself keeps them. */
   readonly deadLetter?: string | null | undefined;
   /** Whether retention keeps the jobs that are not settled. */
   readonly retain?: boolean | undefined;
@@ -24,10 +24,14 @@ export interface QueueSettings {
   readonly timeoutMs?: number | null | undefined;
   /** All workers together get at most `max` jobs in any `perMs`. `null`: no limit. */
   readonly rate?: { readonly max: number; readonly perMs: number } | null | undefined;
+  /** With `order: "key"`: of the due jobs of a key only the newest runs, and the older ones are settled as merged. */
+  readonly coalesce?: boolean | undefined;
+  /** All workers together hold at most so many jobs. `null`: no limit. */
+  readonly maxLeased?: number | null | undefined;
 }
 
 /** What the node has made of a settlement. `expired`: the lease was over, and nothing was changed. */
-export type JobOutcome = "acked" | "retried" | "released" | "rejected" | "expired";
+export type JobOutcome = "acked" | "retried" | "released" | "rejected" | "expired" | "cancelled";
 
 /** The settings that a worker must know. */
 export interface Terms {
@@ -35,11 +39,14 @@ export interface Terms {
   readonly max_attempts: number;
 }
 
-/** The node's answers to settlements and extensions. */
-export type Results = readonly {
+/** The node's answer to a settlement or an extension. Only a lease over several queues names the queue. */
+export interface Result {
   readonly lease: string;
-  readonly outcome: JobOutcome | "extended";
-}[];
+  readonly outcome: Exclude<JobOutcome, "cancelled"> | "extended";
+  readonly cancelled?: boolean;
+  readonly topic?: string;
+  readonly group?: string;
+}
 
 /** One work queue. Each call may be repeated: the node answers a second settlement like the first. */
 export class Queue {
@@ -70,7 +77,7 @@ export class Queue {
       await this.cluster.text({ ...options, path: `${path}/leases?limit=1` });
       return this.cluster.json({ ...options, path });
     }
-    const { leaseMs, maxAttempts, backoffMs, deadLetter, timeoutMs, rate, ...others } =
+    const { leaseMs, maxAttempts, backoffMs, deadLetter, timeoutMs, rate, maxLeased, ...others } =
       settings ?? {};
     const body = JSON.stringify({
       mode: "queue",
@@ -80,11 +87,21 @@ export class Queue {
       dead_letter: deadLetter,
       timeout_ms: timeoutMs,
       rate: rate && { max: rate.max, per_ms: rate.perMs },
-      // The node warns of those that it does not know.
+      max_leased: maxLeased,
+      // The node refuses those that it does not know.
       ...others,
     });
-    const set = () =>
-      this.cluster.heeding<Terms>({ ...options, method: "PUT", path, body, isRepeatable: true });
+    const newer = [
+      others.coalesce !== undefined && "coalesce",
+      maxLeased !== undefined && "maxLeased",
+    ];
+    const feature =
+      newer.some(Boolean) && `the queue setting ${newer.filter(Boolean).join(" or ")}`;
+    const set = (): Promise<Terms> => {
+      const call = { ...options, method: "PUT", path, body, isRepeatable: true };
+      const reply = this.cluster.heeding<Terms>(call);
+      return feature ? reply.catch(needing(feature, /(coalesce|max_leased) .* not known/)) : reply;
+    };
     let terms: Terms | undefined;
     try {
       terms = await set().catch(unless("topic_not_found"));
@@ -93,6 +110,7 @@ export class Queue {
       // A worker that may not set the queue up uses the one that exists.
       terms = await this.open(false, options).catch(unless("not_found", "topic_not_found"));
       if (terms === undefined) throw error;
+      if (feature && !("coalesce" in terms)) throw tooOld(feature);
       if (settings !== undefined) this.#warnOfOthers(JSON.parse(body), terms);
     }
     if (terms !== undefined) return terms;
@@ -128,49 +146,39 @@ export class Queue {
     return false;
   }
 
-  /** Acknowledges jobs, and leases more. */
-  lease(
-    { acks, limit, leaseMs, waitMs }: LeaseRequest,
-    signal: AbortSignal,
-  ): Promise<{
-    readonly messages: readonly WireJob[];
-    readonly results?: Results;
-    readonly rate_left?: number;
-  }> {
-    const { topic, group } = this;
-    const ack = acks.map(({ job }) => job.lease);
-    const body = { topic, group, ack, limit, lease_ms: leaseMs, wait_ms: waitMs, encoding: "b64" };
-    return this.#post("lease", body, { waitMs, signal });
-  }
-
   /** Settles jobs by their verdicts, and extends the leases of others. */
   async settle(
     ended: readonly Hold[],
     due: readonly Hold[],
     leaseMs: number,
     signal: AbortSignal,
-  ): Promise<Results> {
+  ): Promise<readonly Result[]> {
     const of = (kind: Verdict["kind"]) => ended.filter(({ verdict }) => verdict?.kind === kind);
     const named = ({ job }: Hold) => job.lease;
     const explained = ({ job: { lease }, verdict }: Hold) => ({
       lease,
-      reason: verdict?.reason,
+      reason: verdict?.trace ?? verdict?.reason,
       delay_ms: verdict?.delayMs,
     });
-    const reply = await this.#post<{ readonly results: Results }>(
+    const isPostponed = ({ verdict }: Hold): boolean =>
+      verdict?.kind === "release" && !!verdict.delayMs;
+    const reply = this.#post<{ readonly results: readonly Result[] }>(
       "settle",
       {
         topic: this.topic,
         group: this.group,
         ack: of("ack").map(named),
         retry: of("retry").map(explained),
-        release: of("release").map(named),
+        release: of("release").map((hold) =>
+          isPostponed(hold) ? { lease: named(hold), delay_ms: hold.verdict?.delayMs } : named(hold),
+        ),
         reject: of("reject").map(explained),
         extend: due.map(({ job: { lease } }) => ({ lease, lease_ms: leaseMs })),
       },
       { signal },
     );
-    return reply.results;
+    if (!ended.some(isPostponed)) return (await reply).results;
+    return (await reply.catch(needing("release with delayMs", /release.* must be a text/))).results;
   }
 
   #post<T>(route: string, body: object, options = {}): Promise<T> {
@@ -208,10 +216,3 @@ interface JobPage {
 
 const hasKey = ({ key_b64: start, key_bytes: length }: ListedJob, key: Uint8Array): boolean =>
   start !== null && length === key.length && fromBase64(start).every((byte, i) => byte === key[i]);
-
-interface LeaseRequest {
-  readonly acks: readonly Hold[];
-  readonly limit: number;
-  readonly leaseMs: number;
-  readonly waitMs: number;
-}

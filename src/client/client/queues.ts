@@ -1,14 +1,23 @@
 // Creates, describes and steers work queues.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { AyderError } from "./errors.ts";
+import { AyderError, needing, tooOld } from "./errors.ts";
+import {
+  type JobListOptions,
+  KEPT_DEAD_JOBS,
+  type ListedJob,
+  listJobs,
+  readJob,
+} from "./listed-jobs.ts";
 import { contentOf, memberOf } from "./messages.ts";
 import { optionCheck, refuse } from "./options.ts";
-import { groupPathOf } from "./paths.ts";
+import { groupPathOf, queryOf } from "./paths.ts";
 import { pausedKeyOf, Queue, type QueueSettings, type WirePausedKey } from "./queue.ts";
 
 /** The settings of a queue, and how many jobs are in which state. */
 export interface QueueStatus {
+  readonly topic: string;
+  readonly group: string;
   readonly settings: Omit<QueueSettings, "from">;
   readonly isPaused: boolean;
   readonly pausedKeys: readonly Uint8Array[];
@@ -16,6 +25,8 @@ export interface QueueStatus {
   readonly leased: number;
   readonly delayed: number;
   readonly dead: number;
+  /** The dead jobs that the queue itself keeps, without a dead-letter topic. */
+  readonly deadKept: number;
   readonly lost: number;
   readonly waitingWorkers: number;
   /** Why the queue cannot hand out or give up jobs. */
@@ -37,15 +48,34 @@ export interface DiscardOptions extends KeyOptions {
   readonly limit?: number | undefined;
 }
 
-/** Which dead jobs to give back. Default: all, up to `limit`. */
+/** Which jobs to cancel: those of a `key`, or the one at `partition` and `offset`. */
+export type CancelOptions = Omit<DiscardOptions, "state">;
+
+/** Which jobs to drop from a queue. */
+export interface EmptyOptions extends CallOptions {
+  /** `leased` cancels the running jobs, and `unsettled` is `waiting` and `leased`. Default: `waiting`. */
+  readonly state?: "waiting" | "dead" | "leased" | "unsettled" | undefined;
+}
+
+/** Which queues to list. */
+export interface QueueListOptions extends CallOptions {
+  /** Default: all topics that the token may read. */
+  readonly topic?: string | undefined;
+}
+
+/** Which dead jobs to give back: those of a `key`, or the one written at `partition` and `offset`. Default: all, up to `limit`. */
 export interface RedriveOptions extends KeyOptions {
+  readonly partition?: number | undefined;
+  readonly offset?: number | undefined;
   /** Default: 1,000. */
   readonly limit?: number | undefined;
 }
 
 interface WireQueue
   extends Pick<QueueStatus, "ready" | "leased" | "delayed" | "dead" | "lost">,
-    Pick<QueueSettings, "order" | "retain"> {
+    Pick<QueueSettings, "order" | "retain" | "coalesce"> {
+  readonly max_leased?: number | null;
+  readonly dead_kept?: number;
   readonly mode?: "queue";
   readonly lease_ms: number;
   readonly max_attempts: number;
@@ -60,17 +90,21 @@ interface WireQueue
 }
 
 const KEY = { key: 1, signal: 1, timeoutMs: 1 } as const;
+const PLACE = { ...KEY, partition: 1, offset: 1, limit: 1 } as const;
+/** The most jobs that one request discards. */
+const DISCARD_MAX = 10_000;
+const checkList = optionCheck<QueueListOptions>("queues.list", {
+  topic: 1,
+  signal: 1,
+  timeoutMs: 1,
+});
 const CHECKS = {
+  cancel: optionCheck<CancelOptions>("queues.cancel", PLACE),
+  empty: optionCheck<EmptyOptions>("queues.empty", { state: 1, signal: 1, timeoutMs: 1 }),
   pause: optionCheck<KeyOptions>("queues.pause", KEY),
   resume: optionCheck<KeyOptions>("queues.resume", KEY),
-  redrive: optionCheck<RedriveOptions>("queues.redrive", { ...KEY, limit: 1 }),
-  discard: optionCheck<DiscardOptions>("queues.discard", {
-    ...KEY,
-    state: 1,
-    partition: 1,
-    offset: 1,
-    limit: 1,
-  }),
+  redrive: optionCheck<RedriveOptions>("queues.redrive", PLACE),
+  discard: optionCheck<DiscardOptions>("queues.discard", { ...PLACE, state: 1 }),
 };
 
 /** The work queues of a cluster. */
@@ -93,33 +127,38 @@ export class Queues {
 
   /** Describes a queue. Rejects with `not_found` if there is none. */
   async get(topic: string, group: string, options?: CallOptions): Promise<QueueStatus> {
-    // With `members`, the leader answers: a follower may not know a new queue yet.
-    const path = `${groupPathOf(topic, group)}?members=1`;
-    const wire = await this.#cluster.json<WireQueue>({ ...options, path });
-    if (wire.mode !== "queue")
-      throw new AyderError("wrong_group_mode", `Group ${group} is no work queue: use groups.get`);
-    const { ready, leased, delayed, dead, lost, order, retain, rate } = wire;
-    return {
-      settings: {
-        leaseMs: wire.lease_ms,
-        maxAttempts: wire.max_attempts,
-        backoffMs: wire.backoff_ms,
-        order,
-        deadLetter: wire.dead_letter,
-        retain,
-        timeoutMs: wire.timeout_ms,
-        rate: rate && { max: rate.max, perMs: rate.per_ms },
-      },
-      isPaused: wire.paused,
-      pausedKeys: wire.paused_keys.map(pausedKeyOf),
-      ready,
-      leased,
-      delayed,
-      dead,
-      lost,
-      waitingWorkers: wire.waiting_workers,
-      trouble: wire.trouble ?? undefined,
-    };
+    return statusOf(topic, group, await this.#read(topic, group, options));
+  }
+
+  /** Yields the queues, sorted by topic and group. The deadline is that of each page. */
+  async *list(options: QueueListOptions = {}): AsyncGenerator<QueueStatus, void> {
+    checkList(options, this.#cluster.warn);
+    const { topic, ...call } = options;
+    let after: string | undefined;
+    do {
+      const page = await this.#cluster.json<{
+        readonly queues: readonly (WireQueue & Pick<QueueStatus, "topic" | "group">)[];
+        readonly next_after: string | null;
+      }>({ ...call, path: `/broker/queues${queryOf({ topic, after })}` });
+      for (const wire of page.queues) yield statusOf(wire.topic, wire.group, wire);
+      after = page.next_after ?? undefined;
+    } while (after !== undefined);
+  }
+
+  /** Yields the jobs in one state, by partition and offset. The deadline is that of each page. */
+  jobs(topic: string, group: string, options?: JobListOptions): AsyncGenerator<ListedJob, void> {
+    return listJobs(this.#cluster, topic, group, options);
+  }
+
+  /** Describes the job at the place that `produce` has returned. Rejects with `not_found` beyond the end of the partition. */
+  async job(
+    topic: string,
+    group: string,
+    partition: number,
+    offset: number,
+    options?: CallOptions,
+  ): Promise<ListedJob> {
+    return readJob(this.#cluster, groupPathOf(topic, group), partition, offset, options);
   }
 
   /** Stops the handing out of jobs, or of those of one key. Workers keep the jobs that they have. */
@@ -147,23 +186,72 @@ export class Queues {
     return { discarded, leased, more };
   }
 
-  /** Gives dead jobs back to their queue, from its dead-letter topic. `more` says that `limit` was reached. */
+  /** Drops the jobs that wait, and cancels those that run. Their workers learn of it when they next extend the lease. */
+  async cancel(
+    topic: string,
+    group: string,
+    options: CancelOptions,
+  ): Promise<{ readonly discarded: number; readonly cancelled: number; readonly more: boolean }> {
+    const path = `${groupPathOf(topic, group)}/discard`;
+    const { discarded, cancelled, more } = await this.#steer<"discarded" | "cancelled">(
+      "cancel",
+      path,
+      options,
+      { state: "unsettled" },
+    ).catch(needing("queues.cancel", /one of waiting, dead$/));
+    return { discarded, cancelled, more };
+  }
+
+  /** Drops all jobs in one state. It begins no further request after `timeoutMs`; `more` then says that jobs are left. */
+  async empty(
+    topic: string,
+    group: string,
+    options: EmptyOptions = {},
+  ): Promise<{ readonly discarded: number; readonly cancelled: number; readonly more: boolean }> {
+    const path = `${groupPathOf(topic, group)}/discard`;
+    const endMs = performance.now() + (options.timeoutMs ?? this.#cluster.timeoutMs);
+    const sum = { discarded: 0, cancelled: 0, more: false };
+    do {
+      const reply = await this.#steer<"discarded" | "cancelled">("empty", path, options, {
+        all: true,
+        limit: DISCARD_MAX,
+      }).catch(needing("queues.empty", /all .* not known|one of waiting, dead$/));
+      sum.discarded += reply.discarded;
+      sum.cancelled += reply.cancelled;
+      sum.more = reply.more;
+    } while (sum.more && performance.now() < endMs);
+    return sum;
+  }
+
+  /** Gives dead jobs back to their queue, also from its dead-letter topic. `more` says that `limit` was reached. */
   async redrive(
     topic: string,
     group: string,
     options: RedriveOptions = {},
   ): Promise<{ readonly redriven: number; readonly skipped: number; readonly more: boolean }> {
-    const { signal, timeoutMs } = options;
-    const from = (await this.get(topic, group, { signal, timeoutMs })).settings.deadLetter;
-    if (from === null)
-      throw new AyderError("invalid_parameter", `Queue ${group} has no dead-letter topic`);
-    const { redriven, skipped, more } = await this.#steer<"redriven" | "skipped">(
-      "redrive",
-      "/broker/redrive",
-      options,
-      { from, topic, group },
-    );
+    const { signal, timeoutMs, partition, offset } = options;
+    const { dead_letter: from, dead_kept: kept } = await this.#read(topic, group, {
+      signal,
+      timeoutMs,
+    });
+    if (from === null && kept === undefined) throw tooOld(KEPT_DEAD_JOBS);
+    // The route for dead letters alone also works in an older cluster.
+    const isLetters = from !== null && !kept && partition === undefined && offset === undefined;
+    type Count = "redriven" | "skipped";
+    const { redriven, skipped, more } = await (isLetters
+      ? this.#steer<Count>("redrive", "/broker/redrive", options, { from, topic, group })
+      : this.#steer<Count>("redrive", `${groupPathOf(topic, group)}/redrive`, options).catch(
+          needing(from === null ? KEPT_DEAD_JOBS : "a redrive by partition and offset"),
+        ));
     return { redriven, skipped, more };
+  }
+
+  async #read(topic: string, group: string, options?: CallOptions): Promise<WireQueue> {
+    // With `members`, the leader answers: a follower may not know a new queue yet.
+    const path = `${groupPathOf(topic, group)}?members=1`;
+    const wire = await this.#cluster.json<WireQueue>({ ...options, path });
+    if (wire.mode === "queue") return wire;
+    throw new AyderError("wrong_group_mode", `Group ${group} is no work queue: use groups.get`);
   }
 
   #steer<Count extends string>(
@@ -182,6 +270,42 @@ export class Queues {
       ...(key !== undefined && memberOf("key", contentOf(key))),
     });
     // A second discard could drop jobs that were written after the first.
-    return this.#cluster.json({ path, body, signal, timeoutMs, isRepeatable: verb !== "discard" });
+    return this.#cluster.json({
+      path,
+      body,
+      signal,
+      timeoutMs,
+      isRepeatable: !path.endsWith("/discard"),
+    });
   }
+}
+
+function statusOf(topic: string, group: string, wire: WireQueue): QueueStatus {
+  const { ready, leased, delayed, dead, lost, order, retain, rate, coalesce } = wire;
+  return {
+    topic,
+    group,
+    settings: {
+      leaseMs: wire.lease_ms,
+      maxAttempts: wire.max_attempts,
+      backoffMs: wire.backoff_ms,
+      order,
+      deadLetter: wire.dead_letter,
+      retain,
+      timeoutMs: wire.timeout_ms,
+      rate: rate && { max: rate.max, perMs: rate.per_ms },
+      coalesce,
+      maxLeased: wire.max_leased,
+    },
+    isPaused: wire.paused,
+    pausedKeys: wire.paused_keys.map(pausedKeyOf),
+    ready,
+    leased,
+    delayed,
+    dead,
+    deadKept: wire.dead_kept ?? 0,
+    lost,
+    waitingWorkers: wire.waiting_workers,
+    trouble: wire.trouble ?? undefined,
+  };
 }

@@ -1,6 +1,7 @@
 // Collects changes of records, keys, offsets, jobs and schedules, and stores all of them or none.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
+import { AyderError, isTransient } from "./errors.ts";
 import {
   contentOf,
   type Header,
@@ -10,6 +11,7 @@ import {
   type Value,
 } from "./messages.ts";
 import { optionCheck, type Warn } from "./options.ts";
+import { segmentOf } from "./paths.ts";
 import { randomName } from "./waiting.ts";
 
 /** What a record has besides its value. */
@@ -179,7 +181,7 @@ export class Transaction {
     return this;
   }
 
-  /** Appends a record. The topic must exist. */
+  /** Appends a record. The topic must exist, except in the transaction of a job. */
   produce(topic: string, value: Value, options: RecordOptions = {}): this {
     checkRecord(options, this.#warn);
     this.#produce.push({ topic, ...wireRecord(value, this.#stamp?.(options) ?? options) });
@@ -285,6 +287,44 @@ export class Transaction {
       ...(this.#unschedule.size > 0 && { unschedule: [...this.#unschedule.values()] }),
     };
   }
+}
+
+/**
+ * Like `store`, and creates the missing topics of the records and schedules by the rule of `produce`.
+ * Resolves to the node's refusal if a topic may not be created; nothing is stored then.
+ */
+export async function storeCreating(
+  cluster: Cluster,
+  transaction: Transaction,
+  signal: AbortSignal,
+): Promise<AyderError | undefined> {
+  const created = new Set<string>();
+  for (;;) {
+    let topic: string | undefined;
+    try {
+      await store(cluster, transaction, { signal });
+      return undefined;
+    } catch (error) {
+      topic = missingTopicOf(error);
+      if (topic === undefined || created.has(topic)) throw error;
+    }
+    created.add(topic);
+    try {
+      // An empty batch needs the right and the setting that `produce` needs. Creating a topic outright needs `admin`.
+      const path = `/broker/topics/${segmentOf(topic)}/produce-batch`;
+      await cluster.text({ path, body: '{"records":[]}', isRepeatable: true, signal });
+    } catch (error) {
+      if (error instanceof AyderError && !isTransient(error) && error.status !== 401) return error;
+      throw error;
+    }
+  }
+}
+
+function missingTopicOf(error: unknown): string | undefined {
+  if (!(error instanceof AyderError && error.code === "topic_not_found")) return undefined;
+  const { topic, failed } = error.reply;
+  const isWritten = "produce" in Object(failed) || "schedule" in Object(failed);
+  return isWritten && typeof topic === "string" ? topic : undefined;
 }
 
 /** Stores a transaction, once however often it must be sent. */

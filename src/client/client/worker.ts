@@ -1,59 +1,29 @@
-// Runs a handler for each job of a work queue. Whatever the concurrency, at most one request leases jobs, and carries
-// acknowledgements, while one other settles and extends.
+// Runs a handler for each job of some work queues. Whatever the concurrency, at most one request leases jobs, and carries
+// acknowledgements, while one other for each queue settles and extends. While jobs of a lower priority wait in the worker,
+// a further poll watches the higher queues.
 
-import { AyderError, isTransient, stopped, timedOut } from "./errors.ts";
-import { Hold, type Job, type Verdict, type WireJob } from "./job.ts";
-import { checkMs, optionCheck, type StopOptions } from "./options.ts";
-import type { JobOutcome, Queue, QueueSettings, Results } from "./queue.ts";
+import { AyderError, cancelled, chainOf, isTransient, stopped, timedOut } from "./errors.ts";
+import type { Hold, Job, Verdict, WireJob } from "./job.ts";
+import { checkMs, type StopOptions } from "./options.ts";
+import type { JobOutcome, Queue, Result } from "./queue.ts";
+import type { QueueSet } from "./queue-set.ts";
 import type { Tracing } from "./tracing.ts";
-import { store, Transaction } from "./transaction.ts";
+import { storeCreating, Transaction } from "./transaction.ts";
 import { afterUnless, pause } from "./waiting.ts";
+import { checkWork, type JobHandler, type WorkOptions } from "./work-options.ts";
 
-/**
- * Does one job. Returning acknowledges it, and throwing fails the attempt.
- * @param txn Stored together with the acknowledgement, and so exactly once.
- */
-export type JobHandler = (job: Job, txn: Transaction) => unknown;
-
-/** How a worker works. */
-export interface WorkOptions {
-  /** How many handlers run at once. Default: 1. */
-  readonly concurrency?: number | undefined;
-  /** The length of each lease, which the worker extends while the handler runs. Default: the queue's, at the start. */
-  readonly leaseMs?: number | undefined;
-  /** The most jobs that are leased ahead while handlers are quick. Default: 16 for each handler, up to 1,000. */
-  readonly prefetch?: number | undefined;
-  /** Settings that the queue gets at the start. `false`: a missing queue is an error, and is not created. */
-  readonly queue?: QueueSettings | false | undefined;
-  /** A handler that takes longer is aborted, and its attempt has failed. Default: only the limit of the queue, if it has one. */
-  readonly timeoutMs?: number | undefined;
-  /** Stops the worker when no job is ready or running. */
-  readonly untilEmpty?: boolean | undefined;
-  /** Gets what the handler throws, lost leases and failed calls. The worker goes on, unless this throws. Default: `console.error`. */
-  readonly onError?: ((error: unknown, job?: Job) => void) | undefined;
-  /** Gets the node's answer for each job whose handler has run. */
-  readonly onSettled?: ((job: Job, outcome: JobOutcome, reason?: string) => void) | undefined;
-}
-
-const checkWork = optionCheck<WorkOptions>("work", {
-  concurrency: 1,
-  leaseMs: 1,
-  prefetch: 1,
-  queue: 1,
-  timeoutMs: 1,
-  untilEmpty: 1,
-  onError: 1,
-  onSettled: 1,
-});
+// The declarations of users' libraries name these types by this file.
+export type { JobHandler, WorkOptions };
 
 /** A poll is short, because a worker that stops waits for it: breaking it off could lose a job that is on its way. */
 const WAIT_MS = 1000;
 const PAUSE_MS = 500;
 /** When the time of a stop is over, the last settlements get this long. */
 const GIVE_BACK_MS = 2000;
-/** The most jobs of one request, and the most with a reason, which can be long. */
+/** The most jobs of one request, the most that are not acknowledged, and the most characters of their reasons. */
 const BATCH_MAX = 1000;
-const REASONS_MAX = 100;
+const OTHERS_MAX = 100;
+const REASONS_CHARS_MAX = 100_000;
 /** The worker leases ahead what its handlers begin in `AHEAD_MS`, and gives back what has waited for `WAITING_MS_MAX`. */
 const AHEAD_MS = 20;
 const WAITING_MS_MAX = 100;
@@ -65,7 +35,7 @@ const ACK: Verdict = { kind: "ack" };
 export class Worker {
   /** Resolves when the worker has stopped. Rejects when it cannot go on, as with a token that is not valid. */
   readonly done: Promise<void>;
-  readonly #queue: Queue;
+  readonly #queues: QueueSet;
   readonly #tracing: Tracing | undefined;
   readonly #handler: JobHandler;
   readonly #options: WorkOptions;
@@ -75,14 +45,19 @@ export class Worker {
   readonly #leaving = new AbortController();
   /** Ends all other requests, when the time of a stop is over. */
   readonly #abandoning = new AbortController();
-  /** A job moves from `waiting` to `running` to `acks` or `others`, and from there into a request. */
+  /** A job moves from `waiting` to `running` to `acks` or `others`, and from there into a request. `waiting` is sorted by rank. */
   readonly #waiting: Hold[] = [];
   readonly #running = new Set<Hold>();
   readonly #acks: Hold[] = [];
   readonly #others: Hold[] = [];
+  /** A job whose last attempt has expired, while it waits or runs. It runs alone, so that another crash costs no other job. */
+  #suspect: Hold | undefined;
+  /** Whether the last jobs had a suspect. The worker then asks for one job, and only when it holds none. */
+  #isWary = false;
   #leaseMs = 0;
   #attemptsMax = 0;
   #isLeasing = false;
+  #isWatching = false;
   #isSettling = false;
   #isStepDue = false;
   /** Whether the last request found no job, and nothing was settled since it was sent. */
@@ -100,24 +75,23 @@ export class Worker {
   #finish: (() => void) | undefined;
 
   constructor(
-    queue: Queue,
+    queues: QueueSet,
     tracing: Tracing | undefined,
     handler: JobHandler,
     options: WorkOptions = {},
   ) {
-    const { concurrency = 1, prefetch = 0 } = options;
-    if (!Number.isInteger(concurrency) || concurrency < 1)
-      throw new TypeError("concurrency must be a whole number, at least 1");
-    if (!Number.isInteger(prefetch) || prefetch < 0)
-      throw new TypeError("prefetch must be a whole number, at least 0");
-    checkMs("timeoutMs", options.timeoutMs);
-    checkWork(options, queue.cluster.warn);
-    this.#queue = queue;
+    checkWork(options, queues.cluster.warn);
+    this.#queues = queues;
     this.#tracing = tracing;
     this.#handler = handler;
     this.#options = options;
-    this.#concurrency = concurrency;
+    this.#concurrency = options.concurrency ?? 1;
     this.done = this.#run();
+  }
+
+  /** Whether the worker takes jobs, or waits for a node to do so. False once it stops, by `stop`, `untilEmpty` or a failure. */
+  get isAlive(): boolean {
+    return !this.#stopping.signal.aborted;
   }
 
   /** Finishes and settles the jobs that have begun, and gives the others back. A handler must not await it. */
@@ -149,7 +123,7 @@ export class Worker {
     const { signal } = this.#stopping;
     while (this.#attemptsMax === 0 && !signal.aborted) {
       try {
-        const terms = await this.#queue.open(this.#options.queue, { signal });
+        const terms = await this.#queues.open(this.#options.queue, signal);
         this.#leaseMs = this.#options.leaseMs ?? terms.lease_ms;
         this.#attemptsMax = terms.max_attempts;
       } catch (error) {
@@ -169,6 +143,7 @@ export class Worker {
       this.#step();
     });
     clearInterval(ticking);
+    this.#stopping.abort();
     if (this.#failure !== undefined) throw this.#failure.error;
   }
 
@@ -190,16 +165,39 @@ export class Worker {
     const isStopping = this.#stopping.signal.aborted;
     const isDrained = this.#isEmpty && this.#options.untilEmpty === true;
     if (isStopping) this.#giveBack(this.#waiting.splice(0));
+    this.#tendSuspect();
     const free = this.#concurrency - this.#running.size - this.#waiting.length;
-    const room = Math.min(BATCH_MAX, free + this.#ahead());
+    const room = this.#isWary ? 1 : Math.min(BATCH_MAX, free + this.#ahead());
     // Failed jobs that wait for their request count too, or they could pile up without limit.
     const mayLease =
-      !(this.#isLeasing || isStopping || isDrained) && this.#others.length < BATCH_MAX;
+      !(this.#isLeasing || isStopping || isDrained) &&
+      this.#others.length < BATCH_MAX &&
+      (!this.#isWary || (this.#suspect === undefined && this.#isIdle));
     if (mayLease && (this.#acks.length > 0 ? room : free) > 0)
       void (this.#restMs > 0 ? this.#sitOut() : this.#lease(room));
+    this.#watchHigher();
     if (!this.#isSettling) void this.#settle();
-    const isBusy = this.#isLeasing || this.#isSettling || this.#running.size > 0;
+    const isBusy = this.#isLeasing || !this.#isIdle || this.#suspect !== undefined;
     if (!isBusy && (isStopping || isDrained)) this.#finish();
+  }
+
+  /** Whether the worker holds no job but a suspect and the acknowledgements that the next lease would carry. */
+  get #isIdle(): boolean {
+    return this.#running.size + this.#others.length === 0 && !this.#isSettling && !this.#isWatching;
+  }
+
+  /** Begins the suspect when the node has confirmed the end of all other jobs, or gives it back. */
+  #tendSuspect(): void {
+    const hold = this.#suspect;
+    if (hold === undefined || hold.beganMs !== undefined) return;
+    const isLost = hold.isOver || performance.now() >= hold.renewedMs + this.#leaseMs;
+    if (isLost || !this.isAlive || this.#restMs > 0) {
+      this.#suspect = undefined;
+      this.#giveBack([hold]);
+    } else if (this.#isIdle && !this.#isLeasing && this.#acks.length === 0) {
+      this.#running.add(hold);
+      void this.#perform(hold);
+    }
   }
 
   /** How many jobs to lease beyond the free handlers. */
@@ -220,7 +218,7 @@ export class Worker {
     await pause(Math.min(this.#restMs, WAIT_MS), signal);
     const settlements = this.#settlements;
     if (this.#options.untilEmpty === true) {
-      const hasReady = await this.#queue.hasReady(signal).catch(() => true);
+      const hasReady = await this.#queues.hasReady(signal).catch(() => true);
       this.#isEmpty = !hasReady && settlements === this.#settlements;
     }
     this.#isLeasing = false;
@@ -237,17 +235,17 @@ export class Worker {
     const { signal } = this.#leaving;
     try {
       const request = { acks, limit, leaseMs: this.#leaseMs, waitMs };
-      const { messages, results = [], rate_left: left } = await this.#queue.lease(request, signal);
+      const { messages, results = [], rate_left: left } = await this.#queues.lease(request, signal);
       if ((left ?? 0) + messages.length > (this.#rateLeft ?? 0)) this.#rateWasted = 0;
       this.#rateLeft = left;
       // The node looks for jobs before the acknowledgements take effect, and each of those can free the next job of its key.
       const isNone = messages.length === 0 && acks.length === 0;
       // A poll can end just as the rate allows jobs again.
       const isSpent = untilEmpty && isNone && (left === 0 || waitMs > 0);
-      const isHeldBack = isSpent && (await this.#queue.hasReady(signal).catch(() => true));
+      const isHeldBack = isSpent && (await this.#queues.hasReady(signal).catch(() => true));
       this.#isEmpty = isNone && !isHeldBack && settlements === this.#settlements;
       if (messages.length === 0) this.#streak = 0;
-      this.#conclude(acks, results);
+      this.#conclude(acks, this.#queues.finder(results));
       this.#take(messages, this.#renewedMs(sentMs));
     } catch (error) {
       this.#acks.push(...(signal.aborted ? acks : this.#worthAnotherCall(acks, error)));
@@ -257,19 +255,61 @@ export class Worker {
     this.#stepSoon();
   }
 
+  /** Keeps a poll open on the queues above the jobs that wait. It is short, as their wait is. */
+  #watchHigher(): void {
+    const above = this.#waiting.at(0)?.rank ?? 0;
+    if (above === 0 || this.#isWatching) return;
+    this.#isWatching = true;
+    const [sentMs, limit] = [performance.now(), Math.min(BATCH_MAX, this.#concurrency)];
+    const request = { acks: [], limit, leaseMs: this.#leaseMs, waitMs: WAITING_MS_MAX, above };
+    const { signal } = this.#leaving;
+    void this.#queues
+      .lease(request, signal)
+      .then(({ messages }) => this.#take(messages, this.#renewedMs(sentMs)))
+      .catch((error: unknown) => (signal.aborted ? undefined : this.#failed(error)))
+      .then(() => {
+        this.#isWatching = false;
+        this.#stepSoon();
+      });
+  }
+
   /** When a lease began. After a poll or a failover that was shortly before the reply, not when the call was made. */
   #renewedMs(sentMs: number): number {
     return Math.max(sentMs, performance.now() - this.#leaseMs / 8);
   }
 
   #take(messages: readonly WireJob[], renewedMs: number): void {
-    const { topic, group } = this.#queue;
-    const holds = messages.map((wire) => new Hold(topic, group, wire, renewedMs));
+    const holds = messages.map((wire) => this.#queues.hold(wire, renewedMs));
+    const suspect = holds.find((hold) => hold.isSuspect);
+    if (suspect !== undefined || this.#suspect !== undefined) this.#isolate(holds, suspect);
+    else if (holds.length > 0) this.#lineUp(holds);
+  }
+
+  /** Gives back all jobs that have not begun, but one suspect. */
+  #isolate(holds: readonly Hold[], suspect: Hold | undefined): void {
+    this.#isWary = true;
+    // The time limit of a queue would run out while the suspect waits for the handlers.
+    if (this.#running.size === 0 || suspect?.queueLimitMs === Infinity) this.#suspect ??= suspect;
+    this.#giveBack([...this.#waiting.splice(0), ...holds.filter((hold) => hold !== this.#suspect)]);
+  }
+
+  #lineUp(holds: readonly Hold[]): void {
+    this.#isWary = false;
+    // Lower jobs yield, because the higher queue may have more than this reply has brought.
+    const lower = this.#waiting.findIndex(({ rank }) => rank > (holds[0] as Hold).rank);
+    const streak = this.#streak;
+    if (lower >= 0) this.#giveBack(this.#waiting.splice(lower));
+    this.#streak = streak;
+    this.#waiting.push(...holds);
     // A crash costs each waiting job an attempt. So only first attempts wait, and never a last one.
-    const again = holds.filter(({ job }) => job.attempt > 1);
-    this.#giveBack(again.splice(this.#concurrency - this.#running.size));
-    this.#waiting.unshift(...again);
-    this.#waiting.push(...holds.filter(({ job }) => job.attempt <= 1));
+    if (holds.some(isAgain)) {
+      this.#waiting.sort((a, b) => a.rank - b.rank || Number(isAgain(b)) - Number(isAgain(a)));
+      const beyond = this.#waiting.splice(this.#concurrency - this.#running.size);
+      const again = beyond.filter(isAgain);
+      const rankMax = again[0]?.rank ?? Infinity;
+      this.#waiting.push(...beyond.filter((hold) => !isAgain(hold) && hold.rank <= rankMax));
+      this.#giveBack(beyond.filter((hold) => isAgain(hold) || hold.rank > rankMax));
+    }
     this.#begin();
   }
 
@@ -304,7 +344,7 @@ export class Worker {
 
   async #perform(hold: Hold): Promise<void> {
     const { job } = hold;
-    const { cluster } = this.#queue;
+    const { cluster } = this.#queues;
     const span = this.#tracing?.working(job);
     const txn = new Transaction(cluster.warn, this.#tracing?.stamp(span));
     const beganMs = performance.now();
@@ -323,15 +363,24 @@ export class Worker {
         cluster.warn(
           `A rejected job of ${job.topic} stores nothing of its txn: write with ayder.transact instead`,
         );
-      if (hold.verdict === undefined && !txn.isBare) {
-        await store(cluster, txn.ack(job), { signal: this.#abandoning.signal });
-        isStored = true;
+      if (hold.verdict === undefined && !txn.isBare && !hold.isCancelled) {
+        const refusal = await storeCreating(cluster, txn.ack(job), this.#abandoning.signal);
+        isStored = refusal === undefined;
+        // Another attempt would repeat what the handler does, and be refused again.
+        if (refusal !== undefined) {
+          job.reject(refusal.message);
+          this.#report(refusal, job);
+        }
       }
     } catch (error) {
       span?.end({ error });
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });
-      this.#report(error, job);
+      if (!(hold.isCancelled && chainOf(error).includes(job.signal.reason)))
+        this.#report(error, job);
     }
+    // The release frees the key of a cancelled job, so it waits for the end of the handler.
+    if (hold.isCancelled && !isStored) hold.verdict = { kind: "release" };
+    if (hold === this.#suspect) this.#suspect = undefined;
     this.#handlerMs +=
       (performance.now() - beganMs - this.#handlerMs) / Math.min(8, ++this.#streak);
     this.#running.delete(hold);
@@ -362,30 +411,51 @@ export class Worker {
   }
 
   async #settle(): Promise<void> {
-    const sentMs = performance.now();
+    const nowMs = performance.now();
+    const isDue = (hold: Hold): boolean =>
+      !hold.isOver && nowMs - hold.renewedMs > this.#leaseMs / 3;
     const due: Hold[] = [];
-    for (const hold of this.#running)
-      if (!hold.isOver && sentMs - hold.renewedMs > this.#leaseMs / 3) due.push(hold);
-    due.sort((a, b) => a.renewedMs - b.renewedMs).splice(BATCH_MAX - REASONS_MAX);
-    const ended = this.#others.splice(0, REASONS_MAX);
+    for (const hold of this.#running) if (isDue(hold)) due.push(hold);
+    if (this.#suspect && !this.#running.has(this.#suspect) && isDue(this.#suspect))
+      due.push(this.#suspect);
+    due.sort((a, b) => a.renewedMs - b.renewedMs).splice(BATCH_MAX - OTHERS_MAX);
+    const ended = this.#others.splice(0, countThatFits(this.#others));
     ended.push(...this.#acks.splice(0, BATCH_MAX - ended.length - due.length));
     if (ended.length + due.length === 0) return;
     this.#isSettling = true;
+    const queueOf = ({ job }: Hold): Queue => this.#queues.queueOf(job);
+    await Promise.all(
+      Array.from(new Set([...ended, ...due].map(queueOf)), (queue) => {
+        const isOwn = (hold: Hold): boolean => queueOf(hold) === queue;
+        return this.#settleAt(queue, ended.filter(isOwn), due.filter(isOwn));
+      }),
+    );
+    this.#isSettling = false;
+    this.#stepSoon();
+  }
+
+  async #settleAt(queue: Queue, ended: readonly Hold[], due: readonly Hold[]): Promise<void> {
+    const sentMs = performance.now();
     try {
-      const results = await this.#queue.settle(ended, due, this.#leaseMs, this.#abandoning.signal);
-      const outcomes = this.#conclude(ended, results);
+      const results = await queue.settle(ended, due, this.#leaseMs, this.#abandoning.signal);
+      const resultOf = this.#queues.finder(results);
+      this.#conclude(ended, resultOf);
       for (const hold of due) {
-        hold.isOver = outcomes.get(hold.job.lease) !== "extended";
+        hold.isOver = resultOf(hold)?.outcome !== "extended";
+        hold.isCancelled = resultOf(hold)?.cancelled === true;
         if (!hold.isOver) hold.renewedMs = this.#renewedMs(sentMs);
-        else if (this.#running.has(hold)) hold.lost.abort(lostLease(hold.job));
+        else if (this.#running.has(hold))
+          hold.lost.abort(hold.isCancelled ? cancelled() : lostLease(hold.job));
       }
       if (ended.length > 0) this.#changed();
     } catch (error) {
       await this.#failed(error);
-      this.#others.push(...this.#worthAnotherCall(ended, error));
+      // An older cluster has refused the delay of a release. That stops the worker, but must not cost the jobs an attempt.
+      const isTooOld = error instanceof AyderError && "feature" in error.reply;
+      for (const hold of isTooOld ? ended : [])
+        if (hold.verdict?.kind === "release") hold.verdict = { kind: "release" };
+      this.#others.push(...(isTooOld ? ended : this.#worthAnotherCall(ended, error)));
     }
-    this.#isSettling = false;
-    this.#stepSoon();
   }
 
   /** The settlements of a failed call that are worth another. The others are reported, because their jobs may run again. */
@@ -398,18 +468,20 @@ export class Worker {
     });
   }
 
-  #conclude(ended: readonly Hold[], results: Results): ReadonlyMap<string, string> {
-    const outcomes = new Map(results.map(({ lease, outcome }) => [lease, outcome]));
-    for (const hold of ended)
-      if (hold.beganMs !== undefined)
-        this.#settled(hold, outcomes.get(hold.job.lease) as JobOutcome);
-    return outcomes;
+  #conclude(ended: readonly Hold[], resultOf: (hold: Hold) => Result | undefined): void {
+    for (const hold of ended) {
+      if (hold.beganMs === undefined) continue;
+      const result = resultOf(hold);
+      const isCancelled = hold.isCancelled || result?.cancelled === true;
+      this.#settled(hold, isCancelled ? "cancelled" : (result?.outcome as JobOutcome));
+    }
   }
 
   #settled({ job, verdict, isCut }: Hold, outcome: JobOutcome): void {
     if (outcome === "expired" && !isCut) this.#report(lostLease(job), job);
     try {
-      this.#options.onSettled?.(job, outcome, verdict?.reason);
+      const reason = outcome === "cancelled" ? cancelled().message : verdict?.reason;
+      this.#options.onSettled?.(job, outcome, reason);
     } catch (error) {
       this.#report(error, job);
     }
@@ -437,6 +509,18 @@ export class Worker {
       this.#fail(thrown);
     }
   }
+}
+
+const isAgain = ({ job }: Hold): boolean => job.attempt > 1;
+
+/** How many of these jobs one request can settle. */
+function countThatFits(holds: readonly Hold[]): number {
+  let chars = 0;
+  const count = holds.findIndex(({ verdict }, at) => {
+    chars += (verdict?.trace ?? verdict?.reason)?.length ?? 0;
+    return at === OTHERS_MAX || chars > REASONS_CHARS_MAX;
+  });
+  return count < 0 ? holds.length : count;
 }
 
 const unanswered = (): AyderError =>

@@ -179,3 +179,25 @@ test("records have no trace without the option or an SDK, and an invalid tracepa
   expect(spans("process f").map(({ links }) => links)).toEqual([[], [], [], []]);
   expect((await read("f", 5)).slice(3).map(({ headers }) => headers)).toEqual([{}, {}]);
 });
+
+test("an instrumentation of fetch sees no poll and no probe of an idle worker, but the calls of its handler", async () => {
+  otel.context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
+  const asked: string[] = [];
+  const client = new Ayder({
+    nodes: [node.url],
+    silenceMs: 400,
+    fetch: (url, init) => {
+      const { pathname } = new URL(url);
+      asked.push(pathname);
+      otel.trace.getTracer("fetch").startSpan(pathname).end();
+      return fetch(url, init);
+    },
+  });
+  const worker = client.work("idle", "q", () => client.keys.get("idle/k"));
+
+  await waitUntil("it has probed", () => asked.includes("/health"));
+  expect([...spans("/health"), ...spans("/broker/lease")]).toEqual([]);
+  await ayder.produce("idle", 1);
+  await waitUntil("the handler's call is traced", () => spans("/kv/idle/k").length === 1);
+  await worker.stop();
+});

@@ -1,0 +1,368 @@
+// Dead, expired, postponed and cancelled jobs, priorities, and what the client says to a node that lacks them.
+
+import { expect, test } from "bun:test";
+import { Ayder, type AyderOptions, type Job } from "../../../../src/client/client/mod.ts";
+import { waitUntil } from "../../../support/process/node.ts";
+import { startHttpNode } from "../../../support/sim/http-node.ts";
+
+const DRAIN = { untilEmpty: true, onError: () => undefined };
+
+async function started(options: AyderOptions = {}, settings = {}) {
+  const node = await startHttpNode(settings);
+  const ayder = new Ayder({ nodes: [node.url], silenceMs: 60_000, ...options });
+  const fill = (topic: string, count: number) =>
+    Promise.all(Array.from({ length: count }, (_, i) => ayder.produce(topic, i, { partition: 0 })));
+  /** Leases jobs as a worker that then crashes. */
+  const crash = async (topic: string, limit: number) => {
+    const body = { topic, group: "w", limit, lease_ms: 100 };
+    await ayder.cluster.json({ path: "/broker/lease", body });
+    await waitUntil("they are back", async () => {
+      const { leased, delayed } = await ayder.queues.get(topic, "w");
+      return leased + delayed === 0;
+    });
+  };
+  return { ayder, queues: ayder.queues, fill, crash, [Symbol.asyncDispose]: node.stop };
+}
+
+const aborted = ({ signal }: Job) =>
+  new Promise((resolve) => signal.addEventListener("abort", resolve));
+
+test("a dead job is listed with its stack trace and causes, and is redriven by its place", async () => {
+  await using world = await started();
+  const { ayder, queues } = world;
+  await world.fill("in", 2);
+  const told: unknown[] = [];
+  function sendMail(): never {
+    throw new Error("no mail", { cause: new RangeError("no port") });
+  }
+  await ayder.work("in", "w", sendMail, {
+    ...DRAIN,
+    queue: { maxAttempts: 1 },
+    onSettled: (_job, _outcome, reason) => told.push(reason),
+  }).done;
+  await waitUntil("both are dead", async () => (await queues.get("in", "w")).deadKept === 2);
+
+  const dead = await Array.fromAsync(queues.jobs("in", "w", { state: "dead" }));
+  expect(dead.map((job) => [job.text(), job.attempts])).toEqual([
+    ["0", 1],
+    ["1", 1],
+  ]);
+  expect(dead[0]?.reason).toMatch(
+    /^Error: no mail\n +at sendMail .*Caused by: RangeError: no port/s,
+  );
+  expect(told).toEqual(["Error: no mail", "Error: no mail"]);
+  expect(await queues.redrive("in", "w", { partition: 0, offset: 1 })).toMatchObject({
+    redriven: 1,
+  });
+  const again: string[] = [];
+  await ayder.work("in", "w", (job) => again.push(job.text()), DRAIN).done;
+  expect(again).toEqual(["1"]);
+  expect((await queues.job("in", "w", 0, 0)).state).toBe("dead");
+  expect(await queues.empty("in", "w", { state: "dead" })).toMatchObject({ discarded: 1 });
+  expect((await queues.job("in", "w", 0, 0)).state).toBe("settled");
+});
+
+test("queues and jobs are listed beyond one page, and by a key of any bytes", async () => {
+  await using world = await started();
+  const { ayder, queues } = world;
+  for (const topic of ["b", "a"]) await queues.put(topic, "w");
+  await world.fill("a", 1100);
+  const key = Uint8Array.of(0xff, 0x26, 0x2b);
+  await ayder.produce("b", "x".repeat(2000), { key });
+  await ayder.produce("b", "other", { key: "k" });
+
+  expect(await Array.fromAsync(queues.list())).toMatchObject([
+    { topic: "a", group: "w" },
+    { topic: "b" },
+  ]);
+  expect(await Array.fromAsync(queues.list({ topic: "b" }))).toHaveLength(1);
+  expect(await Array.fromAsync(queues.jobs("a", "w"))).toHaveLength(1100);
+  const keyed = await Array.fromAsync(queues.jobs("b", "w", { key }));
+  expect(keyed.map((job) => [job.keyBytes, job.isTruncated, job.state])).toEqual([
+    [key, true, "ready"],
+  ]);
+});
+
+test.each([null, 60_000])(
+  "an expired job runs while its worker holds no other, with the time limit %p",
+  async (timeoutMs) => {
+    await using world = await started();
+    const { ayder, queues } = world;
+    await queues.put("in", "w", { backoffMs: [0], timeoutMs });
+    await world.fill("in", 40);
+    await world.crash("in", 5);
+    const runs: string[] = [];
+    const handler = async ({ offset, attempt }: Job) => {
+      const { leased } = await queues.get("in", "w");
+      runs.push(offset < 5 ? `attempt ${attempt} of ${leased} leased` : `attempt ${attempt}`);
+    };
+
+    await ayder.work("in", "w", handler, { ...DRAIN, concurrency: 8 }).done;
+
+    expect(runs.sort()).toEqual([
+      ...Array(35).fill("attempt 1"),
+      ...Array(5).fill("attempt 2 of 1 leased"),
+    ]);
+  },
+);
+
+test.each([null, 60_000])(
+  "an expired job waits for a running handler at no cost, with the time limit %p",
+  async (timeoutMs) => {
+    const bodies: string[] = [];
+    await using world = await started({
+      fetch: (url, init) => (bodies.push(`${init.body}`), fetch(url, init)),
+    });
+    const { ayder, queues } = world;
+    await queues.put("in", "w", { backoffMs: [0], timeoutMs });
+    await world.fill("in", 2);
+    await ayder.cluster.json({
+      path: "/broker/lease",
+      body: { topic: "in", group: "w", limit: 1, lease_ms: 500 },
+    });
+    const events: string[] = [];
+    // The worker extends the expired job while it waits, or releases it if it has a time limit.
+    const isMet = (body: string) =>
+      (timeoutMs ? /"release":\["0\.0\./ : /"extend":.*"0\.0\./).test(body);
+    const worker = ayder.work(
+      "in",
+      "w",
+      async ({ offset, attempt }) => {
+        if (offset === 1)
+          await waitUntil("the worker has met the other job", () => bodies.some(isMet));
+        events.push(`${offset} in attempt ${attempt}`);
+      },
+      { concurrency: 4, leaseMs: 1500 },
+    );
+
+    await waitUntil("both have run", () => events.length === 2);
+    await worker.stop();
+    expect(events).toEqual(["1 in attempt 1", "0 in attempt 2"]);
+  },
+);
+
+test("a release with a delay postpones a job at no cost", async () => {
+  await using world = await started();
+  await world.fill("in", 1);
+  const attempts: number[] = [];
+  const worker = world.ayder.work(
+    "in",
+    "w",
+    (job) => {
+      job.release({ delayMs: attempts.push(job.attempt) < 3 ? 10 : 3_600_000 });
+    },
+    { queue: { maxAttempts: 1 } },
+  );
+
+  await waitUntil("it has run three times", () => attempts.length === 3);
+  expect(worker.isAlive).toBe(true);
+  await worker.stop();
+  expect([attempts, worker.isAlive]).toEqual([[1, 1, 1], false]);
+  expect((await world.queues.job("in", "w", 0, 0)).untilMs).toBeGreaterThan(Date.now() + 3_000_000);
+});
+
+test("queues are worked off in their order, and each job is settled in its own", async () => {
+  await using world = await started();
+  const topics = ["high", "middle", "low"];
+  for (const topic of topics) await world.fill(topic, 50);
+  const [order, outcomes]: [string[], string[]] = [[], []];
+  await world.ayder.work(
+    topics,
+    "w",
+    (job) => order.push(job.topic) && job.topic === "middle" && job.reject(),
+    {
+      untilEmpty: true,
+      onSettled: (job, outcome) => outcomes.push(`${job.topic} ${outcome}`),
+    },
+  ).done;
+
+  expect(order).toEqual(topics.flatMap((topic) => Array(50).fill(topic)));
+  expect(new Set(outcomes)).toEqual(new Set(["high acked", "middle rejected", "low acked"]));
+});
+
+test("jobs that were leased ahead yield to a higher queue", async () => {
+  await using world = await started();
+  await world.fill("low", 400);
+  const order: string[] = [];
+  await world.ayder.work(
+    ["high", "low"],
+    "w",
+    ({ topic, attempt }) => {
+      if (order.push(`${topic} ${attempt}`) !== 200) return;
+      return world.fill("high", 3).then(() => world.queues.get("high", "w"));
+    },
+    DRAIN,
+  ).done;
+
+  expect(order.slice(200, 203)).toEqual(Array(3).fill("high 1"));
+  expect(order.filter((one) => one === "low 1")).toHaveLength(400);
+});
+
+test("weights share a worker between queues, each with its own group and settings", async () => {
+  await using world = await started();
+  for (const topic of ["a", "b"]) await world.fill(topic, 200);
+  const order: string[] = [];
+  const topics = [
+    { topic: "a", group: "own", queue: { maxLeased: 7 } },
+    { topic: "b", weight: 4 },
+  ];
+  const worker = world.ayder.work(
+    topics,
+    "w",
+    (job) => {
+      if (order.push(`${job.topic}/${job.group}`) === 150) void worker.stop();
+    },
+    { prefetch: 0 },
+  );
+  await worker.done;
+
+  expect(order.filter((one) => one === "b/w").length).toBeGreaterThan(80);
+  expect(order).toContain("a/own");
+  expect((await world.queues.get("a", "own")).settings.maxLeased).toBe(7);
+});
+
+test.each([
+  [[], "1 to 100 topics"],
+  [["a", { topic: "a" }], "a/w twice"],
+  [[{ topic: "a", weight: 0.5 }], "weight of a"],
+  [[{ topic: "a", wieght: 2 }], "wieght"],
+  [[null], "must be a topic"],
+])("work refuses the topics %j", (topics, words) => {
+  expect(() => new Ayder().work(topics as string[], "w", () => undefined)).toThrow(words);
+});
+
+test("a cancelled job is aborted, keeps its key until its handler ends, and stores nothing", async () => {
+  await using world = await started();
+  const { ayder, queues } = world;
+  await queues.put("in", "w", { order: "key", coalesce: true, leaseMs: 1500 });
+  await ayder.produce("in", "first", { key: "k" });
+  const [events, errors]: [unknown[], unknown[]] = [[], []];
+  await ayder.work(
+    "in",
+    "w",
+    async (job, txn) => {
+      txn.put(`done/${job.text()}`, 1);
+      if (job.text() !== "first") return;
+      const told = aborted(job);
+      events.push(await queues.cancel("in", "w", { key: "k" }));
+      for (const value of ["merged", "last"]) await ayder.produce("in", value, { key: "k" });
+      await told;
+      events.push(job.signal.reason.code);
+      job.signal.throwIfAborted();
+    },
+    {
+      concurrency: 2,
+      untilEmpty: true,
+      onError: (error) => errors.push(error),
+      onSettled: (job, outcome) => events.push(`${job.text()} ${outcome}`),
+    },
+  ).done;
+
+  expect(events.slice(0, 2)).toEqual([{ discarded: 0, cancelled: 1, more: false }, "cancelled"]);
+  expect([events.slice(2).sort(), errors]).toEqual([["first cancelled", "last acked"], []]);
+  expect((await Array.fromAsync(ayder.keys.list("done"))).map(({ key }) => key)).toEqual([
+    "done/last",
+  ]);
+});
+
+test("empty drops more jobs than one request can", async () => {
+  await using world = await started();
+  await world.queues.put("in", "w");
+  await world.fill("in", 10_500);
+
+  expect(await world.queues.empty("in", "w")).toEqual({
+    discarded: 10_500,
+    cancelled: 0,
+    more: false,
+  });
+});
+
+test.each([
+  ["1", "acked", undefined],
+  ["0", "rejected", "Topic new does not exist"],
+])(
+  "with RF_AUTO_CREATE_TOPICS=%s, a job that writes to missing topics runs once and is %s",
+  async (creates, ...end) => {
+    await using world = await started({}, { RF_AUTO_CREATE_TOPICS: creates });
+    await world.queues.put("in", "w", { backoffMs: [0] });
+    await world.fill("in", 1);
+    const ends: unknown[] = [];
+    await world.ayder.work(
+      "in",
+      "w",
+      (_, txn) => txn.produce("new", 1).schedule("newer", "s", { everyMs: 60_000 }),
+      {
+        ...DRAIN,
+        onSettled: (_job, ...told) => ends.push(told),
+      },
+    ).done;
+
+    expect(ends).toEqual([end]);
+    expect(await Array.fromAsync(world.ayder.topics.list())).toHaveLength(creates === "1" ? 3 : 1);
+  },
+);
+
+test("a signal ends a tail and a watch that wait", async () => {
+  await using world = await started();
+  await world.ayder.topics.create("in");
+  const options = { signal: AbortSignal.timeout(100) };
+  const streams = [world.ayder.tail("in", options), world.ayder.keys.watch("in", options)];
+
+  expect(await Promise.all(streams.map((stream) => stream.next()))).toMatchObject([
+    { done: true },
+    { done: true },
+  ]);
+});
+
+/** How release 0.5.0 refuses what it lacks, by a pattern of the URL and the body. */
+const OLD_REFUSALS: readonly (readonly [RegExp, string, string])[] = [
+  [/"coalesce"/, "invalid_parameter", "Parameter coalesce is true: it is not known"],
+  [/"all"/, "invalid_parameter", "Parameter all is true: it is not known"],
+  [
+    /"unsettled"/,
+    "invalid_parameter",
+    "Parameter state is unsettled: it must be one of waiting, dead",
+  ],
+  [/"queues"/, "invalid_parameter", "Parameter queues is []: it is not known"],
+  [/"release":\[\{/, "invalid_parameter", "Parameter release.0 is {}: it must be a text"],
+  [/jobs\/0\/0/, "route_not_found", "No route has the path"],
+];
+
+test("an older node is told from bad input, and the missing feature is named", async () => {
+  await using world = await started({
+    fetch: async (url, init) => {
+      const [, error, message] = OLD_REFUSALS.find(([asked]) => asked.test(url + init.body)) ?? [];
+      if (error) return Response.json({ ok: false, error, message }, { status: 400 });
+      const reply = await fetch(url, init);
+      return new Response((await reply.text()).replace(/"dead_kept":\d+,/, ""), reply);
+    },
+  });
+  const { ayder, queues } = world;
+  await queues.put("in", "w");
+  await world.fill("in", 1);
+  const featureOf = (call: Promise<unknown>) =>
+    call.catch((error) => error.reply.feature ?? error.code);
+
+  expect([
+    await featureOf(queues.put("in", "w", { coalesce: true })),
+    await featureOf(queues.put("in", "w", { maxLeased: 0 })),
+    await featureOf(queues.empty("in", "w")),
+    await featureOf(queues.cancel("in", "w", { key: "k" })),
+    await featureOf(queues.job("in", "w", 0, 0)),
+    await featureOf(queues.redrive("in", "w")),
+    await featureOf(queues.jobs("in", "w", { state: "dead" }).next()),
+    await featureOf(ayder.work(["in", "other"], "w", () => undefined).done),
+    await featureOf(ayder.work("in", "w", (job) => job.release({ delayMs: 1 })).done),
+  ]).toEqual([
+    "the queue setting coalesce",
+    "invalid_parameter",
+    "queues.empty",
+    "queues.cancel",
+    "queues.job",
+    "dead jobs without a dead-letter topic",
+    "dead jobs without a dead-letter topic",
+    "work with several topics",
+    "release with delayMs",
+  ]);
+  expect(await queues.get("in", "w")).toMatchObject({ ready: 1, leased: 0 });
+});

@@ -79,7 +79,7 @@ export const cancelled = (): AyderError => new AyderError("cancelled", "The job 
 /** The error for a feature that the cluster lacks. It keeps the code of the node's refusal, and has the name in `reply.feature`. */
 export function tooOld(feature: string, refusal?: AyderError): AyderError {
   const { code = "invalid_parameter", status = 0, reply = {} } = refusal ?? {};
-  const message = `The cluster does not have ${feature} yet: upgrade all its nodes`;
+  const message = `The cluster is too old for ${feature}: upgrade all its nodes`;
   return new AyderError(code, message, { status, reply: { ...reply, feature }, cause: refusal });
 }
 

@@ -62,7 +62,7 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
 
   test.each([
     ["README.md", /^{ item: 'pen' }\n$/],
-    ["docs/concepts/javascript.md", /^u17 { item: 'pen' }\n.*dark\n.*orders: 2/s],
+    ["docs/concepts/javascript.md", /^u17 { item: 'pen' }\n.*'dark' }\n.*orders: 2/s],
   ])("the program of %s runs on Node", async (page, output) => {
     await using node = await startNode({ dataDir: testDirectory() });
     const program = (await blocksOf(page)).join("").replaceAll("http://localhost:1109", node.url);

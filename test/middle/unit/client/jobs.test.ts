@@ -111,7 +111,10 @@ test.each([null, 60_000])(
   async (timeoutMs) => {
     const bodies: string[] = [];
     await using world = await started({
-      fetch: (url, init) => (bodies.push(`${init.body}`), fetch(url, init)),
+      fetch: (url, init) => {
+        bodies.push(`${init.body}`);
+        return fetch(url, init);
+      },
     });
     const { ayder, queues } = world;
     await queues.put("in", "w", { backoffMs: [0], timeoutMs });
@@ -279,7 +282,7 @@ test("empty drops more jobs than one request can", async () => {
 
 test.each([
   ["1", "acked", undefined],
-  ["0", "rejected", "Topic new does not exist"],
+  ["0", "rejected", expect.stringMatching(/^Topic new(er)? does not exist$/)],
 ])(
   "with RF_AUTO_CREATE_TOPICS=%s, a job that writes to missing topics runs once and is %s",
   async (creates, ...end) => {

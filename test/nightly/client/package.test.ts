@@ -253,21 +253,22 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
     },
   );
 
-  test.each(["page.ts", "page.js"])(
-    "the program of the client's page passes tsc as %s",
-    async (file) => {
-      await Bun.write(join(app, file), (await blocksOf("docs/concepts/javascript.md")).join(""));
-      const flags = "--noEmit --strict --allowJs --checkJs --module nodenext --target es2022".split(
-        " ",
-      );
-      const checked = await $`${join(ROOT, "node_modules/.bin/tsc")} ${flags} ${file}`
-        .cwd(app)
-        .nothrow()
-        .quiet();
+  test.each([
+    ["README.md", "page.ts"],
+    ["docs/concepts/javascript.md", "page.ts"],
+    ["docs/concepts/javascript.md", "page.js"],
+  ])("the program of %s passes tsc as %s", async (page, file) => {
+    await Bun.write(join(app, file), (await blocksOf(page)).join(""));
+    const flags = "--noEmit --strict --allowJs --checkJs --module nodenext --target es2022".split(
+      " ",
+    );
+    const checked = await $`${join(ROOT, "node_modules/.bin/tsc")} ${flags} ${file}`
+      .cwd(app)
+      .nothrow()
+      .quiet();
 
-      expect([checked.exitCode, `${checked.stdout}`]).toEqual([0, ""]);
-    },
-  );
+    expect([checked.exitCode, `${checked.stdout}`]).toEqual([0, ""]);
+  });
 
   test("the declarations type a program under both names", async () => {
     await Bun.write(

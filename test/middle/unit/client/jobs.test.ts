@@ -183,21 +183,39 @@ test("queues are worked off in their order, and each job is settled in its own",
   expect(new Set(outcomes)).toEqual(new Set(["high acked", "middle rejected", "low acked"]));
 });
 
-test("jobs that were leased ahead yield to a higher queue", async () => {
-  await using world = await started();
+test("jobs that were leased ahead yield to a higher queue, which one poll watches", async () => {
+  const seen = { polls: 0, hasHigh: false };
+  await using world = await started({
+    fetch: async (url, init) => {
+      if (!url.endsWith("/lease")) return fetch(url, init);
+      if (JSON.parse(`${init.body}`).topic === "high") seen.polls += 1;
+      const reply = await fetch(url, init);
+      const text = await reply.text();
+      seen.hasHigh ||= text.includes(btoa("urgent"));
+      return new Response(text, reply);
+    },
+  });
   await world.fill("low", 400);
   const order: string[] = [];
+  const holdsNoOther = async () => (await world.queues.get("low", "w")).leased === 1;
   await world.ayder.work(
     ["high", "low"],
     "w",
     ({ topic, attempt }) => {
       if (order.push(`${topic} ${attempt}`) !== 200) return;
-      return world.fill("high", 3).then(() => world.queues.get("high", "w"));
+      return world.ayder
+        .produce("high", "urgent")
+        .then(() =>
+          waitUntil(
+            "the lower jobs have yielded",
+            async () => (await holdsNoOther()) || seen.hasHigh,
+          ),
+        );
     },
     DRAIN,
   ).done;
 
-  expect(order.slice(200, 203)).toEqual(Array(3).fill("high 1"));
+  expect([order[200], seen.polls > 0]).toEqual(["high 1", true]);
   expect(order.filter((one) => one === "low 1")).toHaveLength(400);
 });
 

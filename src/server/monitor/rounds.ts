@@ -310,10 +310,7 @@ export class Rounds {
     if (lost > 0)
       say("jobs_lost", `has lost ${counted(lost, "job")}, deleted before they were done`);
     if (dropped > 0)
-      say(
-        "jobs_dropped",
-        `has dropped ${counted(dropped, "job")}: it can keep no more dead ones, and has no dead-letter topic`,
-      );
+      say("jobs_dropped", `has dropped ${counted(dropped, "job")}: it has no dead-letter topic`);
     if (status === undefined) return;
     const { ready, leased, waitingWorkers, trouble } = status;
     this.#next.readyJobs += ready;

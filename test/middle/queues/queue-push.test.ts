@@ -198,6 +198,7 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
     ok: true,
     discarded: 0,
     leased: 0,
+    cancelled: 0,
     more: false,
   });
   const reset = { path: `/broker/groups/t/g/reset?${unrelated}`, body: '{"to":"latest"}' };

@@ -41,7 +41,7 @@ interface Plan {
   /** If set, new messages are only held, and only below this offset. */
   heldBelow: number | undefined;
   /** Whether it takes only the records that were read ahead. */
-  readonly isDraining: boolean;
+  isDraining: boolean;
   readonly decided: Decided[];
   /** The messages that it settles, as lost or merged. */
   readonly ended: { readonly message: HeldMessage; readonly how: number }[];
@@ -286,6 +286,7 @@ export class HandOut {
       plan.reading = choice.reading;
     } else {
       plan.heldBelow = choice.heldBelow;
+      plan.isDraining = false;
       this.#first(queue, topic, partition, Infinity, plan);
       // Records that cannot be read must not hold back the jobs before them.
       plan.reading = (plan.reading ?? plan.cold)?.catch(() => {

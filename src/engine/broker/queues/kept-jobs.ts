@@ -24,8 +24,7 @@ import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { readRecord } from "./batch-records.ts";
 import type { Unwanted } from "./discard.ts";
-import type { QueueChanges } from "./queue-changes.ts";
-import { QUEUES_FULL } from "./revival.ts";
+import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
 import { keyHashOf, type ReadRecords } from "./unseen.ts";
 import { noSuchQueue } from "./worker-lines.ts";
 
@@ -143,10 +142,9 @@ export class KeptJobs {
     for (let at = oldest; at < floor && looks.left > 0; at = offsets.seek(at + 1, floor, looks)) {
       const job = this.#find(queue, { partition, offset: at });
       looks.left -= 8;
-      if (job)
-        this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () =>
-          this.#release(queue, job),
-        );
+      if (job === undefined) continue;
+      this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
+      this.#parts.changes.totals.of(queue).forgotten += 1;
     }
     return oldest >= floor;
   }

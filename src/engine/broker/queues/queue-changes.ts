@@ -3,6 +3,7 @@
 // extension of its lease. The read positions of queues include unapplied entries.
 
 import { putCommand } from "../../../base/model/command-codec.ts";
+import { refuse } from "../../../base/model/errors.ts";
 import { FEATURE } from "../../../base/model/features.ts";
 import { GATHERS, type HeldMessage, MARK, type QueuePosition } from "../../../base/model/queue.ts";
 import {
@@ -18,6 +19,12 @@ import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { JobTotals } from "./job-totals.ts";
+
+/** The refusal of a redrive when the queues cannot hold more messages. */
+export const QUEUES_FULL = refuse(
+  "limit_exceeded",
+  "The work queues hold too many messages: repeat the redrive when workers have settled some",
+);
 
 /** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
 export class QueueChanges {

@@ -23,8 +23,8 @@ import type { RecordRules } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { copiesOf, type Stretch } from "./batch-records.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
-import type { QueueChanges } from "./queue-changes.ts";
-import { QUEUES_FULL, Revival, type Revived } from "./revival.ts";
+import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
+import { Revival, type Revived } from "./revival.ts";
 import type { ReadRecords } from "./unseen.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);

@@ -2,7 +2,7 @@
 
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
 import { editedRecord, type PackedRecord } from "../../../base/model/packed-headers.ts";
 import { MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -11,7 +11,7 @@ import type { RecordRules } from "../record-rules.ts";
 import { readRecord } from "./batch-records.ts";
 import { type Companion, copyRecord } from "./dead-letters.ts";
 import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
-import type { QueueChanges } from "./queue-changes.ts";
+import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
 import { keyHashOf, type ReadRecords } from "./unseen.ts";
 
 /** `held`: the queue holds the original record again. `copied`: a copy was appended. `skipped`: the queue has the job anyway. */
@@ -25,12 +25,6 @@ interface BelievedLetter {
   /** Whether the topic had the letter's job at its origin when that was read. */
   readonly isStored: boolean;
 }
-
-/** The refusal of a redrive when the queues cannot hold more messages. */
-export const QUEUES_FULL = refuse(
-  "limit_exceeded",
-  "The work queues hold too many messages: repeat the redrive when workers have settled some",
-);
 
 /** Brings the jobs of dead letters back. */
 export class Revival {

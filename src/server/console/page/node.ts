@@ -82,7 +82,7 @@ export function curlOf({ method, path: target, body, headers = {} }: Call): stri
   const isText = typeof body === "string";
   const usual = body === undefined ? "GET" : "POST";
   const words = [
-    ...(body === undefined || isText ? [] : [`echo ${body.toBase64()} | base64 -d |`]),
+    ...(body instanceof Uint8Array ? [`echo ${body.toBase64()} | base64 -d |`] : []),
     "curl",
     ...((method ?? usual) === usual ? [] : [`-X ${method}`]),
     ...(/%2F\.|[[{]/i.test(target) ? ["--path-as-is --globoff"] : []),

@@ -5,7 +5,7 @@ import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { type Refusal } from "../../../base/model/errors.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";

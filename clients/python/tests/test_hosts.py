@@ -58,6 +58,99 @@ for _ in range(4):
 print([os.wait()[1] for _ in range(4)] == [0] * 4)
 worker.stop()
 """,
+    "a fork that runs no hooks, as uWSGI's": """
+import ctypes
+worker = ayder.work(name, "q", lambda *_: 1 / 0, queue={"max_attempts": 1})
+ayder.produce(name, 1)
+while ayder.queues.get(name, "q").dead == 0:
+    time.sleep(0.01)
+worker.stop()
+time.sleep(0.2)
+if ctypes.PyDLL(None).fork() == 0:
+    errors = []
+    ayder.produce(name, 2)
+    note = lambda error, _: errors.append(error)
+    ayder.work(name, "q", lambda *_: 1 / 0, until_empty=True, on_error=note).wait()
+    os._exit(len(errors) - 1)
+print(os.wait()[1] == 0)
+""",
+    "a call ends although the client's thread hangs": """
+from ayder._runtime import runtime
+runtime().loop.call_soon_threadsafe(time.sleep, 40)
+def ends(call):
+    try:
+        call()
+    except AyderError as error:
+        return error.code == "unreachable" and error.is_outcome_unknown
+blocking, other = Ayder(url, timeout=0.1), AsyncAyder(url, timeout=0.1)
+print(ends(lambda: blocking.produce(name, 1)) and ends(lambda: asyncio.run(other.keys.get("a/b"))))
+""",
+    "a signal's stop has the worker's time limit, and the handler is told": """
+def endless(job, txn):
+    while signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+        time.sleep(0.01)
+    os.kill(os.getpid(), signal.SIGTERM)
+    told.append(job.stopping.wait(20))
+    time.sleep(60)
+told = []
+ayder.produce(name, 1)
+ayder.work(name, "q", endless, stop_timeout=0.5).wait()
+print(told == [True] and ayder.queues.get(name, "q").ready == 1)
+""",
+    "Django's connections are renewed for functions and coroutines": """
+import django, tempfile
+from asgiref.sync import sync_to_async
+from django.conf import settings
+folder = tempfile.TemporaryDirectory()
+database = {"ENGINE": "django.db.backends.sqlite3", "NAME": f"{folder.name}/db"}
+settings.configure(DATABASES={"default": database})
+django.setup()
+from django.db import connection
+def query(job, txn):
+    connection.cursor().execute("select 1")
+    txn.add(f"{name}/n")
+    connection.connection.close()  # As when the server goes away.
+async def coroutine(job, txn):
+    await sync_to_async(query)(job, txn)
+async def main():
+    await AsyncAyder(url).work(name, "b", coroutine, **options).wait()
+options = {"until_empty": True, "queue": {"max_attempts": 1}}
+ayder.produce_many(name, range(10))
+ayder.work(name, "a", query, **options).wait()
+asyncio.run(main())
+print(ayder.keys.get(f"{name}/n").json() == 20)
+""",
+    "only the application's own calls are shown to an instrumentation of httpx": """
+import contextlib, contextvars, httpx, sys, types
+hidden, seen = contextvars.ContextVar("hidden", default=False), []
+@contextlib.contextmanager
+def suppress_instrumentation():
+    token = hidden.set(True)
+    yield
+    hidden.reset(token)
+tools = types.SimpleNamespace(suppress_instrumentation=suppress_instrumentation)
+sys.modules["opentelemetry.instrumentation.utils"] = tools
+send = httpx.AsyncHTTPTransport.handle_async_request
+def traced(self, request):
+    seen.extend([] if hidden.get() else [request.url.path])
+    return send(self, request)
+httpx.AsyncHTTPTransport.handle_async_request = traced
+with ayder.work(name, "q", lambda *_: ayder.keys.get(f"{name}/k")):
+    ayder.produce(name, 1)
+    time.sleep(2)
+print(seen == [f"/broker/topics/{name}/produce-batch", f"/kv/{name}"])
+""",
+    "connections are kept beside many idle workers": """
+import sys
+workers = [ayder.work(name, f"q{n}", print) for n in range(40)]
+while sum(one.waiting_workers for one in ayder.queues.list(name)) < 40:
+    time.sleep(0.05)
+opened = []
+sys.addaudithook(lambda event, _: event == "socket.connect" and opened.append(event))
+for _ in range(100):
+    ayder.keys.get(f"{name}/k")
+print(len(opened) < 10)
+""",
     "a name is resolved at the exit": """
 ayder.produce(name, 1)
 other = Ayder(url.replace("127.0.0.1", "localhost"))

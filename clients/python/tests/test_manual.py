@@ -57,8 +57,20 @@ def test_the_page_runs(source, ayder_node, tmp_path):
     assert (site / "ayder/py.typed").exists()
     assert ayder_node.client.keys.get("stats/resets").json() == 1
     handler = re.search(r"def mail.*?\n\n", text, re.DOTALL)[0]
-    (tmp_path / "test_page.py").write_text(handler + test)
+    (tmp_path / "test_page.py").write_text(f"from ayder import Job, Transaction\n{handler}{test}")
     assert "1 passed" in run(sys.executable, "-m", "pytest", "-q", "test_page.py", **outside).stdout
+
+
+@pytest.mark.parametrize("checker", [("mypy", "--strict"), ("pyright",)], ids=lambda it: it[0])
+def test_the_examples_pass_a_type_checker(checker, tmp_path):
+    for name, page in (("page", PAGE), ("readme", PACKAGE / "README.md")):
+        examples = re.findall(r"```python\n(.*?)```", page.read_text(), re.DOTALL)
+        (tmp_path / f"{name}.py").write_text("\n".join(examples))
+    python = ("--pythonpath", sys.executable) if checker == ("pyright",) else ()
+    # The wrapper of pyright would ask PyPI for a newer version.
+    env = os.environ | {"PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}
+
+    run(sys.executable, "-m", *checker, *python, "page.py", "readme.py", cwd=tmp_path, env=env)
 
 
 def test_the_job_of_the_readme_runs(ayder_node):

@@ -4,17 +4,20 @@ from ._asyncio import AsyncAyder, AsyncConsumer, AsyncWorker
 from ._blocking import Ayder, Consumer, Worker
 from ._consumer import Page
 from ._errors import AyderError
+from ._iterators import AsyncStream, Stream
+from ._job import Job
+from ._jobs import JobInfo, Moved
 from ._keys import Entry, KeyEvent
 from ._queues import QueueSettings, QueueStatus
 from ._records import Content, Message, Produced, Record
 from ._schedules import Schedule
 from ._topics import SqlResult, Topic
 from ._transaction import Transaction, TransactionResult
-from ._worker import Job
 
 __all__ = [
     "AsyncAyder",
     "AsyncConsumer",
+    "AsyncStream",
     "AsyncWorker",
     "Ayder",
     "AyderError",
@@ -22,8 +25,10 @@ __all__ = [
     "Content",
     "Entry",
     "Job",
+    "JobInfo",
     "KeyEvent",
     "Message",
+    "Moved",
     "Page",
     "Produced",
     "QueueSettings",
@@ -31,6 +36,7 @@ __all__ = [
     "Record",
     "Schedule",
     "SqlResult",
+    "Stream",
     "Topic",
     "Transaction",
     "TransactionResult",

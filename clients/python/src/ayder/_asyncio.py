@@ -8,10 +8,12 @@ from contextlib import asynccontextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _keys, _queues, _schedules, _streams, _topics
+from . import _jobs, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
+from ._iterators import AsyncStream
+from ._job import Job, QueueTopics, WorkOptions
 from ._log import log
 from ._producer import prepare
 from ._records import Duration, Produced, Record, RecordOptions, seconds_of
@@ -19,7 +21,7 @@ from ._runtime import in_thread, runtime
 from ._service import Handler, Service, in_handler
 from ._signals import stopping_on_signals
 from ._transaction import Transaction
-from ._worker import Job, Working, WorkOptions
+from ._worker import Working
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -34,25 +36,17 @@ def _call(
 ) -> Callable[Concatenate[Facade[Core], P], Coroutine[Any, Any, T]]:
     @wraps(function)
     async def method(self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return await runtime().defer(function(self._core, *args, **kwargs))
+        return await runtime().defer(function(self._core, *args, **kwargs), self._core.timeout)
 
     return method
 
 
 def _each(
     function: Callable[Concatenate[Core, P], AsyncGenerator[list[T], None]],
-) -> Callable[Concatenate[Facade[Core], P], AsyncGenerator[T, None]]:
+) -> Callable[Concatenate[Facade[Core], P], AsyncStream[T]]:
     @wraps(function)
-    async def method(
-        self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs
-    ) -> AsyncGenerator[T, None]:
-        owner, pages = runtime(), function(self._core, *args, **kwargs)
-        try:
-            while (page := await owner.defer(owner.next_of(pages))) is not None:
-                for item in page:
-                    yield item
-        finally:
-            owner.close(pages)
+    def method(self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs) -> AsyncStream[T]:
+        return AsyncStream(function(self._core, *args, **kwargs), self._core.timeout)
 
     return method
 
@@ -86,8 +80,13 @@ class AsyncQueues(Facade[Cluster]):
     get = _call(_queues.get)
     pause = _call(_queues.pause)
     resume = _call(_queues.resume)
-    discard = _call(_queues.discard)
-    redrive = _call(_queues.redrive)
+    list = _each(_queues.queues)
+    jobs = _each(_jobs.jobs)
+    job = _call(_jobs.job)
+    discard = _call(_jobs.discard)
+    cancel = _call(_jobs.cancel)
+    empty = _call(_jobs.empty)
+    redrive = _call(_jobs.redrive)
 
 
 class AsyncSchedules(Facade[Cluster]):
@@ -125,6 +124,11 @@ class _Running(Facade[S]):
     async def _ended(self) -> BaseException | None:
         return await asyncio.wrap_future(self._core.ended)
 
+    @property
+    def is_alive(self) -> bool:
+        """Whether it runs in this process, and has neither ended nor met an error that ends it."""
+        return self._core.is_alive
+
     async def wait(self) -> bool:
         """Waits for `stop`, Ctrl-C or SIGTERM, and returns whether it was a signal.
 
@@ -139,10 +143,11 @@ class _Running(Facade[S]):
     async def stop(self, timeout: Duration | None = None) -> None:
         """Finishes what has begun, and gives the rest back. In a handler it returns at once.
 
-        After `timeout` it gives back the work of the handlers that still run, too.
+        After `timeout`, or `stop_timeout`, it gives back the work of running handlers too.
         """
         self._core.stop(None if timeout is None else seconds_of(timeout))
         if not in_handler.get():
+            await runtime().defer(self._core.join(), self._core.timeout)
             await self._join()
 
     async def _join(self) -> None:
@@ -209,25 +214,27 @@ class AsyncAyder(Client):
         """Appends values or `Record`s in batches, in their order. It is not atomic."""
         values = listed(values)
         with self._tracing.sending(topic, len(values)):
-            return await runtime().defer(
-                self._producer.produce(topic, prepare(values, self._tracing))
-            )
+            records = prepare(values, self._tracing, self._core.encoder)
+            return await runtime().defer(self._producer.produce(topic, records), self._core.timeout)
 
     @asynccontextmanager
     async def transact(self, *, idempotency_key: str | None = None) -> AsyncIterator[Transaction]:
         """Stores all that the block adds to the transaction, or nothing."""
-        txn = Transaction(self._tracing)
+        txn = Transaction(self._tracing, self._core.encoder)
         yield txn
-        await runtime().defer(_keys.transact(self._core, txn, idempotency_key))
+        await runtime().defer(_keys.transact(self._core, txn, idempotency_key), self._core.timeout)
 
     def work(
         self,
-        topic: str,
+        topic: QueueTopics,
         group: str,
         handler: Callable[[Job, Transaction], object],
         **options: Unpack[WorkOptions],
     ) -> AsyncWorker:
-        """Starts a worker. Returning acknowledges a job together with `txn`; raising fails it."""
+        """Starts a worker. Returning acknowledges a job together with `txn`; raising fails it.
+
+        A list of topics is served in strict order, and a dict of topics by its weights.
+        """
         place = (self._core, self._tracing, topic, group)
         return AsyncWorker(Working(*place, Handler(handler, asyncio.get_running_loop()), options))
 

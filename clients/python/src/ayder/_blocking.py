@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Iterator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from . import _keys, _queues, _schedules, _streams, _topics
+from . import _jobs, _keys, _queues, _schedules, _streams, _topics
 from ._client import Client, Core, Facade, listed
 from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
+from ._iterators import Stream
+from ._job import Job, QueueTopics, WorkOptions
 from ._log import log
 from ._producer import prepare
 from ._records import Duration, Produced, Record, RecordOptions, seconds_of
@@ -18,7 +20,7 @@ from ._runtime import runtime
 from ._service import Handler, Service, in_handler
 from ._signals import stopping_on_signals
 from ._transaction import Transaction
-from ._worker import Job, Working, WorkOptions
+from ._worker import Working
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
@@ -33,24 +35,17 @@ def _call(
 ) -> Callable[Concatenate[Facade[Core], P], T]:
     @wraps(function)
     def method(self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs) -> T:
-        return runtime().block(function(self._core, *args, **kwargs))
+        return runtime().block(function(self._core, *args, **kwargs), self._core.timeout)
 
     return method
 
 
 def _each(
     function: Callable[Concatenate[Core, P], AsyncGenerator[list[T], None]],
-) -> Callable[Concatenate[Facade[Core], P], Generator[T, None, None]]:
+) -> Callable[Concatenate[Facade[Core], P], Stream[T]]:
     @wraps(function)
-    def method(
-        self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs
-    ) -> Generator[T, None, None]:
-        owner, pages = runtime(), function(self._core, *args, **kwargs)
-        try:
-            while (page := owner.block(owner.next_of(pages))) is not None:
-                yield from page
-        finally:
-            owner.close(pages)
+    def method(self: Facade[Core], /, *args: P.args, **kwargs: P.kwargs) -> Stream[T]:
+        return Stream(function(self._core, *args, **kwargs), self._core.timeout)
 
     return method
 
@@ -84,8 +79,13 @@ class Queues(Facade[Cluster]):
     get = _call(_queues.get)
     pause = _call(_queues.pause)
     resume = _call(_queues.resume)
-    discard = _call(_queues.discard)
-    redrive = _call(_queues.redrive)
+    list = _each(_queues.queues)
+    jobs = _each(_jobs.jobs)
+    job = _call(_jobs.job)
+    discard = _call(_jobs.discard)
+    cancel = _call(_jobs.cancel)
+    empty = _call(_jobs.empty)
+    redrive = _call(_jobs.redrive)
 
 
 class Schedules(Facade[Cluster]):
@@ -106,6 +106,11 @@ class _Running(Facade[S]):
         super().__init__(core)
         core.start()
 
+    @property
+    def is_alive(self) -> bool:
+        """Whether it runs in this process, and has neither ended nor met an error that ends it."""
+        return self._core.is_alive
+
     def wait(self) -> bool:
         """Waits for `stop`, Ctrl-C or SIGTERM, and returns whether it was a signal.
 
@@ -120,10 +125,11 @@ class _Running(Facade[S]):
     def stop(self, timeout: Duration | None = None) -> None:
         """Finishes what has begun, and gives the rest back. In a handler it returns at once.
 
-        After `timeout` it gives back the work of the handlers that still run, too.
+        After `timeout`, or `stop_timeout`, it gives back the work of running handlers too.
         """
         self._core.stop(None if timeout is None else seconds_of(timeout))
         if not in_handler.get():
+            runtime().block(self._core.join(), self._core.timeout)
             self._join()
 
     def _join(self) -> None:
@@ -190,23 +196,27 @@ class Ayder(Client):
         """Appends values or `Record`s in batches, in their order. It is not atomic."""
         values = listed(values)
         with self._tracing.sending(topic, len(values)):
-            return runtime().block(self._producer.produce(topic, prepare(values, self._tracing)))
+            records = prepare(values, self._tracing, self._core.encoder)
+            return runtime().block(self._producer.produce(topic, records), self._core.timeout)
 
     @contextmanager
     def transact(self, *, idempotency_key: str | None = None) -> Iterator[Transaction]:
         """Stores all that the block adds to the transaction, or nothing."""
-        txn = Transaction(self._tracing)
+        txn = Transaction(self._tracing, self._core.encoder)
         yield txn
-        runtime().block(_keys.transact(self._core, txn, idempotency_key))
+        runtime().block(_keys.transact(self._core, txn, idempotency_key), self._core.timeout)
 
     def work(
         self,
-        topic: str,
+        topic: QueueTopics,
         group: str,
         handler: Callable[[Job, Transaction], object],
         **options: Unpack[WorkOptions],
     ) -> Worker:
-        """Starts a worker. Returning acknowledges a job together with `txn`; raising fails it."""
+        """Starts a worker. Returning acknowledges a job together with `txn`; raising fails it.
+
+        A list of topics is served in strict order, and a dict of topics by its weights.
+        """
         place = (self._core, self._tracing, topic, group)
         return Worker(Working(*place, Handler(handler, None), options))
 

@@ -5,14 +5,20 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Callable, Iterable, Mapping
-from typing import Generic, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from ._cluster import Cluster
 from ._producer import Producer
-from ._records import Duration, seconds_of
+from ._records import Duration, encoder_of, seconds_of
 from ._tracing import OpenTelemetry, Tracing
 
-Core = TypeVar("Core")
+
+class Timed(Protocol):
+    timeout: float
+    """The deadline of one call."""
+
+
+Core = TypeVar("Core", bound=Timed)
 
 
 class Facade(Generic[Core]):
@@ -34,6 +40,7 @@ class Client(Facade[Cluster]):
         silence: Duration = 1,
         verify: str | os.PathLike[str] | ssl.SSLContext | bool = True,
         trace: bool = False,
+        json_default: Callable[[Any], object] | None = None,
     ) -> None:
         """
         Args:
@@ -44,6 +51,7 @@ class Client(Facade[Cluster]):
             silence: A node that answers nothing for twice this long counts as lost.
             verify: The file of a certificate authority to trust, or the settings of TLS.
             trace: Whether records and handlers take part in the traces of OpenTelemetry.
+            json_default: Converts a value that JSON cannot hold, as `default` of `json.dumps`.
         """
         if not isinstance(verify, ssl.SSLContext | bool):
             verify = ssl.create_default_context(cafile=os.fspath(verify))
@@ -51,7 +59,7 @@ class Client(Facade[Cluster]):
         if 0 in seconds:
             raise ValueError("timeout and silence must be longer than 0")
         addresses = nodes.split(",") if isinstance(nodes, str) else nodes
-        super().__init__(Cluster(addresses, token, *seconds, verify))
+        super().__init__(Cluster(addresses, token, *seconds, verify, encoder_of(json_default)))
         self._producer = Producer(self._core)
         self._tracing = OpenTelemetry() if trace else Tracing()
 

@@ -5,15 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import math
-import os
 import random
 import re
 import ssl
 import weakref
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
-from functools import cache
 from itertools import count
 from time import monotonic
 from typing import Any, TypeVar
@@ -21,10 +20,12 @@ from urllib.parse import quote
 
 import httpx
 
+from ._connections import Connections
 from ._errors import AyderError, with_outcome
 from ._log import log
-from ._records import dumps
+from ._records import Encoder, dumps
 from ._runtime import Runtime, in_thread, runtime
+from ._tracing import untraced
 
 T = TypeVar("T")
 
@@ -33,8 +34,9 @@ FORMING_FAILURES_MAX = 20
 # How often a token function is asked while its token has expired.
 RENEWAL_SECONDS = 0.5
 WARNINGS_KEPT = 1000
-# Long polls hold their connections, so a limit would make other calls wait behind them.
-LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=32)
+
+in_background = ContextVar("ayder_in_background", default=False)
+"""Set for the requests of workers and consumers, of which each would be a trace of its own."""
 
 
 @dataclass
@@ -60,24 +62,17 @@ class _Links:
 
     def __init__(self, verify: ssl.SSLContext | bool) -> None:
         self.runtime = runtime()
-        trust = _default_trust() if verify is True else verify
-        self.transport = httpx.AsyncHTTPTransport(verify=trust, limits=LIMITS)
+        self.connections = Connections(self.runtime, verify)
         self.probes: dict[str, asyncio.Task[bool]] = {}
         self.asking: asyncio.Task[str] | None = None
-        self.runtime.kept.add(self.transport)
-        weakref.finalize(self, _close, self.runtime, self.transport, os.getpid()).atexit = False
+        self.runtime.kept.add(self.connections)
+        weakref.finalize(self, _close, self.runtime, self.connections).atexit = False
 
 
-@cache
-def _default_trust() -> ssl.SSLContext:
-    """Loading the authorities holds up the loop, and so all clients: it happens only once."""
-    return httpx.create_ssl_context()
-
-
-def _close(owner: Runtime, transport: httpx.AsyncHTTPTransport, pid: int) -> None:
-    if pid == os.getpid():
-        owner.kept.discard(transport)
-        owner.submit(transport.aclose())
+def _close(owner: Runtime, connections: Connections) -> None:
+    if owner.is_current:
+        owner.kept.discard(connections)
+        owner.submit(connections.close())
 
 
 class Cluster:
@@ -90,8 +85,10 @@ class Cluster:
         timeout: float,
         silence: float,
         verify: ssl.SSLContext | bool,
+        encoder: Encoder = dumps,
     ) -> None:
         self.timeout = timeout
+        self.encoder = encoder
         self._nodes = [_address_of(node) for node in nodes]
         if not self._nodes:
             raise ValueError("nodes must name at least one node")
@@ -201,15 +198,10 @@ class Cluster:
         if self._wants_forward:
             headers["ayder-forward"] = "1"
         request = httpx.Request(call.method, node + call.path, headers=headers, content=call.body)
-
-        async def exchange() -> httpx.Response:
-            response = await links.transport.handle_async_request(request)
-            if not (is_stream and response.is_success):
-                await response.aread()
-            return response
-
+        exchange = links.connections.open_stream if is_stream else links.connections.exchange
         try:
-            response = await self._watched(node, exchange(), end)
+            with untraced() if in_background.get() else nullcontext():
+                response = await self._watched(node, exchange(request), end)
         except (httpx.TransportError, OSError) as cause:
             raise _lost(node, cause, not isinstance(cause, httpx.ConnectError)) from cause
         if response.is_success:
@@ -260,8 +252,8 @@ class Cluster:
         links = self._links
 
         async def ask() -> None:
-            request = httpx.Request("GET", f"{node}/health")
-            await (await links.transport.handle_async_request(request)).aread()
+            with untraced():
+                await links.connections.exchange(httpx.Request("GET", f"{node}/health"))
 
         async def is_alive() -> bool:
             try:
@@ -319,7 +311,9 @@ def group_path(topic: str, group: str) -> str:
 def query_of(**parameters: object) -> str:
     """A query with its `?`, without the parameters that are None."""
     pairs = [
-        f"{name}={quote(str(it), safe='')}" for name, it in parameters.items() if it is not None
+        f"{name}={quote(it if isinstance(it, bytes) else str(it), safe='')}"
+        for name, it in parameters.items()
+        if it is not None
     ]
     return "?" + "&".join(pairs) if pairs else ""
 

@@ -38,6 +38,8 @@ class Page(list[Message]):
 
     aborted: threading.Event
     """Set when another member may get them, or the time is over. `txn` is not stored then."""
+    stopping: threading.Event
+    """Set when the consumer is asked to stop. It still waits for the handler."""
 
 
 class ConsumeOptions(TypedDict, total=False):
@@ -49,6 +51,7 @@ class ConsumeOptions(TypedDict, total=False):
     timeout: Duration | None
     max_attempts: int | None
     dead_letter: str | None
+    stop_timeout: Duration | None
 
 
 @dataclass
@@ -91,9 +94,9 @@ class Consuming(Service):
         handler: Handler,
         options: ConsumeOptions,
     ) -> None:
-        super().__init__(f"The consumer of {topic}/{group}")
         check_names("consume", options, ConsumeOptions)
-        self._cluster, self._tracing, self._handler = cluster, tracing, handler
+        super().__init__(f"The consumer of {topic}/{group}", cluster, options.get("stop_timeout"))
+        self._tracing, self._handler = tracing, handler
         self._topic, self._group = topic, group
         self._member = Member(cluster, topic, group, seconds_of(options.get("session", 10)))
         self._start = wire_position(options.get("start", "earliest"))
@@ -227,7 +230,7 @@ class Consuming(Service):
 
     async def _process(self, part: Part, lost: threading.Event) -> bool:
         """Hands a part to the handler and commits it. False: the page must be read again."""
-        txn = Transaction(self._tracing)
+        txn = Transaction(self._tracing, self._cluster.encoder)
         failure = await self._handle(part, txn, lost) if part.records else None
         if (fatal := fatal_of(failure)) is not None:
             self._fail(fatal)
@@ -256,7 +259,7 @@ class Consuming(Service):
         self, part: Part, txn: Transaction, lost: threading.Event
     ) -> BaseException | None:
         page = Page(Message(self._topic, wire) for wire in part.records)
-        page.aborted = lost
+        page.aborted, page.stopping = lost, self._told
         attempt = self._attempt = Attempt(lost)
         span = self._tracing.processing(self._group, page, is_job=False)
         self._handler.start(attempt, span, page, txn)

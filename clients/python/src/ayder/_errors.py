@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
+
+TRACE_CHARS_MAX = 4000
 
 
 class AyderError(Exception):
     """A call has failed.
 
     `code` is one of the HTTP API, `unreachable` if no node has answered in time, `untrusted` if TLS
-    has failed, or `bad_reply` if something else has answered. `status` is 0 without a reply.
+    has failed, `bad_reply` if something else has answered, `unsupported` if the node is too old, or
+    `timed_out` at the end of a tail's or a watch's time. `status` is 0 without a reply.
     """
 
     def __init__(
@@ -47,6 +51,10 @@ def with_outcome(error: AyderError, may_be_stored: bool) -> AyderError:
     return copy
 
 
+def unsupported(feature: str) -> AyderError:
+    return AyderError("unsupported", f"The node lacks {feature}: upgrade it from 0.5.0 or older")
+
+
 def is_transient(error: BaseException) -> bool:
     """Whether a loop should go on. An operator can mend a full disk while it waits."""
     return isinstance(error, AyderError) and (error.is_retriable or error.status >= 500)
@@ -69,3 +77,24 @@ def reason_of(reason: object) -> str:
         return f"{name}{reason}"[:1000].encode(errors="replace").decode()
     except Exception:
         return "An error that has no text"
+
+
+def trace_of(reason: object) -> str:
+    """The short text, and for a raised exception then its stack trace, or the end of that."""
+    head = reason_of(reason)
+    if not isinstance(reason, BaseException):
+        return head
+    frames = reason.__traceback__
+    while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
+        frames = frames.tb_next
+    if frames is None:
+        return head
+    try:
+        lines = traceback.format_exception(type(reason), reason, frames)
+    except Exception:
+        return head
+    # A long message, or a long line of source, must not push the frames out.
+    trace = "".join(line if len(line) < 500 else f"{line[:500]}…\n" for line in lines).rstrip()
+    room = TRACE_CHARS_MAX - len(head) - 2
+    trace = trace if len(trace) <= room else f"…{trace[-room:]}"
+    return f"{head}\n{trace}".encode(errors="replace").decode()

@@ -14,7 +14,7 @@ from urllib.parse import quote, unquote
 from ._cluster import Cluster, query_of, segment_of
 from ._errors import AyderError
 from ._records import Content, Duration, Wire
-from ._streams import follow
+from ._streams import follow, within
 from ._transaction import Transaction, TransactionResult, store
 
 # One read names at most so many keys, in so many characters: a URL has at most 16 KiB.
@@ -86,7 +86,7 @@ async def put(
     idempotency_key: str | None = None,
 ) -> int:
     """Sets a key, and returns its new version. With `cas`, only if it has that; 0: no value."""
-    txn = Transaction().put(key, value, ttl=ttl)
+    txn = Transaction(None, cluster.encoder).put(key, value, ttl=ttl)
     return max((await _change(cluster, txn, key, cas, idempotency_key)).cas.values())
 
 
@@ -155,14 +155,24 @@ async def namespaces(cluster: Cluster) -> AsyncGenerator[list[str], None]:
         yield [one["name"].replace("%", "%25").replace("/", "%2F") for one in page["namespaces"]]
 
 
-async def watch(
-    cluster: Cluster, prefix: str, *, start: Literal["existing"] | int | None = None
+def watch(
+    cluster: Cluster,
+    prefix: str,
+    *,
+    start: Literal["existing"] | int | None = None,
+    timeout: Duration | None = None,
 ) -> AsyncGenerator[list[KeyEvent], None]:
     """Yields each new change of the keys that `list` would yield, once and in order.
 
     `start` is the first `batch_id`, or `existing` for a `put` of each key, then `ready`, and then
-    every change since that listing began.
+    every change since that listing began. `timeout` after its start, it raises `timed_out`.
     """
+    return within(timeout, _changes(cluster, prefix, start))
+
+
+async def _changes(
+    cluster: Cluster, prefix: str, start: Literal["existing"] | int | None
+) -> AsyncGenerator[list[KeyEvent], None]:
     namespace, path, rest = _place_of(prefix)
     if start == "existing":
         batch_id = None

@@ -7,6 +7,7 @@ import logging
 import os
 import queue
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 
 # Beyond this, a log handler is too slow, and messages are dropped.
@@ -23,9 +24,12 @@ class Log:
         self._reset()
 
     def _reset(self) -> None:
-        self._waiting: queue.SimpleQueue[logging.LogRecord | threading.Event] = queue.SimpleQueue()
+        self._waiting: queue.SimpleQueue[logging.LogRecord | Callable[[], object]] = (
+            queue.SimpleQueue()
+        )
         self._served = self._dropped = 0
         self._unstarted = threading.Lock()
+        self._pid = os.getpid()
 
     def warning(self, text: str, *args: object) -> None:
         self._add(logging.WARNING, text, args, None)
@@ -37,10 +41,16 @@ class Log:
         self, level: int, text: str, args: tuple[object, ...], error: BaseException | None
     ) -> None:
         info = None if error is None else (type(error), error, error.__traceback__)
+        self.put(_logger.makeRecord("ayder", level, "", 0, text, args, info))
+
+    def put(self, item: logging.LogRecord | Callable[[], object]) -> None:
+        """Adds a message, or a callback of the application, which is as little to be trusted."""
+        if self._pid != os.getpid():
+            self._reset()
         if self._waiting.qsize() >= WAITING_MAX:
             self._dropped += 1
             return
-        self._waiting.put(_logger.makeRecord("ayder", level, "", 0, text, args, info))
+        self._waiting.put(item)
         # No thread starts while the interpreter ends.
         with suppress(RuntimeError):
             if self._unstarted.acquire(blocking=False):
@@ -53,16 +63,16 @@ class Log:
                 if dropped := self._dropped:
                     self._dropped -= dropped
                     _logger.warning("%d messages were dropped: logging is too slow", dropped)
-                if isinstance(item, threading.Event):
-                    item.set()
+                if callable(item):
+                    item()
                 elif _logger.isEnabledFor(item.levelno):
                     _logger.handle(item)
             self._served += 1
 
     def flush(self) -> None:
         """Waits for the messages so far, unless a log handler is stuck. An exit would lose them."""
-        if self._unstarted.locked():
-            self._waiting.put(reached := threading.Event())
+        if self._unstarted.locked() and self._pid == os.getpid():
+            self._waiting.put((reached := threading.Event()).set)
             served = -1
             while served != self._served:
                 served = self._served

@@ -15,7 +15,7 @@ from uuid import uuid4
 
 from ._cluster import Call, Cluster, asked_pause, query_of, segment_of
 from ._errors import AyderError, reason_of, with_outcome
-from ._records import Produced, Record, Wire, dumps
+from ._records import Encoder, Produced, Record, Wire, dumps
 from ._runtime import Runtime, runtime
 from ._tracing import Tracing
 
@@ -44,11 +44,13 @@ class Pending:
             self.ended.set()
 
 
-def prepare(values: Iterable[object], tracing: Tracing) -> list[Pending]:
+def prepare(values: Iterable[object], tracing: Tracing, encoder: Encoder) -> list[Pending]:
     """Encodes records in the caller's thread, where a lazy iterable and the current span are."""
     trace = tracing.headers()
     records = (value if isinstance(value, Record) else Record(value) for value in values)
-    return [Pending(dumps(one.wire(trace)), one.idempotency_key is not None) for one in records]
+    return [
+        Pending(dumps(one.wire(trace, encoder)), one.idempotency_key is not None) for one in records
+    ]
 
 
 def _take(queue: deque[Pending]) -> list[Pending]:

@@ -3,20 +3,22 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Sequence
+from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from types import EllipsisType
 from typing import TYPE_CHECKING, Literal, TypedDict
 
 from ._cluster import Cluster, group_path
-from ._errors import AyderError, unless
+from ._errors import AyderError, unless, unsupported
 from ._keys import pages
-from ._records import MILLISECOND, Duration, Key, Wire, field_of, given, ms_of
+from ._records import MILLISECOND, Duration, Key, Wire, field_of, ms_of
 from ._transaction import check_names
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+MISSING = ("not_found", "topic_not_found", "wrong_group_mode")
 
 
 class QueueSettings(TypedDict, total=False):
@@ -32,6 +34,10 @@ class QueueSettings(TypedDict, total=False):
     timeout: Duration | None
     rate: tuple[int, Duration] | None
     """So many jobs in so much time, for all workers together."""
+    coalesce: bool
+    """With `order="key"`: of the due jobs of a key, only the newest runs."""
+    max_leased: int | None
+    """The most jobs that run at once, in all workers together."""
 
 
 @dataclass(frozen=True)
@@ -49,6 +55,15 @@ class QueueStatus:
     waiting_workers: int
     trouble: str | None
     """Why the queue cannot hand out or give up jobs."""
+    topic: str = ""
+    group: str = ""
+    dead_kept: int = 0
+    """The dead jobs that the queue keeps itself, for want of a dead-letter topic."""
+    done: int = 0
+    """Like the rest, counted by the leader since its start."""
+    retried: int = 0
+    merged: int = 0
+    forgotten: int = 0
 
 
 def wire_settings(settings: QueueSettings) -> Wire:
@@ -74,14 +89,54 @@ async def describe(cluster: Cluster, topic: str, group: str) -> Wire:
     return wire
 
 
+def is_old(terms: Wire) -> bool:
+    """Whether a node of 0.5.0 or older has described this queue."""
+    return "coalesce" not in terms
+
+
+def _check_known(settings: Wire, terms: Wire) -> Wire:
+    """An old node ignores a setting that it does not know."""
+    for name in ("coalesce", "max_leased"):
+        if settings.get(name) and name not in terms:
+            raise unsupported(f"the queue setting {name}")
+    return terms
+
+
 async def set_up(cluster: Cluster, topic: str, group: str, settings: Wire) -> Wire:
     """Creates a queue and its topic, or changes the given settings. Returns all settings."""
-    path = group_path(topic, group)
+
+    async def send() -> Wire:
+        terms = await cluster.request("PUT", group_path(topic, group), settings, repeatable=True)
+        return _check_known(settings, terms)
+
+    if settings.get("coalesce") or settings.get("max_leased"):
+        # An old node must not take the other settings of a call that fails.
+        with unless(*MISSING, "forbidden"):
+            _check_known(settings, await describe(cluster, topic, group))
     with unless("topic_not_found"):
-        return dict(await cluster.request("PUT", path, settings, repeatable=True))
+        return await send()
     with unless("topic_exists"):
         await cluster.request("POST", "/broker/topics", {"name": topic}, repeatable=True)
-    return dict(await cluster.request("PUT", path, settings, repeatable=True))
+    return await send()
+
+
+async def open_queue(cluster: Cluster, topic: str, group: str, settings: Wire | None) -> Wire:
+    """Sets a queue up for a worker. One that may not do so uses the queue that exists."""
+    if settings is None:
+        with unless(*MISSING):
+            return await describe(cluster, topic, group)
+    wanted = settings or {"mode": "queue"}
+    try:
+        return await set_up(cluster, topic, group, wanted)
+    except AyderError as error:
+        if error.code == "forbidden":
+            with unless(*MISSING):
+                terms = await describe(cluster, topic, group)
+                kept = {name: terms.get(name, it) for name, it in wanted.items()}
+                if kept != wanted:
+                    cluster.warn(f"The worker of {topic}/{group} may not change its queue: {kept}")
+                return terms
+        raise
 
 
 async def put(cluster: Cluster, topic: str, group: str, **settings: Unpack[QueueSettings]) -> None:
@@ -91,7 +146,18 @@ async def put(cluster: Cluster, topic: str, group: str, **settings: Unpack[Queue
 
 async def get(cluster: Cluster, topic: str, group: str) -> QueueStatus:
     """Describes a queue. Raises `not_found` if there is none."""
-    wire = await describe(cluster, topic, group)
+    return _status_of(await describe(cluster, topic, group))
+
+
+async def queues(
+    cluster: Cluster, topic: str | None = None
+) -> AsyncGenerator[list[QueueStatus], None]:
+    """Yields all queues, or those of one topic, sorted by topic and group."""
+    async for page in pages(cluster, "/broker/queues", topic=topic):
+        yield [_status_of(wire) for wire in page["queues"]]
+
+
+def _status_of(wire: Wire) -> QueueStatus:
     rate, keys = wire["rate"], wire["paused_keys"]
     settings = QueueSettings(
         lease=wire["lease_ms"] * MILLISECOND,
@@ -103,12 +169,16 @@ async def get(cluster: Cluster, topic: str, group: str) -> QueueStatus:
         timeout=wire["timeout_ms"] and wire["timeout_ms"] * MILLISECOND,
         rate=rate and (rate["max"], rate["per_ms"] * MILLISECOND),
     )
+    if not is_old(wire):
+        settings["coalesce"], settings["max_leased"] = wire["coalesce"], wire["max_leased"]
     paused = [one["key"].encode() if "key" in one else b64decode(one["key_b64"]) for one in keys]
     counts = ("ready", "leased", "delayed", "dead", "lost", "waiting_workers", "trouble")
-    return QueueStatus(settings, wire["paused"], paused, *(wire[name] for name in counts))
+    more = ("topic", "group", "dead_kept", "done", "retried", "merged", "forgotten")
+    known = {name: wire[name] for name in (*counts, *more) if name in wire}
+    return QueueStatus(settings, wire["paused"], paused, **known)
 
 
-def _only(key: Key | EllipsisType) -> Wire:
+def only(key: Key | EllipsisType) -> Wire:
     if key is None:
         raise TypeError("key is None: leave it out to mean all keys")
     return {} if key is ... else field_of("key", key)
@@ -116,55 +186,14 @@ def _only(key: Key | EllipsisType) -> Wire:
 
 async def pause(cluster: Cluster, topic: str, group: str, *, key: Key | EllipsisType = ...) -> None:
     """Stops the handing out of jobs, or of those of one key. Workers keep what they have."""
-    await cluster.request("POST", f"{group_path(topic, group)}/pause", _only(key), repeatable=True)
+    await cluster.request("POST", f"{group_path(topic, group)}/pause", only(key), repeatable=True)
 
 
 async def resume(
     cluster: Cluster, topic: str, group: str, *, key: Key | EllipsisType = ...
 ) -> None:
     """Ends a pause of the queue, or of one key."""
-    await cluster.request("POST", f"{group_path(topic, group)}/resume", _only(key), repeatable=True)
-
-
-@dataclass(frozen=True)
-class Moved:
-    """How many jobs a discard or a redrive has moved."""
-
-    count: int
-    skipped: int
-    """Those that a worker has, or that cannot be given back."""
-    more: bool
-    """Whether it has stopped at its limit."""
-
-
-async def discard(
-    cluster: Cluster,
-    topic: str,
-    group: str,
-    *,
-    key: Key | EllipsisType = ...,
-    partition: int | None = None,
-    offset: int | None = None,
-    state: Literal["waiting", "dead"] = "waiting",
-    limit: int = 1000,
-) -> Moved:
-    """Drops the jobs of a key, or the one at a partition and offset."""
-    body = _only(key) | given(partition=partition, offset=offset, state=state, limit=limit)
-    # A second discard could drop jobs that were written after the first.
-    reply = await cluster.request("POST", f"{group_path(topic, group)}/discard", body)
-    return Moved(reply["discarded"], reply["leased"], reply["more"])
-
-
-async def redrive(
-    cluster: Cluster, topic: str, group: str, *, key: Key | EllipsisType = ..., limit: int = 1000
-) -> Moved:
-    """Gives dead jobs back to their queue, from its dead-letter topic."""
-    letters = (await describe(cluster, topic, group))["dead_letter"]
-    if letters is None:
-        raise AyderError("invalid_parameter", f"Queue {group} has no dead-letter topic")
-    body = {"from": letters, "topic": topic, "group": group, "limit": limit, **_only(key)}
-    reply = await cluster.request("POST", "/broker/redrive", body, repeatable=True)
-    return Moved(reply["redriven"], reply["skipped"], reply["more"])
+    await cluster.request("POST", f"{group_path(topic, group)}/resume", only(key), repeatable=True)
 
 
 async def has_ready(cluster: Cluster, topic: str, group: str) -> bool:

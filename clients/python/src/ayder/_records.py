@@ -5,15 +5,17 @@ from __future__ import annotations
 import json
 import math
 from base64 import b64decode, b64encode
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, TypeAlias, TypedDict
+from uuid import UUID
 
 Wire: TypeAlias = dict[str, Any]
 Duration: TypeAlias = timedelta | float
 """A number counts seconds."""
-Key: TypeAlias = str | bytes | int
+Key: TypeAlias = str | bytes | int | UUID
+Encoder: TypeAlias = Callable[[object], bytes]
 Header: TypeAlias = tuple[str, str | bytes | None]
 Headers: TypeAlias = Mapping[str, str | bytes | None] | Iterable[Header]
 Start: TypeAlias = Literal["earliest", "latest"] | datetime
@@ -21,34 +23,50 @@ Start: TypeAlias = Literal["earliest", "latest"] | datetime
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
 
-_encode = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
+
+def encoder_of(default: Callable[[Any], object] | None) -> Encoder:
+    """Makes JSON of a value, or raises TypeError. `default` converts what JSON cannot hold."""
+
+    def convert(value: object) -> object:
+        if isinstance(value, UUID):
+            return str(value)
+        if default is None:
+            raise TypeError(f"JSON cannot hold a {type(value).__name__}: see json_default")
+        return default(value)
+
+    encode = json.JSONEncoder(
+        ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=convert
+    ).encode
+
+    def encoder(value: object) -> bytes:
+        try:
+            return encode(value).encode()
+        except (ValueError, RecursionError) as cause:
+            raise TypeError(f"JSON cannot hold this value: {cause}") from None
+
+    return encoder
 
 
-def dumps(value: object) -> bytes:
-    """A value as JSON. Raises TypeError for whatever JSON cannot hold."""
-    try:
-        return _encode(value).encode()
-    except (ValueError, RecursionError) as cause:
-        raise TypeError(f"JSON cannot hold this value: {cause}") from None
+dumps = encoder_of(None)
 
 
-def bytes_of(value: object) -> bytes:
-    """Bytes and strings are stored as they are, anything else as JSON."""
+def bytes_of(value: object, encoder: Encoder = dumps) -> bytes:
+    """Bytes and strings are stored as they are, a UUID as its string, anything else as JSON."""
     if isinstance(value, bytes | bytearray | memoryview):
         return bytes(value)
     if not isinstance(value, str):
-        return dumps(value)
+        return str(value).encode() if isinstance(value, UUID) else encoder(value)
     try:
         return value.encode()
     except UnicodeEncodeError as cause:
         raise TypeError(f"UTF-8 cannot hold this string: {cause}") from None
 
 
-def field_of(name: str, value: object) -> Wire:
+def field_of(name: str, value: object, encoder: Encoder = dumps) -> Wire:
     """The field that carries a value unchanged: `name` for a text, `name_b64` for bytes."""
     if isinstance(value, bytes | bytearray | memoryview):
         return {f"{name}_b64": b64encode(value).decode()}
-    return {name: bytes_of(value).decode()}
+    return {name: bytes_of(value, encoder).decode()}
 
 
 def given(**fields: object) -> Wire:
@@ -113,9 +131,9 @@ class Record:
     idempotency_key: str | None = None
     """Makes the write count once, also if the program repeats it after a restart."""
 
-    def wire(self, trace: Mapping[str, str]) -> Wire:
+    def wire(self, trace: Mapping[str, str], encoder: Encoder) -> Wire:
         """Its fields in the API. `trace` has headers that count unless the record has a trace."""
-        fields = {"value_b64": None} if self.tombstone else field_of("value", self.value)
+        fields = {"value_b64": None} if self.tombstone else field_of("value", self.value, encoder)
         if self.key is not None:
             fields |= field_of("key", self.key)
         own = self.headers or ()

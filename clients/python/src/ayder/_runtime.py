@@ -7,18 +7,22 @@ coroutines, and leases are extended whatever the application's own threads or lo
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import os
 import queue
 import threading
-from collections.abc import AsyncGenerator, Callable, Coroutine
+from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any, TypeVar
+
+from ._errors import AyderError, with_outcome
 
 T = TypeVar("T")
 
 IDLE_SECONDS = 60
 PARK_SECONDS = 5
+PULSE_SECONDS = 0.5
 
 
 class _Resolver(ThreadPoolExecutor):
@@ -28,10 +32,27 @@ class _Resolver(ThreadPoolExecutor):
         return _offloaded(lambda: function(*args, **kwargs))
 
 
+class _Pulse:
+    """Deadlines live on the loop, so whoever waits for it must notice if that has stopped."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, timeout: float) -> None:
+        self._loop, self._timeout = loop, timeout
+        self._missed = 0
+
+    def check(self) -> None:
+        """Counts beats, not time: a process that was suspended as a whole has missed only one."""
+        self._missed = missed = self._missed + 1
+        self._loop.call_soon_threadsafe(setattr, self, "_missed", 0)
+        if (missed - 2) * PULSE_SECONDS >= self._timeout:
+            error = AyderError("unreachable", "The client's own thread has stopped answering")
+            raise with_outcome(error, True)
+
+
 class Runtime:
     """The loop and the threads of one process."""
 
     def __init__(self) -> None:
+        self.pid = os.getpid()
         self.loop = asyncio.new_event_loop()
         self.loop.set_default_executor(_Resolver())
         self.kept: set[object] = set()
@@ -40,6 +61,11 @@ class Runtime:
         self._idle = threading.Semaphore(0)
         self._thread = threading.Thread(target=self.loop.run_forever, name="ayder", daemon=True)
         self._thread.start()
+
+    @property
+    def is_current(self) -> bool:
+        """False in a child. Only the pid tells of a fork that runs no hooks, as uWSGI's."""
+        return self is _current and self.pid == os.getpid()
 
     def park(self, unparked: threading.Event) -> None:
         """Holds the loop between two steps. A child must not inherit half an import, or a lock."""
@@ -65,31 +91,31 @@ class Runtime:
         task.add_done_callback(self.kept.discard)
         return task
 
-    def block(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def block(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
+        """Runs a coroutine on the loop. Raises if the loop takes no step for `timeout`."""
         if threading.current_thread() is self._thread:
             coroutine.close()
             raise RuntimeError("A log handler must not call Ayder for the messages of httpcore")
-        future = self.submit(coroutine)
+        future, pulse = self.submit(coroutine), _Pulse(self.loop, timeout)
         try:
+            while not future.done():
+                try:
+                    future.exception(PULSE_SECONDS)
+                except concurrent.futures.TimeoutError:
+                    pulse.check()
             return future.result()
         finally:
             future.cancel()
 
-    async def defer(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    async def defer(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
         """Like `block`, for another event loop."""
-        return await asyncio.wrap_future(self.submit(coroutine))
-
-    def next_of(self, pages: AsyncGenerator[T, None]) -> Coroutine[Any, Any, T | None]:
-        """The next page of a stream; None at its end."""
-        if self is not _current:
-            raise RuntimeError(
-                "This iterator belongs to the parent process: begin one after the fork"
-            )
-
-        async def next_page() -> T | None:
-            return await anext(pages, None)
-
-        return next_page()
+        future, pulse = asyncio.wrap_future(self.submit(coroutine)), _Pulse(self.loop, timeout)
+        try:
+            while not (await asyncio.wait([future], timeout=PULSE_SECONDS))[0]:
+                pulse.check()
+            return future.result()
+        finally:
+            future.cancel()
 
     def offload(self, task: Callable[[], None]) -> None:
         """Runs a task that may never end. An executor's threads would hold up the exit."""
@@ -106,18 +132,9 @@ class Runtime:
                 if self._idle.acquire(blocking=False):
                     return
 
-    def close(self, pages: AsyncGenerator[Any, None]) -> None:
-        """Ends a stream. One that is still running has been cancelled, which ends it too."""
 
-        async def close() -> None:
-            with suppress(RuntimeError):
-                await pages.aclose()
-
-        if self is _current:
-            self.submit(close())
-
-
-_lock = threading.Lock()
+# By pid: a child may inherit a lock that is held.
+_locks: dict[int, threading.Lock] = {}
 _forks: dict[int, threading.Event] = {}
 _current: Runtime | None = None
 _inherited: list[Runtime | None] = []
@@ -126,13 +143,15 @@ _inherited: list[Runtime | None] = []
 def runtime() -> Runtime:
     """The runtime of this process, which starts at the first call."""
     global _current
-    with _lock:
-        _current = _current or Runtime()
+    with _locks.setdefault(os.getpid(), threading.Lock()):
+        if _current is None or not _current.is_current:
+            _inherited.append(_current)
+            _current = Runtime()
         return _current
 
 
 def _before_fork() -> None:
-    if _current is not None:
+    if _current is not None and _current.is_current:
         _current.park(_forks.setdefault(threading.get_ident(), threading.Event()))
 
 
@@ -142,9 +161,10 @@ def _after_fork_in_parent() -> None:
 
 
 def _after_fork() -> None:
-    global _current, _lock
+    global _current
     _inherited.append(_current)
-    _current, _lock = None, threading.Lock()
+    _current = None
+    _locks.clear()
     _forks.clear()
 
 

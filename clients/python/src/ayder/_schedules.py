@@ -59,7 +59,7 @@ async def put(
     cluster: Cluster, topic: str, name: str, **settings: Unpack[ScheduleSettings]
 ) -> bool:
     """Sets a schedule, and creates its topic if that is missing. Returns whether it has changed."""
-    path, body = _path_of(topic, name), wire_schedule(settings)
+    path, body = _path_of(topic, name), wire_schedule(settings, cluster.encoder)
     with unless("topic_not_found"):
         return bool((await cluster.request("PUT", path, body, repeatable=True))["changed"])
     with unless("topic_exists"):

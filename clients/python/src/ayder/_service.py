@@ -5,14 +5,16 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
-import os
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
+from . import _django
+from ._cluster import Cluster, in_background
 from ._log import log
+from ._records import Duration, seconds_of
 from ._runtime import runtime
 
 in_handler = contextvars.ContextVar("ayder_in_handler", default=False)
@@ -32,6 +34,9 @@ class Attempt:
         self.failure: asyncio.Future[BaseException | None] = runtime().loop.create_future()
         """What the handler has raised, or None when it has returned."""
         self.task: Future[Any] | None = None
+        self.has_begun = False
+        self.gone: asyncio.Future[None] = self.failure.get_loop().create_future()
+        """Done when the handler has really ended, which can be long after `cut`."""
         self._cause: BaseException | None = None
 
     @contextmanager
@@ -44,14 +49,21 @@ class Attempt:
                 raise self._cause
 
     def end(self, failure: BaseException | None) -> None:
+        self.gone.set_result(None)
         if not self.failure.done():
             self.failure.set_result(failure)
+
+    def interrupt(self) -> None:
+        """Asks the handler to end. A coroutine that is cancelled too early would never say so."""
+        self.aborted.set()
+        if self.task is not None and self.has_begun:
+            self.task.cancel()
 
     def cut(self, failure: BaseException) -> bool:
         """Ends the attempt without waiting for the handler. False: that has ended already."""
         if self.failure.done():
             return False
-        self.end(failure)
+        self.failure.set_result(failure)
         self._cause = failure
         self.aborted.set()
         if self.task is not None:
@@ -80,7 +92,7 @@ class Handler:
         def call() -> None:
             in_handler.set(True)
             try:
-                with span, attempt.blamed():
+                with span, attempt.blamed(), _django.around_function():
                     self._finish(attempt, self._function(*args))
             except BaseException as failure:
                 end(failure)
@@ -89,9 +101,11 @@ class Handler:
 
         async def await_it() -> None:
             in_handler.set(True)
+            attempt.has_begun = True
             try:
                 with span, attempt.blamed():
-                    await self._function(*args)  # type: ignore[misc]
+                    async with _django.around_coroutine():
+                        await self._function(*args)  # type: ignore[misc]
             except asyncio.CancelledError as failure:
                 # If the loop is ending, the service's stop comes first, and gives the work back.
                 asyncio.get_running_loop().call_soon(end, failure)
@@ -107,6 +121,7 @@ class Handler:
                 asyncio.run_coroutine_threadsafe, await_it(), self._home
             )
         else:
+            attempt.has_begun = True
             owner.offload(lambda: self._context.copy().run(call))
 
     def _finish(self, attempt: Attempt, result: object) -> None:
@@ -114,7 +129,8 @@ class Handler:
         if inspect.isawaitable(result) and self._home is not None:
 
             async def await_it() -> None:
-                await result
+                async with _django.around_coroutine():
+                    await result
 
             attempt.task = asyncio.run_coroutine_threadsafe(await_it(), self._home)
             attempt.task.result()
@@ -140,14 +156,16 @@ def fatal_of(failure: BaseException | None) -> BaseException | None:
 
 
 class Service:
-    """A worker or a consumer. Only `start`, `stop` and `ended` are for other threads."""
+    """A worker or a consumer. Only `start`, `stop` and its properties are for other threads."""
 
-    def __init__(self, name: str) -> None:
-        self._name = name
+    def __init__(self, name: str, cluster: Cluster, stop_timeout: Duration | None) -> None:
+        self._name, self._cluster, self.timeout = name, cluster, cluster.timeout
+        self._stop_seconds = None if stop_timeout is None else seconds_of(stop_timeout)
+        self._told = threading.Event()
+        """`_stopping` for the handlers."""
         self._stopping = asyncio.Event()
         self._failure: BaseException | None = None
         self._runtime = runtime()
-        self._pid = os.getpid()
         self._ended: Future[BaseException | None] = Future()
         # Whoever gives up waiting must not cancel it for the others.
         self._ended.set_running_or_notify_cancel()
@@ -167,6 +185,7 @@ class Service:
         self._task = self._runtime.submit(self._live())
 
     async def _live(self) -> None:
+        in_background.set(True)
         try:
             await self._run()
         except asyncio.CancelledError:
@@ -183,10 +202,21 @@ class Service:
             log.error("%s cannot go on, and stops: %r", self._name, error)
         self._stop(None)
 
+    async def join(self) -> None:
+        await asyncio.wrap_future(self._ended)
+
+    @property
+    def is_here(self) -> bool:
+        return self._runtime.is_current
+
+    @property
+    def is_alive(self) -> bool:
+        return self.is_here and self._failure is None and not self._ended.done()
+
     @property
     def ended(self) -> Future[BaseException | None]:
         """Has the error with which the service has stopped, or None."""
-        if self._pid != os.getpid():
+        if not self.is_here:
             raise RuntimeError(f"{self._name} runs in the parent process: start it after the fork")
         return self._ended
 
@@ -195,7 +225,9 @@ class Service:
             self._runtime.loop.call_soon_threadsafe(self._stop, seconds)
 
     def _stop(self, seconds: float | None) -> None:
+        seconds = self._stop_seconds if seconds is None else seconds
         self._stopping.set()
+        self._told.set()
         self._wake()
         if seconds is not None:
             if seconds <= 0:

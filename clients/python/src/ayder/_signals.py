@@ -17,6 +17,7 @@ Ends = list[Future[BaseException | None]]
 
 _former: dict[int, Any] = {}
 _waits: dict[object, Ends] = {}
+_pid = os.getpid()
 
 
 @contextmanager
@@ -30,6 +31,8 @@ def stopping_on_signals() -> Iterator[Ends]:
     if threading.current_thread() is not threading.main_thread():
         yield ends
         return
+    if _pid != os.getpid():
+        _after_fork()
     for number in () if _former else (signal.SIGINT, signal.SIGTERM):
         if signal.getsignal(number) is not None:
             _former[number] = signal.signal(number, _stop)
@@ -43,6 +46,9 @@ def stopping_on_signals() -> Iterator[Ends]:
 
 
 def _stop(number: int, frame: FrameType | None) -> None:
+    if _pid != os.getpid():
+        _after_fork()
+        return signal.raise_signal(number)
     own = _former.get(number)
     _restore()
     for service in list(running):
@@ -65,7 +71,9 @@ def _restore() -> None:
 
 def _after_fork() -> None:
     """A child, as of `multiprocessing`, has no services, and must end at its first SIGTERM."""
-    running.clear()
+    global _pid
+    _pid = os.getpid()
+    running.difference_update([one for one in list(running) if not one.is_here])
     _waits.clear()
     _restore()
 

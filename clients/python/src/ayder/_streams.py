@@ -7,11 +7,14 @@ import json
 from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import aclosing
 from datetime import datetime
+from time import monotonic
+from typing import TypeVar
 
 from ._cluster import Call, Cluster, query_of, segment_of
 from ._errors import AyderError
-from ._records import Message, Start, time_ms
+from ._records import Duration, Message, Start, seconds_of, time_ms
 
+T = TypeVar("T")
 Event = dict[str, str]
 """The fields `event`, `id` and `data`, as far as a block has them."""
 
@@ -61,17 +64,42 @@ def _check_end(events: list[Event]) -> None:
             raise AyderError(code, "The next record of the stream cannot be read")
 
 
-async def tail(
+def within(timeout: Duration | None, pages: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
+    """Makes a stream raise `timed_out` so long after its start."""
+
+    async def limited(seconds: float) -> AsyncGenerator[T, None]:
+        end = monotonic() + seconds
+        async with aclosing(pages):
+            try:
+                while True:
+                    yield await asyncio.wait_for(anext(pages), end - monotonic())
+            except StopAsyncIteration:
+                return
+            except asyncio.TimeoutError:
+                raise AyderError("timed_out", f"The timeout of {seconds} s is over") from None
+
+    return pages if timeout is None else limited(seconds_of(timeout))
+
+
+def tail(
     cluster: Cluster,
     topic: str,
     *,
     start: Start | Mapping[int, int] = "latest",
     partition: int | None = None,
+    timeout: Duration | None = None,
 ) -> AsyncGenerator[list[Message], None]:
     """Yields each record once as it arrives, and those of a partition in order.
 
     `start` can be the first offset by partition; other partitions then start at their first record.
+    `timeout` after its start, it raises `timed_out`.
     """
+    return within(timeout, _records(cluster, topic, start, partition))
+
+
+async def _records(
+    cluster: Cluster, topic: str, start: Start | Mapping[int, int], partition: int | None
+) -> AsyncGenerator[list[Message], None]:
     known: str | None = None
     first = dict(start) if isinstance(start, Mapping) else {}
     # With many partitions only some events have an id. These are the offsets since the last one.

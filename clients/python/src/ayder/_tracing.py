@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
@@ -10,6 +11,15 @@ from ._errors import AyderError, reason_of
 from ._records import Message, Wire
 
 LINKS_MAX = 128
+
+
+def untraced() -> AbstractContextManager[object]:
+    """Hides requests from OpenTelemetry's instrumentation of httpx, if the application has that."""
+    tools = sys.modules.get("opentelemetry.instrumentation.utils")
+    hiding: AbstractContextManager[object] = getattr(
+        tools, "suppress_instrumentation", nullcontext
+    )()
+    return hiding
 
 
 class Tracing:

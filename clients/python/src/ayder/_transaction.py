@@ -7,14 +7,17 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Literal, TypedDict
 from uuid import uuid4
 
-from ._cluster import Cluster
+from ._cluster import Cluster, segment_of
+from ._errors import AyderError, is_transient
 from ._records import (
     Duration,
+    Encoder,
     Key,
     Produced,
     Record,
     RecordOptions,
     Wire,
+    dumps,
     field_of,
     given,
     ms_of,
@@ -41,12 +44,12 @@ class ScheduleSettings(TypedDict, total=False):
     headers: dict[str, str]
 
 
-def wire_schedule(settings: ScheduleSettings) -> Wire:
+def wire_schedule(settings: ScheduleSettings, encoder: Encoder) -> Wire:
     check_names("A schedule", settings, ScheduleSettings)
     if "at" in settings and settings["at"] is None:
         raise TypeError("at must be a datetime, not None")
     record = Record(settings.get("value", ""), settings.get("key"), settings.get("partition"))
-    return record.wire({}) | given(
+    return record.wire({}, encoder) | given(
         **{name: settings.get(name) for name in ("cron", "time_zone", "missed", "headers")},
         every_ms=ms_of(settings.get("every")),
         at_ms=time_ms(settings.get("at")),
@@ -83,8 +86,9 @@ class Transaction:
     result: TransactionResult
     """Set when the transaction is stored."""
 
-    def __init__(self, tracing: Tracing | None = None) -> None:
+    def __init__(self, tracing: Tracing | None = None, encoder: Encoder = dumps) -> None:
         self._tracing = tracing or Tracing()
+        self._encoder = encoder
         self._expect: list[Wire] = []
         self._produce: list[Wire] = []
         self._keys: dict[str, Wire] = {}
@@ -96,15 +100,16 @@ class Transaction:
         return self
 
     def produce(self, topic: str, value: object, **options: Unpack[RecordOptions]) -> Transaction:
-        """Appends a record. The topic must exist."""
+        """Appends a record. The topic must exist, except in a worker's transaction."""
         check_names("txn.produce", options, RecordOptions)
-        record = Record(value, **options).wire(self._tracing.headers())
+        record = Record(value, **options).wire(self._tracing.headers(), self._encoder)
         self._produce.append({"topic": topic, **record})
         return self
 
     def put(self, key: str, value: object, *, ttl: Duration | None = None) -> Transaction:
         """Sets a key, in the place of an earlier change of it in this transaction."""
-        self._keys[key] = {"op": "put", **field_of("value", value), **given(ttl_ms=ms_of(ttl))}
+        field = field_of("value", value, self._encoder)
+        self._keys[key] = {"op": "put", **field, **given(ttl_ms=ms_of(ttl))}
         return self
 
     def delete(self, key: str) -> Transaction:
@@ -121,8 +126,8 @@ class Transaction:
         return self
 
     def schedule(self, topic: str, name: str, **settings: Unpack[ScheduleSettings]) -> Transaction:
-        """Sets a schedule or a timer. The topic must exist."""
-        self._schedules[topic, name] = wire_schedule(settings)
+        """Sets a schedule or a timer. The topic must exist, except in a worker's transaction."""
+        self._schedules[topic, name] = wire_schedule(settings, self._encoder)
         return self
 
     def unschedule(self, topic: str, name: str) -> Transaction:
@@ -163,3 +168,26 @@ async def store(
         duplicate,
     )
     return txn.result
+
+
+async def store_creating(cluster: Cluster, txn: Transaction, **more: object) -> AyderError | None:
+    """Like `store`, but creates topics as `produce` does. Returns the refusal to create one."""
+    key, parts = uuid4().hex, txn._parts()
+    untried = {one["topic"] for name in ("produce", "schedule") for one in parts.get(name, ())}
+    while True:
+        try:
+            await store(cluster, txn, key, "", **more)
+            return None
+        except AyderError as error:
+            topic = error.reply.get("topic")
+            if error.code != "topic_not_found" or topic not in untried:
+                raise
+        untried.remove(topic)
+        # A batch without records leaves the decision to the node's rule for producers.
+        path = f"/broker/topics/{segment_of(str(topic))}/produce-batch"
+        try:
+            await cluster.request("POST", path, {"records": []}, repeatable=True)
+        except AyderError as error:
+            if is_transient(error) or error.status == 401:
+                raise
+            return error

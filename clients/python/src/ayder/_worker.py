@@ -1,101 +1,42 @@
-"""Runs a handler for each job of a work queue.
+"""Runs a handler for each job of one or more work queues.
 
 Whatever the concurrency, at most one request leases jobs and carries acknowledgements, while one
-other settles and extends.
+other settles and extends. A third polls the higher queues while jobs of a lower one wait.
 """
 
 from __future__ import annotations
 
 import asyncio
+import inspect
 import math
-import threading
 from collections import deque
-from collections.abc import Coroutine, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from time import monotonic
-from typing import Any, Literal, TypedDict
+from typing import Any
 
 from ._cluster import Call, Cluster
-from ._errors import AyderError, is_transient, reason_of, unless
+from ._errors import AyderError, is_transient, trace_of, unsupported
+from ._job import RELEASE, Hold, Job, QueueTopics, Verdict, WorkOptions, weights_of
 from ._log import log
-from ._queues import QueueSettings, describe, has_ready, set_up, wire_settings
-from ._records import Duration, Message, Wire, dumps, given, ms_of, seconds_of
+from ._queues import describe, has_ready, is_old, open_queue, wire_settings
+from ._records import Wire, dumps, given, ms_of, seconds_of
 from ._runtime import unless_set, wait_for
-from ._service import Attempt, Handler, Service, Unusable, fatal_of
+from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler
 from ._tracing import Tracing
-from ._transaction import Transaction, check_names, store
+from ._transaction import Transaction, check_names, store_creating
 
 # A poll is short, because a worker that stops waits for it: a job may be on its way.
 WAIT_SECONDS = 1
 PAUSE_SECONDS = 0.5
-# The most jobs of one request, and the most with a reason, which can be long.
+# The most jobs of one request; of those, the most that are no acknowledgements, and their reasons.
 BATCH_MAX = 1000
-REASONS_MAX = 100
+OTHERS_MAX = 100
+REASONS_CHARS_MAX = 100_000
 # The worker leases ahead what its handlers begin in the first, and gives back after the second.
 AHEAD_SECONDS = 0.02
 WAITING_SECONDS_MAX = 0.1
 # A job that is given back has spent the rate too, so leasing ahead risks only this part of it.
 RATE_SHARE = 1 / 128
-DELAY_MS_MAX = 2_592_000_000
-
-Verdict = tuple[Literal["ack", "retry", "release", "reject"], Wire]
-RELEASE: Verdict = ("release", {})
-
-
-class Job(Message):
-    """A job. `retry`, `reject` and `release` take effect when the handler ends; the last counts."""
-
-    def __init__(self, topic: str, wire: Wire) -> None:
-        super().__init__(topic, wire)
-        self.attempt: int = wire["attempt"]
-        """How often the job was handed out, now included."""
-        self.aborted = threading.Event()
-        """Set when its lease is lost or its time is over. Another worker may then have the job."""
-        self._verdict: Verdict | None = None
-
-    def retry(self, reason: object = "", *, delay: Duration | None = None) -> None:
-        """Fails this attempt. The next one comes after `delay`, or after the queue's backoff."""
-        ms = ms_of(delay)
-        fields = given(reason=reason_of(reason), delay_ms=ms and min(ms, DELAY_MS_MAX))
-        self._verdict = ("retry", fields)
-
-    def reject(self, reason: object = "") -> None:
-        """Gives the job up at once. It goes to the dead-letter topic, if the queue has one."""
-        self._verdict = ("reject", {"reason": reason_of(reason)})
-
-    def release(self) -> None:
-        """Gives the job back. This does not count as an attempt."""
-        self._verdict = RELEASE
-
-
-class WorkOptions(TypedDict, total=False):
-    """How a worker works."""
-
-    concurrency: int
-    queue: QueueSettings | Literal[False]
-    """Settings that the queue gets at the start. False: a missing queue is an error."""
-    lease: Duration
-    timeout: Duration | None
-    prefetch: int
-    until_empty: bool
-
-
-class Hold:
-    """What a worker knows about one lease."""
-
-    def __init__(self, topic: str, wire: Wire, renewed: float) -> None:
-        self.job = Job(topic, wire)
-        self.lease: str = wire["lease"]
-        self.arrived = monotonic()
-        self.renewed = renewed
-        self.deadline = self.arrived + wire.get("timeout_ms", math.inf) / 1000
-        self.attempt: Attempt | None = None
-        self.verdict: Verdict | None = None
-        """Final. What the handler decides after the worker has ended the attempt does not count."""
-        self.is_over = False
-
-    def cut(self, verdict: Verdict, error: BaseException) -> None:
-        if self.attempt is not None and self.attempt.cut(error):
-            self.verdict = verdict
 
 
 class Working(Service):
@@ -105,15 +46,22 @@ class Working(Service):
         self,
         cluster: Cluster,
         tracing: Tracing,
-        topic: str,
+        topics: QueueTopics,
         group: str,
         handler: Handler,
         options: WorkOptions,
     ) -> None:
-        super().__init__(f"The worker of {topic}/{group}")
         check_names("work", options, WorkOptions)
-        self._cluster, self._tracing, self._handler = cluster, tracing, handler
-        self._topic, self._group = topic, group
+        self._weights = weights_of(topics)
+        self._topics, self._group = list(self._weights), group
+        name = f"The worker of {','.join(self._topics)}/{group}"
+        super().__init__(name, cluster, options.get("stop_timeout"))
+        self._tracing, self._handler = tracing, handler
+        self._ranks = {it: 0 if self._weights[it] else at for at, it in enumerate(self._topics)}
+        self._on_error, self._on_settled = options.get("on_error"), options.get("on_settled")
+        for callback in filter(None, (self._on_error, self._on_settled)):
+            if not callable(callback) or inspect.iscoroutinefunction(callback):
+                raise TypeError("on_error and on_settled must be plain functions")
         self._concurrency = options.get("concurrency", 1)
         self._prefetch = options.get("prefetch", min(BATCH_MAX, 64 * self._concurrency))
         if int(self._concurrency) != self._concurrency or self._concurrency < 1:
@@ -132,7 +80,14 @@ class Working(Service):
         self._running: set[Hold] = set()
         self._acks: list[Hold] = []
         self._others: list[Hold] = []
+        # Handlers whose time is over, and which have not ended yet.
+        self._overdue = 0
+        # The job that runs alone, or waits to: its last attempt may have ended a process.
+        self._suspect: Hold | None = None
+        # Whether the last reply had such a job, and whether no lease is due until all has ended.
+        self._is_wary = self._is_draining = False
         self._leasing: asyncio.Task[None] | None = None
+        self._peeking: asyncio.Task[None] | None = None
         self._settling: asyncio.Task[None] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._due = asyncio.Event()
@@ -154,8 +109,8 @@ class Working(Service):
                 await self._failed(error)
                 continue
             if terms is not None:
-                self._lease = self._lease or terms["lease_ms"] / 1000
-                self._attempts_max = terms["max_attempts"]
+                self._lease = self._lease or max(one["lease_ms"] for one in terms) / 1000
+                self._attempts_max = min(one["max_attempts"] for one in terms)
         self._spawn(self._tick())
         try:
             while self._step():
@@ -165,27 +120,15 @@ class Working(Service):
             for task in self._tasks:
                 task.cancel()
 
-    async def _open(self) -> Wire:
-        place = (self._cluster, self._topic, self._group)
-        if not self._may_create:
-            return await describe(*place)
-        missing = ("not_found", "topic_not_found", "wrong_group_mode")
-        if self._settings is None:
-            with unless(*missing):
-                return await describe(*place)
-        wanted = self._settings or {"mode": "queue"}
-        try:
-            return await set_up(*place, wanted)
-        except AyderError as error:
-            # A worker that may not set the queue up uses the one that exists.
-            if error.code == "forbidden":
-                with unless(*missing):
-                    terms = await describe(*place)
-                    kept = {name: terms.get(name, it) for name, it in wanted.items()}
-                    if kept != wanted:
-                        self._cluster.warn(f"{self._name} may not change its queue: {kept}")
-                    return terms
-            raise
+    async def _open(self) -> list[Wire]:
+        terms = []
+        for topic in self._topics:
+            place = (self._cluster, topic, self._group)
+            opening = open_queue(*place, self._settings) if self._may_create else describe(*place)
+            terms.append(await opening)
+            if len(self._topics) > 1 and is_old(terms[-1]):
+                raise unsupported("one lease over several queues")
+        return terms
 
     def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         def ended(task: asyncio.Task[None]) -> None:
@@ -213,8 +156,9 @@ class Working(Service):
             now = monotonic()
             stopped = min(stopped, now) if self._stopping.is_set() else stopped
             # No node answers, and a stop should not wait for the whole deadline of a poll.
-            if self._leasing is not None and now - stopped > 3 * WAIT_SECONDS:
-                self._leasing.cancel()
+            for poll in (self._leasing, self._peeking):
+                if poll is not None and now - stopped > 3 * WAIT_SECONDS:
+                    poll.cancel()
             self._give_back_stale()
             for hold in self._running:
                 if now >= hold.deadline:
@@ -227,24 +171,47 @@ class Working(Service):
     def _step(self) -> bool:
         """Sends the requests that are due. False: the worker has ended."""
         is_stopping = self._stopping.is_set()
+        if self._waiting and self._waiting[0].rank > 0 and not is_stopping:
+            self._peek(self._topics[: self._waiting[0].rank])
         # A request costs as much as dozens of quick jobs, so their acknowledgements share one.
         if self._waiting and monotonic() - self._stepped < 2 * AHEAD_SECONDS and not is_stopping:
             return True
         self._stepped = monotonic()
-        is_ending = is_stopping or (self._is_empty and self._until_empty)
         if is_stopping:
             self._give_back(self._waiting)
-        free = self._concurrency - len(self._running) - len(self._waiting)
-        room = min(BATCH_MAX, free + self._ahead())
+        self._isolate()
+        is_ending = is_stopping or (self._is_empty and self._until_empty)
+        free = self._free() - len(self._waiting)
+        room = min(1, free) if self._is_wary else min(BATCH_MAX, free + self._ahead())
         # Failed jobs that wait for their request count too, or they could pile up without limit.
         may_lease = not (_is_busy(self._leasing) or is_ending) and len(self._others) < BATCH_MAX
+        may_lease &= self._suspect is None and not self._is_draining
         if may_lease and (room if self._acks else free) > 0:
             acks, self._acks = self._acks[:BATCH_MAX], self._acks[BATCH_MAX:]
             self._leasing = self._spawn(self._take(acks, room))
         if not _is_busy(self._settling):
             self._settle_due()
-        is_busy = _is_busy(self._leasing) or _is_busy(self._settling) or bool(self._running)
-        return is_busy or not is_ending
+        return self._is_busy() or not is_ending or bool(self._suspect or self._waiting)
+
+    def _is_busy(self) -> bool:
+        requests = (self._leasing, self._peeking, self._settling)
+        return any(map(_is_busy, requests)) or bool(self._running or self._acks or self._others)
+
+    def _free(self) -> int:
+        return self._concurrency - len(self._running) - self._overdue
+
+    def _isolate(self) -> None:
+        """Runs the suspect once a crash would cost no other job an attempt."""
+        hold, is_idle = self._suspect, not (self._is_busy() or self._overdue)
+        self._is_draining &= not is_idle
+        if hold is None or hold in self._running:
+            return
+        # The queue's time limit runs while a job waits, so such a job is leased again later.
+        if self._stopping.is_set() or hold.is_over or (hold.deadline < math.inf and not is_idle):
+            self._suspect, self._is_draining = None, True
+            self._give_back([hold])
+        elif is_idle:
+            self._start(hold)
 
     def _ahead(self) -> int:
         """How many jobs to lease beyond the free handlers."""
@@ -254,25 +221,43 @@ class Working(Service):
 
     async def _post(self, route: str, wait: float = 0, **fields: object) -> Wire:
         """The node answers a repeated settlement like the first."""
-        body = dumps({"topic": self._topic, "group": self._group, **fields})
-        return dict(
-            await self._cluster.send(Call("POST", f"/broker/{route}", body, True, wait=wait))
-        )
+        call = Call("POST", f"/broker/{route}", dumps({"group": self._group, **fields}), True)
+        call.wait = wait
+        return dict(await self._cluster.send(call))
+
+    async def _poll(self, topics: list[str], acks: list[Hold], limit: int, wait: float) -> Wire:
+        fields: Wire = {"topic": topics[0], "ack": [hold.lease for hold in acks]}
+        if len(self._topics) > 1:
+            fields = {
+                "queues": [given(topic=it, weight=self._weights[it]) for it in topics],
+                "ack": [
+                    {"topic": it.job.topic, "group": self._group, "lease": it.lease} for it in acks
+                ],
+            }
+        times = {"lease_ms": ms_of(self._lease), "wait_ms": ms_of(wait)}
+        return await self._post("lease", wait, limit=limit, encoding="b64", **times, **fields)
+
+    def _peek(self, higher: list[str]) -> None:
+        async def peek() -> None:
+            sent = monotonic()
+            try:
+                reply = await self._poll(
+                    higher, [], min(BATCH_MAX, self._concurrency), WAIT_SECONDS
+                )
+            except AyderError as error:
+                return await self._failed(error)
+            if reply["messages"]:
+                self._accept(reply["messages"], sent)
+
+        if not _is_busy(self._peeking):
+            self._peeking = self._spawn(peek())
 
     async def _take(self, acks: list[Hold], limit: int) -> None:
         # The answers to acknowledgements come with the reply, so a request with some does not wait.
         wait = 0 if acks or (self._until_empty and self._rate_left > 0) else WAIT_SECONDS
         sent, settlements = monotonic(), self._settlements
         try:
-            reply = await self._post(
-                "lease",
-                wait,
-                ack=[hold.lease for hold in acks],
-                limit=limit,
-                lease_ms=ms_of(self._lease),
-                wait_ms=ms_of(wait),
-                encoding="b64",
-            )
+            reply = await self._poll(self._topics, acks, limit, wait)
         except AyderError as error:
             self._acks += self._worth_another(acks, error)
             return await self._failed(error)
@@ -285,18 +270,42 @@ class Working(Service):
         self._rate_left = left
         # An acknowledgement can free a key's next job, and a poll can end as a rate recovers.
         is_none = self._until_empty and not (messages or acks)
-        if is_none and (wait > 0 or left == 0):
-            is_none = not await has_ready(self._cluster, self._topic, self._group)
+        # A reply about several queues does not tell of the rates of those that gave nothing.
+        if is_none and (wait > 0 or left == 0 or len(self._topics) > 1):
+            for topic in self._topics:
+                is_none = is_none and not await has_ready(self._cluster, topic, self._group)
+            if not is_none and len(self._topics) > 1:
+                self._rate_left = 0
         self._is_empty = is_none and settlements == self._settlements
         self._streak = self._streak if messages else 0
-        self._conclude(acks, reply)
-        holds = [Hold(self._topic, wire, self._renewed(sent)) for wire in messages]
+        self._conclude(acks, reply, self._topics[0])
+        self._accept(messages, sent)
+
+    def _accept(self, messages: list[Wire], sent: float) -> None:
+        holds, renewed = [], self._renewed(sent)
+        for wire in messages:
+            topic = wire.get("topic", self._topics[0])
+            holds.append(Hold(topic, self._ranks[topic], wire, renewed))
+        expired = next((hold for hold in holds if hold.job.has_expired), None)
+        self._is_wary = expired is not None
+        if expired is not None and self._suspect is None:
+            holds.remove(expired)
+            self._suspect = expired
+        if self._suspect is not None or self._is_draining:
+            self._give_back(self._waiting)
+            return self._give_back(holds)
         # A crash costs each waiting job an attempt. So only first attempts wait, never a last one.
-        again = [hold for hold in holds if hold.job.attempt > 1]
-        free = self._concurrency - len(self._running)
-        self._give_back(again[free:])
-        self._waiting.extendleft(reversed(again[:free]))
-        self._waiting.extend(hold for hold in holds if hold.job.attempt <= 1)
+        line = [*self._waiting, *holds]
+        line.sort(key=lambda hold: (hold.rank, hold.job.attempt <= 1))
+        free = max(0, self._free())
+        again = [hold for hold in line[free:] if hold.job.attempt > 1]
+        # Nor may a lower job overtake one that is given back.
+        lowest = again[0].rank if again else math.inf
+        self._waiting = deque(line[:free])
+        spare: list[Hold] = []
+        for hold in line[free:]:
+            (spare if hold.job.attempt > 1 or hold.rank > lowest else self._waiting).append(hold)
+        self._give_back(spare)
         self._begin()
 
     def _renewed(self, sent: float) -> float:
@@ -313,54 +322,100 @@ class Working(Service):
 
     def _give_back_stale(self) -> None:
         patience = min(WAITING_SECONDS_MAX, self._lease / 3)
-        if self._waiting and monotonic() - self._waiting[0].arrived > patience:
+        # Higher jobs go in front, so the one that has waited longest can be at either end.
+        if (
+            self._waiting
+            and monotonic() - min(self._waiting[0].arrived, self._waiting[-1].arrived) > patience
+        ):
             self._give_back(self._waiting)
 
     def _begin(self) -> None:
         self._give_back_stale()
-        while self._waiting and len(self._running) < self._concurrency:
-            if self._stopping.is_set():
-                return
-            hold = self._waiting.popleft()
-            self._running.add(hold)
-            self._spawn(self._perform(hold))
+        while self._waiting and self._free() > 0 and not self._stopping.is_set():
+            self._start(self._waiting.popleft())
+
+    def _start(self, hold: Hold) -> None:
+        self._running.add(hold)
+        self._spawn(self._perform(hold))
 
     async def _perform(self, hold: Hold) -> None:
-        job, txn, began = hold.job, Transaction(self._tracing), monotonic()
+        job, began = hold.job, monotonic()
+        job.stopping, txn = self._told, Transaction(self._tracing, self._cluster.encoder)
         hold.deadline = min(hold.deadline, began + self._timeout)
-        hold.attempt = Attempt(job.aborted)
+        attempt = hold.attempt = Attempt(job.aborted)
         span = self._tracing.processing(self._group, [job], is_job=True)
-        self._handler.start(hold.attempt, span, job, txn)
-        failure = await hold.attempt.failure
-        verdict = hold.verdict or job._verdict
-        is_stored = False
-        if failure is None and verdict is None and txn._parts():
-            try:
-                settle = {"topic": self._topic, "group": self._group, "ack": [hold.lease]}
-                await store(self._cluster, txn, settle=[settle])
-                is_stored = True
-            except (AyderError, TypeError) as error:
-                failure = error
-        elif verdict is not None and verdict[0] == "reject" and txn._parts():
-            self._cluster.warn(f"A rejected job of {self._topic} stores nothing of its txn")
-        if (fatal := fatal_of(failure)) is not None:
-            self._fail(fatal)
-        elif failure is not None:
-            log.error("%r has failed in attempt %d", job, job.attempt, exc_info=failure)
-        if isinstance(failure, Unusable):
-            verdict = RELEASE
-        elif failure is not None:
-            verdict = verdict or ("retry", {"reason": reason_of(failure)})
+        self._handler.start(attempt, span, job, txn)
+        verdict, is_stored = await self._judge(hold, txn, await attempt.failure)
+        if attempt.has_begun and not attempt.gone.done():
+            self._overdue += 1
+            self._spawn(self._outwait(job, attempt))
         self._streak += 1
         self._handler_seconds += (monotonic() - began - self._handler_seconds) / min(
             8, self._streak
         )
         self._running.discard(hold)
+        self._suspect = None if self._suspect is hold else self._suspect
         hold.verdict = verdict or ("ack", {})
-        if not is_stored:
+        if is_stored:
+            self._call(self._on_settled, job, "acked")
+        else:
             (self._acks if verdict is None else self._others).append(hold)
         self._changed()
         self._begin()
+
+    async def _judge(
+        self, hold: Hold, txn: Transaction, failure: BaseException | None
+    ) -> tuple[Verdict | None, bool]:
+        """How an attempt ends, None if well, and whether its transaction has told the node so."""
+        job = hold.job
+        verdict = hold.verdict or job._verdict
+        if job.is_cancelled and fatal_of(failure) is None:
+            return RELEASE, False
+        if failure is None and verdict is None and txn._parts():
+            try:
+                settle = {"topic": job.topic, "group": self._group, "ack": [hold.lease]}
+                failure = await store_creating(self._cluster, txn, settle=[settle])
+                if failure is None:
+                    return None, True
+                # Another attempt would repeat the handler's effects, and end the same way.
+                verdict = ("reject", {"reason": trace_of(failure)})
+            except (AyderError, TypeError) as error:
+                failure = error
+        elif verdict is not None and verdict[0] == "reject" and txn._parts():
+            self._cluster.warn(f"A rejected job of {job.topic} stores nothing of its txn")
+        if failure is None:
+            return verdict, False
+        if (fatal := fatal_of(failure)) is not None:
+            self._fail(fatal)
+        elif not self._call(self._on_error, failure, job):
+            last = ", and is dead" if verdict is not None and verdict[0] == "reject" else ""
+            log.error("%r has failed in attempt %d%s", job, job.attempt, last, exc_info=failure)
+        if isinstance(failure, Unusable):
+            return RELEASE, False
+        return verdict or ("retry", {"reason": trace_of(failure)}), False
+
+    async def _outwait(self, job: Job, attempt: Attempt) -> None:
+        """A handler keeps its place beyond its time, but one that hangs must not stop all work."""
+        await asyncio.wait([attempt.gone], timeout=self._lease)
+        if not attempt.gone.done():
+            log.warning("The handler of %r does not end, and another takes its place", job)
+        self._overdue -= 1
+        self._begin()
+
+    def _call(self, callback: Callable[..., object] | None, *args: object) -> bool:
+        """Hands a callback, if there is one, to the thread of the log."""
+        if callback is None:
+            return False
+
+        def call() -> None:
+            in_handler.set(True)
+            try:
+                callback(*args)
+            except BaseException as error:
+                log.error("A callback of %s has failed", self._name, exc_info=error)
+
+        log.put(call)
+        return True
 
     def _changed(self) -> None:
         """Notes that the queue may have a job again: a retry, or the next one of a key."""
@@ -369,34 +424,53 @@ class Working(Service):
 
     def _settle_due(self) -> None:
         oldest = monotonic() - self._lease / 3
-        due = [hold for hold in self._running if not hold.is_over and hold.renewed < oldest]
-        due = sorted(due, key=lambda hold: hold.renewed)[: BATCH_MAX - REASONS_MAX]
-        ended, self._others = self._others[:REASONS_MAX], self._others[REASONS_MAX:]
+        held = self._running if self._suspect is None else {*self._running, self._suspect}
+        due = [hold for hold in held if not hold.is_over and hold.renewed < oldest]
+        due = sorted(due, key=lambda hold: hold.renewed)[: BATCH_MAX - OTHERS_MAX]
+        count = chars = 0
+        while count < min(OTHERS_MAX, len(self._others)) and chars < REASONS_CHARS_MAX:
+            chars += len((self._others[count].verdict or RELEASE)[1].get("reason", ""))
+            count += 1
+        ended, self._others = self._others[:count], self._others[count:]
         count = BATCH_MAX - len(ended) - len(due)
         ended, self._acks = ended + self._acks[:count], self._acks[count:]
         if ended or due:
-            self._settling = self._spawn(self._settle(ended, due))
+            self._settling = self._spawn(self._settle_all(ended, due))
 
-    async def _settle(self, ended: list[Hold], due: list[Hold]) -> None:
+    async def _settle_all(self, ended: list[Hold], due: list[Hold]) -> None:
+        queues: dict[str, tuple[list[Hold], list[Hold]]] = {}
+        for at, holds in enumerate((ended, due)):
+            for hold in holds:
+                queues.setdefault(hold.job.topic, ([], []))[at].append(hold)
+        await asyncio.gather(*(self._settle(topic, *holds) for topic, holds in queues.items()))
+
+    async def _settle(self, topic: str, ended: list[Hold], due: list[Hold]) -> None:
         sent, lease_ms = monotonic(), ms_of(self._lease)
         lists: Wire = {"extend": [{"lease": hold.lease, "lease_ms": lease_ms} for hold in due]}
         for hold in ended:
             kind, fields = hold.verdict or RELEASE
-            is_plain = kind in ("ack", "release")
-            item = hold.lease if is_plain else {"lease": hold.lease, **fields}
+            item = {"lease": hold.lease, **fields} if fields else hold.lease
             lists.setdefault(kind, []).append(item)
         try:
-            outcomes = self._conclude(ended, await self._post("settle", **lists))
+            reply = await self._post("settle", topic=topic, **lists)
         except AyderError as error:
+            postponed = [hold for hold in ended if hold.is_postponed]
+            if postponed and error.code in ("invalid_parameter", "upgrade_pending"):
+                self._fail(unsupported("release with a delay") if error.status == 400 else error)
+                for hold in postponed:
+                    hold.verdict = RELEASE
+                self._others += ended
+                return
             await self._failed(error)
             self._others += self._worth_another(ended, error)
             return
+        results = self._conclude(ended, reply, topic)
         for hold in due:
-            hold.is_over = outcomes.get(hold.lease) != "extended"
-            if not hold.is_over:
+            result = results.get((topic, hold.lease), {})
+            if result.get("outcome") == "extended":
                 hold.renewed = self._renewed(sent)
-            elif hold in self._running:
-                hold.job.aborted.set()
+            elif hold in self._running or hold is self._suspect:
+                hold.lose(result.get("cancelled", False))
         if ended:
             self._changed()
 
@@ -410,17 +484,28 @@ class Working(Service):
                 log.warning("%r is not settled, and may run again: %s", hold.job, error)
         return worth
 
-    def _conclude(self, ended: Iterable[Hold], reply: Wire) -> dict[str, str]:
-        outcomes = {one["lease"]: one["outcome"] for one in reply.get("results", ())}
+    def _conclude(
+        self, ended: Iterable[Hold], reply: Wire, topic: str
+    ) -> dict[tuple[str, str], Wire]:
+        """Returns the results by topic and lease: two queues can have leases of one name."""
+        results = {(one.get("topic", topic), one["lease"]): one for one in reply.get("results", ())}
         for hold in ended:
-            if hold.attempt is not None and outcomes.get(hold.lease) == "expired":
+            if hold.attempt is None:
+                continue
+            result = results.get((hold.job.topic, hold.lease), {})
+            outcome = result.get("outcome", "expired")
+            if hold.job.is_cancelled or result.get("cancelled"):
+                outcome = "cancelled"
+            elif outcome == "expired":
                 log.warning("The lease of %r is over: another worker may do it again", hold.job)
-        return outcomes
+            self._call(self._on_settled, hold.job, outcome)
+        return results
 
     async def _failed(self, error: AyderError) -> None:
         """Waits after a failure that may pass. Any other stops the worker."""
         if is_transient(error):
-            log.warning("%s keeps trying: %s", self._name, error)
+            if not self._call(self._on_error, error, None):
+                log.warning("%s keeps trying: %s", self._name, error)
             await wait_for(self._stopping, PAUSE_SECONDS)
         else:
             self._fail(error)

@@ -1,0 +1,184 @@
+"""Lists, drops and brings back the jobs of a work queue."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+from types import EllipsisType
+from typing import Literal
+
+from ._cluster import Cluster, group_path
+from ._errors import AyderError, unless, unsupported
+from ._keys import pages
+from ._queues import describe, is_old, only
+from ._records import Content, Key, Wire, bytes_of, given, time_of
+
+DISCARD_MAX = 10_000
+KEPT = "dead jobs without a dead-letter topic"
+
+Listed = Literal["ready", "leased", "delayed", "dead"]
+Dropped = Literal["waiting", "dead", "leased", "unsettled"]
+
+
+class JobInfo(Content):
+    """A job in its queue. Its key and its value are cut after 1,024 bytes."""
+
+    def __init__(self, state: Listed | Literal["settled"], wire: Wire) -> None:
+        super().__init__(b64decode(wire.get("value_b64") or ""))
+        self.state = state
+        self.partition: int = wire["partition"]
+        self.offset: int = wire["offset"]
+        self.key_bytes = None if wire.get("key_b64") is None else b64decode(wire["key_b64"])
+        self.key = None if self.key_bytes is None else self.key_bytes.decode(errors="replace")
+        self.is_cut: bool = wire.get("value_bytes", 0) > len(self.value)
+        """Whether the record's value is longer than `value`."""
+        self.headers: dict[str, str] = wire.get("headers", {})
+        self.attempts: int = wire.get("attempts", 0)
+        self.reason: str | None = wire.get("reason")
+        """Why it is dead, or delayed: `delay`, `backoff` or `key`."""
+        self.timestamp = None if wire.get("timestamp_ms") is None else time_of(wire["timestamp_ms"])
+        self.until = time_of(wire["until_ms"]) if "until_ms" in wire else None
+        """When its lease, delay or backoff ends."""
+
+    def __repr__(self) -> str:
+        return f"<JobInfo {self.partition}/{self.offset} {self.state}>"
+
+
+@dataclass(frozen=True)
+class Moved:
+    """How many jobs a discard or a redrive has moved."""
+
+    count: int
+    skipped: int
+    """Those that a worker has, or that cannot be given back."""
+    more: bool
+    """Whether it has stopped at its limit."""
+    cancelled: int = 0
+    """The running jobs that it has cancelled."""
+
+
+async def jobs(
+    cluster: Cluster,
+    topic: str,
+    group: str,
+    *,
+    state: Listed = "ready",
+    key: Key | None = None,
+    order: Literal["offset", "newest"] | None = None,
+) -> AsyncGenerator[list[JobInfo], None]:
+    """Yields the jobs in one state, by partition and offset. `newest` is for dead ones."""
+    if state == "dead":
+        terms = await describe(cluster, topic, group)
+        if is_old(terms) and terms["dead_letter"] is None:
+            raise unsupported(KEPT)
+    path, wanted = f"{group_path(topic, group)}/jobs", None if key is None else bytes_of(key)
+    async for page in pages(cluster, path, state=state, key=wanted, order=order, encoding="b64"):
+        yield [JobInfo(state, wire) for wire in page["jobs"]]
+
+
+async def job(cluster: Cluster, topic: str, group: str, partition: int, offset: int) -> JobInfo:
+    """Reads the state of one job. Raises `not_found` if nothing was written there yet."""
+    path = f"{group_path(topic, group)}/jobs/{partition:d}/{offset:d}"
+    try:
+        wire = await cluster.get(path, encoding="b64")
+    except AyderError as error:
+        await _check_age(cluster, topic, group, error, "the state of one job")
+        raise
+    return JobInfo(wire["state"], {"partition": partition, "offset": offset, **wire})
+
+
+async def _check_age(
+    cluster: Cluster, topic: str, group: str, error: AyderError, feature: str
+) -> None:
+    """An old node refuses what it does not know as a mistake of the caller."""
+    if error.status in (400, 404) and is_old(await describe(cluster, topic, group)):
+        raise unsupported(feature) from error
+
+
+async def _discard(cluster: Cluster, topic: str, group: str, body: Wire) -> Moved:
+    try:
+        # A second discard could drop jobs that were written after the first.
+        reply = await cluster.request("POST", f"{group_path(topic, group)}/discard", body)
+    except AyderError as error:
+        if "all" in body:
+            await _check_age(cluster, topic, group, error, "the emptying of a queue")
+        elif body["state"] in ("leased", "unsettled"):
+            await _check_age(cluster, topic, group, error, "the cancelling of running jobs")
+        raise
+    return Moved(reply["discarded"], reply["leased"], reply["more"], reply.get("cancelled", 0))
+
+
+async def discard(
+    cluster: Cluster,
+    topic: str,
+    group: str,
+    *,
+    key: Key | EllipsisType = ...,
+    partition: int | None = None,
+    offset: int | None = None,
+    state: Dropped = "waiting",
+    limit: int = 1000,
+) -> Moved:
+    """Drops the jobs of a key, or the one at a partition and offset."""
+    body = only(key) | given(partition=partition, offset=offset, state=state, limit=limit)
+    return await _discard(cluster, topic, group, body)
+
+
+async def cancel(
+    cluster: Cluster,
+    topic: str,
+    group: str,
+    *,
+    key: Key | EllipsisType = ...,
+    partition: int | None = None,
+    offset: int | None = None,
+    limit: int = 1000,
+) -> Moved:
+    """Like `discard`, for running jobs too. Their workers are told at their next extension."""
+    body = only(key) | given(partition=partition, offset=offset, state="unsettled", limit=limit)
+    return await _discard(cluster, topic, group, body)
+
+
+async def empty(cluster: Cluster, topic: str, group: str, *, state: Dropped = "waiting") -> Moved:
+    """Drops all jobs in a state, in as many requests as that takes."""
+    total = Moved(0, 0, True)
+    while total.more:
+        body = {"all": True, "state": state, "limit": DISCARD_MAX}
+        one = await _discard(cluster, topic, group, body)
+        total = Moved(
+            total.count + one.count, one.skipped, one.more, total.cancelled + one.cancelled
+        )
+    return total
+
+
+async def redrive(
+    cluster: Cluster,
+    topic: str,
+    group: str,
+    *,
+    key: Key | EllipsisType = ...,
+    partition: int | None = None,
+    offset: int | None = None,
+    limit: int = 1000,
+) -> Moved:
+    """Gives a queue's dead jobs back to it: all, those of a key, or one."""
+    terms, place = await describe(cluster, topic, group), given(partition=partition, offset=offset)
+    body = {"limit": limit, **only(key), **place}
+
+    async def post(path: str, body: Wire) -> Moved:
+        reply = await cluster.request("POST", path, body, repeatable=True)
+        return Moved(reply["redriven"], reply["skipped"], reply["more"])
+
+    # The older route knows only dead letters, and only by their place in the dead-letter topic.
+    has_older = terms["dead_letter"] is not None and not place
+    if not is_old(terms):
+        with unless(*["upgrade_pending"] * has_older):
+            return await post(f"{group_path(topic, group)}/redrive", body)
+    if terms["dead_letter"] is None:
+        raise AyderError("invalid_parameter", unsupported(KEPT).message)
+    if place:
+        raise unsupported("the redrive of one job")
+    return await post(
+        "/broker/redrive", {"from": terms["dead_letter"], "topic": topic, "group": group, **body}
+    )

@@ -1,0 +1,62 @@
+"""Tails and watches that end, and values that JSON cannot hold."""
+
+import asyncio
+import threading
+from datetime import date
+from uuid import uuid4
+
+import pytest
+
+from ayder import Ayder, AyderError
+
+
+def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
+    ayder.produce(name, 1)
+    events = ayder.keys.watch(name, start="existing", timeout=1)
+    messages = ayder.tail(name, start="earliest", timeout=1)
+    assert (next(events).kind, next(messages).json()) == ("ready", 1)
+
+    for stream in events, messages:
+        with pytest.raises(AyderError, match="timed_out"):
+            next(stream)
+        assert list(stream) == []
+
+
+def test_another_thread_closes_a_watch(ayder, name):
+    with ayder.keys.watch(name, start="existing") as events:
+        threading.Timer(0.5, events.close).start()
+        assert [event.kind for event in events] in (["ready"], [])
+
+
+def test_another_task_closes_a_tail_and_a_timeout_ends_one(node, name):
+    async def read(messages):
+        return [message.json() async for message in messages]
+
+    async def main():
+        await node.async_client.produce(name, 1)
+        messages = node.async_client.tail(name, start="earliest")
+        assert (await anext(messages)).json() == 1
+        reading = asyncio.create_task(read(messages))
+        with pytest.raises(AyderError, match="timed_out"):
+            await read(node.async_client.tail(name, timeout=0.2))
+        await messages.aclose()
+        return await reading
+
+    assert asyncio.run(main()) == []
+
+
+def test_a_uuid_is_its_string_and_json_default_converts_the_rest(node, name):
+    ayder, one, value = Ayder(node.url, json_default=str), uuid4(), [date(2026, 1, 2)]
+    node.client.produce(name, {"id": one}, key=one)
+    with pytest.raises(TypeError, match="json_default"):
+        node.client.produce(name, value)
+    ayder.produce(name, value, key=one)
+    ayder.keys.put(f"{name}/a", value)
+    with ayder.transact() as txn:
+        txn.put(f"{name}/b", value).produce(name, value, key=one)
+
+    messages = ayder.tail(name, start="earliest")
+    first = next(messages)
+    assert (first.key, first.json()) == (str(one), {"id": str(one)})
+    stored = [next(messages), next(messages), *ayder.keys.list(name)]
+    assert [it.json() for it in stored] == [["2026-01-02"]] * 4

@@ -272,7 +272,7 @@ def test_an_old_node_s_missing_features_are_named(monkeypatch):
     monkeypatch.setenv("AYDER_BIN", str(OLD))
     with start_node() as node:
         ayder, queues = node.client, node.client.queues
-        queues.put("t", "q", coalesce=False, max_leased=None)
+        queues.put("t", "q")
         ayder.produce("t", 1, key="k")
         for feature, call in (
             ("coalesce", lambda: queues.put("t", "q", order="key", coalesce=True)),

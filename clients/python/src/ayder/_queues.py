@@ -94,25 +94,22 @@ def is_old(terms: Wire) -> bool:
     return "coalesce" not in terms
 
 
-def _check_known(settings: Wire, terms: Wire) -> Wire:
-    """An old node ignores a setting that it does not know."""
-    for name in ("coalesce", "max_leased"):
-        if settings.get(name) and name not in terms:
-            raise unsupported(f"the queue setting {name}")
-    return terms
-
-
 async def set_up(cluster: Cluster, topic: str, group: str, settings: Wire) -> Wire:
     """Creates a queue and its topic, or changes the given settings. Returns all settings."""
+    path, newer = group_path(topic, group), sorted(settings.keys() & {"coalesce", "max_leased"})
 
     async def send() -> Wire:
-        terms = await cluster.request("PUT", group_path(topic, group), settings, repeatable=True)
-        return _check_known(settings, terms)
+        try:
+            terms: Wire = await cluster.request("PUT", path, settings, repeatable=True)
+        except AyderError as error:
+            if newer and error.code == "invalid_parameter" and "is not known" in error.message:
+                raise unsupported(f"the queue setting {newer[0]}") from error
+            raise
+        # Still older nodes ignore what they do not know.
+        if newer and is_old(terms):
+            raise unsupported(f"the queue setting {newer[0]}")
+        return terms
 
-    if settings.get("coalesce") or settings.get("max_leased"):
-        # An old node must not take the other settings of a call that fails.
-        with unless(*MISSING, "forbidden"):
-            _check_known(settings, await describe(cluster, topic, group))
     with unless("topic_not_found"):
         return await send()
     with unless("topic_exists"):

@@ -226,7 +226,7 @@ def test_a_job_is_dead_if_its_topic_may_not_be_created(name):
     with start_node({"RF_AUTO_CREATE_TOPICS": 0}) as node:
         assert follow_up(node.client, name) == [1]
         [dead] = node.client.queues.jobs(name, "q", state="dead")
-        assert "topic_not_found" in dead.reason and f"{name}.a" in dead.reason
+        assert f"topic_not_found: Topic {name}." in dead.reason
 
 
 def test_a_handler_that_is_overdue_keeps_its_place(ayder, name, until):

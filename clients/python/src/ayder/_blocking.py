@@ -108,7 +108,7 @@ class _Running(Facade[S]):
 
     @property
     def is_alive(self) -> bool:
-        """Whether it runs in this process, and has neither ended nor met an error that ends it."""
+        """Whether it runs in this process, and has not begun to stop, for whatever reason."""
         return self._core.is_alive
 
     def wait(self) -> bool:

@@ -211,7 +211,7 @@ class Service:
 
     @property
     def is_alive(self) -> bool:
-        return self.is_here and self._failure is None and not self._ended.done()
+        return self.is_here and not (self._told.is_set() or self._ended.done())
 
     @property
     def ended(self) -> Future[BaseException | None]:

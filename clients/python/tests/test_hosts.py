@@ -60,7 +60,8 @@ worker.stop()
 """,
     "a fork that runs no hooks, as uWSGI's": """
 import ctypes
-worker = ayder.work(name, "q", lambda *_: 1 / 0, queue={"max_attempts": 1})
+ayder.queues.put(name, "q", max_attempts=1)
+worker = ayder.work(name, "q", lambda *_: 1 / 0)
 ayder.produce(name, 1)
 while ayder.queues.get(name, "q").dead == 0:
     time.sleep(0.01)

@@ -51,6 +51,21 @@ def test_expired_jobs_run_alone(ayder, name, until, limit):
     assert max(leased for *_, leased in runs) > 1
 
 
+def test_an_expired_job_with_a_time_limit_is_not_starved_by_a_backlog(ayder, name, until):
+    ayder.queues.put(name, "q", backoff=[0], timeout=20)
+    ayder.produce(name, "crashed")
+    ayder.request("POST", "/broker/lease", {"topic": name, "group": "q", "lease_ms": 700})
+    ayder.produce_many(name, range(5000))
+    seen = []
+
+    def handle(job, _):
+        time.sleep(0.05 + job.offset % 5 / 100)
+        seen.append(job.text())
+
+    with ayder.work(name, "q", handle, concurrency=8):
+        until(lambda: "crashed" in seen, 15)
+
+
 def test_an_expired_job_keeps_its_lease_while_it_waits_for_a_running_one(ayder, name, until):
     ayder.queues.put(name, "q", backoff=[0])
     ayder.produce(name, "crashed")

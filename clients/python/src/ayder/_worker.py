@@ -206,9 +206,13 @@ class Working(Service):
         self._is_draining &= not is_idle
         if hold is None or hold in self._running:
             return
-        # The queue's time limit runs while a job waits, so such a job is leased again later.
-        if self._stopping.is_set() or hold.is_over or (hold.deadline < math.inf and not is_idle):
-            self._suspect, self._is_draining = None, True
+        # The queue's time limit runs while a job waits, so such a job waits only for settlements.
+        is_far = (
+            self._running or self._overdue or any(map(_is_busy, (self._leasing, self._peeking)))
+        )
+        if self._stopping.is_set() or hold.is_over or (hold.deadline < math.inf and is_far):
+            # A lease of one job would get one of those that were given back before it, every time.
+            self._suspect, self._is_draining, self._is_wary = None, True, False
             self._give_back([hold])
         elif is_idle:
             self._start(hold)

@@ -188,11 +188,11 @@ export const STORED_ROWS: readonly Row[] = [
   },
   {
     tables: ["dead_jobs"],
-    tuning: { broker: { deadJobsMax: 16 } },
+    tuning: { broker: { deadJobsMax: 64 } },
     fills: {
       http: async (scene) => {
-        for (let i = 0; i < 6; i++) await deadJobs(scene, "b", `b.${i}`, 16);
-        await untilUsed(scene, "dead_jobs", "b.*", 16);
+        for (let i = 0; i < 8; i++) await deadJobs(scene, "b", `b.${i}`, 64);
+        await untilUsed(scene, "dead_jobs", "b.*", 64);
       },
     },
     use: async (scene, round) => {

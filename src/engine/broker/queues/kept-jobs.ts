@@ -87,7 +87,8 @@ export class KeptJobs {
     // The reason must also fit into an entry.
     const charsMax = Math.min(REASON_CHARS_MAX, replica.log.writeBytesMax >> 3);
     const reason = whole.slice(0, Math.min(charsMax, isShort ? deadReasonCharsMin : Infinity));
-    const hasRoom = this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size;
+    const hasRoom =
+      this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size + this.#added.weight;
     const oldest = hasRoom ? undefined : this.#oldest(queue, message.partition);
     const bytes =
       MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * reason.length;

@@ -104,6 +104,7 @@ describe("every write route", () => {
       "POST /broker/delete-before",
       "POST /broker/groups/{topic}/{group}/discard",
       "POST /broker/groups/{topic}/{group}/pause",
+      "POST /broker/groups/{topic}/{group}/redrive",
       "POST /broker/groups/{topic}/{group}/reset",
       "POST /broker/groups/{topic}/{group}/resume",
       "POST /broker/join",

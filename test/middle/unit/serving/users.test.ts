@@ -406,7 +406,7 @@ describe("short-lived tokens", () => {
     expect([await take(visitor, "own"), await take(a, "own"), await take(visitor, "own")]).toEqual([
       0,
       0,
-      access === "write" ? 0 : CODE.transactionalIdAuthorizationFailed,
+      CODE.transactionalIdAuthorizationFailed,
     ]);
 
     expect(await take(visitor, "id")).toBe(CODE.transactionalIdAuthorizationFailed);

@@ -318,7 +318,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueForeseenMax: 1_000_000,
   queuePostponedMs: 1000,
-  queueMergeWindow: 100_000,
+  queueMergeWindow: 50_000,
   queueStartsMax: 20_000,
   deadJobsMax: 100_000,
   deadReasonCharsMax: 16_000_000,

@@ -52,6 +52,12 @@ export async function leaseMessages<T>(
 ): Promise<Result<T, Refusal>> {
   const { broker, deadlines } = services;
   const { queues, acks, signal, claim } = request;
+  // A request that names a missing queue settles nothing.
+  const named = acks.length > 0 ? [...queues, ...acks] : [];
+  for (const queue of named.filter(({ topic, group }) => !broker.queues.has(topic, group))) {
+    const found = await deadlines.bound(broker.queues.settle({ ...queue, settlements: [] }));
+    if (!found.ok) return found;
+  }
   const permit = claim && services.permits.hold(claim, () => leasing.leave());
   if (permit?.refusal !== undefined) return fail(permit.refusal);
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.

@@ -18,7 +18,7 @@ import {
   QUEUE_ADVANCED_BYTES,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
-import type { Pending, Replica } from "../../replica/mod.ts";
+import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -115,6 +115,10 @@ const newPlan = (heldBelow: number | undefined, isDraining = false): Plan => ({
   cold: undefined,
 });
 
+/** Whether the last attempt of a message that nobody has now has ended by expiry. */
+const hasExpired = (message: HeldMessage): boolean =>
+  message.leasedUntilMs > 0 || hasMark(message, MARK.expired);
+
 /** Bytes of the commands of a plan. */
 const bytesOf = ({ decided, ended, next }: Plan): number =>
   (decided.length + ended.length) * MESSAGE_HELD_BYTES +
@@ -131,15 +135,12 @@ export class HandOut {
   readonly #giveUp: (queue: Queue, message: HeldMessage) => void;
   /** The partition with which each queue's next lease request starts: the one after the last that had messages, so that none starves. */
   readonly #turns = new WeakMap<Queue, number>();
-  /** The queues for which an unapplied entry holds a job that is free. */
-  readonly #passed: Pending<true>;
 
   constructor(
     { replica, changes, unseen, gathering, merging, giveUp }: HandOutParts,
     tuning: BrokerTuning,
   ) {
     this.#merging = merging;
-    this.#passed = replica.leadership.pending();
     this.#gathering = gathering;
     this.#replica = replica;
     this.#changes = changes;
@@ -159,13 +160,11 @@ export class HandOut {
     }
     const isChanged = plan.decided.length + plan.ended.length + plan.next.size > 0;
     const messages = isChanged ? this.#write(queue, topic, leaseMs, plan) : [];
-    const isMerging =
-      plan.isMerging || (turn !== undefined && this.#passed.get(`${queue.id}`) === true);
     return {
       messages,
       isChanged,
       isBehind: plan.isBehind,
-      isMerging,
+      isMerging: plan.isMerging,
       reading: plan.reading ?? plan.cold,
     };
   }
@@ -277,7 +276,9 @@ export class HandOut {
     if ("survivor" in choice) {
       for (const message of choice.merged)
         plan.ended.push({ message: { ...message, tag: 0 }, how: SETTLED.merged });
-      return choice.survivor;
+      // What crashes a worker is likely to be the key, not the job.
+      const marks = choice.merged.some(hasExpired) ? MARK.expired : 0;
+      return { ...choice.survivor, marks: (choice.survivor.marks ?? 0) | marks };
     }
     const { partition } = first;
     plan.isMerging = true;
@@ -405,12 +406,12 @@ export class HandOut {
       }
       const attempts = message.attempts + 1;
       const readyMs = leasedUntilMs + pauseAfter(queue.settings, attempts);
-      const hasExpired = message.leasedUntilMs > 0 || hasMark(message, MARK.expired);
+      const isSuspect = hasExpired(message);
       if (message.leasedUntilMs > 0) {
         changes.totals.of(queue).retried += 1;
         changes.totals.ended(queue, message.tag);
       }
-      const marks = (message.marks ?? 0) | (hasExpired && changes.hasVerbs ? MARK.expired : 0);
+      const marks = (message.marks ?? 0) | (isSuspect && changes.hasVerbs ? MARK.expired : 0);
       const leased = { ...message, attempts, readyMs, leasedUntilMs, spanMs, tag, marks };
       changes.hold(queue, leased, how);
       const { partition, offset } = message;
@@ -422,11 +423,11 @@ export class HandOut {
         lease,
         leasedUntilMs,
         timeoutMs,
-        hasExpired,
+        hasExpired: isSuspect,
       });
     }
     changes.added(plan.added);
-    if (plan.hasPassed) this.#passed.set(`${queue.id}`, true, replica.writes.openIndex);
+    if (plan.hasPassed) changes.frees(queue);
     if (plan.leased > 0) changes.totals.leased(tag, plan.leased, replica.batcher.timestampMs);
     for (const [partition, nextOffset] of next)
       changes.advance(queue, partition, nextOffset, topic);

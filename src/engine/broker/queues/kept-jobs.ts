@@ -18,7 +18,7 @@ import {
 } from "../../../base/model/queue-codec.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
-import type { Looks, Queue } from "../../topics/mod.ts";
+import { type Looks, newestFirst, type Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -168,10 +168,10 @@ export class KeptJobs {
     const { replica, changes, read } = this.#parts;
     const { state, gate, writes } = replica;
     const taken = { count: 0, more: false };
-    // Jobs that die from now on stay, so a job that fails at once is not sent round and round.
+    // Jobs that die from now on stay, and come last for the next request, so that those which still fail starve no others.
     const jobs = place
       ? [queue.dead.find(place.partition, place.offset)].filter((job) => job !== undefined)
-      : queue.dead.all().sort((one, other) => one.offset - other.offset);
+      : queue.dead.all().sort((one, other) => newestFirst(other, one));
     const needsKey = key !== undefined || (isReviving && queue.settings.isOrderedByKey);
     for (const [i, job] of jobs.entries()) {
       const { partition, offset } = job;

@@ -39,6 +39,8 @@ export class QueueChanges {
   readonly #positions: Pending<QueuePosition>;
   /** The gatherers of keys, as unapplied log entries leave them; `none` if a key no longer has one. */
   readonly #gatherers: Pending<HeldMessage | "none">;
+  /** The queues in which an unapplied entry makes a job ready. */
+  readonly #freeing: Pending<true>;
   readonly #shares: Shares;
   readonly #held: SharedLimit;
   /** When each queue last had a message done, by the monotonic clock. */
@@ -55,6 +57,7 @@ export class QueueChanges {
     this.#keys = replica.leadership.pending();
     this.#positions = replica.leadership.pending();
     this.#gatherers = replica.leadership.pending();
+    this.#freeing = replica.leadership.pending();
     this.#shares = shares;
     const { state } = replica;
     this.#held = shares.limit({
@@ -111,6 +114,16 @@ export class QueueChanges {
   roomFor({ messages, topicId }: Queue): number {
     const owner = this.#shares.ownerOfName(this.#replica.state.byId(topicId)?.name ?? "");
     return Math.max(0, Math.ceil((this.#held.room(owner) - messages.size) / 2));
+  }
+
+  /** Whether an unapplied entry makes a job of a queue ready, which jobs of later queues must not overtake. */
+  isFreeing(queue: Queue): boolean {
+    return this.#freeing.size > 0 && this.#freeing.get(`${queue.id}`) === true;
+  }
+
+  /** Notes that the entry being built does so. */
+  frees(queue: Queue): void {
+    this.#freeing.set(`${queue.id}`, true, this.#replica.writes.openIndex);
   }
 
   /** Whether an unapplied log entry changes this message of a work queue. */
@@ -192,6 +205,10 @@ export class QueueChanges {
     batcher.addCommand((writer) => putMessageSettled(writer, queue.id, message, how));
     this.#messages.set(nameOf(queue, partition, offset), "settled", openIndex);
     this.#noteLease(queue, message, 0);
+    const keyHash =
+      queue.settings.isOrderedByKey && queue.messages.find(partition, offset)?.keyHash;
+    const isFollowed = keyHash && queue.messages.ofKey(partition, keyHash, 2).length > 1;
+    if (isFollowed && how !== SETTLED.merged) this.frees(queue);
     if (how === SETTLED.done) {
       this.#doneMs.set(queue, this.#replica.clock.monotonicMs());
       this.totals.of(queue).done += 1;

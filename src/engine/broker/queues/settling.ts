@@ -126,6 +126,7 @@ export class Settling {
       if (kind === "retry") totals.of(queue).retried += 1;
       const changed = this.#changed(queue, message, settlement);
       this.#changes.hold(queue, changed, HELD.again);
+      if (changed.readyMs <= batcher.timestampMs) this.#changes.frees(queue);
       // The time limit was lowered during the attempt.
       return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
     });

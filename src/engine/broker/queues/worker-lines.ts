@@ -173,13 +173,16 @@ export class WorkerLines {
     const handed = this.#handOut.lease(queue, topic, limit, leaseMs, turn);
     const { messages, reading, isChanged, isBehind, isMerging } = handed;
     const isReading = reading !== undefined && !isColdWait(reading);
-    const isBusy = isReading || isMerging || (isChanged && isBehind);
+    const isBusy =
+      isReading || isMerging || (isChanged && isBehind) || this.#changes.isFreeing(queue);
     if (messages.length > 0) {
       this.#rates.count(queue, messages.length);
       return { messages, isBusy };
     }
     if (isMerging && turn) worker.merge = { queue, turn };
     if (!isMerging) this.#wakeups.wakeAt(queue, queue.messages.nextReadyMs);
+    // Holding the jobs ahead need not wait for each entry.
+    else if (isChanged && reading === undefined) this.#wakeups.wake(queue);
     if (isBehind || isMerging) this.#wakeups.retryLater(queue);
     if (reading !== undefined) this.#await(queue, worker, reading);
     if (isBusy) return "busy";

@@ -87,7 +87,7 @@ function brokenRule(
   name: string,
   text: string,
 ): string | undefined {
-  const stem = stemOf(name);
+  const stem = name === "job" ? "offset" : stemOf(name);
   // A request without a required field is refused anyway.
   const fields = Object.entries(entries).filter(
     ([known, field]) => known !== "dry_run" && v.is(field, undefined),

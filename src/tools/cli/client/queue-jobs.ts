@@ -184,10 +184,14 @@ export function discard(given: Given<"queue">, queue: Queue): Plan {
   return all ? needing("the emptying of a queue", plan) : plan;
 }
 
-async function untilNoMore(session: Session, request: Plan["request"]): Promise<Fields[]> {
+async function untilNoMore(
+  session: Session,
+  request: Plan["request"],
+  jobsMax = Infinity,
+): Promise<Fields[]> {
   const replies: Fields[] = [];
   do replies.push(await sendForJson(session, request));
-  while (replies.at(-1)?.["more"] === true);
+  while (replies.at(-1)?.["more"] === true && replies.length * CHANGED_MAX < jobsMax);
   return replies;
 }
 
@@ -195,8 +199,8 @@ const sumOf = (replies: readonly Fields[], name: string): number =>
   replies.reduce((sum, reply) => sum + Number(reply[name] ?? 0), 0);
 
 /** Returns how many jobs are back. */
-async function sendBack(session: Session, request: NodeRequest): Promise<number> {
-  const replies = await untilNoMore(session, request);
+async function sendBack(session: Session, request: NodeRequest, jobsMax?: number): Promise<number> {
+  const replies = await untilNoMore(session, request, jobsMax);
   const [redriven, copied] = [sumOf(replies, "redriven"), sumOf(replies, "copied")];
   const sum = { ok: true, redriven, copied, skipped: sumOf(replies, "skipped") };
   const skipped = sum.skipped > 0 ? `, ${sum.skipped} skipped` : "";
@@ -216,7 +220,11 @@ export function retry(given: Given<"queue">, queue: Queue): Plan {
   } as const;
   return needing("the redrive of one queue", {
     request,
-    run: async (session) => void (await sendBack(session, request)),
+    run: async (session) => {
+      // Jobs that die again meanwhile must not keep the command going.
+      const status = await statusOf(session, queue.path);
+      await sendBack(session, request, Number(status?.["dead"] ?? Infinity));
+    },
   });
 }
 

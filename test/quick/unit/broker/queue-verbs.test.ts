@@ -75,6 +75,15 @@ describe("a queue without a dead-letter topic", () => {
     expect(jobs.status()).toMatchObject({ dead: 0, deadKept: 0, lost: 0 });
   });
 
+  test("redrives the oldest death first, so that a job that still fails starves no other", () => {
+    const jobs = rejectAll(filled(new Jobs(), ["a", "b"]));
+    jobs.node.clock.pass(10);
+    revive(jobs, { max: 1 });
+    revive(rejectAll(jobs), { max: 1 });
+
+    expect(jobs.offsets()).toEqual([1]);
+  });
+
   test("does not call a rejected job acknowledged", () => {
     const jobs = filled(new Jobs(), ["a"]);
     const [{ lease }] = jobs.lease();
@@ -120,6 +129,14 @@ describe("coalesce", () => {
     jobs.settle("ack", first.lease);
 
     expect([first.offset, ...jobs.offsets()]).toEqual([2, 3]);
+  });
+
+  test("passes an expiry on to the job that runs", () => {
+    const jobs = filled(new Jobs(MERGING), ["a"]);
+    jobs.lease();
+    filled(jobs, ["a"]).node.clock.pass(1200);
+
+    expect(jobs.lease()).toMatchObject([{ offset: 1, hasExpired: true }]);
   });
 
   test("leaves a redriven job alone, also after a crash", () => {
@@ -186,4 +203,20 @@ test("one request takes from its queues in order, and waits at all of them", () 
 
   expect(sizes(node.good(waiting))).toEqual([0, 1]);
   expect(jobs.status().waitingWorkers).toBe(0);
+});
+
+test("a later queue does not overtake the job that an unapplied acknowledgement frees", () => {
+  const jobs = filled(new Jobs({ isOrderedByKey: true }), ["a", "a"]);
+  const { node } = jobs;
+  const low = { topic: "low", group: "g" };
+  node.produce(node.topic("low"), "x");
+  node.good(node.broker.queues.set({ ...low, settings: {}, from: "earliest" }));
+  const [{ lease }] = jobs.lease();
+
+  void node.broker.queues.settle({ ...QUEUE, settlements: [{ kind: "ack", lease }] });
+  const request = { ...QUEUE, later: [low], limit: 1, leaseMs: undefined, isWaiting: false };
+
+  expect(node.good(node.broker.queues.lease(request).leased).messages).toMatchObject([
+    { offset: 1 },
+  ]);
 });

@@ -305,6 +305,7 @@ export async function storeCreating(
       await store(cluster, transaction, { signal });
       return undefined;
     } catch (error) {
+      if (isRefusalOfTopic(error)) return error;
       topic = missingTopicOf(error);
       if (topic === undefined || created.has(topic)) throw error;
     }
@@ -319,6 +320,12 @@ export async function storeCreating(
     }
   }
 }
+
+/** The node checks rights and names before it looks for a topic. */
+const isRefusalOfTopic = (error: unknown): error is AyderError =>
+  error instanceof AyderError &&
+  [400, 403].includes(error.status) &&
+  /\btopic\b/i.test(error.message);
 
 function missingTopicOf(error: unknown): string | undefined {
   if (!(error instanceof AyderError && error.code === "topic_not_found")) return undefined;

@@ -33,6 +33,8 @@ const ACK: Verdict = { kind: "ack" };
 
 /** A running worker. */
 export class Worker {
+  /** All that run in this process, which one job can kill. */
+  static readonly #all = new Set<Worker>();
   /** Resolves when the worker has stopped. Rejects when it cannot go on, as with a token that is not valid. */
   readonly done: Promise<void>;
   readonly #queues: QueueSet;
@@ -62,6 +64,7 @@ export class Worker {
   #isStepDue = false;
   /** Whether the last request found no job, and nothing was settled since it was sent. */
   #isEmpty = false;
+  #isHeldBack = false;
   #settlements = 0;
   /** What the queue's rate allowed after the last request; undefined if it has none. */
   #rateLeft: number | undefined;
@@ -137,12 +140,14 @@ export class Worker {
       this.#watchLeases();
       this.#step();
     };
+    Worker.#all.add(this);
     const ticking = setInterval(tick, Math.min(WAITING_MS_MAX, this.#leaseMs / 8));
     await new Promise<void>((resolve) => {
       this.#finish = resolve;
       this.#step();
     });
     clearInterval(ticking);
+    Worker.#all.delete(this);
     this.#stopping.abort();
     if (this.#failure !== undefined) throw this.#failure.error;
   }
@@ -172,7 +177,7 @@ export class Worker {
     const mayLease =
       !(this.#isLeasing || isStopping || isDrained) &&
       this.#others.length < BATCH_MAX &&
-      (!this.#isWary || (this.#suspect === undefined && this.#isIdle));
+      (!this.#isWary || (!Worker.#hasSuspect && this.#isIdle));
     if (mayLease && (this.#acks.length > 0 ? room : free) > 0)
       void (this.#restMs > 0 ? this.#sitOut() : this.#lease(room));
     this.#watchHigher();
@@ -186,6 +191,17 @@ export class Worker {
     return this.#running.size + this.#others.length === 0 && !this.#isSettling && !this.#isWatching;
   }
 
+  /** A process holds one suspect at a time. */
+  static get #hasSuspect(): boolean {
+    return [...Worker.#all].some((worker) => worker.#suspect !== undefined);
+  }
+
+  /** Whether a worker of this process may still be giving a suspect back. */
+  static get #isGivingBack(): boolean {
+    const isBusy = (one: Worker): boolean => one.#others.length > 0 || one.#isSettling;
+    return [...Worker.#all].some((worker) => worker.#isWary && isBusy(worker));
+  }
+
   /** Begins the suspect when the node has confirmed the end of all other jobs, or gives it back. */
   #tendSuspect(): void {
     const hold = this.#suspect;
@@ -194,7 +210,12 @@ export class Worker {
     if (isLost || !this.isAlive || this.#restMs > 0) {
       this.#suspect = undefined;
       this.#giveBack([hold]);
-    } else if (this.#isIdle && !this.#isLeasing && this.#acks.length === 0) {
+    } else if (
+      this.#isIdle &&
+      !this.#isLeasing &&
+      this.#acks.length === 0 &&
+      !Worker.#isGivingBack
+    ) {
       this.#running.add(hold);
       void this.#perform(hold);
     }
@@ -230,7 +251,7 @@ export class Worker {
     const acks = this.#acks.splice(0, BATCH_MAX);
     // The answers to acknowledgements come with the reply, so a request that has some does not wait.
     const { untilEmpty = false } = this.#options;
-    const waitMs = acks.length > 0 || (untilEmpty && this.#rateLeft !== 0) ? 0 : WAIT_MS;
+    const waitMs = acks.length > 0 || (untilEmpty && !this.#isHeldBack) ? 0 : WAIT_MS;
     const [sentMs, settlements] = [performance.now(), this.#settlements];
     const { signal } = this.#leaving;
     try {
@@ -240,10 +261,10 @@ export class Worker {
       this.#rateLeft = left;
       // The node looks for jobs before the acknowledgements take effect, and each of those can free the next job of its key.
       const isNone = messages.length === 0 && acks.length === 0;
-      // A poll can end just as the rate allows jobs again.
-      const isSpent = untilEmpty && isNone && (left === 0 || waitMs > 0);
-      const isHeldBack = isSpent && (await this.#queues.hasReady(signal).catch(() => true));
-      this.#isEmpty = isNone && !isHeldBack && settlements === this.#settlements;
+      // A rate, or the limit of leases, may hold ready jobs back.
+      this.#isHeldBack =
+        untilEmpty && isNone && (await this.#queues.hasReady(signal).catch(() => true));
+      this.#isEmpty = isNone && !this.#isHeldBack && settlements === this.#settlements;
       if (messages.length === 0) this.#streak = 0;
       this.#conclude(acks, this.#queues.finder(results));
       this.#take(messages, this.#renewedMs(sentMs));
@@ -289,7 +310,8 @@ export class Worker {
   #isolate(holds: readonly Hold[], suspect: Hold | undefined): void {
     this.#isWary = true;
     // The time limit of a queue would run out while the suspect waits for the handlers.
-    if (this.#running.size === 0 || suspect?.queueLimitMs === Infinity) this.#suspect ??= suspect;
+    const mayWait = this.#running.size === 0 || suspect?.queueLimitMs === Infinity;
+    if (mayWait && !Worker.#hasSuspect) this.#suspect = suspect;
     this.#giveBack([...this.#waiting.splice(0), ...holds.filter((hold) => hold !== this.#suspect)]);
   }
 

@@ -387,3 +387,45 @@ test("an older node is told from bad input, and the missing feature is named", a
   ]);
   expect(await queues.get("in", "w")).toMatchObject({ ready: 1, leased: 0 });
 });
+
+test("two workers of a process do not run their expired jobs together", async () => {
+  await using world = await started();
+  const { ayder } = world;
+  const running: number[] = [];
+  let count = 0;
+  for (const topic of ["a", "b"]) {
+    await world.queues.put(topic, "w", { backoffMs: [0] });
+    await world.fill(topic, 1);
+    await world.crash(topic, 1);
+  }
+  const handler = async () => {
+    running.push(++count);
+    await Bun.sleep(150);
+    count -= 1;
+  };
+
+  await Promise.all(["a", "b"].map((topic) => ayder.work(topic, "w", handler, DRAIN).done));
+
+  expect(running).toEqual([1, 1]);
+});
+
+test("untilEmpty over a list waits out a rate", async () => {
+  await using world = await started();
+  await world.fill("a", 4);
+  let runs = 0;
+
+  const queue = { rate: { max: 2, perMs: 200 } };
+  await world.ayder.work(["a", "b"], "w", () => void runs++, { ...DRAIN, queue }).done;
+
+  expect(runs).toBe(4);
+});
+
+test("a txn to a topic that cannot exist runs its handler once", async () => {
+  await using world = await started();
+  await world.fill("a", 1);
+
+  await world.ayder.work("a", "w", (_job, txn) => txn.produce("no such name", 1), DRAIN).done;
+
+  const dead = await Array.fromAsync(world.queues.jobs("a", "w", { state: "dead" }));
+  expect(dead).toMatchObject([{ attempts: 1 }]);
+});

@@ -23,6 +23,8 @@ export interface QueueSettings {
   readonly pausedKeys?: readonly string[] | undefined;
   /** Of the due messages of a key, only the newest is leased. It needs `FEATURE.queueVerbs`, like the following. */
   readonly isCoalescing?: true | undefined;
+  /** If set, only messages whose key begins with this header's value and a slash are merged. */
+  readonly coalesceHeader?: string | undefined;
   /** At most so many messages have a lease at one time. */
   readonly leasedMax?: number | undefined;
 }

@@ -26,6 +26,8 @@ export interface QueueSettings {
   readonly rate?: { readonly max: number; readonly perMs: number } | null | undefined;
   /** With `order: "key"`: of the due jobs of a key only the newest runs, and the older ones are settled as merged. */
   readonly coalesce?: boolean | undefined;
+  /** Only jobs whose key begins with this header's value and a slash are merged. `null`: all. */
+  readonly coalesceHeader?: string | null | undefined;
   /** All workers together hold at most so many jobs. `null`: no limit. */
   readonly maxLeased?: number | null | undefined;
 }
@@ -77,8 +79,17 @@ export class Queue {
       await this.cluster.text({ ...options, path: `${path}/leases?limit=1` });
       return this.cluster.json({ ...options, path });
     }
-    const { leaseMs, maxAttempts, backoffMs, deadLetter, timeoutMs, rate, maxLeased, ...others } =
-      settings ?? {};
+    const {
+      leaseMs,
+      maxAttempts,
+      backoffMs,
+      deadLetter,
+      timeoutMs,
+      rate,
+      maxLeased,
+      coalesceHeader,
+      ...others
+    } = settings ?? {};
     const body = JSON.stringify({
       mode: "queue",
       lease_ms: leaseMs,
@@ -88,6 +99,7 @@ export class Queue {
       timeout_ms: timeoutMs,
       rate: rate && { max: rate.max, per_ms: rate.perMs },
       max_leased: maxLeased,
+      coalesce_header: coalesceHeader,
       // The node refuses those that it does not know.
       ...others,
     });
@@ -100,7 +112,9 @@ export class Queue {
     const set = (): Promise<Terms> => {
       const call = { ...options, method: "PUT", path, body, isRepeatable: true };
       const reply = this.cluster.heeding<Terms>(call);
-      return feature ? reply.catch(needing(feature, /(coalesce|max_leased) .* not known/)) : reply;
+      return feature
+        ? reply.catch(needing(feature, /(coalesce\w*|max_leased) .* not known/))
+        : reply;
     };
     let terms: Terms | undefined;
     try {

@@ -25,6 +25,10 @@ interface JobFacts extends PartitionOffset {
   readonly untilMs?: number;
   /** Number of later jobs of its key that the queue does not hold one by one. */
   readonly followers?: number;
+  /** Of a settled job: the next one of its key that the queue holds, such as the one into which it was merged. */
+  readonly successor?:
+    | { readonly offset: number; readonly state: JobState; readonly attempts: number }
+    | undefined;
   /** When a job that its queue keeps was given up. */
   readonly timeMs?: number;
   /** The place of a dead job's letter in the dead-letter topic. */
@@ -162,7 +166,8 @@ export class JobSearch {
     const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
     const isGathered = offset > (queue.messages.gathererOf(partition, keyHash)?.offset ?? offset);
     const isSettled = isForeign || (offset < queue.nextOf(partition) && !isGathered);
-    if (isSettled) return { ...job, state: "settled" };
+    if (isSettled)
+      return { ...job, state: "settled", successor: this.#successor(queue, place, keyHash, nowMs) };
     if (
       queue.messages.hasKey(partition, keyHash) ||
       describe(foreseen, place, true, nowMs)?.reason === "key"
@@ -170,6 +175,21 @@ export class JobSearch {
       return { ...job, state: "delayed", reason: "key" };
     if (notBeforeMs <= nowMs) return { ...job, state: "ready" };
     return { ...job, state: "delayed", reason: "delay", untilMs: notBeforeMs };
+  }
+
+  /** Goes by the hash of the key, because the queue holds no keys. */
+  #successor(
+    queue: Queue,
+    { partition, offset }: PartitionOffset,
+    keyHash: number,
+    nowMs: number,
+  ): Job["successor"] {
+    const chain =
+      keyHash === 0 ? [] : queue.messages.ofKey(partition, keyHash, this.#tuning.queueChainMax + 1);
+    const later = chain.find((one) => one.offset > offset);
+    const job =
+      later && describe(queue.messages, { partition, offset: later.offset }, false, nowMs);
+    return job && { offset: job.offset, state: job.state, attempts: job.attempts };
   }
 
   /** The record of a job; undefined if it is damaged or deleted. */

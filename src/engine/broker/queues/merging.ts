@@ -1,8 +1,9 @@
 // Decides for a queue with `coalesce` which job of a key runs, and which it replaces. Only held jobs can be merged, so the queue
 // first holds those that were written before the key's turn came. It knows only hashes, so the keys are then read and compared.
 
-import { decodeLatin1 } from "../../../base/lib/bytes.ts";
+import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import { headerTexts, packedHeadersOf } from "../../../base/model/packed-headers.ts";
 import { GATHERS, type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
 import { MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
@@ -37,6 +38,12 @@ interface Parts {
 }
 
 const nameOf = (partition: number, offset: number): string => `${partition} ${offset}`;
+
+function fitsHeader({ settings }: Queue, cursor: RecordCursor, key: Uint8Array): boolean {
+  if (settings.coalesceHeader === undefined) return true;
+  const [kind] = headerTexts(packedHeadersOf(cursor), [settings.coalesceHeader]);
+  return kind !== undefined && !kind.includes("/") && decodeText(key).startsWith(`${kind}/`);
+}
 
 /** Merges the waiting jobs of a key. */
 export class Merging {
@@ -93,9 +100,10 @@ export class Merging {
       const message = queue.messages.find(partition, at);
       if (message === undefined || queue.messages.ofKey(partition, message.keyHash, 2).length < 2)
         return;
-      const isCopy = groupOfCopy(cursor, queue, partition, at) !== undefined;
-      const key = isCopy ? "" : `=${decodeLatin1(bytes.subarray(keyStart, keyEnd))}`;
-      turn.keys.set(nameOf(partition, at), key);
+      const key = bytes.subarray(keyStart, keyEnd);
+      const mayMerge =
+        groupOfCopy(cursor, queue, partition, at) === undefined && fitsHeader(queue, cursor, key);
+      turn.keys.set(nameOf(partition, at), mayMerge ? `=${decodeLatin1(key)}` : "");
     };
     const request = { topicId: queue.topicId, partition, offset, maxRecords, maxBytes };
     const batch = this.#parts.read(request);

@@ -91,7 +91,8 @@ export class QueueSetup {
       return fail(CANNOT_RETAIN);
     if (settings.isCoalescing && !settings.isOrderedByKey)
       return fail(invalidParameter("coalesce", true, 'needs "order":"key"'));
-    const hasVerbs = (settings.isCoalescing ?? settings.leasedMax) !== undefined;
+    const hasVerbs =
+      (settings.isCoalescing ?? settings.coalesceHeader ?? settings.leasedMax) !== undefined;
     if (hasVerbs && state.featureLevel < FEATURE.queueVerbs) return fail(NO_VERBS);
     const isSteered = (settings.timeoutMs ?? settings.rate) !== undefined;
     const refusal =

@@ -251,5 +251,6 @@ function shownJob({ record, ...job }: Job, isBase64: boolean): object {
     until_ms: job.untilMs,
     followers: job.followers,
     letter: job.letter,
+    successor: job.successor,
   };
 }

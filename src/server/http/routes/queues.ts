@@ -137,6 +137,9 @@ async function set(
     ...(body.retain !== undefined && { isRetaining: body.retain || undefined }),
     ...(body.timeout_ms !== undefined && { timeoutMs: body.timeout_ms ?? undefined }),
     ...(body.coalesce !== undefined && { isCoalescing: body.coalesce || undefined }),
+    ...(body.coalesce_header !== undefined && {
+      coalesceHeader: body.coalesce_header ?? undefined,
+    }),
     ...(body.max_leased !== undefined && { leasedMax: body.max_leased ?? undefined }),
     ...(rate !== undefined && { rate: rate ? { max: rate.max, perMs: rate.per_ms } : undefined }),
   };
@@ -166,6 +169,7 @@ const shownSettings = (settings: QueueSettings) => ({
   rate: settings.rate ? { max: settings.rate.max, per_ms: settings.rate.perMs } : null,
   ...shownPause(settings),
   coalesce: settings.isCoalescing === true,
+  coalesce_header: settings.coalesceHeader,
   max_leased: settings.leasedMax ?? null,
 });
 

@@ -111,6 +111,13 @@ export const QueueBody = v.object({
       ),
     ),
   ),
+  coalesce_header: v.optional(
+    v.nullable(
+      nameInBody(
+        "Only jobs whose key begins with this header's value and a slash are merged, so that different kinds of jobs can share the queue. `null`, the default: all with one key.",
+      ),
+    ),
+  ),
   max_leased: v.optional(
     v.nullable(
       integerInBody(
@@ -253,6 +260,7 @@ const settings = {
   rate: v.nullable(v.strictObject({ max: count, per_ms: count })),
   ...pause,
   coalesce: v.boolean(),
+  coalesce_header: v.optional(v.string()),
   max_leased: v.nullable(count),
 };
 
@@ -408,6 +416,16 @@ export const JobReply = v.strictObject({
     "`settled`: done, merged, discarded, lost, or moved to the dead-letter topic.",
   ),
   ...job,
+  successor: v.optional(
+    described(
+      v.strictObject({
+        offset: count,
+        state: v.picklist(["ready", "leased", "delayed"]),
+        attempts: count,
+      }),
+      "Of a settled job: the next unsettled one with the hash of its key, such as the one into which it was merged.",
+    ),
+  ),
 });
 
 /** Reply that lists the leased and waiting messages of a work queue. */

@@ -13,6 +13,8 @@ import { Queues } from "./queues.ts";
 import { Schedules } from "./schedules.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
 import { type TailOptions, tail } from "./tail.ts";
+import { GROUP } from "./tasks/record.ts";
+import { Tasks, type TasksOptions } from "./tasks/tasks.ts";
 import { Tokens } from "./tokens.ts";
 import { Topics } from "./topics.ts";
 import { type OpenTelemetryApi, Tracing } from "./tracing.ts";
@@ -102,6 +104,17 @@ export class Ayder {
   /** Runs a handler for each job of a work queue, or of several by priority. Creates the queues and topics that are missing. */
   work(topics: WorkTopics, group: string, handler: JobHandler, options?: WorkOptions): Worker {
     return new Worker(new QueueSet(this.cluster, topics, group), this.#tracing, handler, options);
+  }
+
+  /** A set of named tasks. Its topics and its keys have names that begin with `name` and a dot. */
+  tasks(name: string, options?: TasksOptions): Tasks {
+    return new Tasks(
+      this,
+      name,
+      (topics, ...rest) =>
+        new Worker(new QueueSet(this.cluster, topics, GROUP), this.#tracing, ...rest),
+      options,
+    );
   }
 
   /** Joins a group whose members share the partitions of a topic. What the handler adds to `txn` is stored exactly once. */

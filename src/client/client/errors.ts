@@ -6,6 +6,7 @@ import type { ErrorCode } from "../../base/model/errors.ts";
  * Why a call failed: a code of the HTTP API, or one of the client's own. `unreachable`: no node answered in time.
  * `bad_reply`: something answered that is not a node, such as a proxy. `handler_timeout`, `stopped`, `cancelled`: a
  * handler was aborted.
+ * `task_failed`, `result_unavailable`, `timed_out`: a task has no result.
  * `webhook_failed`, `address_refused`: `deliver` got no 2xx, or did not connect to an address that is not public.
  */
 export type AyderErrorCode =
@@ -15,6 +16,9 @@ export type AyderErrorCode =
   | "handler_timeout"
   | "stopped"
   | "cancelled"
+  | "task_failed"
+  | "result_unavailable"
+  | "timed_out"
   | "webhook_failed"
   | "address_refused";
 

@@ -104,6 +104,16 @@ export class Job extends Message {
     this.#hold = hold;
   }
 
+  /** Whether the attempt before has ended because its lease expired. */
+  get hasExpired(): boolean {
+    return this.#hold.isSuspect;
+  }
+
+  /** Whether `retry`, `reject` or `release` was called, or the attempt was aborted. */
+  get isDecided(): boolean {
+    return this.#hold.verdict !== undefined;
+  }
+
   /** Aborted when the job is cancelled, its lease is lost, or the time of the attempt or of `stop` is over. */
   get signal(): AbortSignal {
     return this.#hold.lost.signal;

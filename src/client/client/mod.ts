@@ -29,6 +29,19 @@ export type {
 export type { Schedule, ScheduleListOptions, Schedules } from "./schedules.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";
 export type { TailOptions } from "./tail.ts";
+export type { Death, TaskHandler, TaskJob, TaskOptions } from "./tasks/definition.ts";
+export type { TaskHandle, TaskState } from "./tasks/handle.ts";
+export type { InlineHandle } from "./tasks/inline.ts";
+export type { Priority } from "./tasks/record.ts";
+export type {
+  SendOptions,
+  SendWithin,
+  Task,
+  Tasks,
+  TasksOptions,
+  TaskWorker,
+  TaskWorkOptions,
+} from "./tasks/tasks.ts";
 export type { TokenOptions, Tokens } from "./tokens.ts";
 export type { Topic, TopicOptions, Topics } from "./topics.ts";
 export type { OpenTelemetryApi } from "./tracing.ts";

@@ -208,6 +208,12 @@ export class Transaction {
     return this;
   }
 
+  /** Takes back this transaction's change of a key. */
+  forget(key: string): this {
+    this.#keys.delete(key);
+    return this;
+  }
+
   /** Adds a whole number to a counter. Several additions to one key become one. */
   add(key: string, by = 1, options: Expiry = {}): this {
     checkExpiry(options, this.#warn);
@@ -296,13 +302,14 @@ export class Transaction {
 export async function storeCreating(
   cluster: Cluster,
   transaction: Transaction,
-  signal: AbortSignal,
+  options: WriteOptions,
 ): Promise<AyderError | undefined> {
+  const { signal } = options;
   const created = new Set<string>();
   for (;;) {
     let topic: string | undefined;
     try {
-      await store(cluster, transaction, { signal });
+      await store(cluster, transaction, options);
       return undefined;
     } catch (error) {
       if (isRefusalOfTopic(error)) return error;

@@ -1,9 +1,10 @@
 // What a program gives to a worker.
 
-import type { Job } from "./job.ts";
+import type { AyderError } from "./errors.ts";
+import type { Job, Verdict } from "./job.ts";
 import { checkMs, optionCheck, type Warn } from "./options.ts";
 import type { JobOutcome, QueueSettings } from "./queue.ts";
-import type { Transaction } from "./transaction.ts";
+import type { Transaction, WriteOptions } from "./transaction.ts";
 
 /**
  * Does one job. Returning acknowledges it, and throwing fails the attempt.
@@ -29,6 +30,19 @@ export interface WorkOptions {
   readonly onError?: ((error: unknown, job?: Job) => void) | undefined;
   /** Gets the node's answer for each job whose handler has run. */
   readonly onSettled?: ((job: Job, outcome: JobOutcome, reason?: string) => void) | undefined;
+}
+
+/** Stores a job's transaction with its acknowledgement. Resolves to a refusal that another attempt would meet again. */
+export type Store = (options?: WriteOptions) => Promise<AyderError | undefined>;
+
+/** How the layer of tasks changes a worker. */
+export interface Policy {
+  /** Runs before the queues are opened. */
+  prepare(): Promise<void>;
+  limitMs?(job: Job): number | undefined;
+  /** Gets each verdict `retry`. */
+  afterFailure?(job: Job, verdict: Verdict): Verdict;
+  store?(job: Job, txn: Transaction, store: Store): ReturnType<Store>;
 }
 
 const checkNames = optionCheck<WorkOptions>("work", {

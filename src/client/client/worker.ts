@@ -9,8 +9,14 @@ import type { JobOutcome, Queue, Result } from "./queue.ts";
 import type { QueueSet } from "./queue-set.ts";
 import type { Tracing } from "./tracing.ts";
 import { storeCreating, Transaction } from "./transaction.ts";
-import { afterUnless, pause } from "./waiting.ts";
-import { checkWork, type JobHandler, type WorkOptions } from "./work-options.ts";
+import { afterUnless, orAbort, pause } from "./waiting.ts";
+import {
+  checkWork,
+  type JobHandler,
+  type Policy,
+  type Store,
+  type WorkOptions,
+} from "./work-options.ts";
 
 // The declarations of users' libraries name these types by this file.
 export type { JobHandler, WorkOptions };
@@ -41,6 +47,7 @@ export class Worker {
   readonly #tracing: Tracing | undefined;
   readonly #handler: JobHandler;
   readonly #options: WorkOptions;
+  readonly #policy: Policy | undefined;
   readonly #concurrency: number;
   readonly #stopping = new AbortController();
   /** Ends a request for jobs that outlasts the stop, because no node answers. */
@@ -82,7 +89,9 @@ export class Worker {
     tracing: Tracing | undefined,
     handler: JobHandler,
     options: WorkOptions = {},
+    policy?: Policy,
   ) {
+    this.#policy = policy;
     checkWork(options, queues.cluster.warn);
     this.#queues = queues;
     this.#tracing = tracing;
@@ -126,6 +135,7 @@ export class Worker {
     const { signal } = this.#stopping;
     while (this.#attemptsMax === 0 && !signal.aborted) {
       try {
+        if (this.#policy) await orAbort(this.#policy.prepare(), signal);
         const terms = await this.#queues.open(this.#options.queue, signal);
         this.#leaseMs = this.#options.leaseMs ?? terms.lease_ms;
         this.#attemptsMax = terms.max_attempts;
@@ -386,20 +396,25 @@ export class Worker {
           `A rejected job of ${job.topic} stores nothing of its txn: write with ayder.transact instead`,
         );
       if (hold.verdict === undefined && !txn.isBare && !hold.isCancelled) {
-        const refusal = await storeCreating(cluster, txn.ack(job), this.#abandoning.signal);
+        const { signal } = this.#abandoning;
+        const store: Store = (options) => storeCreating(cluster, txn, { ...options, signal });
+        txn.ack(job);
+        const refusal = await (this.#policy?.store?.(job, txn, store) ?? store());
         isStored = refusal === undefined;
         // Another attempt would repeat what the handler does, and be refused again.
         if (refusal !== undefined) {
           job.reject(refusal.message);
-          this.#report(refusal, job);
+          this.report(refusal, job);
         }
       }
     } catch (error) {
       span?.end({ error });
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });
       if (!(hold.isCancelled && chainOf(error).includes(job.signal.reason)))
-        this.#report(error, job);
+        this.report(error, job);
     }
+    if (hold.verdict?.kind === "retry")
+      hold.verdict = this.#policy?.afterFailure?.(job, hold.verdict) ?? hold.verdict;
     // The release frees the key of a cancelled job, so it waits for the end of the handler.
     if (hold.isCancelled && !isStored) hold.verdict = { kind: "release" };
     if (hold === this.#suspect) this.#suspect = undefined;
@@ -423,8 +438,8 @@ export class Worker {
   #watchLeases(): void {
     this.#giveBackStale();
     const nowMs = performance.now();
-    const { timeoutMs = Infinity } = this.#options;
     for (const hold of this.#running) {
+      const timeoutMs = this.#policy?.limitMs?.(hold.job) ?? this.#options.timeoutMs ?? Infinity;
       const { beganMs = nowMs, arrivedMs, queueLimitMs, renewedMs } = hold;
       if (nowMs >= arrivedMs + queueLimitMs) hold.abort("retry", timedOut(queueLimitMs));
       else if (nowMs >= beganMs + timeoutMs) hold.abort("retry", timedOut(timeoutMs));
@@ -485,7 +500,7 @@ export class Worker {
     return holds.filter(({ job, beganMs, renewedMs }) => {
       const isWorth =
         !this.#stopping.signal.aborted && performance.now() < renewedMs + this.#leaseMs;
-      if (!isWorth && beganMs !== undefined) this.#report(error, job);
+      if (!isWorth && beganMs !== undefined) this.report(error, job);
       return isWorth;
     });
   }
@@ -500,19 +515,19 @@ export class Worker {
   }
 
   #settled({ job, verdict, isCut }: Hold, outcome: JobOutcome): void {
-    if (outcome === "expired" && !isCut) this.#report(lostLease(job), job);
+    if (outcome === "expired" && !isCut) this.report(lostLease(job), job);
     try {
       const reason = outcome === "cancelled" ? cancelled().message : verdict?.reason;
       this.#options.onSettled?.(job, outcome, reason);
     } catch (error) {
-      this.#report(error, job);
+      this.report(error, job);
     }
   }
 
   /** Waits after a failure that may pass. Any other stops the worker. */
   async #failed(error: unknown): Promise<void> {
     if (isTransient(error)) {
-      this.#report(error);
+      this.report(error);
       await pause(PAUSE_MS, this.#stopping.signal);
     } else this.#fail(error);
   }
@@ -522,7 +537,8 @@ export class Worker {
     this.#stopping.abort();
   }
 
-  #report(error: unknown, job?: Job): void {
+  /** Passes an error to `onError`. */
+  report(error: unknown, job?: Job): void {
     try {
       // biome-ignore lint/suspicious/noConsole: a library has no other place for an error that nobody awaits.
       if (this.#options.onError === undefined) console.error(error);

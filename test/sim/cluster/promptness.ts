@@ -63,7 +63,11 @@ function* dueOn({ broker }: ClusterNode, replica: Replica): Iterable<Due> {
       elections > 1;
     const progress = `${queue.messages.size} ${topic.nextOffset.map((_, at) => queue.nextOf(at))}`;
     const allowedMs = (isRetried ? SLOW * queuePostponedMs : 0) + (queue.settings.rate?.perMs ?? 0);
-    yield [`Job ${job} of queue ${queue.id} (${progress} ${leasesOf(queue)})`, allowedMs];
+    // A wait under a rate does not count once the rate is lifted.
+    yield [
+      `Job ${job} of queue ${queue.id} (${progress} ${leasesOf(queue)} ${allowedMs})`,
+      allowedMs,
+    ];
   }
   for (const [topicId] of gate.diskRefusal === undefined ? state.schedules.usage() : []) {
     const topic = state.byId(topicId);

@@ -1,0 +1,185 @@
+// What the sender of a task can learn of it, and do to it.
+
+import type { Ayder } from "../ayder.ts";
+import type { CallOptions } from "../cluster.ts";
+import { AyderError, isTransient } from "../errors.ts";
+import type { JobState } from "../listed-jobs.ts";
+import { checkMs } from "../options.ts";
+import { groupPathOf } from "../paths.ts";
+import { after, onAbort, orAbort, pause } from "../waiting.ts";
+import { DAY_MS, GROUP, type Outcome, type Place, resultOf, stemOf } from "./record.ts";
+import type { Results } from "./results.ts";
+
+/** `ended`: it is over, and no outcome is stored. */
+export type TaskState = "waiting" | "running" | "done" | "failed" | "cancelled" | "ended";
+
+/** One send of a task. `String(handle)` is what `tasks.handle` takes, in any process and either language. */
+export interface TaskHandle<Result = unknown> {
+  state(): Promise<TaskState>;
+  /** The last value of `job.progress`; undefined if there is none. */
+  progress<T = unknown>(): Promise<T | undefined>;
+  /** Waits for the end, by default without a limit. Rejects with `task_failed`, `cancelled`, `result_unavailable` or `timed_out`. */
+  result(options?: CallOptions): Promise<Result>;
+  /** Drops the task, or tells its handler. With an id, it takes all sends that have not ended. Resolves to whether there was any. */
+  cancel(): Promise<boolean>;
+  toString(): string;
+  toJSON(): string;
+}
+
+/** What the handles of one set share. */
+export interface Shared {
+  readonly ayder: Ayder;
+  readonly set: string;
+  readonly results: Results;
+}
+
+type Look = { readonly state: TaskState; readonly outcome?: Outcome };
+
+const LOOK_MS_MIN = 250;
+const LOOK_MS_MAX = 10_000;
+const STATES = {
+  task_failed: "failed",
+  cancelled: "cancelled",
+  result_unavailable: "done",
+} as const;
+
+/** The state of a task with an outcome. */
+export const stateOf = ({ error }: Outcome): TaskState => (error ? STATES[error.code] : "done");
+
+/** The handle of a task in a cluster. */
+export class Handle<Result> implements TaskHandle<Result> {
+  readonly #shared: Shared;
+  readonly #place: Place;
+
+  constructor(shared: Shared, place: Place) {
+    this.#shared = shared;
+    this.#place = place;
+  }
+
+  get #topic(): string {
+    return `${this.#shared.set}.${this.#place.priority}`;
+  }
+
+  toString(): string {
+    return `${this.#shared.set}/${stemOf(this.#place)}${this.#place.offset}`;
+  }
+
+  toJSON(): string {
+    return this.toString();
+  }
+
+  async state(): Promise<TaskState> {
+    return (await this.#look(true)).state;
+  }
+
+  progress<T>(): Promise<T | undefined> {
+    return this.#shared.results.read("p", this.#place);
+  }
+
+  /** @param isThorough Whether a task without an outcome is looked up in its queue. */
+  async #look(isThorough: boolean, signal?: AbortSignal): Promise<Look> {
+    const { ayder, set, results } = this.#shared;
+    const { partition, offset, id } = this.#place;
+    const read = () => results.read<Outcome>("r", this.#place, signal);
+    const outcome = await read();
+    // A redrive may have brought a failed task back.
+    if (outcome && outcome.error?.code !== "task_failed")
+      return { state: stateOf(outcome), outcome };
+    if (!outcome && !isThorough) return { state: "waiting" };
+    const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${partition}/${offset}`;
+    const own = await ayder.cluster.json<{ state: JobState; successor?: { state: JobState } }>({
+      path,
+      signal,
+    });
+    const { state } = (id !== undefined && !outcome && own.successor) || own;
+    if (state === "leased") return { state: "running" };
+    if (state === "ready" || state === "delayed") return { state: "waiting" };
+    if (outcome === undefined) {
+      // Its error may be on the way.
+      const { ready, leased } = await ayder.queues.get(`${set}.dead`, GROUP, { signal });
+      if (ready + leased > 0) return { state: "waiting" };
+    }
+    const last = await read();
+    return last ? { state: stateOf(last), outcome: last } : { state: "ended" };
+  }
+
+  async result({ timeoutMs, signal }: CallOptions = {}): Promise<Result> {
+    checkMs("timeoutMs", timeoutMs);
+    const end = new AbortController();
+    const forget = onAbort(signal, () => end.abort(signal?.reason));
+    const late = () =>
+      end.abort(
+        new AyderError("timed_out", `The task ${this} has not ended within ${timeoutMs} ms`),
+      );
+    const timer = timeoutMs === undefined ? undefined : after(timeoutMs, late);
+    let poke = new AbortController();
+    const unsubscribe = this.#shared.results.subscribe(this.#place, (outcome) =>
+      poke.abort(outcome ?? null),
+    );
+    const nap = async (ms: number): Promise<Outcome | null | undefined> => {
+      await orAbort(pause(ms, poke.signal), end.signal);
+      const told = poke.signal.reason;
+      poke = new AbortController();
+      return told;
+    };
+    try {
+      return resultOf(await orAbort(this.#outcome(nap, end.signal), end.signal)) as Result;
+    } finally {
+      clearTimeout(timer);
+      forget();
+      unsubscribe();
+      end.abort();
+      poke.abort();
+    }
+  }
+
+  /** @param nap Waits, and ends early with the outcome, or with null if one with the task's id was stored. */
+  async #outcome(
+    nap: (ms: number) => Promise<Outcome | null | undefined>,
+    signal: AbortSignal,
+  ): Promise<Outcome> {
+    const { results } = this.#shared;
+    let [pauseMs, isThorough, wasEnded] = [LOOK_MS_MIN, false, false];
+    for (;;) {
+      await results.watch();
+      const look = await results
+        .inTurn(() => this.#look(isThorough, signal))
+        .catch(unlessTransient);
+      if (look?.outcome !== undefined) return look.outcome;
+      // A cancellation stores its outcome after it has ended the task.
+      if (wasEnded && look?.state === "ended") {
+        const message = `The task ${this} has ended, and no result is stored: it needs resultTtlMs, or that time is over`;
+        return { error: { code: "result_unavailable", message } };
+      }
+      wasEnded = look?.state === "ended";
+      const told = await nap(wasEnded ? LOOK_MS_MIN : pauseMs);
+      if (told) return told;
+      isThorough = told === undefined;
+      if (isThorough) pauseMs = Math.min(2 * pauseMs, LOOK_MS_MAX);
+    }
+  }
+
+  async cancel(): Promise<boolean> {
+    const { ayder, results } = this.#shared;
+    const { partition, offset, name, id } = this.#place;
+    const topic = id === undefined ? undefined : await ayder.topics.get(this.#topic);
+    const end = topic?.partitions[partition]?.nextOffset ?? 0;
+    const which = id === undefined ? { partition, offset } : { key: `${name}/${id}` };
+    let count = 0;
+    for (let more = true; more; ) {
+      const reply = await ayder.queues.cancel(this.#topic, GROUP, which);
+      count += reply.discarded + reply.cancelled;
+      more = reply.more;
+    }
+    // At the last offset, it is the first outcome for each send that had none, and for no later one.
+    const last = { ...this.#place, offset: Math.max(offset, end - 1) };
+    const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
+    if (count > 0) await results.add(last, { error }, DAY_MS);
+    return count > 0;
+  }
+}
+
+/** A wait for a result outlasts an outage. */
+function unlessTransient(error: unknown): undefined {
+  if (!isTransient(error)) throw error;
+}

@@ -1,0 +1,113 @@
+// How a task is written as a record, and where its outcome is stored. The Python client has the same forms.
+
+import { AyderError } from "../errors.ts";
+import { bytesOf, contentOf, type Message } from "../messages.ts";
+
+/** The highest first. */
+export const PRIORITIES = ["high", "normal", "low"] as const;
+/** A worker takes a task only while none of a higher priority is ready. */
+export type Priority = (typeof PRIORITIES)[number];
+/** The name of every queue of tasks. */
+export const GROUP = "tasks";
+export const DAY_MS = 86_400_000;
+
+const NAME_CHARS_MAX = 200;
+const ID_BYTES_MAX = 256;
+const OFFSET_DIGITS = 16;
+/** Begins the reason of a record that no worker can run. */
+export const NO_TASK = "Not a task: ";
+
+/** Names one send of a task. */
+export interface Place {
+  readonly priority: Priority;
+  readonly partition: number;
+  readonly offset: number;
+  readonly name: string;
+  readonly id: string | undefined;
+}
+
+/** How a task has ended. */
+export type Outcome =
+  | { readonly result: unknown; readonly error?: undefined }
+  | {
+      readonly error: {
+        readonly code: "task_failed" | "cancelled" | "result_unavailable";
+        readonly message: string;
+      };
+    };
+
+const isName = (name: unknown): name is string =>
+  typeof name === "string" && name !== "" && name.length <= NAME_CHARS_MAX && !name.includes("/");
+const isId = (id: unknown): id is string =>
+  typeof id === "string" && id !== "" && bytesOf(id).length <= ID_BYTES_MAX;
+
+/** Throws `TypeError` for a name that no task can have. */
+export function checkName(name: string): void {
+  if (!isName(name))
+    throw new TypeError(`The name of a task must have 1 to ${NAME_CHARS_MAX} characters, and no /`);
+}
+
+/** The record of a send. Throws `TypeError` for a wrong part. */
+export function recordOf(name: string, args: unknown, id: string | undefined, priority: Priority) {
+  checkName(name);
+  if (id !== undefined && !isId(id))
+    throw new TypeError(`The id of a task must be a string of 1 to ${ID_BYTES_MAX} bytes`);
+  if (!PRIORITIES.includes(priority))
+    throw new TypeError(`priority must be one of ${PRIORITIES.join(", ")}`);
+  const value = typeof args === "object" ? contentOf(args) : args === undefined && "{}";
+  if (typeof value !== "string" || !value.startsWith("{"))
+    throw new TypeError("The arguments of a task must be one object");
+  return { value, key: id === undefined ? undefined : `${name}/${id}`, headers: { task: name } };
+}
+
+/** The task in a record, or why it is none. */
+export function taskIn(
+  message: Message,
+): { readonly name: string; readonly id: string | undefined; readonly args: object } | string {
+  const [name, { key }] = [message.headers["task"], message];
+  if (!isName(name)) return `${NO_TASK}it has no header "task" with a name`;
+  const id = key?.startsWith(`${name}/`) ? key.slice(name.length + 1) : undefined;
+  if (key !== undefined && !isId(id))
+    return `${NO_TASK}its key is not ${name}/ID, with 1 to ${ID_BYTES_MAX} bytes in ID`;
+  try {
+    const args: unknown = message.bytes.length === 0 ? {} : message.json();
+    if (typeof args === "object" && args !== null && !Array.isArray(args))
+      return { name, id, args };
+  } catch {
+    // The next line names the fault.
+  }
+  return `${NO_TASK}its value is no JSON object`;
+}
+
+/** What the keys of all sends with one id have in common. */
+export const stemOf = ({ priority, partition, name, id = "" }: Place): string =>
+  `${priority}/${partition}/${encodeURIComponent(name)}/${encodeURIComponent(id)}/`;
+
+/** The key of an outcome (`r`) or a progress (`p`) within its namespace. Keys of one stem sort by offset. */
+export const keyOf = (kind: "r" | "p", place: Place): string =>
+  `${kind}/${stemOf(place)}${`${place.offset}`.padStart(OFFSET_DIGITS, "0")}`;
+
+/** The reverse of `${set}/${stemOf(place)}${place.offset}`. */
+export function placeIn(set: string, text: string): Place {
+  const [, its, priority, partition, name = "", id = "", offset] =
+    /^([^/]+)\/(high|normal|low)\/(\d{1,3})\/([^/]+)\/([^/]*)\/(\d{1,16})$/.exec(text) ?? [];
+  try {
+    if (its === set)
+      return {
+        priority: priority as Priority,
+        partition: Number(partition),
+        offset: Number(offset),
+        name: decodeURIComponent(name),
+        id: decodeURIComponent(id) || undefined,
+      };
+  } catch {
+    // The next line names the fault.
+  }
+  throw new TypeError(`${text} is no handle of the tasks ${set}`);
+}
+
+/** The result of a task, or its error thrown. */
+export function resultOf(outcome: Outcome): unknown {
+  if (outcome.error === undefined) return outcome.result;
+  throw new AyderError(outcome.error.code, outcome.error.message);
+}

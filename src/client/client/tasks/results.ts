@@ -1,0 +1,106 @@
+// The keys in which a set of tasks has its outcomes and its progress, and the one watch that all who wait for them share.
+
+import type { Ayder } from "../ayder.ts";
+import { unless } from "../errors.ts";
+import { Entry } from "../keys.ts";
+import { queryOf, segmentOf } from "../paths.ts";
+import { keyOf, type Outcome, type Place, stemOf } from "./record.ts";
+
+/** The watch outlasts its last waiter by this long, for the next one. */
+const LINGER_MS = 1000;
+const READS_MAX = 8;
+
+interface Page {
+  readonly keys: readonly { readonly key: string; readonly cas: number; readonly value: string }[];
+  readonly batch_id: number;
+}
+
+/** Gets the outcome of its own place, or undefined if one with its id was stored. */
+type Waiter = (outcome: Outcome | undefined) => void;
+
+/** The outcomes of one set of tasks. */
+export class Results {
+  readonly namespace: string;
+  readonly #ayder: Ayder;
+  /** By the key of a task without an id, and by the stem of one with. */
+  readonly #waiters = new Map<string, Set<Waiter>>();
+  #watch: { readonly begun: Promise<unknown>; readonly end: AbortController } | undefined;
+  #linger: ReturnType<typeof setTimeout> | undefined;
+  /** Reads run in so many lines, so that a thousand waiters open no thousand connections. */
+  readonly #lines: Promise<unknown>[] = [];
+  #reads = 0;
+
+  constructor(ayder: Ayder, set: string) {
+    this.#ayder = ayder;
+    this.namespace = `${set}.results`;
+  }
+
+  /** The value for a place: without an id its own, with one the first at or after it. */
+  async read<T>(kind: "r" | "p", place: Place, signal?: AbortSignal): Promise<T | undefined> {
+    if (place.id === undefined)
+      return (
+        await this.#ayder.keys.get(`${this.namespace}/${keyOf(kind, place)}`, { signal })
+      )?.json();
+    const after =
+      place.offset > 0 ? keyOf(kind, { ...place, offset: place.offset - 1 }) : undefined;
+    const [first] = (await this.#first(`${kind}/${stemOf(place)}`, after, signal)).keys;
+    return first && new Entry(first.key, first).json();
+  }
+
+  #first(prefix: string, after: string | undefined, signal?: AbortSignal): Promise<Page> {
+    const query = queryOf({ values: 1, limit: 1, prefix, after });
+    return this.#ayder.cluster.json({ path: `/kv/${segmentOf(this.namespace)}${query}`, signal });
+  }
+
+  /** Stores an outcome, unless the place has one. */
+  async add(place: Place, outcome: Outcome, ttlMs: number): Promise<void> {
+    const key = `${this.namespace}/${keyOf("r", place)}`;
+    await this.#ayder.keys.put(key, outcome, { cas: 0, ttlMs }).catch(unless("cas_mismatch"));
+  }
+
+  inTurn<T>(read: () => Promise<T>): Promise<T> {
+    const line = this.#reads++ % READS_MAX;
+    const reading = (this.#lines[line] ?? Promise.resolve()).then(read, read);
+    this.#lines[line] = reading;
+    return reading;
+  }
+
+  /** Tells a waiter of outcomes while the watch runs. Returns the function that ends this. */
+  subscribe(place: Place, waiter: Waiter): () => void {
+    const name = place.id === undefined ? keyOf("r", place) : `r/${stemOf(place)}`;
+    const waiters = this.#waiters.get(name) ?? new Set();
+    this.#waiters.set(name, waiters.add(waiter));
+    clearTimeout(this.#linger);
+    return () => {
+      if (waiters.delete(waiter) && waiters.size === 0) this.#waiters.delete(name);
+      if (this.#waiters.size > 0) return;
+      this.#linger = setTimeout(() => {
+        this.#watch?.end.abort();
+        this.#watch = undefined;
+      }, LINGER_MS);
+    };
+  }
+
+  /** Resolves when the watch misses no later outcome, or has failed. It only saves time: the waiters' own reads meet its errors too. */
+  watch(): Promise<unknown> {
+    if (this.#watch !== undefined) return this.#watch.begun;
+    const end = new AbortController();
+    const page = this.#first("none/", undefined, end.signal);
+    this.#watch = { begun: page.catch(() => undefined), end };
+    void page
+      .then(({ batch_id: batchId }) => this.#follow(batchId + 1, end.signal))
+      .catch(() => {
+        if (this.#watch?.end === end) this.#watch = undefined;
+      });
+    return this.#watch.begun;
+  }
+
+  async #follow(from: number, signal: AbortSignal): Promise<void> {
+    for await (const event of this.#ayder.keys.watch(`${this.namespace}/r/`, { from, signal })) {
+      if (event.kind !== "put") continue;
+      const key = event.key.slice(this.namespace.length + 1);
+      for (const waiter of this.#waiters.get(key) ?? []) waiter(event.entry.json());
+      for (const waiter of this.#waiters.get(key.replace(/\d+$/, "")) ?? []) waiter(undefined);
+    }
+  }
+}

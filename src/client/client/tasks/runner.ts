@@ -1,0 +1,183 @@
+// Runs tasks as the jobs of one worker, and their dead letters as those of another.
+
+import { AyderError } from "../errors.ts";
+import { type Job, reasonOf, type Verdict } from "../job.ts";
+import type { Transaction } from "../transaction.ts";
+import { randomName } from "../waiting.ts";
+import type { Policy, Store } from "../work-options.ts";
+import { afterFailure, type Definition, jittered, outcomeText, refusalOf } from "./definition.ts";
+import type { Shared } from "./handle.ts";
+import { DAY_MS, keyOf, NO_TASK, type Place, type Priority, taskIn } from "./record.ts";
+
+const UNKNOWN = "Unknown task ";
+/** The most unknown jobs that are remembered, and how long one that does not come back is. */
+const STRANGERS_MAX = 10_000;
+const STRANGER_MS = 600_000;
+const POSTPONED_MS_MIN = 1000;
+const POSTPONED_MS_MAX = 60_000;
+const PROGRESS_MS = 1000;
+/** A node without room for keys is asked again for this long. */
+const FULL_MS = 2000;
+
+interface Parts extends Shared {
+  readonly definitions: ReadonlyMap<string, Definition>;
+  readonly unknownMs: number;
+  readonly report: (error: unknown, job?: Job) => void;
+}
+
+/** The handlers of one `tasks.work`. */
+export class Runner implements Omit<Policy, "prepare"> {
+  readonly #parts: Parts;
+  /** When this worker first and last met each job whose task it does not know. Its age would not do: it may have waited in a backlog. */
+  readonly #strangers = new Map<string, { readonly firstMs: number; lastMs: number }>();
+  /** The results that are in a transaction. */
+  readonly #results = new WeakMap<Job, { readonly key: string; readonly ttlMs: number }>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  #definitionOf(job: Job): Definition | undefined {
+    return this.#parts.definitions.get(job.headers["task"] ?? "");
+  }
+
+  #priorityOf(topic: string): Priority {
+    return topic.slice(this.#parts.set.length + 1) as Priority;
+  }
+
+  limitMs(job: Job): number | undefined {
+    return this.#definitionOf(job)?.timeoutMs;
+  }
+
+  afterFailure(job: Job, verdict: Verdict): Verdict {
+    const definition = this.#definitionOf(job);
+    return definition ? afterFailure(definition, job, verdict) : verdict;
+  }
+
+  readonly run = async (job: Job, txn: Transaction): Promise<void> => {
+    const task = taskIn(job);
+    if (typeof task === "string") return job.reject(task);
+    const { name, id, args } = task;
+    const definition = this.#definitionOf(job);
+    if (definition === undefined)
+      return this.#postpone(job) ? undefined : job.reject(UNKNOWN + name);
+    const refusal = refusalOf(definition, job);
+    if (refusal !== undefined) return job.reject(refusal);
+    const { partition, offset } = job;
+    const place = { priority: this.#priorityOf(job.topic), partition, offset, name, id };
+    const progress = this.#progressOf(job, place);
+    const result = await definition.handler(args, Object.assign(job, { id, progress }), txn);
+    const { resultTtlMs: ttlMs } = definition;
+    if (ttlMs === undefined || job.isDecided) return;
+    const key = `${this.#parts.results.namespace}/${keyOf("r", place)}`;
+    this.#results.set(job, { key, ttlMs });
+    try {
+      txn.put(key, outcomeText(result), { ttlMs });
+    } catch (error) {
+      this.#parts.report(error, job);
+      txn.put(key, unavailable(error), { ttlMs });
+    }
+  };
+
+  /** If the node refuses the transaction, it is tried with a note in place of the result, and then without either. */
+  async store(job: Job, txn: Transaction, store: Store): ReturnType<Store> {
+    const result = this.#results.get(job);
+    const refusal = result && (await refusalBy(store));
+    if (result === undefined || refusal === undefined) return result ? undefined : store();
+    this.#parts.report(refusal, job);
+    txn.put(result.key, unavailable(refusal), { ttlMs: result.ttlMs });
+    if (!isFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
+    txn.forget(result.key);
+    return store();
+  }
+
+  readonly bury = async (letter: Job, txn: Transaction): Promise<void> => {
+    const { reason = "", origin_topic: topic = "", ...more } = letter.headers;
+    const task = taskIn(letter);
+    if (typeof task === "string") return;
+    const definition = this.#definitionOf(letter);
+    const [partition, offset] = [Number(more["origin_partition"]), Number(more["origin_offset"])];
+    const place = { priority: this.#priorityOf(topic), partition, offset, ...task };
+    const error = { code: "task_failed", message: reason } as const;
+    await this.#parts.results
+      .add(place, { error }, definition?.resultTtlMs ?? DAY_MS)
+      .catch((refusal: unknown) => {
+        if (refusal instanceof AyderError && refusal.isPassing && !isFull(refusal)) throw refusal;
+        this.#parts.report(refusal, letter);
+      });
+    // Another worker may have its `onDead`.
+    if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
+      this.#postpone(letter);
+    try {
+      const death = { reason, attempts: Number(more["attempts"]), id: task.id };
+      await definition?.onDead?.(task.args, death, txn);
+    } catch (failure) {
+      letter.retry({ delayMs: 1000 * 4 ** (letter.attempt - 1), reason: failure });
+      throw failure;
+    }
+  };
+
+  /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */
+  #postpone(job: Job): boolean {
+    const [name, nowMs] = [`${job.topic}/${job.partition}/${job.offset}`, performance.now()];
+    const strangers = this.#strangers;
+    const known = strangers.get(name) ?? { firstMs: nowMs, lastMs: nowMs };
+    strangers.delete(name);
+    for (const [other, { lastMs }] of strangers) {
+      if (nowMs - lastMs < STRANGER_MS) break;
+      strangers.delete(other);
+    }
+    const knownMs = nowMs - known.firstMs;
+    if (knownMs >= this.#parts.unknownMs) return false;
+    const isKept = strangers.size < STRANGERS_MAX;
+    if (isKept) strangers.set(name, { ...known, lastMs: nowMs });
+    const delayMs = Math.min(POSTPONED_MS_MAX, isKept ? POSTPONED_MS_MIN + knownMs / 10 : Infinity);
+    job.release({ delayMs: jittered(delayMs) });
+    return true;
+  }
+
+  #progressOf(job: Job, place: Place): (value: unknown) => void {
+    const { ayder, results, report } = this.#parts;
+    let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
+    const write = (): void => {
+      isBusy = next !== undefined;
+      if (next === undefined) return;
+      void ayder.keys
+        .put(`${results.namespace}/${keyOf("p", place)}`, next, { ttlMs: DAY_MS })
+        .catch((error: unknown) => report(error, job))
+        .finally(() => setTimeout(write, PROGRESS_MS));
+      next = undefined;
+    };
+    return (value) => {
+      next = JSON.stringify(value ?? null);
+      if (!isBusy) write();
+    };
+  }
+}
+
+const unavailable = (error: unknown): object => ({
+  error: {
+    code: "result_unavailable",
+    message: `The result could not be stored: ${reasonOf(error)}`,
+  },
+});
+
+const isFull = ({ code, reply }: AyderError): boolean =>
+  code === "overloaded" && /^key/.test(`${reply["limit"]}`);
+
+/** Resolves to a refusal that the result may have caused. Rejects for any other. */
+async function refusalBy(store: Store): Promise<AyderError | undefined> {
+  const idempotencyKey = randomName();
+  try {
+    return await store({ idempotencyKey, timeoutMs: FULL_MS }).catch((error: unknown) => {
+      if (error instanceof AyderError && error.isPassing && !isFull(error))
+        return store({ idempotencyKey });
+      throw error;
+    });
+  } catch (error) {
+    const isOfResult =
+      error instanceof AyderError && (isFull(error) || [400, 403, 413, 422].includes(error.status));
+    if (isOfResult) return error;
+    throw error;
+  }
+}

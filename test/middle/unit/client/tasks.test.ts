@@ -1,0 +1,217 @@
+// Tasks in the JavaScript client.
+
+import { expect, test } from "bun:test";
+import { Ayder } from "../../../../src/client/client/mod.ts";
+import { waitUntil } from "../../../support/process/node.ts";
+import { startHttpNode } from "../../../support/sim/http-node.ts";
+
+const DRAIN = { untilEmpty: true, onError: () => undefined };
+const KEPT = { resultTtlMs: 60_000 };
+const SOON = { timeoutMs: 20_000 };
+const codeOf = (handle) => handle.result(SOON).catch(({ code }) => code);
+
+async function started(brokerLimits = {}) {
+  const node = await startHttpNode({}, undefined, undefined, { brokerLimits });
+  const requests: string[] = [];
+  const ayder = new Ayder({
+    nodes: [node.url],
+    silenceMs: 60_000,
+    fetch: (url, init) => {
+      requests.push(`${url}`);
+      return fetch(url, init);
+    },
+  });
+  return { ayder, requests, tasks: ayder.tasks("mail"), [Symbol.asyncDispose]: node.stop };
+}
+
+test("sends with one id run once with the newest arguments, by priority, and the id is free afterwards", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const runs: number[] = [];
+  const square = tasks.define("square", ({ n }) => runs.push(n) && n * n, KEPT);
+  const sends = [
+    { priority: "low" },
+    { id: "a/b" },
+    {},
+    { id: "a/b" },
+    { priority: "high", id: "a/b" },
+  ];
+  const handles = await Promise.all(sends.map((options, n) => square.send({ n }, options)));
+  expect(await handles[1].state()).toBe("waiting");
+
+  await tasks.work(DRAIN).done;
+  const later = await square.send({ n: 5 }, { id: "a/b" });
+  await tasks.work(DRAIN).done;
+
+  expect(runs).toEqual([4, 3, 2, 0, 5]);
+  const rebuilt = [...handles, later].map((handle) => tasks.handle(`${handle}`));
+  expect(await Promise.all(rebuilt.map(codeOf))).toEqual([0, 9, 4, 9, 16, 25]);
+});
+
+test("300 sends take one request, and their waiters one watch", async () => {
+  await using world = await started();
+  const { tasks, requests } = world;
+  const echo = tasks.define("echo", ({ n }) => n, KEPT);
+  const numbers = Array.from({ length: 300 }, (_, n) => n);
+
+  const handles = await Promise.all(numbers.map((n) => echo.send({ n }, { id: `${n}` })));
+  const results = Promise.all(handles.map(codeOf));
+  await tasks.work({ ...DRAIN, concurrency: 8 }).done;
+
+  expect(await results).toEqual(numbers);
+  expect(
+    [/produce/, /watch=1/].map((kind) => requests.filter((url) => kind.test(url)).length),
+  ).toEqual([1, 1]);
+});
+
+test("a task has its own attempts and time limit, and its death reaches the handle and onDead", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const deaths: unknown[] = [];
+  const onDead = (args, { attempts, id }, txn) =>
+    deaths.push([args, attempts, id]) && txn.add("stats/dead");
+  const options = { attempts: 2, backoffMs: 10, timeoutMs: 50, onDead };
+  const slow = tasks.define("slow", () => new Promise(() => undefined), options);
+  const late = tasks.define("late", () => 1, { expiresMs: 0 });
+  const handles = [await slow.send({ n: 1 }, { id: "x" }), await late.send()];
+  const worker = tasks.work({ onError: () => undefined });
+
+  const errors = await Promise.all(
+    handles.map((handle) => handle.result(SOON).catch((error) => error)),
+  );
+  await waitUntil("onDead has run", () => ayder.keys.get("stats/dead"));
+  await worker.stop();
+
+  expect(errors).toMatchObject([
+    { code: "task_failed", message: expect.stringContaining("limit of 50 ms") },
+    { code: "task_failed", message: expect.stringMatching(/^Expired/) },
+  ]);
+  expect([deaths, await handles[0].state()]).toEqual([[[{ n: 1 }, 2, "x"]], "failed"]);
+});
+
+test("a task whose workers crash gets one attempt alone, and is dead after that", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const once = tasks.define("once", () => "ran", { ...KEPT, attempts: 1 });
+  const crash = async () => {
+    const body = { topic: "mail.normal", group: "tasks", lease_ms: 100, wait_ms: 5000 };
+    await ayder.cluster.json({ path: "/broker/lease", body });
+    await waitUntil(
+      "it is back",
+      async () => (await ayder.queues.get("mail.normal", "tasks")).ready,
+    );
+  };
+  await tasks.setup();
+  await ayder.queues.put("mail.normal", "tasks", { backoffMs: [0] });
+  const ends: unknown[] = [];
+
+  for (const crashes of [1, 2]) {
+    const handle = await once.send();
+    for (let i = 0; i < crashes; i++) await crash().then(() => Bun.sleep(150));
+    await tasks.work(DRAIN).done;
+    ends.push(await codeOf(handle));
+  }
+
+  expect(ends).toEqual(["ran", "task_failed"]);
+});
+
+test("records with a foreign key are each dead, and replace no task; an unknown task is dead in the end", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const real = await tasks.define("a", () => "ran", KEPT).send({}, { id: "7" });
+  for (const key of ["a/7", "7", "7"])
+    await ayder.produce("mail.normal", {}, { key, headers: { task: "b" } });
+  const unknown = await tasks.send("c");
+  await tasks.work(DRAIN).done;
+  expect(await unknown.state()).toBe("waiting");
+
+  const worker = tasks.work({ unknownMs: 0 });
+  expect(await Promise.all([real, unknown].map(codeOf))).toEqual(["ran", "task_failed"]);
+  await worker.stop();
+
+  const dead = await Array.fromAsync(ayder.queues.jobs("mail.normal", "tasks", { state: "dead" }));
+  expect(dead.map(({ reason }) => reason?.slice(0, 14))).toEqual([
+    ...Array(3).fill("Not a task: it"),
+    "Unknown task c",
+  ]);
+});
+
+test.each([
+  ["is no JSON", () => 1n, {}],
+  ["is too large", () => "x".repeat(2 << 20), {}],
+  ["finds no room", () => "x".repeat(9000), { bytesMax: 5000 }],
+])("a result that %s costs neither a second run nor the txn", async (_, make, limits) => {
+  await using world = await started(limits);
+  const { ayder, tasks } = world;
+  let runs = 0;
+  const handle = await tasks
+    .define("big", (_args, _job, txn) => ++runs && txn.add("stats/n") && make(), KEPT)
+    .send();
+
+  await tasks.work(DRAIN).done;
+
+  expect([runs, (await ayder.keys.get("stats/n"))?.text(), await codeOf(handle)]).toEqual([
+    1,
+    "1",
+    "result_unavailable",
+  ]);
+});
+
+test("cancel takes the running send and the waiting ones of an id, and no later one", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const hang = tasks.define(
+    "hang",
+    async ({ isLast }, job) => {
+      job.progress(40);
+      if (!isLast) await new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+      return "ran";
+    },
+    KEPT,
+  );
+  const worker = tasks.work({ leaseMs: 600, onError: () => undefined });
+  const first = await hang.send({}, { id: "x" });
+  await waitUntil("it runs", async () => (await first.progress()) === 40);
+  const second = await hang.send({}, { id: "x" });
+  await expect(first.result({ timeoutMs: 20 })).rejects.toMatchObject({ code: "timed_out" });
+
+  expect([await first.state(), await second.cancel()]).toEqual(["running", true]);
+  const third = await hang.send({ isLast: true }, { id: "x" });
+
+  expect(await Promise.all([first, second, third].map(codeOf))).toEqual([
+    "cancelled",
+    "cancelled",
+    "ran",
+  ]);
+  await worker.stop();
+});
+
+test("a debounce runs once with the last arguments, and a handler sends a task with its txn", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const seen: unknown[] = [];
+  const next = tasks.define("next", (args) => seen.push(args));
+  const save = tasks.define("save", (args, _job, txn) => next.send(args, { txn }));
+  await tasks.setup();
+  const worker = tasks.work();
+
+  for (const n of [1, 2]) await save.debounce("page", n === 1 ? 60_000 : 50, { n });
+  await waitUntil("it has run", () => seen.length > 0);
+  await worker.stop();
+
+  expect(seen).toEqual([{ n: 2 }]);
+});
+
+test("inline tasks need no node", async () => {
+  const tasks = new Ayder({ fetch: () => expect.unreachable() }).tasks("mail", { inline: true });
+  const flaky = tasks.define(
+    "flaky",
+    ({ fails }, job) => (job.attempt > fails ? job.attempt : job.retry()),
+    KEPT,
+  );
+
+  const handles = [await flaky.send({ fails: 2 }), await flaky.send({ fails: 9 })];
+
+  expect(await Promise.all(handles.map(codeOf))).toEqual([3, "task_failed"]);
+  await expect(flaky.send([1])).rejects.toThrow("must be one object");
+});

@@ -158,6 +158,13 @@ test.if(hasTools("script"))(
     expect((await onTerminal("topics")).out).toMatch(/TOPIC +PARTITIONS +RECORDS.*\r?\nt +8 +0 /);
     expect((await onTerminal("status")).out).toMatch(/node1 +leader +yes/);
     expect((await onTerminal("topics --json")).out).toStartWith('{"topic":"t"');
+
+    await shell(node.url, "ayder queue create t q");
+    const body = JSON.stringify({ records: [{ value: "{}", headers: { task: "sweep" } }] });
+    await call(node.url, "/broker/topics/t/produce-batch", { method: "POST", body });
+    expect((await onTerminal("queue jobs t q")).out).toMatch(
+      / TASK +KEY.*\r?\n.* ready +0 +sweep /,
+    );
   },
 );
 

@@ -15,6 +15,7 @@ import {
   visit,
 } from "../../support/process/browser.ts";
 import { type Cluster, startCluster } from "../../support/process/cluster.ts";
+import { waitUntil } from "../../support/process/node.ts";
 
 setDefaultTimeout(300_000);
 const [READER, NARROW_TOKEN] = ["reader-token-of-all", "admin-token-of-emails"];
@@ -92,6 +93,44 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
       await row(page, "Jobs", "other <b>not a picture</b>").waitFor();
     });
     expect(await lease()).toMatchObject([{ value_b64: bytes.toBase64(), attempt: 1 }]);
+  });
+
+  test("a job shows its task, a dead one its stack trace, and settings keep coalesce_header", async () => {
+    const queue = { topic: "chores", group: "tasks" };
+    await ayder.topics.create("chores", { partitions: 1 });
+    const merging = { order: "key", coalesce: true, coalesce_header: "task" };
+    await api(
+      "groups/chores/tasks",
+      { mode: "queue", dead_letter: "chores.dead", ...merging },
+      "PUT",
+    );
+    for (const task of ["sweep", "dust"])
+      await ayder.produce("chores", "{}", { headers: { task } });
+    const [{ lease }] = (await api("lease", { ...queue, limit: 1 })).messages;
+    const reason = "Error: <b>no broom</b>\n    at sweep (chores.js:3:9)";
+    await api("settle", { ...queue, reject: [{ lease, reason }] });
+    await open("queues/chores/tasks", async (page) => {
+      await row(page, "Jobs", "0:1 dust").waitFor();
+      await page.getByText("begins with its header task").waitFor();
+      await link(page, "Dead 1").click();
+      await link(row(page, "Jobs", "0:0 sweep"), "0:0").click();
+      expect(await page.locator("pre", { hasText: "broom" }).textContent()).toBe(reason);
+      await page.screenshot({ path: artefact("console-task.png") });
+      await link(page, "Settings").click();
+      expect(await page.getByLabel("Merge by header").inputValue()).toBe("task");
+      await page.getByLabel("Attempts").fill("9");
+      await button(page, "Save settings").click();
+      await page.getByText("The settings are saved").waitFor();
+      expect(await api("groups/chores/tasks")).toMatchObject({ max_attempts: 9, ...merging });
+      await page.getByLabel("Merge by header").fill("");
+      await button(page, "Save settings").click();
+      await agree(page, "Save settings");
+      await waitUntil(
+        "it is removed",
+        async () => !(await api("groups/chores/tasks")).coalesce_header,
+      );
+    });
+    await ayder.topics.delete("chores");
   });
 
   test("dead jobs are paged, open to their whole value, and are all retried after a question", async () => {

@@ -133,17 +133,25 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
   });
 }
 
-/** A table has the first line of each reason. */
+/** A table has the first line of each reason, and a column of tasks if a job has one. */
 function printJobs(session: Session, jobs: readonly Fields[]): void {
   const start = (text: unknown): string => String(text ?? "-").slice(0, VALUE_CHARS_MAX);
-  printRows(session, jobs, ["JOB", "STATE", "ATTEMPTS", "KEY", "VALUE", "REASON"], (job) => [
-    `${job["partition"]}:${job["offset"]}`,
-    String(job["state"]),
-    (job["attempts"] as number | undefined) ?? "-",
-    start(job["key"]),
-    start(job["value"]),
-    String(job["reason"] || "-").replace(/\r?\n.*/s, " …"),
-  ]);
+  const taskOf = (job: Fields): unknown => (job["headers"] as Fields | undefined)?.["task"];
+  const task = jobs.some(taskOf) ? ["TASK"] : [];
+  printRows(
+    session,
+    jobs,
+    ["JOB", "STATE", "ATTEMPTS", ...task, "KEY", "VALUE", "REASON"],
+    (job) => [
+      `${job["partition"]}:${job["offset"]}`,
+      String(job["state"]),
+      (job["attempts"] as number | undefined) ?? "-",
+      ...task.map(() => start(taskOf(job))),
+      start(job["key"]),
+      start(job["value"]),
+      String(job["reason"] || "-").replace(/\r?\n.*/s, " …"),
+    ],
+  );
 }
 
 /** The plan of `discard` and of `cancel`. */

@@ -43,6 +43,8 @@ function reasonOf({ reason = "", followers }: Job, state: State): string | undef
   return followers ? `${WAITS[reason] ?? "First"}, with ${whole(followers)} more` : WAITS[reason];
 }
 
+const taskOf = ({ headers }: Job): string | undefined => headers?.["task"];
+
 /** A job can die twice, so one with a letter is known by that. */
 const idOf = ({ partition, offset, letter }: Job): string =>
   letter ? `letter/${letter.partition}/${letter.offset}` : `${partition}/${offset}`;
@@ -97,6 +99,7 @@ function Detail({
   const reason = reasonOf(job, state);
   const isTrace = reason?.includes("\n") === true;
   const facts: Readonly<Record<string, ComponentChildren>> = {
+    Task: taskOf(job),
     Reason: !isTrace && reason,
     Key: key ? (
       <a href={href(["queues", queue.topic, queue.group], { state, key })}>{key}</a>
@@ -136,13 +139,28 @@ function Detail({
   );
 }
 
-function columnsOf(queue: QueueFacts, state: State, link: (job: Job) => VNode): Column<Job>[] {
+function columnsOf(
+  queue: QueueFacts,
+  state: State,
+  jobs: readonly Job[],
+  link: (job: Job) => VNode,
+): Column<Job>[] {
   const isDead = state === "dead";
   const hasReason = isDead || state === "delayed";
+  const hasTasks = jobs.some(taskOf);
   const columns: (Column<Job> | false)[] = [
     { label: "Job", cell: link },
+    hasTasks && {
+      label: "Task",
+      cell: (job) => (
+        <span class="key" title={taskOf(job)}>
+          {taskOf(job)}
+        </span>
+      ),
+    },
     {
       label: "Key",
+      isMinor: hasTasks,
       cell: ({ key_b64: key }) => (
         <span class="key">
           <Preview bytes={bytesOf(key ?? null)} />
@@ -311,7 +329,7 @@ export function Jobs({
                 label="Jobs"
                 rows={jobs}
                 keyOf={idOf}
-                columns={columnsOf(queue, state, link)}
+                columns={columnsOf(queue, state, jobs, link)}
                 detail={(job) =>
                   idOf(job) === opened && <Detail queue={queue} state={state} job={job} />
                 }

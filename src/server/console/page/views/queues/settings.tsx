@@ -27,7 +27,10 @@ function limitsOf({ timeout, max, per }: Values): object {
 }
 
 /** What these settings would cost a queue. */
-function lossesOf(queue: Fields, { letters = "", retain, coalesce }: Values): string | undefined {
+function lossesOf(
+  queue: Fields,
+  { letters = "", retain, coalesce, header }: Values,
+): string | undefined {
   const [before, after] = [queue.dead_letter, letters.trim()];
   const losses = [
     before !== null &&
@@ -39,6 +42,10 @@ function lossesOf(queue: Fields, { letters = "", retain, coalesce }: Values): st
     !queue.coalesce &&
       coalesce === "true" &&
       "A waiting job never runs if a newer one with its key is due.",
+    queue.coalesce_header &&
+      coalesce === "true" &&
+      header?.trim() === "" &&
+      "Jobs with one key are then merged whatever their headers are.",
     queue.retain &&
       retain === "false" &&
       `The retention of ${named(queue.topic)} deletes old jobs, also unfinished ones.`,
@@ -47,10 +54,14 @@ function lossesOf(queue: Fields, { letters = "", retain, coalesce }: Values): st
 }
 
 /** The settings that a cluster has only after its upgrade. They are sent if they change, so that all others can be saved before. */
-function newerOf(queue: Fields, { coalesce, leased }: Values): object {
+function newerOf(queue: Fields, { coalesce, header, leased }: Values): object {
+  // A form without the field must leave the setting as it is.
+  const before = queue.coalesce_header ?? null;
+  const after = header === undefined ? before : header.trim() || null;
   const [merges, most] = [coalesce === "true", leased ? Number(leased) : null];
   return {
     ...(merges !== (queue.coalesce ?? false) && { coalesce: merges }),
+    ...(after !== before && { coalesce_header: after }),
     ...(most !== (queue.max_leased ?? null) && { max_leased: most }),
   };
 }
@@ -120,13 +131,22 @@ const SettingFields = ({ queue }: { readonly queue?: Fields }): VNode => (
       hint="The most that all workers together have."
     />
     {queue?.order !== "none" && (
-      <Field
-        label="Coalescing"
-        name="coalesce"
-        value={String(queue?.coalesce ?? false)}
-        options={{ false: "every job runs", true: "the newest due job of a key runs" }}
-        hint="Only for a queue that runs one job of a key at a time."
-      />
+      <>
+        <Field
+          label="Coalescing"
+          name="coalesce"
+          value={String(queue?.coalesce ?? false)}
+          options={{ false: "every job runs", true: "the newest due job of a key runs" }}
+          hint="Only for a queue that runs one job of a key at a time."
+        />
+        <Field
+          label="Merge by header"
+          name="header"
+          value={queue?.coalesce_header ?? ""}
+          placeholder="none"
+          hint="Only jobs whose key begins with this header's value and a slash are merged."
+        />
+      </>
     )}
   </>
 );

@@ -171,7 +171,11 @@ export function Steering({
           <>
             <dt>Coalescing</dt>
             <dd>
-              <a href={settings}>only the newest due job of a key runs</a>
+              <a href={settings}>
+                only the newest due job of a key runs
+                {queue.coalesce_header &&
+                  `, if the key begins with its header ${queue.coalesce_header}`}
+              </a>
             </dd>
           </>
         )}

@@ -7,6 +7,7 @@ import { Groups } from "./groups.ts";
 import { Keys } from "./keys.ts";
 import type { Message, Value } from "./messages.ts";
 import { optionCheck } from "./options.ts";
+import { Outbox } from "./outbox.ts";
 import { type Produced, type ProduceOptions, Producer } from "./producer.ts";
 import { QueueSet, type WorkTopics } from "./queue-set.ts";
 import { Queues } from "./queues.ts";
@@ -57,6 +58,7 @@ export class Ayder {
   readonly queues: Queues;
   readonly schedules: Schedules;
   readonly tokens: Tokens;
+  readonly outbox: Outbox;
   readonly #producer: Producer;
   readonly #tracing: Tracing | undefined;
 
@@ -71,6 +73,7 @@ export class Ayder {
     this.tokens = new Tokens(this.cluster);
     this.#tracing = options.trace ? new Tracing(options.trace) : undefined;
     this.#producer = new Producer(this.cluster, this.#tracing, options.queueBytesMax);
+    this.outbox = new Outbox(this.cluster, this.#tracing);
   }
 
   /** Appends a record, and resolves when it is durable. The records of one client for one topic are stored in the order of the calls. */

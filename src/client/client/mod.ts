@@ -13,6 +13,14 @@ export type { Entry, KeyEvent, Keys, KeyWriteOptions, WatchOptions } from "./key
 export type { JobListOptions, JobState, ListedJob } from "./listed-jobs.ts";
 export { Content, type Header, Message, type Value, type WireMessage } from "./messages.ts";
 export type { StopOptions } from "./options.ts";
+export type {
+  Outbox,
+  OutboxConnection,
+  OutboxOptions,
+  OutboxPool,
+  Relay,
+  RelayOptions,
+} from "./outbox.ts";
 export type { Produced, ProduceOptions } from "./producer.ts";
 export type { JobOutcome, QueueSettings } from "./queue.ts";
 export type { WorkSource, WorkTopics } from "./queue-set.ts";

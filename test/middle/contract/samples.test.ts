@@ -61,7 +61,8 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "test/nightly/client/package.test.ts runs it",
   ],
   ["docs/concepts/queues.md", "let leader", "test/nightly/contract/queue-workers.test.ts runs it"],
-  ["docs/concepts/queues.md", "CREATE TABLE outbox", "test/nightly/queues/outbox.test.ts runs it"],
+  ["docs/concepts/queues.md", "const pool", "test/nightly/queues/outbox.test.ts runs it"],
+  ["docs/concepts/queues.md", "with psycopg", "test/nightly/queues/outbox.test.ts runs it"],
   [
     "docs/concepts/queues.md",
     "package main",

@@ -1,7 +1,7 @@
 """The Python client of Ayder. `Ayder` blocks, and `AsyncAyder` is for asyncio."""
 
-from ._asyncio import AsyncAyder, AsyncConsumer, AsyncWorker
-from ._blocking import Ayder, Consumer, Worker
+from ._asyncio import AsyncAyder, AsyncConsumer, AsyncRelay, AsyncWorker
+from ._blocking import Ayder, Consumer, Relay, Worker
 from ._consumer import Page
 from ._errors import AyderError
 from ._iterators import AsyncStream, Stream
@@ -17,6 +17,7 @@ from ._transaction import Transaction, TransactionResult
 __all__ = [
     "AsyncAyder",
     "AsyncConsumer",
+    "AsyncRelay",
     "AsyncStream",
     "AsyncWorker",
     "Ayder",
@@ -34,6 +35,7 @@ __all__ = [
     "QueueSettings",
     "QueueStatus",
     "Record",
+    "Relay",
     "Schedule",
     "SqlResult",
     "Stream",

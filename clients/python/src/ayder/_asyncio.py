@@ -15,6 +15,7 @@ from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import AsyncStream
 from ._job import Job, QueueTopics, WorkOptions
 from ._log import log
+from ._outbox import AsyncOutbox, Relaying
 from ._producer import prepare
 from ._records import Duration, Produced, Record, RecordOptions, seconds_of
 from ._runtime import in_thread, runtime
@@ -175,6 +176,10 @@ class AsyncConsumer(_Running[Consuming]):
     seek = _call(Consuming.seek)
 
 
+class AsyncRelay(_Running[Relaying]):
+    """A running relay of an outbox. As a context manager it stops at the end of the block."""
+
+
 class AsyncAyder(Client):
     """A client for asyncio. Any event loop may use it, and it has nothing to close."""
 
@@ -189,6 +194,10 @@ class AsyncAyder(Client):
     @property
     def topics(self) -> AsyncTopics:
         return AsyncTopics(self._core)
+
+    @property
+    def outbox(self) -> AsyncOutbox[AsyncRelay]:
+        return AsyncOutbox(self, AsyncRelay)
 
     @property
     def queues(self) -> AsyncQueues:

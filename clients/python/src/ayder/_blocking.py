@@ -14,6 +14,7 @@ from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import Stream
 from ._job import Job, QueueTopics, WorkOptions
 from ._log import log
+from ._outbox import Outbox, Relaying
 from ._producer import prepare
 from ._records import Duration, Produced, Record, RecordOptions, seconds_of
 from ._runtime import runtime
@@ -157,6 +158,10 @@ class Consumer(_Running[Consuming]):
     seek = _call(Consuming.seek)
 
 
+class Relay(_Running[Relaying]):
+    """A running relay of an outbox. As a context manager it stops at the end of the block."""
+
+
 class Ayder(Client):
     """A client whose calls block. All threads may share it, and it has nothing to close."""
 
@@ -171,6 +176,10 @@ class Ayder(Client):
     @property
     def topics(self) -> Topics:
         return Topics(self._core)
+
+    @property
+    def outbox(self) -> Outbox[Relay]:
+        return Outbox(self, Relay)
 
     @property
     def queues(self) -> Queues:

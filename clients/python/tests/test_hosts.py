@@ -13,6 +13,25 @@ from ayder import *
 ayder = Ayder(url, timeout=20)
 """
 
+DJANGO = """
+import django, tempfile, threading
+from asgiref.sync import async_to_sync, sync_to_async
+from django.conf import settings
+folder = tempfile.TemporaryDirectory()
+database = {"ENGINE": "django.db.backends.sqlite3", "NAME": f"{folder.name}/db"}
+settings.configure(DATABASES={"default": database})
+django.setup()
+from django.db import connection
+def query(*_):
+    connection.cursor().execute("select 1")
+    done.append(1)
+    connection.connection.close()  # As when the server goes away.
+async def coroutine(job, txn):
+    await sync_to_async(query)()
+done, options = [], {"until_empty": True, "queue": {"max_attempts": 1}}
+ayder.produce_many(name, range(10))
+"""
+
 PROGRAMS = {
     "a handler's child ends at its first SIGTERM": """
 def handler(job, txn):
@@ -98,28 +117,33 @@ ayder.produce(name, 1)
 ayder.work(name, "q", endless, stop_timeout=0.5).wait()
 print(told == [True] and ayder.queues.get(name, "q").ready == 1)
 """,
-    "Django's connections are renewed for functions and coroutines": """
-import django, tempfile
-from asgiref.sync import sync_to_async
-from django.conf import settings
-folder = tempfile.TemporaryDirectory()
-database = {"ENGINE": "django.db.backends.sqlite3", "NAME": f"{folder.name}/db"}
-settings.configure(DATABASES={"default": database})
-django.setup()
-from django.db import connection
-def query(job, txn):
-    connection.cursor().execute("select 1")
-    txn.add(f"{name}/n")
-    connection.connection.close()  # As when the server goes away.
-async def coroutine(job, txn):
-    await sync_to_async(query)(job, txn)
+    "Django's connections are renewed for functions, coroutines and callbacks": DJANGO
+    + """
 async def main():
     await AsyncAyder(url).work(name, "b", coroutine, **options).wait()
-options = {"until_empty": True, "queue": {"max_attempts": 1}}
-ayder.produce_many(name, range(10))
-ayder.work(name, "a", query, **options).wait()
+ayder.work(name, "a", query, on_settled=query, **options).wait()
 asyncio.run(main())
-print(ayder.keys.get(f"{name}/n").json() == 20)
+print(len(done) == 30)
+""",
+    "Django's busy thread delays no coroutine": DJANGO
+    + """
+async def pure(job, txn):
+    done.append(1)
+async def main():
+    busy = asyncio.create_task(sync_to_async((over := threading.Event()).wait)())
+    await AsyncAyder(url).work(name, "q", pure, timeout=1, **options).wait()
+    over.set(), await busy
+asyncio.run(main())
+print(len(done) == 10)
+""",
+    "Django's view starts a worker that outlives it": DJANGO
+    + """
+async def view():
+    return AsyncAyder(url).work(name, "q", coroutine, **options)
+async def main():
+    await (await sync_to_async(async_to_sync(view))()).wait()
+asyncio.run(main())
+print(len(done) == 10)
 """,
     "only the application's own calls are shown to an instrumentation of httpx": """
 import contextlib, contextvars, httpx, sys, types

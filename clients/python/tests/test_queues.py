@@ -51,6 +51,44 @@ def test_expired_jobs_run_alone(ayder, name, until, limit):
     assert max(leased for *_, leased in runs) > 1
 
 
+def test_a_process_holds_one_expired_job_at_a_time(ayder, name, until):
+    ayder.produce(name, 1)
+    for group in "ab":
+        ayder.queues.put(name, group, backoff=[0])
+        ayder.request("POST", "/broker/lease", {"topic": name, "group": group, "lease_ms": 100})
+    until(lambda: not any(one.leased for one in ayder.queues.list(name)))
+    runs = []
+
+    def handle(job, _):
+        time.sleep(0.5)
+        runs.append((job.has_expired, sum(one.leased for one in ayder.queues.list(name))))
+
+    for worker in [ayder.work(name, group, handle, until_empty=True) for group in "ab"]:
+        worker.wait()
+
+    assert runs == [(True, 1)] * 2
+
+
+def test_until_empty_waits_while_max_leased_is_full(ayder, name):
+    ayder.queues.put(name, "q", max_leased=1, backoff=[0])
+    ayder.produce_many(name, range(3))
+    ayder.request("POST", "/broker/lease", {"topic": name, "group": "q", "lease_ms": 700})
+    seen = []
+
+    ayder.work(name, "q", lambda job, _: seen.append(job.json()), until_empty=True).wait()
+
+    assert sorted(seen) == [0, 1, 2]
+
+
+def test_a_job_is_dead_if_its_txn_names_no_valid_topic(ayder, name):
+    ayder.produce(name, 1)
+
+    options = {"queue": {"backoff": [0]}, "until_empty": True}
+    ayder.work(name, "q", lambda _, txn: txn.produce("no topic!", 1), **options).wait()
+
+    assert [dead.attempts for dead in ayder.queues.jobs(name, "q", state="dead")] == [1]
+
+
 def test_an_expired_job_with_a_time_limit_is_not_starved_by_a_backlog(ayder, name, until):
     ayder.queues.put(name, "q", backoff=[0], timeout=20)
     ayder.produce(name, "crashed")

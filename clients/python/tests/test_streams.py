@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+import time
 from datetime import date
 from uuid import uuid4
 
@@ -20,6 +21,16 @@ def test_a_watch_and_a_tail_raise_at_their_timeout(ayder, name):
         with pytest.raises(AyderError, match="timed_out"):
             next(stream)
         assert list(stream) == []
+
+
+def test_a_timeout_ends_a_tail_that_has_records_left(ayder, name):
+    ayder.produce_many(name, range(100))
+    messages = ayder.tail(name, start="earliest", timeout=1)
+    next(messages)
+    time.sleep(1)
+
+    with pytest.raises(AyderError, match="timed_out"):
+        next(messages)
 
 
 def test_another_thread_closes_a_watch(ayder, name):

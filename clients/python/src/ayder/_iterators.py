@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
 from collections.abc import AsyncGenerator, Coroutine, Generator
 from contextlib import suppress
+from time import monotonic
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._runtime import Runtime, runtime, unless_set
+from ._streams import Expiring
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -22,9 +25,14 @@ class _Pages(Generic[T]):
     def __init__(self, pages: AsyncGenerator[list[T], None], timeout: float) -> None:
         self._pages, self._timeout = pages, timeout
         self._items: deque[T] = deque()
+        self._end = math.inf
         self._owner: Runtime | None = None
         self._is_closed = False
         self._closing = asyncio.Event()
+
+    def _needs_page(self) -> bool:
+        """After the timeout, the request for a page raises."""
+        return not self._is_closed and (not self._items or monotonic() >= self._end)
 
     def _next_page(self) -> Coroutine[Any, Any, list[T] | None]:
         self._owner = self._owner or runtime()
@@ -45,6 +53,7 @@ class _Pages(Generic[T]):
             self._close()
         else:
             self._items.extend(page)
+            self._end = page.end if isinstance(page, Expiring) else math.inf
 
     def _close(self) -> None:
         was_closed, self._is_closed = self._is_closed, True
@@ -71,7 +80,7 @@ class Stream(_Pages[T], Generator[T, None, None]):
 
     def send(self, value: None, /) -> T:
         try:
-            while not (self._items or self._is_closed):
+            while self._needs_page():
                 self._keep(runtime().block(self._next_page(), self._timeout))
         except BaseException:
             self._close()
@@ -100,7 +109,7 @@ class AsyncStream(_Pages[T], AsyncGenerator[T, None]):
 
     async def asend(self, value: None, /) -> T:
         try:
-            while not (self._items or self._is_closed):
+            while self._needs_page():
                 self._keep(await runtime().defer(self._next_page(), self._timeout))
         except BaseException:
             self._close()

@@ -194,7 +194,7 @@ async def resume(
 
 
 async def has_ready(cluster: Cluster, topic: str, group: str) -> bool:
-    """Whether only its rate may keep the queue from handing out a job. In doubt: True."""
+    """Whether only its rate or `max_leased` may keep a job in the queue. In doubt: True."""
     with suppress(AyderError):
         status = await get(cluster, topic, group)
         if status.ready == 0 or status.is_paused or not status.paused_keys:

@@ -64,15 +64,25 @@ def _check_end(events: list[Event]) -> None:
             raise AyderError(code, "The next record of the stream cannot be read")
 
 
-def within(timeout: Duration | None, pages: AsyncGenerator[T, None]) -> AsyncGenerator[T, None]:
+class Expiring(list[T]):
+    """A page whose items must not be yielded after `end`."""
+
+    def __init__(self, items: list[T], end: float) -> None:
+        super().__init__(items)
+        self.end = end
+
+
+def within(
+    timeout: Duration | None, pages: AsyncGenerator[list[T], None]
+) -> AsyncGenerator[list[T], None]:
     """Makes a stream raise `timed_out` so long after its start."""
 
-    async def limited(seconds: float) -> AsyncGenerator[T, None]:
+    async def limited(seconds: float) -> AsyncGenerator[list[T], None]:
         end = monotonic() + seconds
         async with aclosing(pages):
             try:
                 while True:
-                    yield await asyncio.wait_for(anext(pages), end - monotonic())
+                    yield Expiring(await asyncio.wait_for(anext(pages), end - monotonic()), end)
             except StopAsyncIteration:
                 return
             except asyncio.TimeoutError:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal, TypedDict
@@ -171,7 +172,7 @@ async def store(
 
 
 async def store_creating(cluster: Cluster, txn: Transaction, **more: object) -> AyderError | None:
-    """Like `store`, but creates topics as `produce` does. Returns the refusal to create one."""
+    """Like `store`, but creates topics as `produce` does. Returns the refusal of a topic."""
     key, parts = uuid4().hex, txn._parts()
     untried = {one["topic"] for name in ("produce", "schedule") for one in parts.get(name, ())}
     while True:
@@ -179,6 +180,9 @@ async def store_creating(cluster: Cluster, txn: Transaction, **more: object) -> 
             await store(cluster, txn, key, "", **more)
             return None
         except AyderError as error:
+            # The node checks rights and names before it looks for a topic.
+            if error.status in (400, 403) and re.search(r"(?i)\btopic\b", error.message):
+                return error
             topic = error.reply.get("topic")
             if error.code != "topic_not_found" or topic not in untried:
                 raise

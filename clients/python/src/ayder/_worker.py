@@ -14,6 +14,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from time import monotonic
 from typing import Any
 
+from . import _django
 from ._cluster import Call, Cluster
 from ._errors import AyderError, is_transient, trace_of, unsupported
 from ._job import RELEASE, Hold, Job, QueueTopics, Verdict, WorkOptions, weights_of
@@ -21,7 +22,7 @@ from ._log import log
 from ._queues import describe, has_ready, is_old, open_queue, wire_settings
 from ._records import Wire, dumps, given, ms_of, seconds_of
 from ._runtime import unless_set, wait_for
-from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler
+from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler, running
 from ._tracing import Tracing
 from ._transaction import Transaction, check_names, store_creating
 
@@ -93,6 +94,8 @@ class Working(Service):
         self._due = asyncio.Event()
         # Whether the last request found no job, and nothing was settled since it was sent.
         self._is_empty = False
+        # Whether it found none although some are ready, for a rate or the limit of leases.
+        self._is_held_back = False
         self._settlements = 0
         self._stepped = 0.0
         self._rate_left = math.inf
@@ -186,6 +189,7 @@ class Working(Service):
         # Failed jobs that wait for their request count too, or they could pile up without limit.
         may_lease = not (_is_busy(self._leasing) or is_ending) and len(self._others) < BATCH_MAX
         may_lease &= self._suspect is None and not self._is_draining
+        may_lease &= not (self._is_wary and self._has_any_suspect())
         if may_lease and (room if self._acks else free) > 0:
             acks, self._acks = self._acks[:BATCH_MAX], self._acks[BATCH_MAX:]
             self._leasing = self._spawn(self._take(acks, room))
@@ -199,6 +203,15 @@ class Working(Service):
 
     def _free(self) -> int:
         return self._concurrency - len(self._running) - self._overdue
+
+    def _has_any_suspect(self) -> bool:
+        """A process holds one suspect at a time."""
+        return any(one._suspect is not None for one in _workers())
+
+    def _is_giving_back(self) -> bool:
+        """Whether the node may still count a suspect that this worker has not kept."""
+        is_settling = bool(self._others) or _is_busy(self._settling)
+        return is_settling and (self._is_wary or self._is_draining)
 
     def _isolate(self) -> None:
         """Runs the suspect once a crash would cost no other job an attempt."""
@@ -214,7 +227,7 @@ class Working(Service):
             # A lease of one job would get one of those that were given back before it, every time.
             self._suspect, self._is_draining, self._is_wary = None, True, False
             self._give_back([hold])
-        elif is_idle:
+        elif is_idle and not any(one._is_giving_back() for one in _workers()):
             self._start(hold)
 
     def _ahead(self) -> int:
@@ -258,7 +271,7 @@ class Working(Service):
 
     async def _take(self, acks: list[Hold], limit: int) -> None:
         # The answers to acknowledgements come with the reply, so a request with some does not wait.
-        wait = 0 if acks or (self._until_empty and self._rate_left > 0) else WAIT_SECONDS
+        wait = 0 if acks or (self._until_empty and not self._is_held_back) else WAIT_SECONDS
         sent, settlements = monotonic(), self._settlements
         try:
             reply = await self._poll(self._topics, acks, limit, wait)
@@ -274,12 +287,10 @@ class Working(Service):
         self._rate_left = left
         # An acknowledgement can free a key's next job, and a poll can end as a rate recovers.
         is_none = self._until_empty and not (messages or acks)
-        # A reply about several queues does not tell of the rates of those that gave nothing.
-        if is_none and (wait > 0 or left == 0 or len(self._topics) > 1):
-            for topic in self._topics:
-                is_none = is_none and not await has_ready(self._cluster, topic, self._group)
-            if not is_none and len(self._topics) > 1:
-                self._rate_left = 0
+        self._is_held_back = False
+        for topic in self._topics:
+            if is_none and await has_ready(self._cluster, topic, self._group):
+                is_none, self._is_held_back = False, True
         self._is_empty = is_none and settlements == self._settlements
         self._streak = self._streak if messages else 0
         self._conclude(acks, reply, self._topics[0])
@@ -292,10 +303,10 @@ class Working(Service):
             holds.append(Hold(topic, self._ranks[topic], wire, renewed))
         expired = next((hold for hold in holds if hold.job.has_expired), None)
         self._is_wary = expired is not None
-        if expired is not None and self._suspect is None:
+        if expired is not None and not self._has_any_suspect():
             holds.remove(expired)
             self._suspect = expired
-        if self._suspect is not None or self._is_draining:
+        if self._is_wary or self._suspect is not None or self._is_draining:
             self._give_back(self._waiting)
             return self._give_back(holds)
         # A crash costs each waiting job an attempt. So only first attempts wait, never a last one.
@@ -414,7 +425,8 @@ class Working(Service):
         def call() -> None:
             in_handler.set(True)
             try:
-                callback(*args)
+                with _django.around_function():
+                    callback(*args)
             except BaseException as error:
                 log.error("A callback of %s has failed", self._name, exc_info=error)
 
@@ -513,6 +525,11 @@ class Working(Service):
             await wait_for(self._stopping, PAUSE_SECONDS)
         else:
             self._fail(error)
+
+
+def _workers() -> list[Working]:
+    """All that run in this process, which one job can kill."""
+    return [one for one in list(running) if isinstance(one, Working) and one.is_here]
 
 
 def _is_busy(task: asyncio.Task[None] | None) -> bool:

@@ -15,6 +15,8 @@ export interface Candidate extends AsyncDisposable {
     perCall: number,
     take: (name: string) => unknown,
   ): Promise<() => Promise<void>>;
+  /** Sends one job, and waits for its result. */
+  call?(): Promise<unknown>;
 }
 
 /** Installs BullMQ in a directory, and starts its Redis there. */
@@ -39,13 +41,19 @@ export async function bullmq(directory: string): Promise<Candidate> {
     { stdout: "ignore", stderr: "inherit" },
   );
   process.on("exit", () => redis.kill());
-  const { Queue, Worker } = await import(join(place, "node_modules/bullmq"));
+  const { Queue, QueueEvents, Worker } = await import(join(place, "node_modules/bullmq"));
   const { Redis } = await import(join(place, "node_modules/ioredis"));
   const connection = new Redis({ host: "127.0.0.1", port, maxRetriesPerRequest: null });
   connection.on("error", () => undefined);
   const queue = new Queue("jobs", { connection });
   await queue.waitUntilReady();
+  let events: { close(): Promise<void> } | undefined;
   return {
+    call: async () => {
+      events ??= new QueueEvents("jobs", { connection });
+      const job = await queue.add("call", {}, { removeOnComplete: 1000 });
+      return job.waitUntilFinished(events);
+    },
     add: (names) =>
       queue.addBulk(names.map((name) => ({ name, data: {}, opts: { removeOnComplete: true } }))),
     work: async (workers, concurrency, take) => {
@@ -61,6 +69,7 @@ export async function bullmq(directory: string): Promise<Candidate> {
       return async () => void (await Promise.all(all.map((worker) => worker.close())));
     },
     [Symbol.asyncDispose]: async () => {
+      await events?.close();
       await queue.close();
       connection.disconnect();
       redis.kill();

@@ -4,6 +4,7 @@ import type { Ayder } from "../ayder.ts";
 import { unless } from "../errors.ts";
 import type { Job } from "../job.ts";
 import { checkMs, optionCheck, refuse, type StopOptions } from "../options.ts";
+import type { OutboxConnection } from "../outbox.ts";
 import type { WorkTopics } from "../queue-set.ts";
 import {
   type ScheduleSettings,
@@ -39,7 +40,14 @@ export interface SendOptions extends WriteOptions {
 }
 
 /** Makes a send part of something else. It then has no handle. */
-export type SendWithin = Omit<SendOptions, keyof WriteOptions> & { readonly txn: Transaction };
+export type SendWithin = Omit<SendOptions, keyof WriteOptions> &
+  (Pick<Within, "txn"> | Pick<Within, "outbox">);
+
+interface Within {
+  readonly txn: Transaction;
+  /** The application's PostgreSQL connection, in its open transaction. */
+  readonly outbox: OutboxConnection;
+}
 
 /** How `tasks.work` works. */
 export interface TaskWorkOptions extends Omit<WorkOptions, "queue"> {
@@ -78,13 +86,14 @@ type Work = (
 ) => Worker;
 
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
-const checkSend = optionCheck<SendOptions & SendWithin>("send", {
+const checkSend = optionCheck<SendOptions & Within>("send", {
   ...WRITE_OPTIONS,
   id: 1,
   priority: 1,
   delayMs: 1,
   at: 1,
   txn: 1,
+  outbox: 1,
 });
 
 /** A set of tasks that share their queues and workers. */
@@ -172,11 +181,14 @@ export class Tasks {
   async send(
     name: string,
     args?: object,
-    options: SendOptions & Partial<SendWithin> = {},
+    options: SendOptions & Partial<Within> = {},
   ): Promise<TaskHandle | undefined> {
     checkSend(options, refuse);
     const { ayder, set } = this.#shared;
-    const { id, priority = "normal", delayMs, at, txn, ...write } = options;
+    const { id, priority = "normal", delayMs, at, txn, outbox, ...write } = options;
+    // A missing connection must not send the task outside its transaction.
+    if ((txn ?? outbox) === undefined && ("txn" in options || "outbox" in options))
+      throw new TypeError("txn or outbox is undefined: leave it out to send the task now");
     const record = recordOf(name, args, id, priority);
     const [topic, { value, key }] = [`${set}.${priority}`, record];
     const parts = { key, headers: { ...record.headers, ...timeHeader(at, delayMs) }, delayMs };
@@ -190,6 +202,7 @@ export class Tasks {
       this.#inline.set(text, handle);
       return handle;
     }
+    if (outbox !== undefined) return void (await ayder.outbox.produce(outbox, topic, value, parts));
     await this.#prepared();
     const { partition, offset } = await ayder.produce(topic, value, { ...write, ...parts });
     return new Handle(this.#shared, { priority, partition, offset, name, id });

@@ -133,3 +133,14 @@ def test_a_time_limit_marks_the_span_of_a_handler_that_returns(node, name, spans
 
     [span] = until(lambda: [one for one in spans() if one.name == f"process {name}"])
     assert span.attributes["error.type"] == "handler_timeout"
+
+
+def test_a_task_continues_the_trace_of_its_send(node, name, spans):
+    tasks = Ayder(node.url, trace=True).tasks(name)
+    tasks.task(lambda: None, name="nothing").send()
+
+    tasks.work(until_empty=True).wait()
+
+    send, process = spans()
+    assert (send.name, process.name) == (f"send {name}.normal", f"process {name}.normal")
+    assert process.parent.span_id == send.context.span_id

@@ -11,26 +11,36 @@ from ._keys import Entry, KeyEvent
 from ._queues import QueueSettings, QueueStatus
 from ._records import Content, Message, Produced, Record
 from ._schedules import Schedule
+from ._task import DeadTask, Prepared
+from ._task_handle import TaskStatus
+from ._task_run import TaskRun
+from ._tasks import AsyncHandle, AsyncTask, AsyncTasks, Handle, Task, Tasks
 from ._topics import SqlResult, Topic
 from ._transaction import Transaction, TransactionResult
 
 __all__ = [
     "AsyncAyder",
     "AsyncConsumer",
+    "AsyncHandle",
     "AsyncRelay",
     "AsyncStream",
+    "AsyncTask",
+    "AsyncTasks",
     "AsyncWorker",
     "Ayder",
     "AyderError",
     "Consumer",
     "Content",
+    "DeadTask",
     "Entry",
+    "Handle",
     "Job",
     "JobInfo",
     "KeyEvent",
     "Message",
     "Moved",
     "Page",
+    "Prepared",
     "Produced",
     "QueueSettings",
     "QueueStatus",
@@ -39,6 +49,10 @@ __all__ = [
     "Schedule",
     "SqlResult",
     "Stream",
+    "Task",
+    "TaskRun",
+    "TaskStatus",
+    "Tasks",
     "Topic",
     "Transaction",
     "TransactionResult",

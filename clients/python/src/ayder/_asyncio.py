@@ -21,6 +21,8 @@ from ._records import Duration, Produced, Record, RecordOptions, seconds_of
 from ._runtime import in_thread, runtime
 from ._service import Handler, Service, in_handler
 from ._signals import stopping_on_signals
+from ._task_space import Space
+from ._tasks import AsyncTasks
 from ._transaction import Transaction
 from ._worker import Working
 
@@ -164,7 +166,7 @@ class _Running(Facade[S]):
         await self.stop()
 
 
-class AsyncWorker(_Running[Working]):
+class AsyncWorker(_Running[Service]):
     """A running worker. As a context manager it stops at the end of the block."""
 
 
@@ -246,6 +248,12 @@ class AsyncAyder(Client):
         """
         place = (self._core, self._tracing, topic, group)
         return AsyncWorker(Working(*place, Handler(handler, asyncio.get_running_loop()), options))
+
+    def tasks(self, name: str, *, inline: bool = False) -> AsyncTasks:
+        """Named tasks. With `inline`, for tests, a send runs its task at once, without a node."""
+        return AsyncTasks(
+            Space(self._core, self._producer, self._tracing, name), inline, AsyncWorker
+        )
 
     def consume(
         self,

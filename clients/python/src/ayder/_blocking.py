@@ -20,6 +20,8 @@ from ._records import Duration, Produced, Record, RecordOptions, seconds_of
 from ._runtime import runtime
 from ._service import Handler, Service, in_handler
 from ._signals import stopping_on_signals
+from ._task_space import Space
+from ._tasks import Tasks
 from ._transaction import Transaction
 from ._worker import Working
 
@@ -146,7 +148,7 @@ class _Running(Facade[S]):
         self.stop()
 
 
-class Worker(_Running[Working]):
+class Worker(_Running[Service]):
     """A running worker. As a context manager it stops at the end of the block."""
 
 
@@ -228,6 +230,10 @@ class Ayder(Client):
         """
         place = (self._core, self._tracing, topic, group)
         return Worker(Working(*place, Handler(handler, None), options))
+
+    def tasks(self, name: str, *, inline: bool = False) -> Tasks:
+        """Named tasks. With `inline`, for tests, a send runs its task at once, without a node."""
+        return Tasks(Space(self._core, self._producer, self._tracing, name), inline, Worker)
 
     def consume(
         self,

@@ -42,7 +42,7 @@ class Job(Message):
 
     def retry(self, reason: object = "", *, delay: Duration | None = None) -> None:
         """Fails this attempt. The next one comes after `delay`, or after the queue's backoff."""
-        self._verdict = ("retry", given(reason=trace_of(reason), delay_ms=_delay_ms(delay)))
+        self._verdict = ("retry", given(reason=trace_of(reason), delay_ms=delay_ms_of(delay)))
 
     def reject(self, reason: object = "") -> None:
         """Gives the job up at once: it is dead."""
@@ -50,10 +50,10 @@ class Job(Message):
 
     def release(self, *, delay: Duration | None = None) -> None:
         """Gives the job back, for now or for after `delay`. This does not count as an attempt."""
-        self._verdict = ("release", given(delay_ms=_delay_ms(delay) or None))
+        self._verdict = ("release", given(delay_ms=delay_ms_of(delay) or None))
 
 
-def _delay_ms(delay: Duration | None) -> int | None:
+def delay_ms_of(delay: Duration | None) -> int | None:
     ms = ms_of(delay)
     return ms and min(ms, DELAY_MS_MAX)
 

@@ -39,6 +39,9 @@ WAITING_SECONDS_MAX = 0.1
 # A job that is given back has spent the rate too, so leasing ahead risks only this part of it.
 RATE_SHARE = 1 / 128
 
+Ending = tuple[Verdict | None, bool]
+"""How an attempt ends, None if well, and whether its transaction has told the node so."""
+
 
 class Working(Service):
     """A running worker."""
@@ -356,12 +359,8 @@ class Working(Service):
     async def _perform(self, hold: Hold) -> None:
         job, began = hold.job, monotonic()
         job.stopping, txn = self._told, Transaction(self._tracing, self._cluster.encoder)
-        hold.deadline = min(hold.deadline, began + self._timeout)
-        attempt = hold.attempt = Attempt(job.aborted)
-        span = self._tracing.processing(self._group, [job], is_job=True)
-        self._handler.start(attempt, span, job, txn)
-        verdict, is_stored = await self._judge(hold, txn, await attempt.failure)
-        if attempt.has_begun and not attempt.gone.done():
+        verdict, is_stored = await self._try(hold, txn)
+        if (attempt := hold.attempt) and attempt.has_begun and not attempt.gone.done():
             self._overdue += 1
             self._spawn(self._outwait(job, attempt))
         self._streak += 1
@@ -378,22 +377,37 @@ class Working(Service):
         self._changed()
         self._begin()
 
-    async def _judge(
-        self, hold: Hold, txn: Transaction, failure: BaseException | None
-    ) -> tuple[Verdict | None, bool]:
-        """How an attempt ends, None if well, and whether its transaction has told the node so."""
+    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
+        failure = await self._handle(hold, self._handler, self._timeout, hold.job, txn)
+        return await self._judge(hold, txn, failure)
+
+    def _handle(
+        self, hold: Hold, handler: Handler, seconds: float, *args: object
+    ) -> asyncio.Future[BaseException | None]:
+        hold.deadline = min(hold.deadline, monotonic() + seconds)
+        attempt = hold.attempt = Attempt(hold.job.aborted)
+        span = self._tracing.processing(self._group, [hold.job], is_job=True)
+        handler.start(attempt, span, *args)
+        return attempt.failure
+
+    async def _store(self, hold: Hold, txn: Transaction) -> bool | AyderError:
+        """Acknowledges a job with its changes. False: it has none. Returns a topic's refusal."""
+        if not txn._parts():
+            return False
+        settle = {"topic": hold.job.topic, "group": self._group, "ack": [hold.lease]}
+        return await store_creating(self._cluster, txn, settle=[settle]) or True
+
+    async def _judge(self, hold: Hold, txn: Transaction, failure: BaseException | None) -> Ending:
         job = hold.job
         verdict = hold.verdict or job._verdict
         if job.is_cancelled and fatal_of(failure) is None:
             return RELEASE, False
-        if failure is None and verdict is None and txn._parts():
+        if failure is None and verdict is None:
             try:
-                settle = {"topic": job.topic, "group": self._group, "ack": [hold.lease]}
-                failure = await store_creating(self._cluster, txn, settle=[settle])
-                if failure is None:
-                    return None, True
+                if isinstance(stored := await self._store(hold, txn), bool):
+                    return None, stored
                 # Another attempt would repeat the handler's effects, and end the same way.
-                verdict = ("reject", {"reason": trace_of(failure)})
+                verdict, failure = ("reject", {"reason": trace_of(stored)}), stored
             except (AyderError, TypeError) as error:
                 failure = error
         elif verdict is not None and verdict[0] == "reject" and txn._parts():

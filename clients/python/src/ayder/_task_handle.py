@@ -1,0 +1,223 @@
+"""Reads what has become of a task, waits for it, and cancels it."""
+
+from __future__ import annotations
+
+import asyncio
+from base64 import b64decode
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import Any, Generic, Literal, NamedTuple
+
+from . import _jobs, _keys, _topics
+from ._cluster import Cluster, group_path
+from ._errors import AyderError, is_transient, unless
+from ._queues import describe
+from ._records import Content, Wire
+from ._runtime import runtime
+from ._task import DAY, GROUP, Place, R_co, error_outcome
+
+State = Literal["waiting", "running", "done", "failed", "cancelled", "ended"]
+
+STATES_OF_JOBS: dict[str, State] = {"ready": "waiting", "delayed": "waiting", "leased": "running"}
+STATES_OF_ERRORS: dict[str, State] = {"cancelled": "cancelled", "result_unavailable": "done"}
+READS_MAX = 8
+FIRST_LOOK_SECONDS = 0.25
+LOOK_SECONDS_MAX = 10
+LINGER_SECONDS = 1
+
+
+@dataclass(frozen=True)
+class TaskStatus(Generic[R_co]):
+    """A task at one moment. It is `ended` if it has left its queue without a stored outcome."""
+
+    state: State
+    attempts: int = 0
+    """How often it was begun. 0 once it is done or cancelled, or if it failed long ago."""
+    result: R_co | None = None
+    error: AyderError | None = None
+    """What `result()` raises. The `message` of a failure is its whole reason, with the trace."""
+
+
+class Found(NamedTuple):
+    offset: int
+    value: Any
+
+
+def status_of(outcome: Wire, attempts: int = 0) -> TaskStatus[Any]:
+    if "error" not in outcome:
+        return TaskStatus("done", attempts, outcome.get("result"))
+    error = AyderError(outcome["error"]["code"], outcome["error"]["message"])
+    return TaskStatus(STATES_OF_ERRORS.get(error.code, "failed"), attempts, None, error)
+
+
+async def read(cluster: Cluster, place: Place, kind: Literal["r", "p"]) -> Found | None:
+    """With an id, a later send can have run in this one's place."""
+    if place.id is None:
+        entry = await _keys.get(cluster, place.key(kind))
+        return None if entry is None else Found(place.offset, entry.json())
+    prefix = f"{kind}/{place.stem}"
+    after = f"{prefix}{place.offset - 1:016d}" if place.offset else None
+    path = f"/kv/{place.space}.results"
+    page = await cluster.get(path, prefix=prefix, after=after, limit=1, values=1)
+    for one in page["keys"]:
+        return Found(int(one["key"][-16:]), Content(b64decode(one["value"])).json())
+    return None
+
+
+async def look(cluster: Cluster, place: Place) -> TaskStatus[Any]:
+    found = await read(cluster, place, "r")
+    if found and (status := status_of(found.value)).state != "failed":
+        return status
+    # A failure does not count while a redrive has brought its job back.
+    offset = found.offset if found else place.offset
+    job = await cluster.get(f"{group_path(place.topic, GROUP)}/jobs/{place.partition}/{offset}")
+    if not found and place.id is not None:
+        job = job.get("successor", job)
+    if job["state"] in STATES_OF_JOBS:
+        return TaskStatus(STATES_OF_JOBS[job["state"]], job["attempts"])
+    if not found:
+        letters = await describe(cluster, f"{place.space}.dead", GROUP)
+        if letters["ready"] or letters["leased"]:
+            return TaskStatus("waiting")
+        found = await read(cluster, place, "r")
+    return status_of(found.value) if found else TaskStatus("ended")
+
+
+async def describe_task(cluster: Cluster, place: Place) -> TaskStatus[Any]:
+    """Like `look`, with the attempts of a failed task, if its dead letter is a recent one."""
+    status = await look(cluster, place)
+    if status.state == "failed" and (found := await read(cluster, place, "r")):
+        key = None if place.id is None else f"{place.name}/{place.id}"
+        with unless("forbidden"):
+            path = f"{group_path(place.topic, GROUP)}/jobs"
+            page = await cluster.get(path, state="dead", order="newest", key=key, limit=100)
+            for dead in page["jobs"]:
+                if (dead["partition"], dead["offset"]) == (place.partition, found.offset):
+                    return status_of(found.value, dead["attempts"])
+    return status
+
+
+async def put_error(cluster: Cluster, place: Place, code: str, message: str, ttl: float) -> None:
+    """Never replaces an outcome."""
+    with unless("cas_mismatch"):
+        await _keys.put(cluster, place.key("r"), error_outcome(code, message), cas=0, ttl=ttl)
+
+
+async def cancel(cluster: Cluster, place: Place) -> bool:
+    last, taken = place.offset, 0
+    which: Wire = {"partition": place.partition, "offset": place.offset}
+    if place.id is not None:
+        which = {"key": f"{place.name}/{place.id}"}
+        last = max(
+            last, (await _topics.get(cluster, place.topic)).partitions[place.partition].stop - 1
+        )
+    while True:
+        moved = await _jobs.cancel(cluster, place.topic, GROUP, **which)
+        taken += moved.count + moved.cancelled
+        if not moved.more:
+            break
+    if taken:
+        at = place._replace(offset=last)
+        await put_error(cluster, at, "cancelled", "The task was cancelled", DAY)
+    return taken > 0
+
+
+class Waiting:
+    """All who wait for results. They share one watch, and look at their tasks now and then."""
+
+    def __init__(self, cluster: Cluster, space: str) -> None:
+        self._cluster, self._namespace = cluster, f"{space}.results"
+        # By the key of an outcome without its offset.
+        self._waiters: dict[str, dict[asyncio.Future[Found], Place]] = {}
+        self._reads = asyncio.Semaphore(READS_MAX)
+        self._watch: asyncio.Task[None] | None = None
+        self._has_begun = asyncio.Event()
+        self._closing: asyncio.TimerHandle | None = None
+
+    async def outcome(self, place: Place, seconds: float | None) -> TaskStatus[Any]:
+        try:
+            if seconds != 0:
+                return await asyncio.wait_for(self._wait(place), seconds)
+            if (status := await look(self._cluster, place)).state not in ("waiting", "running"):
+                return status
+        except asyncio.TimeoutError:
+            pass
+        raise AyderError("timed_out", f"The task {place} has not ended in {seconds} s")
+
+    async def _wait(self, place: Place) -> TaskStatus[Any]:
+        loop, stem = asyncio.get_running_loop(), place.key("r")[:-16]
+        arrived: asyncio.Future[Found] = loop.create_future()
+        self._waiters.setdefault(stem, {})[arrived] = place
+        if self._closing is not None:
+            self._closing.cancel()
+        try:
+            return await self._follow(place, arrived)
+        finally:
+            del self._waiters[stem][arrived]
+            if not self._waiters[stem]:
+                del self._waiters[stem]
+            if not self._waiters:
+                self._closing = loop.call_later(LINGER_SECONDS, self._close)
+
+    def _close(self) -> None:
+        if self._watch is not None:
+            self._watch.cancel()
+        self._watch = None
+
+    async def _follow(self, place: Place, arrived: asyncio.Future[Found]) -> TaskStatus[Any]:
+        pause, is_first, was_ended = FIRST_LOOK_SECONDS, True, False
+        while True:
+            if self._watch is None or self._watch.done():
+                self._has_begun = asyncio.Event()
+                self._watch = runtime().spawn(self._listen(self._has_begun))
+            await self._has_begun.wait()
+            try:
+                async with self._reads:
+                    # The outcome of a later send counts only if no earlier one was stored before.
+                    if arrived.done() and (not is_first or arrived.result().offset == place.offset):
+                        return status_of(arrived.result().value)
+                    status = await self._look(place, is_first)
+            except AyderError as error:
+                if not is_transient(error):
+                    raise
+                await asyncio.sleep(FIRST_LOOK_SECONDS)
+                continue
+            if status.state not in ("waiting", "running") and (
+                was_ended or status.state != "ended"
+            ):
+                return status
+            is_first, was_ended = False, status.state == "ended"
+            if (await asyncio.wait([arrived], timeout=pause))[0]:
+                return status_of(arrived.result().value)
+            pause = min(2 * pause, LOOK_SECONDS_MAX)
+
+    async def _look(self, place: Place, is_first: bool) -> TaskStatus[Any]:
+        """The first look is one request, unless it finds a failure."""
+        if is_first:
+            found = await read(self._cluster, place, "r")
+            status = status_of(found.value) if found else TaskStatus("waiting")
+            if status.state != "failed":
+                return status
+        return await look(self._cluster, place)
+
+    async def _listen(self, has_begun: asyncio.Event) -> None:
+        try:
+            page = await self._cluster.get(f"/kv/{self._namespace}", prefix="r/", limit=1)
+            has_begun.set()
+            watch = _keys.watch(self._cluster, f"{self._namespace}/r/", start=page["batch_id"] + 1)
+            async with aclosing(watch) as pages:
+                async for events in pages:
+                    for event in events:
+                        if event.entry is not None:
+                            self._tell(event.entry)
+        except (AyderError, ValueError) as error:
+            self._cluster.warn(f"The watch of {self._namespace} begins anew: {error}")
+        finally:
+            has_begun.set()
+
+    def _tell(self, entry: _keys.Entry) -> None:
+        for arrived, place in self._waiters.get(entry.key[:-16], {}).items():
+            offset = int(entry.key[-16:])
+            is_own = offset == place.offset or (offset > place.offset and place.id is not None)
+            if is_own and not arrived.done():
+                arrived.set_result(Found(offset, entry.json()))

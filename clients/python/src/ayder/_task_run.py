@@ -1,0 +1,168 @@
+"""One attempt of a task as its handler sees it, and the inline mode, which needs no node."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import json
+from base64 import b64encode
+from collections.abc import Awaitable, Callable
+from concurrent.futures import Future
+from contextvars import ContextVar
+from dataclasses import dataclass
+from threading import Event
+from time import time
+from typing import Any
+
+from . import _django, _keys
+from ._errors import AyderError, reason_of, trace_of
+from ._job import Job
+from ._log import log
+from ._records import Wire
+from ._runtime import runtime, wait_for
+from ._task import ATTEMPTS_MAX, DAY, DeadTask, Definition, Place, Prepared, error_outcome
+from ._task_handle import TaskStatus, status_of
+from ._task_space import Space
+from ._transaction import Transaction
+
+PROGRESS_SECONDS = 1
+
+
+class TaskRun:
+    """The attempt that `tasks.current` stands for."""
+
+    def __init__(
+        self, space: Space, place: Place, job: Job, txn: Transaction, is_inline: bool = False
+    ) -> None:
+        self.job = job
+        self.txn = txn
+        """Is stored exactly once, together with the result."""
+        self.id = place.id
+        self._cluster, self._place, self._is_inline = space.cluster, place, is_inline
+        self._progress: bytes | None = None
+        self._writing: tuple[Future[None], asyncio.Event] | None = None
+        self._has_ended = False
+
+    @property
+    def handle(self) -> str:
+        """The string of this task's handle."""
+        return str(self._place)
+
+    def progress(self, value: object) -> None:
+        """Returns at once. The newest value is stored once a second, and at the end."""
+        try:
+            self._progress = self._cluster.encoder(value)
+        except TypeError as error:
+            return self._cluster.warn(f"The progress of {self._place.name} is dropped: {error}")
+        if self._writing is None and not (self._is_inline or self._has_ended):
+            ended = asyncio.Event()
+            self._writing = runtime().submit(self._write(ended)), ended
+
+    async def _write(self, ended: asyncio.Event) -> None:
+        written, is_last = None, False
+        while not is_last:
+            is_last, value = self._has_ended, self._progress
+            try:
+                if value != written:
+                    await _keys.put(self._cluster, self._place.key("p"), value, ttl=DAY)
+                    written = value
+            except AyderError as error:
+                self._cluster.warn(f"The progress of {self._place.name} is not stored: {error}")
+            if not self._has_ended:
+                await wait_for(ended, PROGRESS_SECONDS)
+
+    async def _end(self) -> None:
+        self._has_ended = True
+        if self._writing is not None:
+            self._writing[1].set()
+            await asyncio.wrap_future(self._writing[0])
+
+
+current: ContextVar[TaskRun] = ContextVar("ayder_task")
+
+
+def encode_result(space: Space, result: object) -> bytes | Exception:
+    """What `json_default` raises is no failure of the task."""
+    try:
+        return space.cluster.encoder({"result": result})
+    except Exception as error:
+        return error
+
+
+def finish(result: object) -> object:
+    """Without an event loop of the application, a coroutine gets one of its own."""
+
+    async def awaited(awaitable: Awaitable[object]) -> object:
+        async with _django.around_coroutine():
+            return await awaitable
+
+    return asyncio.run(awaited(result)) if inspect.isawaitable(result) else result
+
+
+@dataclass
+class Inline:
+    """What has become of a task in the inline mode."""
+
+    place: Place
+    status: TaskStatus[Any]
+    progress: Any = None
+    txn: Transaction | None = None
+
+
+Caller = Callable[..., Awaitable[object]]
+"""Calls a function with arguments, in the way of `Tasks` or of `AsyncTasks`."""
+
+
+async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Caller) -> Inline:
+    place = Place(space.name, send.priority, 0, send.name, send.id, offset)
+    if (task := space.definitions.get(send.name)) is None:
+        return Inline(place, status_of(error_outcome("task_failed", f"Unknown task {send.name}")))
+    attempt, progress, reason = 1, None, "The task gives itself back again and again"
+    for _ in range(ATTEMPTS_MAX):
+        run = _inline_run(space, place, send, attempt)
+        result = await _attempt(task, run, json.loads(send.value), call)
+        progress = progress if run._progress is None else json.loads(run._progress)
+        kind, fields = run.job._verdict or ("ack", {})
+        if kind == "ack":
+            value = encode_result(space, result)
+            outcome = json.loads(value) if isinstance(value, bytes) else unavailable(value)
+            return Inline(place, status_of(outcome, attempt), progress, _changed(run.txn))
+        if kind == "reject" or (kind == "retry" and attempt == task.attempts):
+            reason = fields.get("reason", "")
+            break
+        attempt += kind == "retry"
+    txn = Transaction(space.tracing, space.cluster.encoder)
+    if task.on_dead is not None:
+        await call(task.on_dead, json.loads(send.value), DeadTask(reason, attempt, send.id), txn)
+    status = status_of(error_outcome("task_failed", reason), attempt)
+    return Inline(place, status, progress, _changed(txn))
+
+
+def unavailable(error: BaseException) -> Wire:
+    return error_outcome("result_unavailable", f"The result cannot be stored: {reason_of(error)}")
+
+
+def _changed(txn: Transaction) -> Transaction | None:
+    return txn if txn._parts() else None
+
+
+def _inline_run(space: Space, place: Place, send: Prepared[Any], attempt: int) -> TaskRun:
+    wire: Wire = {"partition": 0, "offset": place.offset, "timestamp_ms": int(time() * 1000)}
+    wire |= {"attempt": attempt, "headers": send.headers}
+    for name, text in (("value_b64", send.value), ("key_b64", send.key)):
+        wire |= {} if text is None else {name: b64encode(text.encode())}
+    job = Job(place.topic, wire)
+    job.stopping = Event()
+    return TaskRun(space, place, job, Transaction(space.tracing, space.cluster.encoder), True)
+
+
+async def _attempt(task: Definition, run: TaskRun, args: Wire, call: Caller) -> object:
+    token = current.set(run)
+    try:
+        return await call(task.function, **args)
+    except Exception as error:
+        log.error("%r has failed in attempt %d", run.job, run.job.attempt, exc_info=error)
+        run.job._verdict = run.job._verdict or ("retry", {"reason": trace_of(error)})
+        return None
+    finally:
+        current.reset(token)

@@ -1,0 +1,129 @@
+"""The queues and definitions of one `tasks(name)`: sets them up, and sends."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import threading
+from collections.abc import Sequence
+from contextlib import ExitStack
+from typing import Any
+
+from . import _topics
+from ._cluster import Cluster, query_of
+from ._errors import AyderError
+from ._producer import Pending, Producer, prepare
+from ._queues import describe, set_up
+from ._records import Wire
+from ._runtime import Runtime, runtime
+from ._task import DAY, GROUP, PRIORITIES, Definition, Place, Prepared
+from ._task_handle import Waiting
+from ._tracing import Tracing
+
+NO_LIMIT = 2**53 - 1
+
+
+class Space:
+    """What `Tasks` and `AsyncTasks` share. Its coroutines run on the private loop."""
+
+    def __init__(self, cluster: Cluster, producer: Producer, tracing: Tracing, name: str) -> None:
+        if not isinstance(name, str) or not re.fullmatch(r"[\w.-]{1,240}", name, re.ASCII):
+            raise ValueError(f"tasks takes a name of letters, digits, _, . and -, not {name!r}")
+        self.cluster, self.tracing, self.name = cluster, tracing, name
+        self.definitions: dict[str, Definition] = {}
+        self.resolving = threading.Lock()
+        self._producer = producer
+        self._is_set_up = self._is_forbidden = False
+        # By runtime: what was under way at a fork is the parent's.
+        self._setting_up: dict[Runtime, asyncio.Task[None]] = {}
+        self._waiting: dict[Runtime, Waiting] = {}
+
+    def define(self, definition: Definition) -> None:
+        if self.definitions.setdefault(definition.name, definition) is not definition:
+            raise ValueError(f"The task {definition.name} is defined already: give one a name")
+
+    @property
+    def waiting(self) -> Waiting:
+        if (owner := runtime()) not in self._waiting:
+            self._waiting[owner] = Waiting(self.cluster, self.name)
+        return self._waiting[owner]
+
+    async def set_up(self, again: bool = False) -> None:
+        """Creates the queues that are missing. Concurrent calls share one run."""
+        if again or not self._is_set_up:
+            owner = runtime()
+            if owner not in self._setting_up or self._setting_up[owner].done():
+                self._setting_up[owner] = owner.spawn(self._create_all())
+            await asyncio.shield(self._setting_up[owner])
+            self._is_set_up = True
+
+    async def set_up_to_send(self) -> None:
+        """A sender may have no right but `produce`."""
+        try:
+            if not self._is_forbidden:
+                await self.set_up()
+        except AyderError as error:
+            if error.code != "forbidden":
+                raise
+            self._is_forbidden = True
+
+    async def _missing(self, level: str) -> str | None:
+        """The code that says whether the queue is missing, or its topic too."""
+        try:
+            await describe(self.cluster, f"{self.name}.{level}", GROUP)
+        except AyderError as error:
+            if error.code not in ("not_found", "topic_not_found"):
+                raise
+            return error.code
+        return None
+
+    async def _create_all(self) -> None:
+        # The low queue is the last, so it stands for all.
+        for level in ("dead", *PRIORITIES) if await self._missing("low") else ():
+            if missing := await self._missing(level):
+                await self._create(level, has_topic=missing != "topic_not_found")
+
+    async def _create(self, level: str, has_topic: bool) -> None:
+        cluster, topic = self.cluster, f"{self.name}.{level}"
+        retention = {"ttl_ms": NO_LIMIT, "max_bytes": NO_LIMIT}
+        queue: Wire = {"mode": "queue", "retain": True, "max_attempts": 5, "backoff_ms": [0]}
+        if level != "dead":
+            retention = {"ttl_ms": 7 * DAY * 1000}
+            queue |= {"order": "key", "coalesce": True, "coalesce_header": "task"}
+            queue |= {"max_attempts": 1000, "backoff_ms": [1000]}
+            queue |= {"dead_letter": f"{self.name}.dead"}
+        if not has_topic:
+            # Those of an earlier topic would pass for the outcomes of the new one's offsets.
+            for kind in "rp" if level != "dead" else "":
+                path = f"/kv/{self.name}.results{query_of(prefix=f'{kind}/{level}/')}"
+                while (await cluster.request("DELETE", path, repeatable=True))["truncated"]:
+                    pass
+            await _topics.create(cluster, topic, partitions=1)
+        rule = {"topic": topic, **retention}
+        await cluster.request("POST", "/broker/retention", rule, repeatable=True)
+        await set_up(cluster, topic, GROUP, queue)
+
+    def topic_of(self, send: Prepared[Any]) -> str:
+        return f"{self.name}.{send.priority}"
+
+    def encode(self, sends: Sequence[Prepared[Any]], spans: ExitStack) -> dict[str, list[Pending]]:
+        """The records by topic. It runs in the caller's thread, where the current span is."""
+        records: dict[str, list[object]] = {}
+        for send in sends:
+            records.setdefault(self.topic_of(send), []).append(send.record())
+        encoded = {}
+        for topic, some in records.items():
+            spans.enter_context(self.tracing.sending(topic, len(some)))
+            encoded[topic] = prepare(some, self.tracing, self.cluster.encoder)
+        return encoded
+
+    async def send(
+        self, sends: Sequence[Prepared[Any]], encoded: dict[str, list[Pending]]
+    ) -> list[Place]:
+        await self.set_up_to_send()
+        stored = {it: iter(await self._producer.produce(it, some)) for it, some in encoded.items()}
+        pairs = ((send, next(stored[self.topic_of(send)])) for send in sends)
+        return [
+            Place(self.name, send.priority, at.partition, send.name, send.id, at.offset)
+            for send, at in pairs
+        ]

@@ -1,0 +1,372 @@
+"""Runs tasks: one worker serves the three priorities, and another the dead letters."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import random
+from collections.abc import Awaitable, Callable
+from time import monotonic, time
+from typing import Any, Protocol, TypedDict
+
+from ._errors import AyderError, is_transient
+from ._job import RELEASE, Hold, Job, Verdict, delay_ms_of
+from ._log import log
+from ._records import Duration, Wire, seconds_of
+from ._runtime import in_thread, unless_set, wait_for
+from ._service import Handler, Service
+from ._task import (
+    DAY,
+    GROUP,
+    HOUR,
+    PRIORITIES,
+    DeadTask,
+    Definition,
+    Place,
+    arguments_of,
+    id_of,
+    is_name,
+    number_of,
+)
+from ._task_handle import put_error
+from ._task_run import TaskRun, current, encode_result, finish, unavailable
+from ._task_space import Space
+from ._transaction import Transaction, check_names, store
+from ._worker import PAUSE_SECONDS, Ending, Working
+
+MEETINGS_MAX = 10_000
+MEETING_SECONDS = 600
+POSTPONE_SECONDS_MAX = 60
+# The most results that share a transaction, and the largest of them.
+RESULTS_MAX = 100
+SHARED_BYTES_MAX = 4096
+
+
+class Defined(Protocol):
+    """A `Task` or an `AsyncTask`."""
+
+    _definition: Definition
+
+
+class TaskWorkOptions(TypedDict, total=False):
+    """How a worker of tasks works. Those that `work` has too mean the same."""
+
+    concurrency: int
+    lease: Duration
+    timeout: Duration | None
+    """For tasks that have no time limit of their own."""
+    prefetch: int
+    until_empty: bool
+    stop_timeout: Duration | None
+    on_error: Callable[[BaseException, Job | None], object] | None
+    on_settled: Callable[[Job, str], object] | None
+    resolve: Callable[[str], Defined | None] | None
+    """Returns the task for a name that is not defined, or None. It may block, as by an import."""
+    unknown_timeout: Duration
+    """How long a task with an unknown name is postponed before it is dead. Default: an hour."""
+
+
+class _Call:
+    """A call of the application's function, in a thread or on its loop."""
+
+    def __init__(
+        self, function: Callable[..., Any], args: tuple[object, ...], kwargs: Wire
+    ) -> None:
+        self.function, self.args, self.kwargs = function, args, kwargs
+        self.run: TaskRun | None = None
+        self.encode: Callable[[object], bytes | Exception] | None = None
+        self.outcome: bytes | Exception | None = None
+
+    def begin(self) -> Any:
+        if self.run is not None:
+            current.set(self.run)
+        return self.function(*self.args, **self.kwargs)
+
+    def keep(self, result: object) -> None:
+        if self.encode is not None:
+            self.outcome = self.encode(result)
+
+    def alone(self) -> None:
+        self.keep(finish(self.begin()))
+
+    def in_thread(self) -> Awaitable[None] | None:
+        """A wrapper can hide that its function is a coroutine."""
+        if inspect.isawaitable(result := self.begin()):
+            return self._await(result)
+        self.keep(result)
+        return None
+
+    async def on_loop(self) -> None:
+        await self._await(self.begin())
+
+    async def _await(self, result: Awaitable[object]) -> None:
+        self.keep(await result)
+
+
+class _Serving(Working):
+    """What both workers share: they find a job's definition, or postpone the job."""
+
+    def __init__(
+        self,
+        space: Space,
+        levels: tuple[str, ...],
+        home: asyncio.AbstractEventLoop | None,
+        options: TaskWorkOptions,
+    ) -> None:
+        own: Any = dict(options, queue=False)
+        self._resolve = own.pop("resolve", None)
+        if self._resolve is not None and not callable(self._resolve):
+            raise TypeError("resolve must be a function")
+        self._patience = seconds_of(own.pop("unknown_timeout", HOUR))
+        handler = Handler(_Call.alone if home is None else _Call.in_thread, home)
+        topics = [f"{space.name}.{level}" for level in levels]
+        super().__init__(space.cluster, space.tracing, topics, GROUP, handler, own)
+        self._on_loop = handler if home is None else Handler(_Call.on_loop, home)
+        self._space = space
+        # When a job with an unknown name was first and last met, in the order of the latter.
+        self._meetings: dict[tuple[str, int, int], tuple[float, float]] = {}
+
+    async def _find(self, name: str, job: Job) -> Definition | None:
+        definitions = self._space.definitions
+
+        def resolve() -> Definition | BaseException | None:
+            try:
+                with self._space.resolving:
+                    if name not in definitions and (task := self._resolve(name)) is not None:
+                        definitions.setdefault(name, task._definition)
+                    return definitions.get(name)
+            except BaseException as error:
+                return error
+
+        if name in definitions or self._resolve is None:
+            return definitions.get(name)
+        found = await unless_set(self._stopping, in_thread(resolve))
+        if isinstance(found, BaseException):
+            self._report(found, job)
+            return None
+        return found
+
+    def _postpone(self, job: Job) -> Verdict | None:
+        """Another worker may know the name, as during a deployment. None: the time is over."""
+        meetings, now, where = self._meetings, monotonic(), (job.topic, job.partition, job.offset)
+        first, _ = meetings.pop(where, (now, now))
+        if self._stopping.is_set():
+            return RELEASE
+        if now - first >= self._patience:
+            return None
+        while meetings and now - meetings[oldest := next(iter(meetings))][1] > MEETING_SECONDS:
+            del meetings[oldest]
+        # To forget another in its favour would keep all of them from ever being given up.
+        if len(meetings) < MEETINGS_MAX:
+            meetings[where] = first, now
+        delay = min(POSTPONE_SECONDS_MAX, 1 + (now - first) / 10) * random.uniform(0.5, 1)
+        return "release", {"delay_ms": delay_ms_of(delay)}
+
+    def _report(self, error: BaseException, job: Job) -> None:
+        if not self._call(self._on_error, error, job):
+            trace = None if isinstance(error, AyderError) else error
+            log.error("%r: %s", job, error, exc_info=trace)
+
+
+class _Tasks(_Serving):
+    """The worker of the three priorities."""
+
+    def __init__(
+        self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
+    ) -> None:
+        super().__init__(space, PRIORITIES, home, options)
+        self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None]] = {}
+        self._sharing: dict[Hold, asyncio.Future[bool]] = {}
+        self._is_sharing = False
+
+    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
+        job, space = hold.job, self._space
+        name = job.headers.get("task", "")
+        if not is_name(name):
+            return self._reject(job, "Not a task: it has no valid header task")
+        if (args := arguments_of(job)) is None:
+            return self._reject(job, "Not a task: its value is no JSON object")
+        if (id := id_of(job, name)) is None and job.key_bytes is not None:
+            return self._reject(job, f"Not a task: its key is not {name}/ID")
+        if (task := await self._find(name, job)) is None:
+            self._cluster.warn(f"{self._name} does not know the task {name}")
+            verdict = self._postpone(job)
+            return (verdict, False) if verdict else self._reject(job, f"Unknown task {name}")
+        if job.attempt > task.attempts + job.has_expired:
+            return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
+        if task.expiry is not None and time() - _due_of(job) >= task.expiry:
+            return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")
+        place = Place(space.name, PRIORITIES[hold.rank], job.partition, name, id, job.offset)
+        call = _Call(task.function, (), args)
+        call.run = TaskRun(space, place, job, txn)
+        if task.result_ttl is not None:
+            call.encode = lambda result: encode_result(space, result)
+        handler = self._on_loop if task.is_async else self._handler
+        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
+        await call.run._end()
+        if call.outcome is not None:
+            self._outcomes[hold] = place.key("r"), call.outcome, task.result_ttl
+        verdict, is_stored = await self._judge(hold, txn, failure)
+        self._outcomes.pop(hold, None)
+        if verdict is not None and verdict[0] == "retry":
+            if job.attempt >= task.attempts:
+                return ("reject", {"reason": verdict[1].get("reason", "")}), False
+            verdict[1].setdefault("delay_ms", delay_ms_of(task.pause_after(job.attempt)))
+        return verdict, is_stored
+
+    def _reject(self, job: Job, reason: str) -> Ending:
+        self._report(AyderError("task_failed", reason), job)
+        return ("reject", {"reason": reason}), False
+
+    async def _store(self, hold: Hold, txn: Transaction) -> bool | AyderError:
+        """Stores the result with the rest; or else why that has failed; or else the rest alone."""
+        if hold not in self._outcomes:
+            return await super()._store(hold, txn)
+        (key, outcome, ttl), is_bare = self._outcomes[hold], not txn._parts()
+        is_small = isinstance(outcome, bytes) and len(outcome) <= SHARED_BYTES_MAX
+        if is_bare and is_small and await self._share(hold):
+            return True
+        why = outcome if isinstance(outcome, Exception) else None
+        stored: bool | AyderError = False
+        while stored is not True:
+            is_last = why is not None
+            try:
+                txn.put(key, outcome if why is None else unavailable(why), ttl=ttl)
+                stored = await super()._store(hold, txn)
+            except AyderError as error:
+                # Whatever has become of a mere result, the job can still be acknowledged.
+                if not is_bare and (error.is_outcome_unknown or error.code == "cas_mismatch"):
+                    raise
+                stored = error
+            if isinstance(stored, AyderError):
+                why = why or stored
+                if is_last:
+                    del txn._keys[key]
+                    stored = await super()._store(hold, txn)
+                    break
+        if why is not None and not isinstance(stored, AyderError):
+            self._report(AyderError(**unavailable(why)["error"]), hold.job)
+        return stored
+
+    async def _share(self, hold: Hold) -> bool:
+        """Stores a result together with others. False: each must try by itself."""
+        self._sharing[hold] = asyncio.get_running_loop().create_future()
+        if not self._is_sharing:
+            self._is_sharing = True
+            self._spawn(self._store_shared())
+        return await self._sharing[hold]
+
+    async def _store_shared(self) -> None:
+        while holds := list(self._sharing)[:RESULTS_MAX]:
+            txn, leases = Transaction(), dict[str, list[str]]()
+            for hold in holds:
+                key, outcome, ttl = self._outcomes[hold]
+                txn.put(key, outcome, ttl=ttl)
+                leases.setdefault(hold.job.topic, []).append(hold.lease)
+            settle = [{"topic": it, "group": GROUP, "ack": ack} for it, ack in leases.items()]
+            try:
+                is_stored = bool(await store(self._cluster, txn, settle=settle))
+            except AyderError:
+                is_stored = False
+            for hold in holds:
+                self._sharing.pop(hold).set_result(is_stored)
+        self._is_sharing = False
+
+
+def _due_of(job: Job) -> float:
+    delayed = job._wire["timestamp_ms"] + (number_of(job, "delay-ms") or 0)
+    return float(max(delayed, number_of(job, "not-before-ms") or 0) / 1000)
+
+
+class _Letters(_Serving):
+    """The worker of the dead letters: stores the error of each, and then runs its `on_dead`."""
+
+    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
+        job = hold.job
+        name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
+        if not is_name(name):
+            return None, False
+        task, id = await self._find(name, job), id_of(job, name)
+        try:
+            if (place := self._origin_of(job, name, id)) is not None:
+                ttl = (task and task.result_ttl) or DAY
+                await put_error(self._cluster, place, "task_failed", reason, ttl)
+        except AyderError as error:
+            if error.is_retriable:
+                await self._failed(error)
+                return RELEASE, False
+            self._report(error, job)
+        if task is None and not reason.startswith(("Unknown task", "Not a task")):
+            return self._postpone(job), False
+        if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
+            return None, False
+        info = DeadTask(reason, number_of(job, "attempts") or 0, id)
+        handler = self._on_loop if inspect.iscoroutinefunction(task.on_dead) else self._handler
+        call = _Call(task.on_dead, (args, info, txn), {})
+        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
+        verdict, is_stored = await self._judge(hold, txn, failure)
+        if verdict is not None and verdict[0] == "retry":
+            verdict[1]["delay_ms"] = delay_ms_of(4 ** min(job.attempt - 1, 10))
+        return verdict, is_stored
+
+    def _origin_of(self, job: Job, name: str, id: str | None) -> Place | None:
+        space, _, priority = job.headers.get("origin_topic", "").rpartition(".")
+        partition, offset = number_of(job, "origin_partition"), number_of(job, "origin_offset")
+        if space != self._space.name or partition is None or offset is None:
+            return None
+        return Place(space, priority, partition, name, id, offset)
+
+
+class Crew(Service):
+    """Both workers, which start and stop as one."""
+
+    def __init__(
+        self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
+    ) -> None:
+        check_names("work", options, TaskWorkOptions)
+        super().__init__(f"The worker of the tasks {space.name}", space.cluster, None)
+        self._space, self._tasks = space, _Tasks(space, home, options)
+        alone: TaskWorkOptions = {"concurrency": 1, "until_empty": False, "on_settled": None}
+        self._letters = _Letters(space, ("dead",), home, options | alone)
+        self._started: list[Working] = []
+
+    async def _set_up(self) -> None:
+        while True:
+            try:
+                return await self._space.set_up()
+            except AyderError as error:
+                if error.code == "forbidden":
+                    need = f"The set-up of the tasks {self._space.name} needs admin once"
+                    raise AyderError(error.code, f"{need}: {error.message}", 403) from error
+                if not is_transient(error):
+                    raise
+                if not self._tasks._call(self._tasks._on_error, error, None):
+                    log.warning("%s keeps trying: %s", self._name, error)
+                await wait_for(self._stopping, PAUSE_SECONDS)
+
+    async def _run(self) -> None:
+        await unless_set(self._stopping, self._set_up())
+        if self._stopping.is_set():
+            return
+        self._started = [self._tasks, self._letters]
+        for worker in self._started:
+            worker.start()
+        guards = [asyncio.create_task(self._stop_with(worker)) for worker in self._started]
+        await self._tasks.join()
+        # The tasks have run out, or both stop anyway. The last letters may have come just now.
+        self._letters._changed()
+        self._letters._until_empty = True
+        await self._letters.join()
+        for guard in guards:
+            guard.cancel()
+        self._failure = self._tasks._failure or self._letters._failure
+
+    async def _stop_with(self, worker: Working) -> None:
+        await worker._stopping.wait()
+        if not self._stopping.is_set():
+            self._stop(None)
+
+    def _stop(self, seconds: float | None) -> None:
+        super()._stop(None)
+        for worker in self._started:
+            worker._stop(seconds)

@@ -1,0 +1,503 @@
+"""Named tasks as an application sees them, for `Ayder` and for `AsyncAyder`."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from contextlib import ExitStack
+from copy import copy
+from datetime import datetime, timedelta, timezone
+from functools import update_wrapper
+from itertools import count
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Generic,
+    Literal,
+    ParamSpec,
+    Protocol,
+    TypedDict,
+    TypeVar,
+    cast,
+    overload,
+)
+
+from . import _schedules, _task_handle
+from ._errors import AyderError
+from ._records import Duration, Wire, seconds_of
+from ._runtime import runtime
+from ._task import (
+    Definition,
+    Id,
+    Place,
+    Prepared,
+    R_co,
+    SendOptions,
+    TaskOptions,
+    checked_id,
+    checked_options,
+)
+from ._task_handle import State, TaskStatus
+from ._task_run import Caller, Inline, TaskRun, current, finish, run_inline
+from ._task_space import Space
+from ._task_worker import Crew, TaskWorkOptions
+from ._transaction import Transaction, check_names
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+    from ._asyncio import AsyncWorker
+    from ._blocking import Worker
+
+P = ParamSpec("P")
+T = TypeVar("T")
+W = TypeVar("W")
+N_co = TypeVar("N_co", covariant=True)
+"""What a call without a result returns: None, or a coroutine."""
+Later = Coroutine[Any, Any, T]
+
+INLINE_KEPT = 10_000
+
+
+class Timing(TypedDict, total=False):
+    """When a schedule fires, by `cron` or `every`."""
+
+    cron: str
+    time_zone: str
+    every: Duration
+    until: datetime | None
+    missed: Literal["last", "all"]
+
+
+class _Handle(Generic[R_co]):
+    def __init__(self, space: Space, sent: Place | Inline) -> None:
+        self._space, self._cluster = space, space.cluster
+        self._inline = sent if isinstance(sent, Inline) else None
+        self._place = sent.place if isinstance(sent, Inline) else sent
+        self.name, self.id = self._place.name, self._place.id
+        self.txn = self._inline.txn if self._inline else None
+        """In the inline mode: the changes that the task, or its `on_dead`, would have stored."""
+
+    def __str__(self) -> str:
+        return str(self._place)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self}>"
+
+    async def _status(self) -> TaskStatus[R_co]:
+        if self._inline:
+            return self._inline.status
+        return await _task_handle.describe_task(self._cluster, self._place)
+
+    async def _state(self) -> State:
+        if self._inline:
+            return self._inline.status.state
+        return (await _task_handle.look(self._cluster, self._place)).state
+
+    async def _progress(self) -> Any:
+        if self._inline:
+            return self._inline.progress
+        found = await _task_handle.read(self._cluster, self._place, "p")
+        return None if found is None else found.value
+
+    async def _result(self, timeout: Duration | None) -> R_co:
+        seconds = None if timeout is None else seconds_of(timeout)
+        if self._inline:
+            status = self._inline.status
+        else:
+            status = await self._space.waiting.outcome(self._place, seconds)
+        if status.state == "ended":
+            why = "it has no result_ttl, or that has passed"
+            raise AyderError("result_unavailable", f"The task {self} has left no result: {why}")
+        if status.error is not None:
+            raise status.error
+        return cast("R_co", status.result)
+
+    async def _cancel(self) -> bool:
+        return not self._inline and await _task_handle.cancel(self._cluster, self._place)
+
+
+class Handle(_Handle[R_co]):
+    """A task that was sent. `tasks.handle(str(handle))` rebuilds it in any process."""
+
+    def status(self) -> TaskStatus[R_co]:
+        """Its state and attempts, with the result or the error if it has one."""
+        return runtime().block(self._status(), self._cluster.timeout)
+
+    def state(self) -> State:
+        return runtime().block(self._state(), self._cluster.timeout)
+
+    def progress(self) -> Any:
+        """What its handler has last reported, or None."""
+        return runtime().block(self._progress(), self._cluster.timeout)
+
+    def result(self, timeout: Duration | None = None) -> R_co:
+        """Waits. Raises `task_failed`, `cancelled`, `result_unavailable` or `timed_out`."""
+        return runtime().block(self._result(timeout), self._cluster.timeout)
+
+    def cancel(self) -> bool:
+        """Cancels it, and with an id all its sends. Returns whether one was waiting or running."""
+        return runtime().block(self._cancel(), self._cluster.timeout)
+
+
+class AsyncHandle(_Handle[R_co]):
+    """A task that was sent. `tasks.handle(str(handle))` rebuilds it in any process."""
+
+    async def status(self) -> TaskStatus[R_co]:
+        """Its state and attempts, with the result or the error if it has one."""
+        return await runtime().defer(self._status(), self._cluster.timeout)
+
+    async def state(self) -> State:
+        return await runtime().defer(self._state(), self._cluster.timeout)
+
+    async def progress(self) -> Any:
+        """What its handler has last reported, or None."""
+        return await runtime().defer(self._progress(), self._cluster.timeout)
+
+    async def result(self, timeout: Duration | None = None) -> R_co:
+        """Waits. Raises `task_failed`, `cancelled`, `result_unavailable` or `timed_out`."""
+        return await runtime().defer(self._result(timeout), self._cluster.timeout)
+
+    async def cancel(self) -> bool:
+        """Cancels it, and with an id all its sends. Returns whether one was waiting or running."""
+        return await runtime().defer(self._cancel(), self._cluster.timeout)
+
+
+class Enlisted(Protocol[P, N_co]):
+    """A task whose sends are part of a transaction, and so have no handle."""
+
+    def send(self, /, *args: P.args, **kwargs: P.kwargs) -> N_co: ...
+    def debounce(self, id: Id, delay: Duration, /, *args: P.args, **kwargs: P.kwargs) -> N_co: ...
+    def schedule(
+        self, id: Id, when: str | Duration | Timing, /, *args: P.args, **kwargs: P.kwargs
+    ) -> N_co: ...
+    def unschedule(self, id: Id) -> N_co: ...
+
+
+class _Task(Generic[P, R_co, N_co]):
+    def __init__(self, tasks: _Tasks[Any], function: Callable[P, R_co], options: TaskOptions):
+        update_wrapper(self, function, updated=())
+        self._tasks, self._definition = tasks, Definition(function, options)
+        self._options: SendOptions = {}
+        self._txn: Transaction | None = None
+        self.name = self._definition.name
+        tasks._space.define(self._definition)
+
+    def __call__(self, /, *args: P.args, **kwargs: P.kwargs) -> R_co:
+        """Calls the function itself."""
+        return cast("R_co", self._definition.function(*args, **kwargs))
+
+    @overload
+    def using(self, *, txn: Transaction, **options: Unpack[SendOptions]) -> Enlisted[P, N_co]: ...
+    @overload
+    def using(self, **options: Unpack[SendOptions]) -> Self: ...
+    def using(self, *, txn: Transaction | None = None, **options: Unpack[SendOptions]) -> Any:
+        """The same task with options for its sends."""
+        other = copy(self)
+        other._options, other._txn = checked_options(self._options | options), txn or self._txn
+        return other
+
+    @overload
+    def prepare(
+        self: _Task[P, Later[T], Any], /, *args: P.args, **kwargs: P.kwargs
+    ) -> Prepared[T]: ...
+    @overload
+    def prepare(self, /, *args: P.args, **kwargs: P.kwargs) -> Prepared[R_co]: ...
+    def prepare(self, /, *args: Any, **kwargs: Any) -> Prepared[Any]:
+        """A send for `tasks.send_many`."""
+        if self._txn is not None:
+            raise TypeError("prepare takes no txn: use send")
+        return self._prepare(args, kwargs)
+
+    def _prepare(self, args: Any, kwargs: Wire, **more: Unpack[SendOptions]) -> Prepared[Any]:
+        named = self._definition.arguments(args, kwargs)
+        return self._tasks.prepare(self.name, named, **(self._options | more))
+
+    def debounce(self, id: Id, delay: Duration, /, *args: P.args, **kwargs: P.kwargs) -> N_co:
+        """Sends the task after `delay`, unless another call with this id comes before."""
+        send = self._prepare(args, kwargs, id=checked_id(id))
+        at = datetime.now(timezone.utc) + timedelta(seconds=seconds_of(delay))
+        if self._tasks._inline is not None and self._txn is None:
+            return cast("N_co", self._tasks._send(send, None))
+        return self._set(send, {"at": at})
+
+    def schedule(
+        self, id: Id, when: str | Duration | Timing, /, *args: P.args, **kwargs: P.kwargs
+    ) -> N_co:
+        """Sends the task by a cron expression or at an interval. It may be set again."""
+        if not isinstance(when, dict):
+            when = {"cron": when} if isinstance(when, str) else {"every": when}
+        check_names("A schedule", when, Timing)
+        return self._set(self._prepare(args, kwargs, id=checked_id(id)), dict(when))
+
+    def unschedule(self, id: Id) -> N_co:
+        """Removes what `debounce` or `schedule` has set with this id and priority."""
+        return self._set(self._tasks.prepare(self.name, **(self._options | {"id": checked_id(id)})))
+
+    def _set(self, send: Prepared[Any], timing: Wire | None = None) -> N_co:
+        if any(self._options.get(it) is not None for it in ("delay", "at", "idempotency_key")):
+            raise TypeError("A timer or a schedule takes no delay, at or idempotency_key")
+        tasks, txn, name = self._tasks, self._txn, str(send.key)
+        cluster, topic = tasks._space.cluster, tasks._space.topic_of(send)
+        record: Wire = {"value": send.value, "key": send.key, "headers": send.headers}
+        if txn is not None and timing is None:
+            txn.unschedule(topic, name)
+        elif txn is not None and timing is not None:
+            txn.schedule(topic, name, **timing, **record)
+
+        async def store() -> None:
+            await tasks._set_up_to_send()
+            if txn is None and tasks._inline is None:
+                if timing is None:
+                    await _schedules.cancel(cluster, topic, name)
+                else:
+                    await _schedules.put(cluster, topic, name, **timing, **record)
+
+        return cast("N_co", tasks._do(store()))
+
+
+class Task(_Task[P, R_co, None]):
+    """A function that workers run by its name."""
+
+    @overload
+    def send(self: Task[P, Later[T]], /, *args: P.args, **kwargs: P.kwargs) -> Handle[T]: ...
+    @overload
+    def send(self, /, *args: P.args, **kwargs: P.kwargs) -> Handle[R_co]: ...
+    def send(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Returns when the task is durable. Its arguments travel as JSON."""
+        return self._tasks._send(self._prepare(args, kwargs), self._txn)
+
+
+class AsyncTask(_Task[P, R_co, Later[None]]):
+    """A function that workers run by its name."""
+
+    @overload
+    async def send(
+        self: AsyncTask[P, Later[T]], /, *args: P.args, **kwargs: P.kwargs
+    ) -> AsyncHandle[T]: ...
+    @overload
+    async def send(self, /, *args: P.args, **kwargs: P.kwargs) -> AsyncHandle[R_co]: ...
+    async def send(self, /, *args: Any, **kwargs: Any) -> Any:
+        """Returns when the task is durable. Concurrent calls share requests."""
+        return await self._tasks._send(self._prepare(args, kwargs), self._txn)
+
+
+class _Tasks(Generic[W]):
+    def __init__(self, space: Space, is_inline: bool, worker: Callable[[Crew], W]) -> None:
+        self._space, self._worker, self.name = space, worker, space.name
+        self._inline: dict[Place, Inline] | None = {} if is_inline else None
+        self._offsets = count()
+
+    def _do(self, coroutine: Later[Any]) -> Any:
+        raise NotImplementedError
+
+    def _send(self, send: Prepared[Any], txn: Transaction | None) -> Any:
+        raise NotImplementedError
+
+    @property
+    def current(self) -> TaskRun:
+        """In a task's handler: its `job`, `txn` and `id`, and `progress(value)`."""
+        if (run := current.get(None)) is None:
+            raise RuntimeError("tasks.current exists only while a task's handler runs")
+        return run
+
+    def prepare(
+        self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
+    ) -> Prepared[Any]:
+        """A send for `send_many`, which needs no definition."""
+        return Prepared(name, {} if args is None else args, options, self._space.cluster.encoder)
+
+    async def _set_up(self) -> None:
+        if self._inline is None:
+            await self._space.set_up(again=True)
+
+    async def _set_up_to_send(self) -> None:
+        if self._inline is None:
+            await self._space.set_up_to_send()
+
+    def _enlist(self, send: Prepared[Any], txn: Transaction) -> None:
+        if send.idempotency_key is not None:
+            raise TypeError("A send with txn takes no idempotency_key: the transaction has one")
+        topic = self._space.topic_of(send)
+        txn.produce(topic, send.value, key=send.key, headers=send.headers, delay=send.delay)
+
+    async def _run_inline(self, sends: list[Prepared[Any]], call: Caller) -> list[Inline]:
+        kept = cast("dict[Place, Inline]", self._inline)
+        runs = [await run_inline(self._space, send, next(self._offsets), call) for send in sends]
+        kept |= {run.place: run for run in runs}
+        while len(kept) > INLINE_KEPT:
+            del kept[next(iter(kept))]
+        return runs
+
+    def _sent(self, text: str) -> Place | Inline:
+        place = Place.parse(self.name, text)
+        if self._inline is None:
+            return place
+        return self._inline.get(place) or Inline(place, TaskStatus("ended"))
+
+    def _work(self, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions) -> W:
+        if self._inline is not None:
+            raise RuntimeError("Inline tasks run when they are sent, and have no worker")
+        return self._worker(Crew(self._space, home, options))
+
+
+def _listed(sends: Iterable[Prepared[T]]) -> list[Prepared[T]]:
+    sends = list(sends)
+    if not all(isinstance(send, Prepared) for send in sends):
+        raise TypeError("send_many takes what task.prepare or tasks.prepare returns")
+    return sends
+
+
+class Decorator(Protocol):
+    def __call__(self, function: Callable[P, T], /) -> Task[P, T]: ...
+
+
+class AsyncDecorator(Protocol):
+    def __call__(self, function: Callable[P, T], /) -> AsyncTask[P, T]: ...
+
+
+class Tasks(_Tasks["Worker"]):
+    """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
+
+    def _do(self, coroutine: Later[T]) -> T:
+        return runtime().block(coroutine, self._space.cluster.timeout)
+
+    @overload
+    def task(self, function: Callable[P, T], /, **options: Unpack[TaskOptions]) -> Task[P, T]: ...
+    @overload
+    def task(self, /, **options: Unpack[TaskOptions]) -> Decorator: ...
+    def task(self, function: Any = None, /, **options: Unpack[TaskOptions]) -> Any:
+        """Defines a task, as a decorator with or without options."""
+        if function is None:
+            return lambda function: Task(self, function, options)
+        return Task(self, function, options)
+
+    @overload
+    def send(
+        self,
+        name: str,
+        args: Mapping[str, object] | None = None,
+        *,
+        txn: Transaction,
+        **options: Unpack[SendOptions],
+    ) -> None: ...
+    @overload
+    def send(
+        self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
+    ) -> Handle[Any]: ...
+    def send(self, name: str, args: Any = None, *, txn: Any = None, **options: Any) -> Any:
+        """Sends a task by its name, which needs no definition in this process."""
+        return self._send(self.prepare(name, args, **options), txn)
+
+    def _send(self, send: Prepared[T], txn: Transaction | None) -> Handle[T] | None:
+        if txn is None:
+            return self.send_many([send])[0]
+        self._do(self._set_up_to_send())
+        self._enlist(send, txn)
+        return None
+
+    def send_many(self, sends: Iterable[Prepared[T]]) -> list[Handle[T]]:
+        """Sends up to 1,000 tasks of a priority in one request. It is not atomic."""
+        space, sends = self._space, _listed(sends)
+        if self._inline is not None:
+            return [Handle(space, run) for run in _at_once(self._run_inline(sends, _call))]
+        with ExitStack() as spans:
+            places = self._do(space.send(sends, space.encode(sends, spans)))
+        return [Handle(space, place) for place in places]
+
+    def handle(self, text: str) -> Handle[Any]:
+        """Rebuilds a handle from its string."""
+        return Handle(self._space, self._sent(text))
+
+    def setup(self) -> None:
+        """Creates the queues, as the first send or worker does. It needs `admin`."""
+        self._do(self._set_up())
+
+    def work(self, **options: Unpack[TaskWorkOptions]) -> Worker:
+        """Starts a worker for all tasks that are defined, now or later."""
+        return self._work(None, options)
+
+
+async def _call(function: Callable[..., object], /, *args: object, **kwargs: object) -> object:
+    return finish(function(*args, **kwargs))
+
+
+def _at_once(coroutine: Later[T]) -> T:
+    """Runs a coroutine that never waits, in this thread."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return cast("T", end.value)
+    raise AssertionError("The coroutine has waited")
+
+
+class AsyncTasks(_Tasks["AsyncWorker"]):
+    """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
+
+    async def _do(self, coroutine: Later[T]) -> T:
+        return await runtime().defer(coroutine, self._space.cluster.timeout)
+
+    @overload
+    def task(
+        self, function: Callable[P, T], /, **options: Unpack[TaskOptions]
+    ) -> AsyncTask[P, T]: ...
+    @overload
+    def task(self, /, **options: Unpack[TaskOptions]) -> AsyncDecorator: ...
+    def task(self, function: Any = None, /, **options: Unpack[TaskOptions]) -> Any:
+        """Defines a task, as a decorator with or without options."""
+        if function is None:
+            return lambda function: AsyncTask(self, function, options)
+        return AsyncTask(self, function, options)
+
+    @overload
+    async def send(
+        self,
+        name: str,
+        args: Mapping[str, object] | None = None,
+        *,
+        txn: Transaction,
+        **options: Unpack[SendOptions],
+    ) -> None: ...
+    @overload
+    async def send(
+        self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
+    ) -> AsyncHandle[Any]: ...
+    async def send(self, name: str, args: Any = None, *, txn: Any = None, **options: Any) -> Any:
+        """Sends a task by its name, which needs no definition in this process."""
+        return await self._send(self.prepare(name, args, **options), txn)
+
+    async def _send(self, send: Prepared[T], txn: Transaction | None) -> AsyncHandle[T] | None:
+        if txn is None:
+            return (await self.send_many([send]))[0]
+        await self._do(self._set_up_to_send())
+        self._enlist(send, txn)
+        return None
+
+    async def send_many(self, sends: Iterable[Prepared[T]]) -> list[AsyncHandle[T]]:
+        """Sends up to 1,000 tasks of a priority in one request. It is not atomic."""
+        space, sends = self._space, _listed(sends)
+        if self._inline is not None:
+            return [AsyncHandle(space, run) for run in await self._run_inline(sends, _await)]
+        with ExitStack() as spans:
+            places = await self._do(space.send(sends, space.encode(sends, spans)))
+        return [AsyncHandle(space, place) for place in places]
+
+    def handle(self, text: str) -> AsyncHandle[Any]:
+        """Rebuilds a handle from its string."""
+        return AsyncHandle(self._space, self._sent(text))
+
+    async def setup(self) -> None:
+        """Creates the queues, as the first send or worker does. It needs `admin`."""
+        await self._do(self._set_up())
+
+    def work(self, **options: Unpack[TaskWorkOptions]) -> AsyncWorker:
+        """Starts a worker. Coroutines run on this event loop, and functions in threads."""
+        return self._work(asyncio.get_running_loop(), options)
+
+
+async def _await(function: Callable[..., object], /, *args: object, **kwargs: object) -> object:
+    if inspect.iscoroutinefunction(function):
+        return await function(*args, **kwargs)
+    result = await asyncio.to_thread(function, *args, **kwargs)
+    return await result if inspect.isawaitable(result) else result

@@ -50,6 +50,7 @@ def test_the_page_runs(source, ayder_node, tmp_path):
     assert done.stdout.splitlines() == [
         "u17 {'item': 'pen', 'count': 2}",
         "mailed: 3",
+        "welcome: sent",
         "orders: [{'n': 2}]",
         "pings: 4950",
         str(site / "ayder/__init__.py"),

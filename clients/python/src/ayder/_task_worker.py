@@ -235,8 +235,10 @@ class _Tasks(_Serving):
                 stored = await super()._store(hold, txn)
             except AyderError as error:
                 # Whatever has become of a mere result, the job can still be acknowledged.
-                if not is_bare and (error.is_outcome_unknown or error.code == "cas_mismatch"):
+                if not is_bare and (error.is_outcome_unknown or error.status == 409):
                     raise
+                if error.status == 409:
+                    return False  # Its lease is lost, as the acknowledgement will show.
                 stored = error
             if isinstance(stored, AyderError):
                 why = why or stored

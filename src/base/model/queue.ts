@@ -140,6 +140,7 @@ export interface LeasedMessage {
   readonly timeoutMs?: number | undefined;
   /** Whether its last attempt has ended by expiry. */
   readonly hasExpired?: boolean;
+  readonly isRedriven?: boolean;
 }
 
 /** What a worker asks the queue to do with a leased message. */

@@ -11,6 +11,7 @@ export interface WireJob extends WireMessage {
   readonly timeout_ms?: number;
   /** Whether the attempt before ended because its lease expired. */
   readonly expired?: boolean;
+  readonly redriven?: boolean;
   /** Only in a lease over several queues. */
   readonly topic?: string;
   readonly group?: string;
@@ -92,6 +93,8 @@ export class Job extends Message {
   readonly attempt: number;
   /** The queue's time limit for this attempt, if it has one. */
   readonly timeoutMs: number | undefined;
+  /** Whether it was dead, and a redrive has brought it back. */
+  readonly isRedriven: boolean;
   readonly #hold: Hold;
 
   constructor(topic: string, group: string, wire: WireJob, hold: Hold) {
@@ -101,6 +104,7 @@ export class Job extends Message {
     this.lease = wire.lease;
     this.attempt = wire.attempt;
     this.timeoutMs = wire.timeout_ms;
+    this.isRedriven = wire.redriven === true;
     this.#hold = hold;
   }
 

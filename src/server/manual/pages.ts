@@ -15,6 +15,7 @@ import pythonText from "../../../docs/concepts/python.md" with { type: "text" };
 import queriesText from "../../../docs/concepts/queries.md" with { type: "text" };
 import queuesText from "../../../docs/concepts/queues.md" with { type: "text" };
 import sqlText from "../../../docs/concepts/sql.md" with { type: "text" };
+import tasksText from "../../../docs/concepts/tasks.md" with { type: "text" };
 import testingText from "../../../docs/concepts/testing.md" with { type: "text" };
 import topicsText from "../../../docs/concepts/topics.md" with { type: "text" };
 import transactionsText from "../../../docs/concepts/transactions.md" with { type: "text" };
@@ -130,6 +131,7 @@ export const MANUAL: readonly Page[] = [
     file: "docs/concepts/queues.md",
     markdown: queuesText,
   },
+  { path: "concepts/tasks", title: "Tasks", file: "docs/concepts/tasks.md", markdown: tasksText },
   {
     path: "concepts/webhooks",
     title: "Schedules and webhooks",

@@ -61,6 +61,7 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
   });
 
   test.each([
+    ["docs/concepts/tasks.md", /^sent\nb1 is complete\n$/],
     ["README.md", /^{ item: 'pen' }\n$/],
     ["docs/concepts/javascript.md", /^u17 { item: 'pen' }\n.*'dark' }\n.*orders: 2/s],
   ])("the program of %s runs on Node", async (page, output) => {
@@ -255,6 +256,7 @@ describe.if(hasTools("node", "npm"))("the package of the client", () => {
 
   test.each([
     ["README.md", "page.ts"],
+    ["docs/concepts/tasks.md", "page.ts"],
     ["docs/concepts/javascript.md", "page.ts"],
     ["docs/concepts/javascript.md", "page.js"],
   ])("the program of %s passes tsc as %s", async (page, file) => {

@@ -1,9 +1,14 @@
-// Tasks on three nodes, while leaders and workers are killed.
+// Tasks on the binary: between the languages, through the outbox, and on three nodes while leaders and workers are killed.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { Ayder } from "../../../src/client/client/mod.ts";
+import { isAvailable } from "../../support/available.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { hasPostgres, startPostgres } from "../../support/postgres.ts";
 import { CLUSTER_MS_MAX, startCluster } from "../../support/process/cluster.ts";
+import { startNode, waitUntil } from "../../support/process/node.ts";
+import { blocksOf } from "../../support/process/samples.ts";
 
 const [ROUNDS, PER_ROUND] = [5, 1000];
 const PRIORITIES = ["high", "normal", "low"] as const;
@@ -22,6 +27,87 @@ const WORKER = `
 `;
 
 const sum = (numbers: Iterable<number>) => [...numbers].reduce((all, n) => all + n, 0);
+
+const ROOT = join(import.meta.dir, "../../..");
+const { AYDER_PYTHON: python = "" } = process.env;
+const hasPython = isAvailable(
+  "AYDER_PYTHON, a Python with the client and psycopg",
+  Bun.which(python) !== null && Bun.spawnSync([python, "-c", "import ayder, psycopg"]).success,
+);
+
+async function blockOf(kind: string, url: string): Promise<string> {
+  const blocks = blocksOf(await Bun.file(join(ROOT, "docs/concepts/tasks.md")).text());
+  const body = blocks.find((block) => block.kind === kind)?.body ?? "";
+  return body.replace(/(http:\/\/)?localhost:1109/, url);
+}
+
+test.if(hasPython)(
+  "the page's Python runs, and each language runs the tasks of the other and of curl",
+  async () => {
+    await using node = await startNode({ dataDir: testDirectory() });
+    const tasks = new Ayder({ nodes: [node.url] }).tasks("mail");
+    tasks.define("in-javascript", ({ é }) => [é, null], { resultTtlMs: 60_000 });
+    const rest = `
+print(tasks.send("in-javascript", {"é": 1}, id="a/b ü'").result(timeout=60), handle)
+input()`;
+    const program = (await blockOf("python", node.url)) + rest;
+    await using child = Bun.spawn([python, "-u", "-c", program], { stdin: "pipe" });
+    const lines = child.stdout.values();
+    expect(`${Buffer.from((await lines.next()).value ?? [])}`).toStartWith("sent");
+    const worker = tasks.work();
+    let printed = "";
+    while (!/\d\n/.test(printed))
+      printed += Buffer.from((await lines.next()).value ?? expect.unreachable());
+    await worker.stop();
+
+    expect(printed.trim()).toBe("[1, None] mail/high/0/welcome/u17/0");
+    await Bun.$`sh -c ${await blockOf("sh", node.url)}`.quiet();
+    const own = await tasks.send("welcome", { user: 20 });
+    const byCurl = tasks.handle("mail/normal/0/welcome/u19/1");
+    expect(
+      await Promise.all([own, byCurl].map((one) => one.result({ timeoutMs: 60_000 }))),
+    ).toEqual(["sent", "sent"]);
+  },
+  120_000,
+);
+
+test.if(hasPython && hasPostgres())(
+  "a task of either language exists exactly if its transaction commits",
+  async () => {
+    await using node = await startNode({ dataDir: testDirectory() });
+    await using db = await startPostgres();
+    const ayder = new Ayder({ nodes: [node.url] });
+    const [tasks, seen] = [ayder.tasks("mail"), [] as string[]];
+    const note = tasks.define("note", ({ text }) => seen.push(text));
+    await Promise.all([tasks.setup(), ayder.outbox.create(db.sql)]);
+    for (const end of ["ROLLBACK", "COMMIT"]) {
+      await db.sql.unsafe("BEGIN");
+      await note.send({ text: `js ${end}` }, { outbox: db.sql, id: "a", delayMs: 0 });
+      await db.sql.unsafe(end);
+    }
+    await Bun.$`${python} -c ${`
+import ayder, psycopg
+note = ayder.Ayder("${node.url}").tasks("mail").task(lambda text: None, name="note")
+db = psycopg.connect("postgres://postgres@127.0.0.1:${db.port}/postgres")
+for end in ("rollback", "commit"):
+    note.using(outbox=db, priority="low").send("python " + end)
+    getattr(db, end)()`}`;
+
+    const relay = ayder.outbox.relay(db.sql);
+    await waitUntil(
+      "both are moved",
+      async () =>
+        (await ayder.queues.get("mail.low", "tasks")).ready +
+          (await ayder.queues.get("mail.normal", "tasks")).ready ===
+        2,
+    );
+    await relay.stop();
+    await tasks.work({ untilEmpty: true }).done;
+
+    expect(seen).toEqual(["js COMMIT", "python commit"]);
+  },
+  120_000,
+);
 
 test("5,000 tasks give exact sums across five kills of the leader and kills of workers", async () => {
   await using cluster = await startCluster();

@@ -251,9 +251,8 @@ class AsyncAyder(Client):
 
     def tasks(self, name: str, *, inline: bool = False) -> AsyncTasks:
         """Named tasks. With `inline`, for tests, a send runs its task at once, without a node."""
-        return AsyncTasks(
-            Space(self._core, self._producer, self._tracing, name), inline, AsyncWorker
-        )
+        space = Space(self._core, self._producer, self._tracing, name)
+        return AsyncTasks(space, inline, AsyncWorker, self.outbox)
 
     def consume(
         self,

@@ -233,7 +233,8 @@ class Ayder(Client):
 
     def tasks(self, name: str, *, inline: bool = False) -> Tasks:
         """Named tasks. With `inline`, for tests, a send runs its task at once, without a node."""
-        return Tasks(Space(self._core, self._producer, self._tracing, name), inline, Worker)
+        space = Space(self._core, self._producer, self._tracing, name)
+        return Tasks(space, inline, Worker, self.outbox)
 
     def consume(
         self,

@@ -34,6 +34,7 @@ class Job(Message):
         self.attempt: int = wire["attempt"]
         """How often the job was handed out, now included."""
         self.has_expired: bool = wire.get("expired", False)
+        self.is_redriven: bool = wire.get("redriven", False)
         """Whether its last attempt ended by expiry, as in a crash. It then runs alone."""
         self.aborted = threading.Event()
         """Set when it is cancelled, its lease is lost or its time is over."""

@@ -197,6 +197,11 @@ class _Tasks(_Serving):
         if task.expiry is not None and time() - _due_of(job) >= task.expiry:
             return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")
         place = Place(space.name, PRIORITIES[hold.rank], job.partition, name, id, job.offset)
+        if job.is_redriven:
+            try:
+                await store(self._cluster, Transaction().delete(place.key("r")))
+            except AyderError as error:
+                self._report(error, job)
         call = _Call(task.function, (), args)
         call.run = TaskRun(space, place, job, txn)
         if task.result_ttl is not None:

@@ -15,6 +15,7 @@ from typing import (
     Any,
     Generic,
     Literal,
+    NamedTuple,
     ParamSpec,
     Protocol,
     TypedDict,
@@ -25,6 +26,7 @@ from typing import (
 
 from . import _schedules, _task_handle
 from ._errors import AyderError
+from ._outbox import AsyncOutbox, Outbox
 from ._records import Duration, Wire, seconds_of
 from ._runtime import runtime
 from ._task import (
@@ -68,6 +70,29 @@ class Timing(TypedDict, total=False):
     every: Duration
     until: datetime | None
     missed: Literal["last", "all"]
+
+
+class _Through(NamedTuple):
+    """The application's connection, in whose transaction a send writes its row."""
+
+    db: object
+
+
+def _within(options: dict[str, Any]) -> Transaction | _Through | None:
+    """Takes `txn` or `outbox` out of the options of a send."""
+    txn: Transaction | None = options.pop("txn", None)
+    if "outbox" not in options:
+        return txn
+    # A missing connection must not send the task outside its transaction.
+    if (db := options.pop("outbox")) is None or txn is not None:
+        raise TypeError("outbox must be a connection, and excludes txn")
+    return _Through(db)
+
+
+def _row_of(send: Prepared[Any]) -> Any:
+    if send.idempotency_key is not None:
+        raise TypeError("A send with outbox takes no idempotency_key: its row has one")
+    return {"key": send.key, "headers": send.headers, "delay": send.delay}
 
 
 class _Handle(Generic[R_co]):
@@ -180,7 +205,7 @@ class _Task(Generic[P, R_co, N_co]):
         update_wrapper(self, function, updated=())
         self._tasks, self._definition = tasks, Definition(function, options)
         self._options: SendOptions = {}
-        self._txn: Transaction | None = None
+        self._txn: Transaction | _Through | None = None
         self.name = self._definition.name
         tasks._space.define(self._definition)
 
@@ -191,11 +216,14 @@ class _Task(Generic[P, R_co, N_co]):
     @overload
     def using(self, *, txn: Transaction, **options: Unpack[SendOptions]) -> Enlisted[P, N_co]: ...
     @overload
+    def using(self, *, outbox: object, **options: Unpack[SendOptions]) -> Enlisted[P, N_co]: ...
+    @overload
     def using(self, **options: Unpack[SendOptions]) -> Self: ...
-    def using(self, *, txn: Transaction | None = None, **options: Unpack[SendOptions]) -> Any:
+    def using(self, **options: Any) -> Any:
         """The same task with options for its sends."""
         other = copy(self)
-        other._options, other._txn = checked_options(self._options | options), txn or self._txn
+        other._txn = _within(options) or self._txn
+        other._options = checked_options(self._options | cast("SendOptions", options))
         return other
 
     @overload
@@ -207,7 +235,7 @@ class _Task(Generic[P, R_co, N_co]):
     def prepare(self, /, *args: Any, **kwargs: Any) -> Prepared[Any]:
         """A send for `tasks.send_many`."""
         if self._txn is not None:
-            raise TypeError("prepare takes no txn: use send")
+            raise TypeError("prepare takes no txn or outbox: use send")
         return self._prepare(args, kwargs)
 
     def _prepare(self, args: Any, kwargs: Wire, **more: Unpack[SendOptions]) -> Prepared[Any]:
@@ -239,6 +267,8 @@ class _Task(Generic[P, R_co, N_co]):
         if any(self._options.get(it) is not None for it in ("delay", "at", "idempotency_key")):
             raise TypeError("A timer or a schedule takes no delay, at or idempotency_key")
         tasks, txn, name = self._tasks, self._txn, str(send.key)
+        if isinstance(txn, _Through):
+            raise TypeError("A timer or a schedule cannot go through the outbox")
         cluster, topic = tasks._space.cluster, tasks._space.topic_of(send)
         record: Wire = {"value": send.value, "key": send.key, "headers": send.headers}
         if txn is not None and timing is None:
@@ -284,7 +314,14 @@ class AsyncTask(_Task[P, R_co, Later[None]]):
 
 
 class _Tasks(Generic[W]):
-    def __init__(self, space: Space, is_inline: bool, worker: Callable[[Crew], W]) -> None:
+    def __init__(
+        self,
+        space: Space,
+        is_inline: bool,
+        worker: Callable[[Crew], W],
+        outbox: Outbox[Any] | AsyncOutbox[Any],
+    ) -> None:
+        self._outbox: Any = outbox
         self._space, self._worker, self.name = space, worker, space.name
         self._inline: dict[Place, Inline] | None = {} if is_inline else None
         self._offsets = count()
@@ -292,7 +329,7 @@ class _Tasks(Generic[W]):
     def _do(self, coroutine: Later[Any]) -> Any:
         raise NotImplementedError
 
-    def _send(self, send: Prepared[Any], txn: Transaction | None) -> Any:
+    def _send(self, send: Prepared[Any], txn: Transaction | _Through | None) -> Any:
         raise NotImplementedError
 
     @property
@@ -384,17 +421,32 @@ class Tasks(_Tasks["Worker"]):
     ) -> None: ...
     @overload
     def send(
+        self,
+        name: str,
+        args: Mapping[str, object] | None = None,
+        *,
+        outbox: object,
+        **options: Unpack[SendOptions],
+    ) -> None: ...
+    @overload
+    def send(
         self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
     ) -> Handle[Any]: ...
-    def send(self, name: str, args: Any = None, *, txn: Any = None, **options: Any) -> Any:
+    def send(self, name: str, args: Any = None, **options: Any) -> Any:
         """Sends a task by its name, which needs no definition in this process."""
+        txn = _within(options)
         return self._send(self.prepare(name, args, **options), txn)
 
-    def _send(self, send: Prepared[T], txn: Transaction | None) -> Handle[T] | None:
+    def _send(self, send: Prepared[T], txn: Transaction | _Through | None) -> Handle[T] | None:
         if txn is None:
             return self.send_many([send])[0]
-        self._do(self._set_up_to_send())
-        self._enlist(send, txn)
+        if not isinstance(txn, _Through):
+            self._do(self._set_up_to_send())
+            self._enlist(send, txn)
+        elif self._inline is None:
+            self._outbox.produce(txn.db, self._space.topic_of(send), send.value, **_row_of(send))
+        else:
+            self.send_many([send])
         return None
 
     def send_many(self, sends: Iterable[Prepared[T]]) -> list[Handle[T]]:
@@ -461,17 +513,36 @@ class AsyncTasks(_Tasks["AsyncWorker"]):
     ) -> None: ...
     @overload
     async def send(
+        self,
+        name: str,
+        args: Mapping[str, object] | None = None,
+        *,
+        outbox: object,
+        **options: Unpack[SendOptions],
+    ) -> None: ...
+    @overload
+    async def send(
         self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
     ) -> AsyncHandle[Any]: ...
-    async def send(self, name: str, args: Any = None, *, txn: Any = None, **options: Any) -> Any:
+    async def send(self, name: str, args: Any = None, **options: Any) -> Any:
         """Sends a task by its name, which needs no definition in this process."""
+        txn = _within(options)
         return await self._send(self.prepare(name, args, **options), txn)
 
-    async def _send(self, send: Prepared[T], txn: Transaction | None) -> AsyncHandle[T] | None:
+    async def _send(
+        self, send: Prepared[T], txn: Transaction | _Through | None
+    ) -> AsyncHandle[T] | None:
         if txn is None:
             return (await self.send_many([send]))[0]
-        await self._do(self._set_up_to_send())
-        self._enlist(send, txn)
+        if not isinstance(txn, _Through):
+            await self._do(self._set_up_to_send())
+            self._enlist(send, txn)
+        elif self._inline is None:
+            await self._outbox.produce(
+                txn.db, self._space.topic_of(send), send.value, **_row_of(send)
+            )
+        else:
+            await self.send_many([send])
         return None
 
     async def send_many(self, sends: Iterable[Prepared[T]]) -> list[AsyncHandle[T]]:

@@ -45,6 +45,10 @@ export class Runner implements Omit<Policy, "prepare"> {
     return topic.slice(this.#parts.set.length + 1) as Priority;
   }
 
+  #outcomeKey(place: Place): string {
+    return `${this.#parts.results.namespace}/${keyOf("r", place)}`;
+  }
+
   limitMs(job: Job): number | undefined {
     return this.#definitionOf(job)?.timeoutMs;
   }
@@ -65,11 +69,16 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (refusal !== undefined) return job.reject(refusal);
     const { partition, offset } = job;
     const place = { priority: this.#priorityOf(job.topic), partition, offset, name, id };
+    // Its error no longer holds.
+    if (job.isRedriven)
+      await this.#parts.ayder.keys
+        .delete(this.#outcomeKey(place))
+        .catch((error: unknown) => this.#parts.report(error, job));
     const progress = this.#progressOf(job, place);
     const result = await definition.handler(args, Object.assign(job, { id, progress }), txn);
     const { resultTtlMs: ttlMs } = definition;
     if (ttlMs === undefined || job.isDecided) return;
-    const key = `${this.#parts.results.namespace}/${keyOf("r", place)}`;
+    const key = this.#outcomeKey(place);
     this.#results.set(job, { key, ttlMs });
     try {
       txn.put(key, outcomeText(result), { ttlMs });

@@ -58,6 +58,8 @@ export interface TaskWorkOptions extends Omit<WorkOptions, "queue"> {
 /** A running worker of tasks. */
 export type TaskWorker = Pick<Worker, "done" | "isAlive" | "stop" | "rest">;
 
+// biome-ignore lint/suspicious/noExplicitAny: a handler without annotations may take any argument apart.
+type Untyped = Record<string, any>;
 type Recurrence = Pick<ScheduleSettings, "cron" | "timeZone" | "everyMs" | "until" | "missed">;
 type Prioritized = Pick<SendOptions, "priority">;
 /** A task without arguments needs none. */
@@ -132,7 +134,7 @@ export class Tasks {
   }
 
   /** Tells this program's workers how to run a task. */
-  define<Args extends object = object, Result = unknown>(
+  define<Args extends object = Untyped, Result = unknown>(
     name: string,
     handler: TaskHandler<Args, Result>,
     options: TaskOptions<Args> = {},

@@ -424,6 +424,7 @@ export class HandOut {
         leasedUntilMs,
         timeoutMs,
         hasExpired: isSuspect,
+        isRedriven: hasMark(message, MARK.redriven),
       });
     }
     changes.added(plan.added);

@@ -43,7 +43,16 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   }
 
   message(
-    { partition, offset, attempt, lease, leasedUntilMs, timeoutMs, hasExpired }: LeasedMessage,
+    {
+      partition,
+      offset,
+      attempt,
+      lease,
+      leasedUntilMs,
+      timeoutMs,
+      hasExpired,
+      isRedriven,
+    }: LeasedMessage,
     cursor: RecordCursor,
     { topic, group }: QueueName,
   ): void {
@@ -53,6 +62,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
     if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
     if (hasExpired) writer.member('"expired":true');
+    if (isRedriven) writer.member('"redriven":true');
     if (this.#namesQueues) writer.member(asciiJson({ topic, group }).slice(1, -1));
     this.#count += 1;
   }

@@ -171,6 +171,9 @@ export const LeaseReply = v.strictObject({
       attempt: v.pipe(count, v.description("How often the message was handed out, now included.")),
       lease: v.pipe(v.string(), v.description("Names the message when it is settled.")),
       leased_until_ms: count,
+      redriven: v.optional(
+        v.pipe(yes, v.description("It was dead, and has come back at its own offset.")),
+      ),
       expired: v.optional(
         v.pipe(
           yes,

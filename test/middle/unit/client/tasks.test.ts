@@ -202,6 +202,19 @@ test("a debounce runs once with the last arguments, and a handler sends a task w
   expect(seen).toEqual([{ n: 2 }]);
 });
 
+test("a redriven task that succeeds is no longer failed", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const handle = await tasks.define("a", (_args, job) => job.isRedriven || job.reject("no")).send();
+  await tasks.work(DRAIN).done;
+  expect(await handle.state()).toBe("failed");
+
+  await ayder.queues.redrive("mail.normal", "tasks");
+  await tasks.work(DRAIN).done;
+
+  expect(await handle.state()).toBe("ended");
+});
+
 test("inline tasks need no node", async () => {
   const tasks = new Ayder({ fetch: () => expect.unreachable() }).tasks("mail", { inline: true });
   const flaky = tasks.define(

@@ -1,0 +1,1 @@
+"""A module of no application. No record may make the worker import it."""

@@ -1,0 +1,1 @@
+"""A program. No record may make the worker import it."""

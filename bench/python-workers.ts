@@ -1,5 +1,6 @@
 // Compares a worker of the Python client with Celery and Dramatiq, on Redis with `appendfsync always`: acknowledged jobs per
-// second from a full queue, with one process and empty handlers. The four take turns. Needs redis-server, python3 with venv, and PyPI.
+// second from a full queue, with one process and empty handlers. All take turns. It also measures the time from a
+// send to its result. Needs redis-server, python3 with venv, and PyPI.
 // Usage: bun bench/python-workers.ts [--jobs 3000] [--rounds 3] [--concurrency 1,16] [--prefetch 64] [--seconds 2]
 
 import { join } from "node:path";
@@ -86,6 +87,21 @@ const ours =
     };
   };
 
+const ourTasks: Fill = async (concurrency) => {
+  const name = `tasks-${topics++}`;
+  const tasks = client.tasks(name);
+  await Promise.all(
+    Array.from({ length: JOBS }, (_, i) => tasks.send("empty", { name: `job-${i}` })),
+  );
+  return {
+    worker: ["with_ayder.py", "tasks", node.url, name, concurrency],
+    left: async () => {
+      const { ready, leased } = await client.queues.get(`${name}.normal`, "tasks");
+      return ready + leased;
+    },
+  };
+};
+
 const port = freePort();
 const redisUrl = `redis://127.0.0.1:${port}`;
 const directory = scratchDirectory("redis");
@@ -124,6 +140,7 @@ async function theirs(program: string, count: string): Promise<Fill> {
 const CANDIDATES: Readonly<Record<string, Fill>> = {
   Ayder: ours("blocking"),
   AsyncAyder: ours("asyncio"),
+  "Ayder's tasks": ourTasks,
   Celery: await theirs(
     "with_celery.py",
     "redis.call('llen', 'celery') + redis.call('hlen', 'unacked')",
@@ -144,6 +161,37 @@ for (const concurrency of values.concurrency.split(",")) {
   }
 }
 printTable(HEADER, rows);
+
+/** The median milliseconds from a send to its result, with the sender and the worker in two processes. */
+async function roundTrip(program: string, worker: string[], sender: string[]): Promise<number> {
+  const [command, environment] = [
+    [PYTHON, join(PROGRAMS, program)],
+    { PYTHONPATH: join(import.meta.dir, "../clients/python/src") },
+  ];
+  await using _ = await startProcess({
+    command: [...command, ...worker],
+    environment,
+    directory: scratchDirectory("worker"),
+    isReady: async () => true,
+  });
+  return Number(await Bun.$`${command} ${sender}`.env(environment).text());
+}
+
+await redis.flushall();
+const trips: Record<"ayder" | "celery", number[]> = { ayder: [], celery: [] };
+for (let round = 0; round < Number(values.rounds); round++) {
+  const ofAyder = (kind: string): string[] => [kind, node.url, "calls", "16"];
+  trips.ayder.push(await roundTrip("with_ayder.py", ofAyder("tasks"), ofAyder("calls")));
+  trips.celery.push(
+    await roundTrip(
+      "with_celery.py",
+      [redisUrl, "work", "16", values.prefetch],
+      [redisUrl, "calls"],
+    ),
+  );
+}
+const resultMs = { ayder: median(trips.ayder), celery: median(trips.celery) };
+console.log("from a send to its result, ms", resultMs);
 const pins = await Bun.file(join(PROGRAMS, "requirements.txt")).text();
 const versionOf = (name: string): string | undefined =>
   new RegExp(`^${name}==(.*)$`, "m").exec(pins)?.[1];
@@ -153,4 +201,4 @@ const settings = {
   celery: versionOf("celery"),
   dramatiq: versionOf("dramatiq"),
 };
-await keepResult(values.name, { ...facts, settings, header: HEADER, rows });
+await keepResult(values.name, { ...facts, settings, header: HEADER, rows, resultMs });

@@ -1,11 +1,12 @@
-"""Celery with an empty task. Usage: with_celery.py URL fill JOBS, or URL work N PREFETCH"""
+"""Celery with an empty task. Usage: with_celery.py URL fill JOBS|calls|work N PREFETCH"""
 
 import sys
 
 from celery import Celery
+from round_trip import print_round_trip
 
 url, action, *numbers = sys.argv[1:]
-app = Celery(broker=url)
+app = Celery(broker=url, backend=url)
 app.conf.update(task_acks_late=True, task_ignore_result=True)
 
 
@@ -14,7 +15,14 @@ def empty(name: str) -> None:
     pass
 
 
-if action == "fill":
+@app.task(name="call", ignore_result=False)
+def call() -> int:
+    return 1
+
+
+if action == "calls":
+    print_round_trip(lambda: call.delay().get(30))
+elif action == "fill":
     with app.producer_or_acquire() as producer:
         for i in range(int(numbers[0])):
             empty.apply_async([f"job-{i}"], producer=producer)

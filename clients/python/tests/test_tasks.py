@@ -186,6 +186,20 @@ def test_a_result_that_cannot_be_stored_never_repeats_its_task(ayder, name, task
     assert len(runs) == 4 and (not has_txn or ayder.keys.get(f"{name}/n").json() == 4)
 
 
+def test_full_keys_hold_up_neither_a_task_nor_its_on_dead():
+    with start_node({"RF_SHARED_ENTRIES": "1"}) as node:
+        ayder, dead = node.client, []
+        ayder.keys.put("other/key", 1)
+        tasks = ayder.tasks("full")
+        options = {"result_ttl": 60, "attempts": 1, "on_dead": lambda *_: dead.append(1)}
+        invert = tasks.task(lambda n: 1 / n, name="invert", **options)
+        handles = [invert.send(1), invert.send(0)]
+
+        tasks.work(until_empty=True, on_error=lambda *_: None).wait()
+
+        assert ([handle.state() for handle in handles], dead) == (["ended"] * 2, [1])
+
+
 def test_timers_schedules_times_and_transactions(ayder, name, tasks, until):
     runs = []
     note = tasks.task(lambda text: runs.append(text), name="note")

@@ -9,8 +9,8 @@ import random
 import re
 import ssl
 import weakref
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
-from contextlib import nullcontext, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from itertools import count
@@ -55,6 +55,23 @@ class Call:
     unsent_until: float = math.inf
     """An earlier deadline, which holds while no attempt can have been stored."""
     may_be_stored: bool = False
+
+
+_is_optional = ContextVar("is_optional", default=False)
+
+
+def is_keys_full(error: AyderError) -> bool:
+    return error.reply.get("setting") in ("RF_SHARED_ENTRIES", "RF_KV_BYTES")
+
+
+@contextmanager
+def optional_keys() -> Iterator[None]:
+    """Calls in this block do not wait for room for their keys."""
+    token = _is_optional.set(True)
+    try:
+        yield
+    finally:
+        _is_optional.reset(token)
 
 
 class _Links:
@@ -176,7 +193,7 @@ class Cluster:
                 or (error.code == "upgrade_pending" and failures < FORMING_FAILURES_MAX)
                 or (error.code == "untrusted" and untrusted < len(self._nodes))
             )
-            if not may_pass:
+            if not may_pass or (is_keys_full(error) and _is_optional.get()):
                 raise with_outcome(error, True) if call.may_be_stored else error
             # It ends at the same moment for all calls, which so share one answer of the function.
             renewal = 1.5 * RENEWAL_SECONDS - monotonic() % RENEWAL_SECONDS if was_refused else 0

@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from time import monotonic, time
 from typing import Any, Protocol, TypedDict
 
+from ._cluster import is_keys_full, optional_keys
 from ._errors import AyderError, is_transient
 from ._job import RELEASE, Hold, Job, Verdict, delay_ms_of
 from ._log import log
@@ -237,7 +238,8 @@ class _Tasks(_Serving):
             is_last = why is not None
             try:
                 txn.put(key, outcome if why is None else unavailable(why), ttl=ttl)
-                stored = await super()._store(hold, txn)
+                with optional_keys():
+                    stored = await super()._store(hold, txn)
             except AyderError as error:
                 # Whatever has become of a mere result, the job can still be acknowledged.
                 if not is_bare and (error.is_outcome_unknown or error.status == 409):
@@ -272,7 +274,8 @@ class _Tasks(_Serving):
                 leases.setdefault(hold.job.topic, []).append(hold.lease)
             settle = [{"topic": it, "group": GROUP, "ack": ack} for it, ack in leases.items()]
             try:
-                is_stored = bool(await store(self._cluster, txn, settle=settle))
+                with optional_keys():
+                    is_stored = bool(await store(self._cluster, txn, settle=settle))
             except AyderError:
                 is_stored = False
             for hold in holds:
@@ -297,9 +300,10 @@ class _Letters(_Serving):
         try:
             if (place := self._origin_of(job, name, id)) is not None:
                 ttl = (task and task.result_ttl) or DAY
-                await put_error(self._cluster, place, "task_failed", reason, ttl)
+                with optional_keys():
+                    await put_error(self._cluster, place, "task_failed", reason, ttl)
         except AyderError as error:
-            if error.is_retriable:
+            if error.is_retriable and not is_keys_full(error):
                 await self._failed(error)
                 return RELEASE, False
             self._report(error, job)

@@ -171,8 +171,8 @@ const unavailable = (error: unknown): object => ({
   },
 });
 
-const isFull = ({ code, reply }: AyderError): boolean =>
-  code === "overloaded" && /^key/.test(`${reply["limit"]}`);
+const isFull = ({ reply }: AyderError): boolean =>
+  reply["setting"] === "RF_SHARED_ENTRIES" || reply["setting"] === "RF_KV_BYTES";
 
 /** Resolves to a refusal that the result may have caused. Rejects for any other. */
 async function refusalBy(store: Store): Promise<AyderError | undefined> {

@@ -139,6 +139,7 @@ test("records with a foreign key are each dead, and replace no task; an unknown 
 test.each([
   ["is no JSON", () => 1n, {}],
   ["is too large", () => "x".repeat(2 << 20), {}],
+  ["is one key too many", () => 1, { keysMax: 1 }],
   ["finds no room", () => "x".repeat(9000), { bytesMax: 5000 }],
 ])("a result that %s costs neither a second run nor the txn", async (_, make, limits) => {
   await using world = await started(limits);

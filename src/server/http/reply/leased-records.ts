@@ -19,12 +19,15 @@ const asciiJson = (value: object): string =>
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
   );
 
+const membersOf = ({ topic, group }: QueueName): string => asciiJson({ topic, group }).slice(1, -1);
+
 /** Builds the JSON reply to a work queue's lease request from the records of the leased messages. */
 export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   readonly #services: HttpServices;
   readonly #scope: Scope;
   readonly #writer = new RecordWriter();
-  readonly #namesQueues: boolean;
+  /** The members that name each queue, if the reply has them. */
+  readonly #names: Map<QueueName, string> | undefined;
   #count = 0;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
@@ -34,7 +37,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     results: readonly object[] | undefined,
     { encoding = "text", namesQueues }: { encoding: Encoding | undefined; namesQueues: boolean },
   ) {
-    this.#namesQueues = namesQueues;
+    this.#names = namesQueues ? new Map() : undefined;
     this.#writer.reset(0, encoding);
     this.#services = services;
     this.#scope = scope;
@@ -54,7 +57,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
       isRedriven,
     }: LeasedMessage,
     cursor: RecordCursor,
-    { topic, group }: QueueName,
+    queue: QueueName,
   ): void {
     const writer = this.#writer;
     if (this.#count > 0) writer.comma();
@@ -63,7 +66,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
     if (hasExpired) writer.member('"expired":true');
     if (isRedriven) writer.member('"redriven":true');
-    if (this.#namesQueues) writer.member(asciiJson({ topic, group }).slice(1, -1));
+    if (this.#names) writer.member(this.#names.getOrInsertComputed(queue, membersOf));
     this.#count += 1;
   }
 

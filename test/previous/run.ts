@@ -62,10 +62,7 @@ async function check(file: string, upgrading: string): Promise<string[]> {
   console.log(`${file}: ${output.match(/\d+ (pass|skip|fail)$/gm)?.join(", ")}`);
   let complaints = complaintsOf(failures, accepted, upgrading);
   if (complaints.length === 0 && accepted.length > 0) {
-    edit(
-      file,
-      accepted.flatMap(({ edits }) => edits),
-    );
+    for (const { edited = file, edits } of accepted) edit(edited, edits);
     ({ failures, output } = await run(file));
     complaints = complaintsOf(failures, [], upgrading);
   }

@@ -51,24 +51,6 @@ def test_expired_jobs_run_alone(ayder, name, until, limit):
     assert max(leased for *_, leased in runs) > 1
 
 
-def test_a_process_holds_one_expired_job_at_a_time(ayder, name, until):
-    ayder.produce(name, 1)
-    for group in "ab":
-        ayder.queues.put(name, group, backoff=[0])
-        ayder.request("POST", "/broker/lease", {"topic": name, "group": group, "lease_ms": 100})
-    until(lambda: not any(one.leased for one in ayder.queues.list(name)))
-    runs = []
-
-    def handle(job, _):
-        time.sleep(0.5)
-        runs.append((job.has_expired, sum(one.leased for one in ayder.queues.list(name))))
-
-    for worker in [ayder.work(name, group, handle, until_empty=True) for group in "ab"]:
-        worker.wait()
-
-    assert runs == [(True, 1)] * 2
-
-
 def test_until_empty_waits_while_max_leased_is_full(ayder, name):
     ayder.queues.put(name, "q", max_leased=1, backoff=[0])
     ayder.produce_many(name, range(3))

@@ -177,7 +177,9 @@ def test_a_result_that_cannot_be_stored_never_repeats_its_task(ayder, name, task
 
     kept, unkept = tasks.task(give, result_ttl=60, backoff=0), tasks.task(give, name="unkept")
     # The key of this one's result is too long, so not even the reason can be stored.
-    tasks.task(give, name="é" * 200, result_ttl=60, backoff=0).send("plain")
+    tasks.task(give, name="é" * 200, result_ttl=60, backoff=0)
+    tasks.setup()
+    ayder.produce(f"{name}.normal", {"kind": "plain"}, headers={"task": "é" * 200})
     handles = [kept.send("set"), kept.send("large"), unkept.send("plain")]
     tasks.work(until_empty=True, on_error=lambda error, _: errors.append(error.code)).wait()
 
@@ -263,9 +265,9 @@ def test_a_letter_waits_for_a_worker_that_has_its_on_dead(ayder, name, tasks, un
     ayder.work(f"{name}.normal", "tasks", lambda job, _: job.reject("No"), until_empty=True).wait()
     with tasks.work():
         assert error_of(handle).message == "No"
-        until(lambda: ayder.queues.get(f"{name}.dead", "tasks").delayed)
+        until(lambda: ayder.queues.get(f"{name}.dead", "on-dead").delayed)
         tasks.task(lambda: None, name="theirs", on_dead=on_dead)
-        until(lambda: ayder.queues.get(f"{name}.dead", "tasks").done)
+        until(lambda: ayder.queues.get(f"{name}.dead", "on-dead").done)
 
     assert calls == ["No", "No"]
 
@@ -316,7 +318,7 @@ def test_many_sends_take_one_request_and_many_waiters_one_watch(node, name, requ
 def test_inline_tasks_need_no_node(requests):
     tasks, deaths = Ayder().tasks("mail", inline=True), []
 
-    @tasks.task(backoff=3600)
+    @tasks.task(backoff=3600, result_ttl=1)
     async def flaky(pair):
         tasks.current.progress("half")
         tasks.current.txn.add("a/n")
@@ -328,11 +330,12 @@ def test_inline_tasks_need_no_node(requests):
     assert (handle.result(), handle.progress()) == ([[1, 2], 1], "half")
     assert tasks.handle(str(handle)).status().attempts == 2
     assert handle.txn._parts() == {"kv": [{"key": "a/n", "op": "add", "by": 1}]}
+    assert error_of(tasks.task(lambda: 1, name="unkept").send()).code == "result_unavailable"
     assert error_of(doomed.send()).message == deaths[0].reason and deaths[0].attempts == 5
 
     async def main():
         other = AsyncAyder().tasks("mail", inline=True)
-        task = other.task(lambda: other.current.id, name="own")
+        task = other.task(lambda: other.current.id, name="own", result_ttl=1)
         await task.schedule("s", 60)
         return await (await task.using(id="x").send()).result()
 

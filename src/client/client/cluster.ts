@@ -1,6 +1,13 @@
 // Sends requests to a cluster: finds and follows its leader, and repeats what may be repeated until the deadline of the call.
 
-import { AyderError, type AyderErrorCode, causeOf, codeOf, isUntrusted } from "./errors.ts";
+import {
+  AyderError,
+  type AyderErrorCode,
+  causeOf,
+  codeOf,
+  isKeysFull,
+  isUntrusted,
+} from "./errors.ts";
 import { bodyOf } from "./messages.ts";
 import type { Warn } from "./options.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
@@ -51,6 +58,8 @@ export interface Call extends CallOptions {
   readonly waitMs?: number | undefined;
   /** An earlier deadline between attempts, which holds only while none of them can have been stored. */
   readonly unsentMs?: number | undefined;
+  /** Whether the call does not wait for room for its keys. */
+  readonly isOptional?: boolean | undefined;
   /** Called after an attempt whose outcome is unknown. */
   readonly onDoubt?: (() => void) | undefined;
 }
@@ -205,7 +214,8 @@ export class Cluster {
         (isExpired && performance.now() < freshEndMs) ||
         (error.code === "upgrade_pending" && failures < FORMING_FAILURES_MAX) ||
         (isUntrusted(error.cause) && ++untrusted < this.#nodes.length);
-      if (!mayPass) throw mayBeStored ? withOutcome(error, true) : error;
+      if (!mayPass || (call.isOptional && isKeysFull(error)))
+        throw mayBeStored ? withOutcome(error, true) : error;
       const renewalMs = wasRefused ? renewalPauseMs() : 0;
       wasRefused = isRefused;
       const pauseMs = isRefused ? renewalMs : this.#turnAway(attempt.node, error, failures);

@@ -63,6 +63,10 @@ export class AyderError extends Error {
 export const isTransient = (error: unknown): boolean =>
   error instanceof AyderError && (error.isPassing || error.status >= 500);
 
+/** Whether the node has no room for more keys. */
+export const isKeysFull = ({ reply }: AyderError): boolean =>
+  reply["setting"] === "RF_SHARED_ENTRIES" || reply["setting"] === "RF_KV_BYTES";
+
 /** A `catch` that lets errors with these codes pass as undefined. */
 export const unless =
   (...codes: readonly AyderErrorCode[]) =>

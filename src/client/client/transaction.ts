@@ -1,6 +1,6 @@
 // Collects changes of records, keys, offsets, jobs and schedules, and stores all of them or none.
 
-import type { CallOptions, Cluster } from "./cluster.ts";
+import type { Call, CallOptions, Cluster } from "./cluster.ts";
 import { AyderError, isTransient } from "./errors.ts";
 import {
   contentOf,
@@ -82,6 +82,9 @@ export interface WriteOptions extends CallOptions {
   /** Makes a write count once across restarts of the program. Without it, the client makes a key for its own retries. */
   readonly idempotencyKey?: string | undefined;
 }
+
+/** How a transaction is stored. */
+export type StoreOptions = WriteOptions & Pick<Call, "isOptional">;
 
 /** When a key expires. */
 export interface Expiry {
@@ -302,7 +305,7 @@ export class Transaction {
 export async function storeCreating(
   cluster: Cluster,
   transaction: Transaction,
-  options: WriteOptions,
+  options: StoreOptions,
 ): Promise<AyderError | undefined> {
   const { signal } = options;
   const created = new Set<string>();
@@ -345,7 +348,7 @@ function missingTopicOf(error: unknown): string | undefined {
 export function store(
   cluster: Cluster,
   transaction: Transaction,
-  { idempotencyKey = randomName(), ...options }: WriteOptions = {},
+  { idempotencyKey = randomName(), ...options }: StoreOptions = {},
   query = "",
 ): Promise<TransactionResult> {
   const body = JSON.stringify({ idempotency_key: idempotencyKey, ...transaction.toJSON() });

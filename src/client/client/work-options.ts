@@ -4,7 +4,7 @@ import type { AyderError } from "./errors.ts";
 import type { Job, Verdict } from "./job.ts";
 import { checkMs, optionCheck, type Warn } from "./options.ts";
 import type { JobOutcome, QueueSettings } from "./queue.ts";
-import type { Transaction, WriteOptions } from "./transaction.ts";
+import type { StoreOptions, Transaction } from "./transaction.ts";
 
 /**
  * Does one job. Returning acknowledges it, and throwing fails the attempt.
@@ -33,7 +33,7 @@ export interface WorkOptions {
 }
 
 /** Stores a job's transaction with its acknowledgement. Resolves to a refusal that another attempt would meet again. */
-export type Store = (options?: WriteOptions) => Promise<AyderError | undefined>;
+export type Store = (options?: StoreOptions) => Promise<AyderError | undefined>;
 
 /** How the layer of tasks changes a worker. */
 export interface Policy {

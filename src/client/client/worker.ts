@@ -39,8 +39,6 @@ const ACK: Verdict = { kind: "ack" };
 
 /** A running worker. */
 export class Worker {
-  /** All that run in this process, which one job can kill. */
-  static readonly #all = new Set<Worker>();
   /** Resolves when the worker has stopped. Rejects when it cannot go on, as with a token that is not valid. */
   readonly done: Promise<void>;
   readonly #queues: QueueSet;
@@ -150,14 +148,12 @@ export class Worker {
       this.#watchLeases();
       this.#step();
     };
-    Worker.#all.add(this);
     const ticking = setInterval(tick, Math.min(WAITING_MS_MAX, this.#leaseMs / 8));
     await new Promise<void>((resolve) => {
       this.#finish = resolve;
       this.#step();
     });
     clearInterval(ticking);
-    Worker.#all.delete(this);
     this.#stopping.abort();
     if (this.#failure !== undefined) throw this.#failure.error;
   }
@@ -187,7 +183,7 @@ export class Worker {
     const mayLease =
       !(this.#isLeasing || isStopping || isDrained) &&
       this.#others.length < BATCH_MAX &&
-      (!this.#isWary || (!Worker.#hasSuspect && this.#isIdle));
+      (!this.#isWary || (this.#suspect === undefined && this.#isIdle));
     if (mayLease && (this.#acks.length > 0 ? room : free) > 0)
       void (this.#restMs > 0 ? this.#sitOut() : this.#lease(room));
     this.#watchHigher();
@@ -201,17 +197,6 @@ export class Worker {
     return this.#running.size + this.#others.length === 0 && !this.#isSettling && !this.#isWatching;
   }
 
-  /** A process holds one suspect at a time. */
-  static get #hasSuspect(): boolean {
-    return [...Worker.#all].some((worker) => worker.#suspect !== undefined);
-  }
-
-  /** Whether a worker of this process may still be giving a suspect back. */
-  static get #isGivingBack(): boolean {
-    const isBusy = (one: Worker): boolean => one.#others.length > 0 || one.#isSettling;
-    return [...Worker.#all].some((worker) => worker.#isWary && isBusy(worker));
-  }
-
   /** Begins the suspect when the node has confirmed the end of all other jobs, or gives it back. */
   #tendSuspect(): void {
     const hold = this.#suspect;
@@ -220,12 +205,7 @@ export class Worker {
     if (isLost || !this.isAlive || this.#restMs > 0) {
       this.#suspect = undefined;
       this.#giveBack([hold]);
-    } else if (
-      this.#isIdle &&
-      !this.#isLeasing &&
-      this.#acks.length === 0 &&
-      !Worker.#isGivingBack
-    ) {
+    } else if (this.#isIdle && !this.#isLeasing && this.#acks.length === 0) {
       this.#running.add(hold);
       void this.#perform(hold);
     }
@@ -321,7 +301,7 @@ export class Worker {
     this.#isWary = true;
     // The time limit of a queue would run out while the suspect waits for the handlers.
     const mayWait = this.#running.size === 0 || suspect?.queueLimitMs === Infinity;
-    if (mayWait && !Worker.#hasSuspect) this.#suspect = suspect;
+    if (mayWait) this.#suspect ??= suspect;
     this.#giveBack([...this.#waiting.splice(0), ...holds.filter((hold) => hold !== this.#suspect)]);
   }
 

@@ -24,6 +24,10 @@ Id = str | int | UUID
 
 PRIORITIES: tuple[Priority, ...] = ("high", "normal", "low")
 GROUP = "tasks"
+# Runs `on_dead`. It is a queue of its own, so that a slow one holds back no error.
+HOOKS = "on-dead"
+# Name and id, percent-encoded, must fit into a key.
+ENCODED_CHARS_MAX = 960
 NAME_CHARS_MAX = 200
 ID_BYTES_MAX = 256
 ATTEMPTS_MAX = 998
@@ -144,6 +148,8 @@ class Prepared(Generic[R_co]):
         self.name = checked_name(name)
         self.priority = checked_options(options).get("priority", "normal")
         self.id = None if (id := options.get("id")) is None else checked_id(id)
+        if len(quote(name + (self.id or ""), safe="!'()*")) > ENCODED_CHARS_MAX:
+            raise ValueError(f"Name and id have over {ENCODED_CHARS_MAX} characters when encoded")
         self.key = None if self.id is None else f"{name}/{self.id}"
         self.value = encoder(dict(args)).decode()
         self.headers = {"task": name}

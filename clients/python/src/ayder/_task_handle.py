@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, Literal, NamedTuple
 
 from . import _jobs, _keys, _topics
-from ._cluster import Cluster, group_path
+from ._cluster import Cluster, group_path, optional_keys
 from ._errors import AyderError, is_transient, unless
 from ._queues import describe
 from ._records import Content, Wire
@@ -64,23 +64,31 @@ async def read(cluster: Cluster, place: Place, kind: Literal["r", "p"]) -> Found
     return None
 
 
-async def look(cluster: Cluster, place: Place) -> TaskStatus[Any]:
+async def look(cluster: Cluster, place: Place, is_thorough: bool = True) -> TaskStatus[Any]:
+    """Unless it is thorough, a task without an outcome is not looked up in its queue."""
+
+    async def unsettled(offset: int, follows: bool) -> TaskStatus[Any] | None:
+        job = await cluster.get(f"{group_path(place.topic, GROUP)}/jobs/{place.partition}/{offset}")
+        job = job.get("successor", job) if follows else job
+        state = STATES_OF_JOBS.get(job["state"])
+        return None if state is None else TaskStatus(state, job["attempts"])
+
     found = await read(cluster, place, "r")
-    if found and (status := status_of(found.value)).state != "failed":
+    if not found and not is_thorough:
+        return TaskStatus("waiting")
+    if not found and (status := await unsettled(place.offset, place.id is not None)):
         return status
-    # A failure does not count while a redrive has brought its job back.
-    offset = found.offset if found else place.offset
-    job = await cluster.get(f"{group_path(place.topic, GROUP)}/jobs/{place.partition}/{offset}")
-    if not found and place.id is not None:
-        job = job.get("successor", job)
-    if job["state"] in STATES_OF_JOBS:
-        return TaskStatus(STATES_OF_JOBS[job["state"]], job["attempts"])
-    if not found:
+    if not found or found.offset != place.offset:
+        # Its own error may be on the way, and comes before the outcome of a later send.
         letters = await describe(cluster, f"{place.space}.dead", GROUP)
-        if letters["ready"] or letters["leased"]:
+        if letters["ready"] or letters["leased"] or letters["delayed"]:
             return TaskStatus("waiting")
         found = await read(cluster, place, "r")
-    return status_of(found.value) if found else TaskStatus("ended")
+    if not found:
+        return TaskStatus("ended")
+    ended = status_of(found.value)
+    # A failure does not count while a redrive has brought its job back.
+    return (ended.state == "failed" and await unsettled(found.offset, False)) or ended
 
 
 async def describe_task(cluster: Cluster, place: Place) -> TaskStatus[Any]:
@@ -97,10 +105,12 @@ async def describe_task(cluster: Cluster, place: Place) -> TaskStatus[Any]:
     return status
 
 
-async def put_error(cluster: Cluster, place: Place, code: str, message: str, ttl: float) -> None:
-    """Never replaces an outcome."""
-    with unless("cas_mismatch"):
-        await _keys.put(cluster, place.key("r"), error_outcome(code, message), cas=0, ttl=ttl)
+async def put_error(
+    cluster: Cluster, place: Place, code: str, message: str, ttl: float, replaces: bool = False
+) -> None:
+    outcome, cas = error_outcome(code, message), None if replaces else 0
+    with optional_keys(), unless("cas_mismatch"):
+        await _keys.put(cluster, place.key("r"), outcome, cas=cas, ttl=ttl)
 
 
 async def cancel(cluster: Cluster, place: Place) -> bool:
@@ -118,7 +128,9 @@ async def cancel(cluster: Cluster, place: Place) -> bool:
             break
     if taken:
         at = place._replace(offset=last)
-        await put_error(cluster, at, "cancelled", "The task was cancelled", DAY)
+        # Without room for its outcome, the task is `ended`.
+        with unless("overloaded"):
+            await put_error(cluster, at, "cancelled", "The task was cancelled", DAY, not place.id)
     return taken > 0
 
 
@@ -128,7 +140,7 @@ class Waiting:
     def __init__(self, cluster: Cluster, space: str) -> None:
         self._cluster, self._namespace = cluster, f"{space}.results"
         # By the key of an outcome without its offset.
-        self._waiters: dict[str, dict[asyncio.Future[Found], Place]] = {}
+        self._waiters: dict[str, dict[asyncio.Queue[Found], Place]] = {}
         self._reads = asyncio.Semaphore(READS_MAX)
         self._watch: asyncio.Task[None] | None = None
         self._has_begun = asyncio.Event()
@@ -146,7 +158,7 @@ class Waiting:
 
     async def _wait(self, place: Place) -> TaskStatus[Any]:
         loop, stem = asyncio.get_running_loop(), place.key("r")[:-16]
-        arrived: asyncio.Future[Found] = loop.create_future()
+        arrived: asyncio.Queue[Found] = asyncio.Queue(1)
         self._waiters.setdefault(stem, {})[arrived] = place
         if self._closing is not None:
             self._closing.cancel()
@@ -164,8 +176,8 @@ class Waiting:
             self._watch.cancel()
         self._watch = None
 
-    async def _follow(self, place: Place, arrived: asyncio.Future[Found]) -> TaskStatus[Any]:
-        pause, is_first, was_ended = FIRST_LOOK_SECONDS, True, False
+    async def _follow(self, place: Place, arrived: asyncio.Queue[Found]) -> TaskStatus[Any]:
+        pause, is_thorough, was_ended = FIRST_LOOK_SECONDS, False, False
         while True:
             if self._watch is None or self._watch.done():
                 self._has_begun = asyncio.Event()
@@ -173,10 +185,7 @@ class Waiting:
             await self._has_begun.wait()
             try:
                 async with self._reads:
-                    # The outcome of a later send counts only if no earlier one was stored before.
-                    if arrived.done() and (not is_first or arrived.result().offset == place.offset):
-                        return status_of(arrived.result().value)
-                    status = await self._look(place, is_first)
+                    status = await look(self._cluster, place, is_thorough)
             except AyderError as error:
                 if not is_transient(error):
                     raise
@@ -186,19 +195,16 @@ class Waiting:
                 was_ended or status.state != "ended"
             ):
                 return status
-            is_first, was_ended = False, status.state == "ended"
-            if (await asyncio.wait([arrived], timeout=pause))[0]:
-                return status_of(arrived.result().value)
-            pause = min(2 * pause, LOOK_SECONDS_MAX)
-
-    async def _look(self, place: Place, is_first: bool) -> TaskStatus[Any]:
-        """The first look is one request, unless it finds a failure."""
-        if is_first:
-            found = await read(self._cluster, place, "r")
-            status = status_of(found.value) if found else TaskStatus("waiting")
-            if status.state != "failed":
-                return status
-        return await look(self._cluster, place)
+            is_thorough, was_ended = True, status.state == "ended"
+            try:
+                found = await asyncio.wait_for(arrived.get(), pause)
+            except asyncio.TimeoutError:
+                pause = min(2 * pause, LOOK_SECONDS_MAX)
+                continue
+            # The outcome of a later send counts only if no earlier one comes before it.
+            if found.offset == place.offset:
+                return status_of(found.value)
+            pause = FIRST_LOOK_SECONDS
 
     async def _listen(self, has_begun: asyncio.Event) -> None:
         try:
@@ -219,5 +225,5 @@ class Waiting:
         for arrived, place in self._waiters.get(entry.key[:-16], {}).items():
             offset = int(entry.key[-16:])
             is_own = offset == place.offset or (offset > place.offset and place.id is not None)
-            if is_own and not arrived.done():
-                arrived.set_result(Found(offset, entry.json()))
+            if is_own and not arrived.full():
+                arrived.put_nowait(Found(offset, entry.json()))

@@ -15,6 +15,7 @@ from time import time
 from typing import Any
 
 from . import _django, _keys
+from ._cluster import optional_keys
 from ._errors import AyderError, reason_of, trace_of
 from ._job import Job
 from ._log import log
@@ -64,7 +65,8 @@ class TaskRun:
             is_last, value = self._has_ended, self._progress
             try:
                 if value != written:
-                    await _keys.put(self._cluster, self._place.key("p"), value, ttl=DAY)
+                    with optional_keys():
+                        await _keys.put(self._cluster, self._place.key("p"), value, ttl=DAY)
                     written = value
             except AyderError as error:
                 self._cluster.warn(f"The progress of {self._place.name} is not stored: {error}")
@@ -124,7 +126,8 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
         progress = progress if run._progress is None else json.loads(run._progress)
         kind, fields = run.job._verdict or ("ack", {})
         if kind == "ack":
-            value = encode_result(space, result)
+            unkept = TypeError("The task has no result_ttl")
+            value = unkept if task.result_ttl is None else encode_result(space, result)
             outcome = json.loads(value) if isinstance(value, bytes) else unavailable(value)
             return Inline(place, status_of(outcome, attempt), progress, _changed(run.txn))
         if kind == "reject" or (kind == "retry" and attempt == task.attempts):

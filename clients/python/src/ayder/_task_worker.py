@@ -1,4 +1,4 @@
-"""Runs tasks: one worker serves the three priorities, and another the dead letters."""
+"""Runs tasks: one worker serves the three priorities, and two the dead letters."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from ._service import Handler, Service
 from ._task import (
     DAY,
     GROUP,
+    HOOKS,
     HOUR,
     PRIORITIES,
     DeadTask,
@@ -41,6 +42,7 @@ POSTPONE_SECONDS_MAX = 60
 # The most results that share a transaction, and the largest of them.
 RESULTS_MAX = 100
 SHARED_BYTES_MAX = 4096
+ERRORS_AT_ONCE = 16
 
 
 class Defined(Protocol):
@@ -105,7 +107,9 @@ class _Call:
 
 
 class _Serving(Working):
-    """What both workers share: they find a job's definition, or postpone the job."""
+    """What the workers share: they find a job's definition, or postpone the job."""
+
+    _GROUP = GROUP
 
     def __init__(
         self,
@@ -121,7 +125,7 @@ class _Serving(Working):
         self._patience = seconds_of(own.pop("unknown_timeout", HOUR))
         handler = Handler(_Call.alone if home is None else _Call.in_thread, home)
         topics = [f"{space.name}.{level}" for level in levels]
-        super().__init__(space.cluster, space.tracing, topics, GROUP, handler, own)
+        super().__init__(space.cluster, space.tracing, topics, self._GROUP, handler, own)
         self._on_loop = handler if home is None else Handler(_Call.on_loop, home)
         self._space = space
         # When a job with an unknown name was first and last met, in the order of the latter.
@@ -193,9 +197,10 @@ class _Tasks(_Serving):
             self._cluster.warn(f"{self._name} does not know the task {name}")
             verdict = self._postpone(job)
             return (verdict, False) if verdict else self._reject(job, f"Unknown task {name}")
-        if job.attempt > task.attempts + job.has_expired:
+        # The crash may have been another job's, so the task gets one attempt alone.
+        if job.attempt > task.attempts + 1:
             return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
-        if task.expiry is not None and time() - _due_of(job) >= task.expiry:
+        if task.expiry and not job.is_redriven and time() - _due_of(job) >= task.expiry:
             return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")
         place = Place(space.name, PRIORITIES[hold.rank], job.partition, name, id, job.offset)
         if job.is_redriven:
@@ -288,26 +293,46 @@ def _due_of(job: Job) -> float:
     return float(max(delayed, number_of(job, "not-before-ms") or 0) / 1000)
 
 
-class _Letters(_Serving):
-    """The worker of the dead letters: stores the error of each, and then runs its `on_dead`."""
+class _Errors(_Serving):
+    """Stores the error of each dead letter."""
 
     async def _try(self, hold: Hold, txn: Transaction) -> Ending:
         job = hold.job
         name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
-        if not is_name(name):
+        if not is_name(name) or (job.key_bytes is not None and id_of(job, name) is None):
             return None, False
-        task, id = await self._find(name, job), id_of(job, name)
+        task = self._space.definitions.get(name)
         try:
-            if (place := self._origin_of(job, name, id)) is not None:
-                ttl = (task and task.result_ttl) or DAY
-                with optional_keys():
-                    await put_error(self._cluster, place, "task_failed", reason, ttl)
+            if (place := self._origin_of(job, name, id_of(job, name))) is not None:
+                ttl = max(DAY, (task and task.result_ttl) or 0)
+                await put_error(self._cluster, place, "task_failed", reason, ttl)
         except AyderError as error:
             if error.is_retriable and not is_keys_full(error):
                 await self._failed(error)
                 return RELEASE, False
             self._report(error, job)
-        if task is None and not reason.startswith(("Unknown task", "Not a task")):
+        return None, False
+
+    def _origin_of(self, job: Job, name: str, id: str | None) -> Place | None:
+        space, _, priority = job.headers.get("origin_topic", "").rpartition(".")
+        partition, offset = number_of(job, "origin_partition"), number_of(job, "origin_offset")
+        if space != self._space.name or partition is None or offset is None:
+            return None
+        return Place(space, priority, partition, name, id, offset)
+
+
+class _Hooks(_Serving):
+    """Runs the `on_dead` of each dead letter."""
+
+    _GROUP = HOOKS
+
+    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
+        job = hold.job
+        name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
+        if not is_name(name) or reason.startswith("Not a task"):
+            return None, False
+        task, id = await self._find(name, job), id_of(job, name)
+        if task is None and not reason.startswith("Unknown task"):
             return self._postpone(job), False
         if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
             return None, False
@@ -320,16 +345,9 @@ class _Letters(_Serving):
             verdict[1]["delay_ms"] = delay_ms_of(4 ** min(job.attempt - 1, 10))
         return verdict, is_stored
 
-    def _origin_of(self, job: Job, name: str, id: str | None) -> Place | None:
-        space, _, priority = job.headers.get("origin_topic", "").rpartition(".")
-        partition, offset = number_of(job, "origin_partition"), number_of(job, "origin_offset")
-        if space != self._space.name or partition is None or offset is None:
-            return None
-        return Place(space, priority, partition, name, id, offset)
-
 
 class Crew(Service):
-    """Both workers, which start and stop as one."""
+    """All three workers, which start and stop as one."""
 
     def __init__(
         self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
@@ -337,8 +355,12 @@ class Crew(Service):
         check_names("work", options, TaskWorkOptions)
         super().__init__(f"The worker of the tasks {space.name}", space.cluster, None)
         self._space, self._tasks = space, _Tasks(space, home, options)
-        alone: TaskWorkOptions = {"concurrency": 1, "until_empty": False, "on_settled": None}
-        self._letters = _Letters(space, ("dead",), home, options | alone)
+        hooks: TaskWorkOptions = options | {"until_empty": False, "on_settled": None}
+        errors: TaskWorkOptions = hooks | {"concurrency": ERRORS_AT_ONCE}
+        self._letters = [
+            _Errors(space, ("dead",), home, errors),
+            _Hooks(space, ("dead",), home, hooks),
+        ]
         self._started: list[Working] = []
 
     async def _set_up(self) -> None:
@@ -359,18 +381,21 @@ class Crew(Service):
         await unless_set(self._stopping, self._set_up())
         if self._stopping.is_set():
             return
-        self._started = [self._tasks, self._letters]
+        self._started = [self._tasks, *self._letters]
         for worker in self._started:
             worker.start()
         guards = [asyncio.create_task(self._stop_with(worker)) for worker in self._started]
         await self._tasks.join()
         # The tasks have run out, or both stop anyway. The last letters may have come just now.
-        self._letters._changed()
-        self._letters._until_empty = True
-        await self._letters.join()
+        # The end of one would stop the other.
         for guard in guards:
             guard.cancel()
-        self._failure = self._tasks._failure or self._letters._failure
+        for letters in self._letters:
+            letters._changed()
+            letters._until_empty = True
+        for letters in self._letters:
+            await letters.join()
+        self._failure = next((it._failure for it in self._started if it._failure), None)
 
     async def _stop_with(self, worker: Working) -> None:
         await worker._stopping.wait()

@@ -80,6 +80,8 @@ class _Through(NamedTuple):
 
 def _within(options: dict[str, Any]) -> Transaction | _Through | None:
     """Takes `txn` or `outbox` out of the options of a send."""
+    if options.get("txn", True) is None:
+        raise TypeError("txn is None: leave it out to send the task now")
     txn: Transaction | None = options.pop("txn", None)
     if "outbox" not in options:
         return txn
@@ -266,13 +268,16 @@ class _Task(Generic[P, R_co, N_co]):
     def _set(self, send: Prepared[Any], timing: Wire | None = None) -> N_co:
         if any(self._options.get(it) is not None for it in ("delay", "at", "idempotency_key")):
             raise TypeError("A timer or a schedule takes no delay, at or idempotency_key")
-        tasks, txn, name = self._tasks, self._txn, str(send.key)
+        tasks, txn = self._tasks, self._txn
+        # The name of a debounce begins with a slash, so that it replaces no schedule.
+        names = [str(send.key), f"/{send.key}"]
+        name = names[timing is not None and "at" in timing]
         if isinstance(txn, _Through):
             raise TypeError("A timer or a schedule cannot go through the outbox")
         cluster, topic = tasks._space.cluster, tasks._space.topic_of(send)
         record: Wire = {"value": send.value, "key": send.key, "headers": send.headers}
         if txn is not None and timing is None:
-            txn.unschedule(topic, name)
+            txn.unschedule(topic, names[0]).unschedule(topic, names[1])
         elif txn is not None and timing is not None:
             txn.schedule(topic, name, **timing, **record)
 
@@ -280,7 +285,8 @@ class _Task(Generic[P, R_co, N_co]):
             await tasks._set_up_to_send()
             if txn is None and tasks._inline is None:
                 if timing is None:
-                    await _schedules.cancel(cluster, topic, name)
+                    for one in names:
+                        await _schedules.cancel(cluster, topic, one)
                 else:
                     await _schedules.put(cluster, topic, name, **timing, **record)
 

@@ -22,7 +22,7 @@ from ._log import log
 from ._queues import describe, has_ready, is_old, open_queue, wire_settings
 from ._records import Wire, dumps, given, ms_of, seconds_of
 from ._runtime import unless_set, wait_for
-from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler, running
+from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler
 from ._tracing import Tracing
 from ._transaction import Transaction, check_names, store_creating
 
@@ -192,7 +192,6 @@ class Working(Service):
         # Failed jobs that wait for their request count too, or they could pile up without limit.
         may_lease = not (_is_busy(self._leasing) or is_ending) and len(self._others) < BATCH_MAX
         may_lease &= self._suspect is None and not self._is_draining
-        may_lease &= not (self._is_wary and self._has_any_suspect())
         if may_lease and (room if self._acks else free) > 0:
             acks, self._acks = self._acks[:BATCH_MAX], self._acks[BATCH_MAX:]
             self._leasing = self._spawn(self._take(acks, room))
@@ -206,15 +205,6 @@ class Working(Service):
 
     def _free(self) -> int:
         return self._concurrency - len(self._running) - self._overdue
-
-    def _has_any_suspect(self) -> bool:
-        """A process holds one suspect at a time."""
-        return any(one._suspect is not None for one in _workers())
-
-    def _is_giving_back(self) -> bool:
-        """Whether the node may still count a suspect that this worker has not kept."""
-        is_settling = bool(self._others) or _is_busy(self._settling)
-        return is_settling and (self._is_wary or self._is_draining)
 
     def _isolate(self) -> None:
         """Runs the suspect once a crash would cost no other job an attempt."""
@@ -230,7 +220,7 @@ class Working(Service):
             # A lease of one job would get one of those that were given back before it, every time.
             self._suspect, self._is_draining, self._is_wary = None, True, False
             self._give_back([hold])
-        elif is_idle and not any(one._is_giving_back() for one in _workers()):
+        elif is_idle:
             self._start(hold)
 
     def _ahead(self) -> int:
@@ -306,7 +296,7 @@ class Working(Service):
             holds.append(Hold(topic, self._ranks[topic], wire, renewed))
         expired = next((hold for hold in holds if hold.job.has_expired), None)
         self._is_wary = expired is not None
-        if expired is not None and not self._has_any_suspect():
+        if expired is not None and self._suspect is None:
             holds.remove(expired)
             self._suspect = expired
         if self._is_wary or self._suspect is not None or self._is_draining:
@@ -539,11 +529,6 @@ class Working(Service):
             await wait_for(self._stopping, PAUSE_SECONDS)
         else:
             self._fail(error)
-
-
-def _workers() -> list[Working]:
-    """All that run in this process, which one job can kill."""
-    return [one for one in list(running) if isinstance(one, Working) and one.is_here]
 
 
 def _is_busy(task: asyncio.Task[None] | None) -> bool:

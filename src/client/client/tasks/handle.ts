@@ -2,7 +2,7 @@
 
 import type { Ayder } from "../ayder.ts";
 import type { CallOptions } from "../cluster.ts";
-import { AyderError, isTransient } from "../errors.ts";
+import { AyderError, isTransient, unless } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
 import { checkMs } from "../options.ts";
 import { groupPathOf } from "../paths.ts";
@@ -20,7 +20,7 @@ export interface TaskHandle<Result = unknown> {
   progress<T = unknown>(): Promise<T | undefined>;
   /** Waits for the end, by default without a limit. Rejects with `task_failed`, `cancelled`, `result_unavailable` or `timed_out`. */
   result(options?: CallOptions): Promise<Result>;
-  /** Drops the task, or tells its handler. With an id, it takes all sends that have not ended. Resolves to whether there was any. */
+  /** Drops the task, or tells its handler. With an id, it takes all sends of its priority that have not ended. Resolves to whether there was any. */
   cancel(): Promise<boolean>;
   toString(): string;
   toJSON(): string;
@@ -37,6 +37,11 @@ type Look = { readonly state: TaskState; readonly outcome?: Outcome };
 
 const LOOK_MS_MIN = 250;
 const LOOK_MS_MAX = 10_000;
+const RUNNING: Partial<Record<JobState, TaskState>> = {
+  ready: "waiting",
+  delayed: "waiting",
+  leased: "running",
+};
 const STATES = {
   task_failed: "failed",
   cancelled: "cancelled",
@@ -72,35 +77,41 @@ export class Handle<Result> implements TaskHandle<Result> {
     return (await this.#look(true)).state;
   }
 
-  progress<T>(): Promise<T | undefined> {
-    return this.#shared.results.read("p", this.#place);
+  async progress<T>(): Promise<T | undefined> {
+    return (await this.#shared.results.read<T>("p", this.#place))?.value;
   }
 
   /** @param isThorough Whether a task without an outcome is looked up in its queue. */
   async #look(isThorough: boolean, signal?: AbortSignal): Promise<Look> {
     const { ayder, set, results } = this.#shared;
-    const { partition, offset, id } = this.#place;
+    const { offset, id } = this.#place;
     const read = () => results.read<Outcome>("r", this.#place, signal);
-    const outcome = await read();
-    // A redrive may have brought a failed task back.
-    if (outcome && outcome.error?.code !== "task_failed")
-      return { state: stateOf(outcome), outcome };
-    if (!outcome && !isThorough) return { state: "waiting" };
-    const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${partition}/${offset}`;
-    const own = await ayder.cluster.json<{ state: JobState; successor?: { state: JobState } }>({
-      path,
-      signal,
-    });
-    const { state } = (id !== undefined && !outcome && own.successor) || own;
-    if (state === "leased") return { state: "running" };
-    if (state === "ready" || state === "delayed") return { state: "waiting" };
-    if (outcome === undefined) {
-      // Its error may be on the way.
-      const { ready, leased } = await ayder.queues.get(`${set}.dead`, GROUP, { signal });
-      if (ready + leased > 0) return { state: "waiting" };
+    let found = await read();
+    if (!found && !isThorough) return { state: "waiting" };
+    if (!found) {
+      const job = await this.#job(offset, signal);
+      const state = RUNNING[((id !== undefined && job.successor) || job).state];
+      if (state !== undefined) return { state };
     }
-    const last = await read();
-    return last ? { state: stateOf(last), outcome: last } : { state: "ended" };
+    if (found?.offset !== offset) {
+      // Its own error may be on the way, and comes before the outcome of a later send.
+      const { ready, leased, delayed } = await ayder.queues.get(`${set}.dead`, GROUP, { signal });
+      if (ready + leased + delayed > 0) return { state: "waiting" };
+      found = await read();
+    }
+    if (!found) return { state: "ended" };
+    // A redrive may have brought a failed task back.
+    const isFailed = found.value.error?.code === "task_failed";
+    const again = isFailed ? RUNNING[(await this.#job(found.offset, signal)).state] : undefined;
+    return again ? { state: again } : { state: stateOf(found.value), outcome: found.value };
+  }
+
+  #job(
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<{ state: JobState; successor?: { state: JobState } }> {
+    const path = `${groupPathOf(this.#topic, GROUP)}/jobs/${this.#place.partition}/${offset}`;
+    return this.#shared.ayder.cluster.json({ path, signal });
   }
 
   async result({ timeoutMs, signal }: CallOptions = {}): Promise<Result> {
@@ -174,7 +185,9 @@ export class Handle<Result> implements TaskHandle<Result> {
     // At the last offset, it is the first outcome for each send that had none, and for no later one.
     const last = { ...this.#place, offset: Math.max(offset, end - 1) };
     const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
-    if (count > 0) await results.add(last, { error }, DAY_MS);
+    // Without room for that, the task is `ended`.
+    if (count > 0)
+      await results.put("r", last, { error }, DAY_MS, id === undefined).catch(unless("overloaded"));
     return count > 0;
   }
 }

@@ -7,12 +7,16 @@ import { bytesOf, contentOf, type Message } from "../messages.ts";
 export const PRIORITIES = ["high", "normal", "low"] as const;
 /** A worker takes a task only while none of a higher priority is ready. */
 export type Priority = (typeof PRIORITIES)[number];
-/** The name of every queue of tasks. */
+/** The name of the queues of tasks, and of the one that stores their errors. */
 export const GROUP = "tasks";
+/** Runs `onDead`. It is a queue of its own, so that a slow one holds back no error. */
+export const HOOKS = "on-dead";
 export const DAY_MS = 86_400_000;
 
 const NAME_CHARS_MAX = 200;
 const ID_BYTES_MAX = 256;
+/** Name and id, percent-encoded, must fit into a key. */
+const ENCODED_CHARS_MAX = 960;
 const OFFSET_DIGITS = 16;
 /** Begins the reason of a record that no worker can run. */
 export const NO_TASK = "Not a task: ";
@@ -52,6 +56,11 @@ export function recordOf(name: string, args: unknown, id: string | undefined, pr
   checkName(name);
   if (id !== undefined && !isId(id))
     throw new TypeError(`The id of a task must be a string of 1 to ${ID_BYTES_MAX} bytes`);
+  const both = name + (id ?? "");
+  if (/\p{Surrogate}/u.test(`${name} ${id}`) || encodeURIComponent(both).length > ENCODED_CHARS_MAX)
+    throw new TypeError(
+      `Name and id must be whole Unicode, and at most ${ENCODED_CHARS_MAX} characters when percent-encoded`,
+    );
   if (!PRIORITIES.includes(priority))
     throw new TypeError(`priority must be one of ${PRIORITIES.join(", ")}`);
   const value = typeof args === "object" ? contentOf(args) : args === undefined && "{}";

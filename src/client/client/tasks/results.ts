@@ -3,7 +3,9 @@
 import type { Ayder } from "../ayder.ts";
 import { unless } from "../errors.ts";
 import { Entry } from "../keys.ts";
+import type { Value } from "../messages.ts";
 import { queryOf, segmentOf } from "../paths.ts";
+import { store, Transaction } from "../transaction.ts";
 import { keyOf, type Outcome, type Place, stemOf } from "./record.ts";
 
 /** The watch outlasts its last waiter by this long, for the next one. */
@@ -13,6 +15,12 @@ const READS_MAX = 8;
 interface Page {
   readonly keys: readonly { readonly key: string; readonly cas: number; readonly value: string }[];
   readonly batch_id: number;
+}
+
+/** A value, and the offset of the send that has left it. */
+interface Found<T> {
+  readonly offset: number;
+  readonly value: T;
 }
 
 /** Gets the outcome of its own place, or undefined if one with its id was stored. */
@@ -36,15 +44,23 @@ export class Results {
   }
 
   /** The value for a place: without an id its own, with one the first at or after it. */
-  async read<T>(kind: "r" | "p", place: Place, signal?: AbortSignal): Promise<T | undefined> {
-    if (place.id === undefined)
-      return (
-        await this.#ayder.keys.get(`${this.namespace}/${keyOf(kind, place)}`, { signal })
-      )?.json();
-    const after =
-      place.offset > 0 ? keyOf(kind, { ...place, offset: place.offset - 1 }) : undefined;
+  async read<T>(
+    kind: "r" | "p",
+    place: Place,
+    signal?: AbortSignal,
+  ): Promise<Found<T> | undefined> {
+    const { offset } = place;
+    if (place.id === undefined) {
+      const entry = await this.#ayder.keys.get(`${this.namespace}/${keyOf(kind, place)}`, {
+        signal,
+      });
+      return entry && { offset, value: entry.json() };
+    }
+    const after = offset > 0 ? keyOf(kind, { ...place, offset: offset - 1 }) : undefined;
     const [first] = (await this.#first(`${kind}/${stemOf(place)}`, after, signal)).keys;
-    return first && new Entry(first.key, first).json();
+    return (
+      first && { offset: Number(/\d+$/.exec(first.key)), value: new Entry(first.key, first).json() }
+    );
   }
 
   #first(prefix: string, after: string | undefined, signal?: AbortSignal): Promise<Page> {
@@ -52,10 +68,19 @@ export class Results {
     return this.#ayder.cluster.json({ path: `/kv/${segmentOf(this.namespace)}${query}`, signal });
   }
 
-  /** Stores an outcome, unless the place has one. */
-  async add(place: Place, outcome: Outcome, ttlMs: number): Promise<void> {
-    const key = `${this.namespace}/${keyOf("r", place)}`;
-    await this.#ayder.keys.put(key, outcome, { cas: 0, ttlMs }).catch(unless("cas_mismatch"));
+  /** Stores an outcome or a progress. It fails at once if the node has no room for keys. */
+  async put(
+    kind: "r" | "p",
+    place: Place,
+    value: Value,
+    ttlMs: number,
+    mayReplace: boolean,
+  ): Promise<void> {
+    const { cluster } = this.#ayder;
+    const key = `${this.namespace}/${keyOf(kind, place)}`;
+    const txn = new Transaction(cluster.warn).put(key, value, { ttlMs });
+    if (!mayReplace) txn.expect(key, 0);
+    await store(cluster, txn, { isOptional: true }).catch(unless("cas_mismatch"));
   }
 
   inTurn<T>(read: () => Promise<T>): Promise<T> {

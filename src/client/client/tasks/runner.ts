@@ -1,9 +1,8 @@
-// Runs tasks as the jobs of one worker, and their dead letters as those of another.
+// Runs tasks as the jobs of one worker, and their dead letters as those of two others.
 
-import { AyderError } from "../errors.ts";
+import { AyderError, isKeysFull } from "../errors.ts";
 import { type Job, reasonOf, type Verdict } from "../job.ts";
 import type { Transaction } from "../transaction.ts";
-import { randomName } from "../waiting.ts";
 import type { Policy, Store } from "../work-options.ts";
 import { afterFailure, type Definition, jittered, outcomeText, refusalOf } from "./definition.ts";
 import type { Shared } from "./handle.ts";
@@ -16,8 +15,6 @@ const STRANGER_MS = 600_000;
 const POSTPONED_MS_MIN = 1000;
 const POSTPONED_MS_MAX = 60_000;
 const PROGRESS_MS = 1000;
-/** A node without room for keys is asked again for this long. */
-const FULL_MS = 2000;
 
 interface Parts extends Shared {
   readonly definitions: ReadonlyMap<string, Definition>;
@@ -95,35 +92,35 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (result === undefined || refusal === undefined) return result ? undefined : store();
     this.#parts.report(refusal, job);
     txn.put(result.key, unavailable(refusal), { ttlMs: result.ttlMs });
-    if (!isFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
+    if (!isKeysFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
     txn.forget(result.key);
     return store();
   }
 
-  readonly bury = async (letter: Job, txn: Transaction): Promise<void> => {
+  readonly storeError = async (letter: Job): Promise<void> => {
     const { reason = "", origin_topic: topic = "", ...more } = letter.headers;
     const task = taskIn(letter);
     if (typeof task === "string") return;
-    const definition = this.#definitionOf(letter);
     const [partition, offset] = [Number(more["origin_partition"]), Number(more["origin_offset"])];
     const place = { priority: this.#priorityOf(topic), partition, offset, ...task };
     const error = { code: "task_failed", message: reason } as const;
-    await this.#parts.results
-      .add(place, { error }, definition?.resultTtlMs ?? DAY_MS)
-      .catch((refusal: unknown) => {
-        if (refusal instanceof AyderError && refusal.isPassing && !isFull(refusal)) throw refusal;
-        this.#parts.report(refusal, letter);
-      });
+    const ttlMs = Math.max(DAY_MS, this.#definitionOf(letter)?.resultTtlMs ?? 0);
+    await this.#parts.results.put("r", place, { error }, ttlMs, false).catch((refusal: unknown) => {
+      if (refusal instanceof AyderError && refusal.isPassing && !isKeysFull(refusal))
+        letter.release();
+      this.#parts.report(refusal, letter);
+    });
+  };
+
+  readonly runHook = async (letter: Job, txn: Transaction): Promise<void> => {
+    const { reason = "", attempts } = letter.headers;
+    const task = taskIn(letter);
+    if (typeof task === "string") return;
+    const definition = this.#definitionOf(letter);
     // Another worker may have its `onDead`.
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
-    try {
-      const death = { reason, attempts: Number(more["attempts"]), id: task.id };
-      await definition?.onDead?.(task.args, death, txn);
-    } catch (failure) {
-      letter.retry({ delayMs: 1000 * 4 ** (letter.attempt - 1), reason: failure });
-      throw failure;
-    }
+    await definition?.onDead?.(task.args, { reason, attempts: Number(attempts), id: task.id }, txn);
   };
 
   /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */
@@ -146,13 +143,13 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   #progressOf(job: Job, place: Place): (value: unknown) => void {
-    const { ayder, results, report } = this.#parts;
+    const { results, report } = this.#parts;
     let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
     const write = (): void => {
       isBusy = next !== undefined;
       if (next === undefined) return;
-      void ayder.keys
-        .put(`${results.namespace}/${keyOf("p", place)}`, next, { ttlMs: DAY_MS })
+      void results
+        .put("p", place, next, DAY_MS, true)
         .catch((error: unknown) => report(error, job))
         .finally(() => setTimeout(write, PROGRESS_MS));
       next = undefined;
@@ -171,21 +168,14 @@ const unavailable = (error: unknown): object => ({
   },
 });
 
-const isFull = ({ reply }: AyderError): boolean =>
-  reply["setting"] === "RF_SHARED_ENTRIES" || reply["setting"] === "RF_KV_BYTES";
-
 /** Resolves to a refusal that the result may have caused. Rejects for any other. */
 async function refusalBy(store: Store): Promise<AyderError | undefined> {
-  const idempotencyKey = randomName();
   try {
-    return await store({ idempotencyKey, timeoutMs: FULL_MS }).catch((error: unknown) => {
-      if (error instanceof AyderError && error.isPassing && !isFull(error))
-        return store({ idempotencyKey });
-      throw error;
-    });
+    return await store({ isOptional: true });
   } catch (error) {
     const isOfResult =
-      error instanceof AyderError && (isFull(error) || [400, 403, 413, 422].includes(error.status));
+      error instanceof AyderError &&
+      (isKeysFull(error) || [400, 403, 413, 422].includes(error.status));
     if (isOfResult) return error;
     throw error;
   }

@@ -4,11 +4,10 @@ import type { Ayder } from "../ayder.ts";
 import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf, segmentOf } from "../paths.ts";
 import type { QueueSettings } from "../queue.ts";
-import { DAY_MS, GROUP, PRIORITIES } from "./record.ts";
+import { DAY_MS, GROUP, HOOKS, PRIORITIES } from "./record.ts";
 
 /** Unlike 0, this also overrides a rule for all topics. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
-/** A letter that is delayed has its error stored, because only a failed `onDead` delays one. */
 const DEAD: QueueSettings = { maxAttempts: 5, backoffMs: [0], retain: true };
 /** Each task counts its own attempts and pauses. Those of the queue hold after a crash. */
 const LIVE: QueueSettings = {
@@ -46,6 +45,7 @@ export async function setUp(ayder: Ayder, set: string): Promise<void> {
         body: { topic, ...rule },
         isRepeatable: true,
       });
+      if (isDead) await ayder.queues.put(topic, HOOKS, DEAD);
       await ayder.queues.put(topic, GROUP, isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` });
     }
   } catch (cause) {

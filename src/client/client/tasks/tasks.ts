@@ -17,7 +17,15 @@ import type { Worker } from "../worker.ts";
 import { type Definition, definitionOf, type TaskHandler, type TaskOptions } from "./definition.ts";
 import { Handle, type Shared, type TaskHandle } from "./handle.ts";
 import { runInline } from "./inline.ts";
-import { checkName, PRIORITIES, type Priority, placeIn, recordOf, stemOf } from "./record.ts";
+import {
+  checkName,
+  HOOKS,
+  PRIORITIES,
+  type Priority,
+  placeIn,
+  recordOf,
+  stemOf,
+} from "./record.ts";
 import { Results } from "./results.ts";
 import { Runner } from "./runner.ts";
 import { setUp } from "./setup.ts";
@@ -87,6 +95,8 @@ type Work = (
   policy: Policy,
 ) => Worker;
 
+const ERRORS_AT_ONCE = 16;
+
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
 const checkSend = optionCheck<SendOptions & Within>("send", {
   ...WRITE_OPTIONS,
@@ -149,17 +159,30 @@ export class Tasks {
       debounce: async (id: string, delayMs: number, args?: object, more?: Prioritized) => {
         checkMs("delayMs", delayMs);
         if (this.#inline) await this.send(name, args, { ...more, id });
-        else await this.#schedule(name, id, { at: Date.now() + delayMs }, args, more);
+        else
+          await this.#schedule(
+            `/${name}/${id}`,
+            name,
+            id,
+            { at: Date.now() + delayMs },
+            args,
+            more,
+          );
       },
       schedule: (id: string, when: Recurrence, args?: object, more?: Prioritized) =>
-        this.#schedule(name, id, when, args, more),
-      unschedule: async (id: string, { priority = "normal" }: Prioritized = {}) =>
-        !this.#inline && ayder.schedules.delete(`${set}.${priority}`, `${name}/${id}`),
+        this.#schedule(`${name}/${id}`, name, id, when, args, more),
+      unschedule: async (id: string, { priority = "normal" }: Prioritized = {}) => {
+        const timers = this.#inline ? [] : [`${name}/${id}`, `/${name}/${id}`];
+        const ending = timers.map((timer) => ayder.schedules.delete(`${set}.${priority}`, timer));
+        return (await Promise.all(ending)).includes(true);
+      },
     };
     return task as unknown as Task<Args, Awaited<Result>>;
   }
 
+  /** @param timer Its name. That of a debounce begins with a slash, so that it replaces no schedule. */
   async #schedule(
+    timer: string,
     name: string,
     id: string,
     when: ScheduleSettings,
@@ -170,7 +193,7 @@ export class Tasks {
     const record = recordOf(name, args, id ?? "", priority);
     if (this.#inline) return;
     await this.#prepared();
-    await ayder.schedules.put(`${set}.${priority}`, `${name}/${id}`, { ...when, ...record });
+    await ayder.schedules.put(`${set}.${priority}`, timer, { ...when, ...record });
   }
 
   /** Sends a task, which this program need not define. Resolves when it is durable. Concurrent sends share a request. */
@@ -191,11 +214,16 @@ export class Tasks {
     // A missing connection must not send the task outside its transaction.
     if ((txn ?? outbox) === undefined && ("txn" in options || "outbox" in options))
       throw new TypeError("txn or outbox is undefined: leave it out to send the task now");
+    if ((txn ?? outbox) !== undefined && Object.values(write).some((one) => one !== undefined))
+      throw new TypeError("A send with txn or outbox takes no idempotencyKey, signal or timeoutMs");
     const record = recordOf(name, args, id, priority);
     const [topic, { value, key }] = [`${set}.${priority}`, record];
     const parts = { key, headers: { ...record.headers, ...timeHeader(at, delayMs) }, delayMs };
     // It must be in the transaction when this call returns, awaited or not.
-    if (txn !== undefined) return void txn.produce(topic, value, parts);
+    if (txn !== undefined) {
+      txn.produce(topic, value, parts);
+      return void (await this.#prepared());
+    }
     if (this.#inline) {
       const definition = this.#definitions.get(name);
       if (definition === undefined) throw new TypeError(`The task ${name} is not defined`);
@@ -244,26 +272,44 @@ export class Tasks {
       Object.assign(runner, { prepare }),
     );
     const { untilEmpty, onError } = options;
-    let [dead, isStopped]: [Worker | undefined, boolean] = [undefined, false];
-    const bury = (): Promise<void> | undefined => {
+    let [dead, isStopped]: [Worker[], boolean] = [[], false];
+    const bury = (): Promise<void>[] => {
+      const how = { untilEmpty, onError, queue: false } as const;
+      const hooks: Policy = {
+        prepare,
+        limitMs: (letter) => runner.limitMs(letter) ?? options.timeoutMs,
+        afterFailure: ({ attempt }, verdict) => ({
+          ...verdict,
+          delayMs: 1000 * 4 ** (attempt - 1),
+        }),
+      };
+      const topic = `${set}.dead`;
       if (!isStopped)
-        dead = this.#work(
-          `${set}.dead`,
-          runner.bury,
-          { untilEmpty, onError, queue: false },
-          { prepare },
-        );
-      return dead?.done;
+        dead = [
+          this.#work(
+            topic,
+            runner.storeError,
+            { ...how, concurrency: ERRORS_AT_ONCE },
+            { prepare },
+          ),
+          this.#work(
+            [{ topic, group: HOOKS }],
+            runner.runHook,
+            { ...how, concurrency: options.concurrency },
+            hooks,
+          ),
+        ];
+      return dead.map((worker) => worker.done);
     };
     const stop = (how?: StopOptions): void => {
       isStopped = true;
-      for (const worker of [live, dead]) worker?.stop(how).catch(() => undefined);
+      for (const worker of [live, ...dead]) worker.stop(how).catch(() => undefined);
     };
-    // Neither goes on without the other.
-    const both = untilEmpty
-      ? [live.done.then(bury)]
-      : [live.done, bury()].map((one) => one?.finally(stop));
-    const done = Promise.allSettled(both).then(() => Promise.all(both).then(() => undefined));
+    // None goes on without the others.
+    const all: Promise<unknown>[] = untilEmpty
+      ? [live.done.then(() => Promise.all(bury()))]
+      : [live.done, ...bury()].map((one) => one.finally(stop));
+    const done = Promise.allSettled(all).then(() => Promise.all(all).then(() => undefined));
     return {
       done,
       get isAlive() {

@@ -172,8 +172,12 @@ export class KeptJobs {
     const jobs = place
       ? [queue.dead.find(place.partition, place.offset)].filter((job) => job !== undefined)
       : queue.dead.all().sort((one, other) => newestFirst(other, one));
+    // Those that one request takes keep the order of their keys.
+    const first = jobs
+      .splice(0, key ? Infinity : max)
+      .sort((one, other) => one.offset - other.offset);
     const needsKey = key !== undefined || (isReviving && queue.settings.isOrderedByKey);
-    for (const [i, job] of jobs.entries()) {
+    for (const [i, job] of [...first, ...jobs].entries()) {
       const { partition, offset } = job;
       if (i % this.#tuning.queueLooksMax === 0) await term.settled();
       const record = needsKey

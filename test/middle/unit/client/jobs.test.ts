@@ -388,25 +388,22 @@ test("an older node is told from bad input, and the missing feature is named", a
   expect(await queues.get("in", "w")).toMatchObject({ ready: 1, leased: 0 });
 });
 
-test("two workers of a process do not run their expired jobs together", async () => {
+test("an expired job holds up no other worker of its process", async () => {
   await using world = await started();
   const { ayder } = world;
-  const running: number[] = [];
-  let count = 0;
-  for (const topic of ["a", "b"]) {
+  const mailed = Promise.withResolvers();
+  for (const topic of ["report", "mail"]) {
     await world.queues.put(topic, "w", { backoffMs: [0] });
     await world.fill(topic, 1);
     await world.crash(topic, 1);
   }
-  const handler = async () => {
-    running.push(++count);
-    await Bun.sleep(150);
-    count -= 1;
-  };
 
-  await Promise.all(["a", "b"].map((topic) => ayder.work(topic, "w", handler, DRAIN).done));
+  const report = ayder.work("report", "w", () => mailed.promise, DRAIN);
+  await waitUntil("it runs", async () => (await world.queues.get("report", "w")).leased);
+  await ayder.work("mail", "w", mailed.resolve, DRAIN).done;
+  await report.done;
 
-  expect(running).toEqual([1, 1]);
+  expect(await mailed.promise).toMatchObject({ attempt: 2 });
 });
 
 test("untilEmpty over a list waits out a rate", async () => {

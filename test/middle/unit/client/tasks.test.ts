@@ -206,7 +206,8 @@ test("a debounce runs once with the last arguments, and a handler sends a task w
 test("a redriven task that succeeds is no longer failed", async () => {
   await using world = await started();
   const { ayder, tasks } = world;
-  const handle = await tasks.define("a", (_args, job) => job.isRedriven || job.reject("no")).send();
+  const handle = await tasks.define("a", (_args, job) => job.isRedriven, { expiresMs: 0 }).send();
+  await Bun.sleep(5);
   await tasks.work(DRAIN).done;
   expect(await handle.state()).toBe("failed");
 
@@ -214,6 +215,31 @@ test("a redriven task that succeeds is no longer failed", async () => {
   await tasks.work(DRAIN).done;
 
   expect(await handle.state()).toBe("ended");
+});
+
+test("an onDead that hangs holds back no error, and a failure comes before a later send's result", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const [held, sent] = [Promise.withResolvers(), Promise.withResolvers()];
+  const options = { ...KEPT, attempts: 1, onDead: () => held.promise };
+  const flip = tasks.define(
+    "flip",
+    async ({ n }, job) => {
+      if (n === 2) return n;
+      sent.resolve(await flip.send({ n: 2 }, { id: "x" }));
+      return job.reject("no");
+    },
+    options,
+  );
+  const worker = tasks.work({ onError: () => undefined });
+
+  const first = await flip.send({ n: 1 }, { id: "x" });
+  const ends = [await codeOf(first), await codeOf(await sent.promise)];
+  ends.push(await codeOf(await flip.send({ n: 1 }, { id: "y" })));
+  held.resolve(undefined);
+  await worker.stop();
+
+  expect(ends).toEqual(["task_failed", 2, "task_failed"]);
 });
 
 test("inline tasks need no node", async () => {

@@ -84,6 +84,15 @@ describe("a queue without a dead-letter topic", () => {
     expect(jobs.offsets()).toEqual([1]);
   });
 
+  test("redrives the jobs of a key in their order", () => {
+    const jobs = rejectAll(rejectAll(filled(new Jobs({ isOrderedByKey: true }), ["a", "a"])));
+    jobs.node.clock.pass(10);
+    revive(jobs, { max: 1 });
+    revive(rejectAll(jobs));
+
+    expect(jobs.offsets()).toEqual([0]);
+  });
+
   test("does not call a rejected job acknowledged", () => {
     const jobs = filled(new Jobs(), ["a"]);
     const [{ lease }] = jobs.lease();

@@ -71,7 +71,7 @@ class Runner:
         except BaseException as error:
             # After a time limit or a lost lease, the history may be another attempt's.
             if job.aborted.is_set():
-                return None
+                raise
             history.ended_at = time()
             history.is_final = has_returned or job.attempt >= store.attempts
             history.add_error(error)

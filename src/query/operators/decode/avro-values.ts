@@ -1,28 +1,14 @@
 // Converts Avro values without a JSON equivalent: bytes to base64, decimals to exact texts, dates and times to ISO 8601.
 
-import { Decimal } from "../../../base/lib/decimal.ts";
 import type { Value } from "../compare.ts";
 import { isoDay, isoMoment } from "../time.ts";
 import type { Logical } from "./avro-schema.ts";
 import { type Integer, Tap } from "./avro-tap.ts";
+import { decimalOf } from "./conventions.ts";
 import { DecodeError } from "./decoder.ts";
 
 /** Reads an Avro `bytes` or `fixed` value. */
 type ReadBytes = (tap: Tap) => Uint8Array;
-
-const hex = (bytes: Uint8Array): string => bytes.toHex();
-
-/** Decodes a big-endian two's complement integer. */
-export function signedInteger(bytes: Uint8Array): bigint {
-  if (bytes.length === 0) return 0n;
-  return BigInt.asIntN(8 * bytes.length, BigInt(`0x${hex(bytes)}`));
-}
-
-/** Largest Avro decimal in bytes that is converted to digits. Larger decimals become base64: conversion takes quadratic time. */
-const DECIMAL_BYTES_MAX = 512;
-
-/** Maximum scale of a `big-decimal`, in both directions. Each unit of it adds a digit to the text. */
-const SCALE_MAX = 1000;
 
 const isDecimal = (logical: Logical | undefined): boolean =>
   logical?.kind === "decimal" || logical?.kind === "big-decimal";
@@ -33,9 +19,7 @@ function bigDecimal(bytes: Uint8Array): Value {
   const digits = tap.bytesField();
   const scale = tap.int();
   if (!tap.isAtEnd) throw new DecodeError("A big-decimal has extra bytes at its end");
-  if (digits.length > DECIMAL_BYTES_MAX || Math.abs(scale) > SCALE_MAX) return bytes.toBase64();
-  const unscaled = signedInteger(digits) * 10n ** BigInt(Math.max(0, -scale));
-  return new Decimal(unscaled, Math.max(0, scale), true);
+  return decimalOf(digits, scale) ?? bytes.toBase64();
 }
 
 /** Creates the reader of an Avro `bytes` or `fixed` value, according to the logical types of the writer and the reader. */
@@ -53,14 +37,12 @@ export function bytesReader(
       const { scale } = logical;
       return (tap) => {
         const bytes = read(tap);
-        return bytes.length > DECIMAL_BYTES_MAX
-          ? bytes.toBase64()
-          : new Decimal(signedInteger(bytes), scale, true);
+        return decimalOf(bytes, scale) ?? bytes.toBase64();
       };
     }
     case "uuid":
       return (tap) => {
-        const text = hex(read(tap));
+        const text = read(tap).toHex();
         return [0, 8, 12, 16, 20].map((at, i, all) => text.slice(at, all[i + 1])).join("-");
       };
     case "duration":

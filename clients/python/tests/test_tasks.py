@@ -264,10 +264,10 @@ def test_a_letter_waits_for_a_worker_that_has_its_on_dead(ayder, name, tasks, un
     handle = tasks.send("theirs")
     ayder.work(f"{name}.normal", "tasks", lambda job, _: job.reject("No"), until_empty=True).wait()
     with tasks.work():
-        assert error_of(handle).message == "No"
-        until(lambda: ayder.queues.get(f"{name}.dead", "on-dead").delayed)
+        assert handle.state() == "ended"
+        until(lambda: ayder.queues.get(f"{name}.dead", "tasks").delayed)
         tasks.task(lambda: None, name="theirs", on_dead=on_dead)
-        until(lambda: ayder.queues.get(f"{name}.dead", "on-dead").done)
+        until(lambda: ayder.queues.get(f"{name}.dead", "tasks").done)
 
     assert calls == ["No", "No"]
 

@@ -42,6 +42,8 @@ export interface Policy {
   limitMs?(job: Job): number | undefined;
   /** Gets each verdict `retry`. */
   afterFailure?(job: Job, verdict: Verdict): Verdict;
+  /** Runs before a rejection is sent, while the worker still has the job. */
+  beforeReject?(job: Job, verdict: Verdict): Promise<void>;
   store?(job: Job, txn: Transaction, store: Store): ReturnType<Store>;
 }
 

@@ -395,6 +395,8 @@ export class Worker {
     }
     if (hold.verdict?.kind === "retry")
       hold.verdict = this.#policy?.afterFailure?.(job, hold.verdict) ?? hold.verdict;
+    if (hold.verdict?.kind === "reject" && !hold.isOver)
+      await this.#policy?.beforeReject?.(job, hold.verdict);
     // The release frees the key of a cancelled job, so it waits for the end of the handler.
     if (hold.isCancelled && !isStored) hold.verdict = { kind: "release" };
     if (hold === this.#suspect) this.#suspect = undefined;

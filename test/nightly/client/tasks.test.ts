@@ -118,8 +118,6 @@ test("5,000 tasks give exact sums across five kills of the leader and kills of w
   const env = { ...process.env, NODES: nodes.join() };
   const start = () => stack.use(Bun.spawn([process.execPath, "-e", WORKER], { env }));
   await tasks.setup();
-  for (const group of ["tasks", "on-dead"])
-    await ayder.queues.put("sums.dead", group, { leaseMs: 3000 });
   const workers = [start(), start()];
 
   async function send(n: number) {

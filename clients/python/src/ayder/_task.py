@@ -24,8 +24,6 @@ Id = str | int | UUID
 
 PRIORITIES: tuple[Priority, ...] = ("high", "normal", "low")
 GROUP = "tasks"
-# Runs `on_dead`. It is a queue of its own, so that a slow one holds back no error.
-HOOKS = "on-dead"
 # Name and id, percent-encoded, must fit into a key.
 ENCODED_CHARS_MAX = 960
 NAME_CHARS_MAX = 200

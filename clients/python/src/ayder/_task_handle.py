@@ -11,7 +11,6 @@ from typing import Any, Generic, Literal, NamedTuple
 from . import _jobs, _keys, _topics
 from ._cluster import Cluster, group_path, optional_keys
 from ._errors import AyderError, is_transient, unless
-from ._queues import describe
 from ._records import Content, Wire
 from ._runtime import runtime
 from ._task import DAY, GROUP, Place, R_co, error_outcome
@@ -76,18 +75,16 @@ async def look(cluster: Cluster, place: Place, is_thorough: bool = True) -> Task
     found = await read(cluster, place, "r")
     if not found and not is_thorough:
         return TaskStatus("waiting")
-    if not found and (status := await unsettled(place.offset, place.id is not None)):
-        return status
+    # A worker stores an outcome before the job is settled, or with it. So once the job is, no
+    # earlier outcome can appear.
     if not found or found.offset != place.offset:
-        # Its own error may be on the way, and comes before the outcome of a later send.
-        letters = await describe(cluster, f"{place.space}.dead", GROUP)
-        if letters["ready"] or letters["leased"] or letters["delayed"]:
-            return TaskStatus("waiting")
+        if status := await unsettled(place.offset, place.id is not None and not found):
+            return status
         found = await read(cluster, place, "r")
     if not found:
         return TaskStatus("ended")
     ended = status_of(found.value)
-    # A failure does not count while a redrive has brought its job back.
+    # An error counts only while its job is dead.
     return (ended.state == "failed" and await unsettled(found.offset, False)) or ended
 
 
@@ -202,7 +199,7 @@ class Waiting:
                 pause = min(2 * pause, LOOK_SECONDS_MAX)
                 continue
             # The outcome of a later send counts only if no earlier one comes before it.
-            if found.offset == place.offset:
+            if found.offset == place.offset and status_of(found.value).state != "failed":
                 return status_of(found.value)
             pause = FIRST_LOOK_SECONDS
 

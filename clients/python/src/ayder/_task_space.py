@@ -16,7 +16,7 @@ from ._producer import Pending, Producer, prepare
 from ._queues import describe, set_up
 from ._records import Wire
 from ._runtime import Runtime, runtime
-from ._task import DAY, GROUP, HOOKS, PRIORITIES, Definition, Place, Prepared
+from ._task import DAY, GROUP, PRIORITIES, Definition, Place, Prepared
 from ._task_handle import Waiting
 from ._tracing import Tracing
 
@@ -101,8 +101,6 @@ class Space:
             await _topics.create(cluster, topic, partitions=1)
         rule = {"topic": topic, **retention}
         await cluster.request("POST", "/broker/retention", rule, repeatable=True)
-        if level == "dead":
-            await set_up(cluster, topic, HOOKS, queue)
         await set_up(cluster, topic, GROUP, queue)
 
     def topic_of(self, send: Prepared[Any]) -> str:

@@ -1,4 +1,4 @@
-"""Runs tasks: one worker serves the three priorities, and two the dead letters."""
+"""Runs tasks: one worker serves the dead letters and the three priorities."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from time import monotonic, time
 from typing import Any, Protocol, TypedDict
 
-from ._cluster import is_keys_full, optional_keys
+from ._cluster import optional_keys
 from ._errors import AyderError, is_transient
 from ._job import RELEASE, Hold, Job, Verdict, delay_ms_of
 from ._log import log
@@ -19,7 +19,6 @@ from ._service import Handler, Service
 from ._task import (
     DAY,
     GROUP,
-    HOOKS,
     HOUR,
     PRIORITIES,
     DeadTask,
@@ -42,7 +41,6 @@ POSTPONE_SECONDS_MAX = 60
 # The most results that share a transaction, and the largest of them.
 RESULTS_MAX = 100
 SHARED_BYTES_MAX = 4096
-ERRORS_AT_ONCE = 16
 
 
 class Defined(Protocol):
@@ -107,9 +105,7 @@ class _Call:
 
 
 class _Serving(Working):
-    """What the workers share: they find a job's definition, or postpone the job."""
-
-    _GROUP = GROUP
+    """Finds a job's definition, or postpones the job."""
 
     def __init__(
         self,
@@ -125,7 +121,7 @@ class _Serving(Working):
         self._patience = seconds_of(own.pop("unknown_timeout", HOUR))
         handler = Handler(_Call.alone if home is None else _Call.in_thread, home)
         topics = [f"{space.name}.{level}" for level in levels]
-        super().__init__(space.cluster, space.tracing, topics, self._GROUP, handler, own)
+        super().__init__(space.cluster, space.tracing, topics, GROUP, handler, own)
         self._on_loop = handler if home is None else Handler(_Call.on_loop, home)
         self._space = space
         # When a job with an unknown name was first and last met, in the order of the latter.
@@ -174,17 +170,58 @@ class _Serving(Working):
 
 
 class _Tasks(_Serving):
-    """The worker of the three priorities."""
+    """The worker of a set of tasks."""
 
     def __init__(
         self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
     ) -> None:
-        super().__init__(space, PRIORITIES, home, options)
+        super().__init__(space, ("dead", *PRIORITIES), home, options)
         self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None]] = {}
         self._sharing: dict[Hold, asyncio.Future[bool]] = {}
         self._is_sharing = False
 
     async def _try(self, hold: Hold, txn: Transaction) -> Ending:
+        if hold.rank == 0:
+            return await self._run_hook(hold, txn)
+        verdict, is_stored = await self._run_task(hold, txn)
+        if verdict is not None and verdict[0] == "reject":
+            await self._store_error(hold, verdict[1].get("reason", ""))
+        return verdict, is_stored
+
+    async def _store_error(self, hold: Hold, reason: str) -> None:
+        """It precedes the rejection, so that a handle never finds a dead task without one."""
+        job, space = hold.job, self._space
+        name = job.headers.get("task", "")
+        if not is_name(name) or (job.key_bytes is not None and id_of(job, name) is None):
+            return
+        priority, task = PRIORITIES[hold.rank - 1], space.definitions.get(name)
+        place = Place(space.name, priority, job.partition, name, id_of(job, name), job.offset)
+        ttl = max(DAY, (task and task.result_ttl) or 0)
+        try:
+            await put_error(self._cluster, place, "task_failed", reason, ttl)
+        except AyderError as error:
+            self._report(error, job)
+
+    async def _run_hook(self, hold: Hold, txn: Transaction) -> Ending:
+        job = hold.job
+        name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
+        if not is_name(name) or reason.startswith("Not a task"):
+            return None, False
+        task, id = await self._find(name, job), id_of(job, name)
+        if task is None and not reason.startswith("Unknown task"):
+            return self._postpone(job), False
+        if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
+            return None, False
+        info = DeadTask(reason, number_of(job, "attempts") or 0, id)
+        handler = self._on_loop if inspect.iscoroutinefunction(task.on_dead) else self._handler
+        call = _Call(task.on_dead, (args, info, txn), {})
+        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
+        verdict, is_stored = await self._judge(hold, txn, failure)
+        if verdict is not None and verdict[0] == "retry":
+            verdict[1]["delay_ms"] = delay_ms_of(4 ** min(job.attempt - 1, 10))
+        return verdict, is_stored
+
+    async def _run_task(self, hold: Hold, txn: Transaction) -> Ending:
         job, space = hold.job, self._space
         name = job.headers.get("task", "")
         if not is_name(name):
@@ -202,8 +239,9 @@ class _Tasks(_Serving):
             return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
         if task.expiry and not job.is_redriven and time() - _due_of(job) >= task.expiry:
             return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")
-        place = Place(space.name, PRIORITIES[hold.rank], job.partition, name, id, job.offset)
-        if job.is_redriven:
+        place = Place(space.name, PRIORITIES[hold.rank - 1], job.partition, name, id, job.offset)
+        # An earlier attempt may have stored an error, which no longer holds.
+        if job.is_redriven or job.has_expired:
             try:
                 await store(self._cluster, Transaction().delete(place.key("r")))
             except AyderError as error:
@@ -293,75 +331,21 @@ def _due_of(job: Job) -> float:
     return float(max(delayed, number_of(job, "not-before-ms") or 0) / 1000)
 
 
-class _Errors(_Serving):
-    """Stores the error of each dead letter."""
-
-    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
-        job = hold.job
-        name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
-        if not is_name(name) or (job.key_bytes is not None and id_of(job, name) is None):
-            return None, False
-        task = self._space.definitions.get(name)
-        try:
-            if (place := self._origin_of(job, name, id_of(job, name))) is not None:
-                ttl = max(DAY, (task and task.result_ttl) or 0)
-                await put_error(self._cluster, place, "task_failed", reason, ttl)
-        except AyderError as error:
-            if error.is_retriable and not is_keys_full(error):
-                await self._failed(error)
-                return RELEASE, False
-            self._report(error, job)
-        return None, False
-
-    def _origin_of(self, job: Job, name: str, id: str | None) -> Place | None:
-        space, _, priority = job.headers.get("origin_topic", "").rpartition(".")
-        partition, offset = number_of(job, "origin_partition"), number_of(job, "origin_offset")
-        if space != self._space.name or partition is None or offset is None:
-            return None
-        return Place(space, priority, partition, name, id, offset)
-
-
-class _Hooks(_Serving):
-    """Runs the `on_dead` of each dead letter."""
-
-    _GROUP = HOOKS
-
-    async def _try(self, hold: Hold, txn: Transaction) -> Ending:
-        job = hold.job
-        name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
-        if not is_name(name) or reason.startswith("Not a task"):
-            return None, False
-        task, id = await self._find(name, job), id_of(job, name)
-        if task is None and not reason.startswith("Unknown task"):
-            return self._postpone(job), False
-        if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
-            return None, False
-        info = DeadTask(reason, number_of(job, "attempts") or 0, id)
-        handler = self._on_loop if inspect.iscoroutinefunction(task.on_dead) else self._handler
-        call = _Call(task.on_dead, (args, info, txn), {})
-        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
-        verdict, is_stored = await self._judge(hold, txn, failure)
-        if verdict is not None and verdict[0] == "retry":
-            verdict[1]["delay_ms"] = delay_ms_of(4 ** min(job.attempt - 1, 10))
-        return verdict, is_stored
-
-
 class Crew(Service):
-    """All three workers, which start and stop as one."""
+    """Sets the tasks up, and then runs their worker."""
 
     def __init__(
         self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
     ) -> None:
         check_names("work", options, TaskWorkOptions)
         super().__init__(f"The worker of the tasks {space.name}", space.cluster, None)
+        told = options.get("on_settled")
+        # What is no plain function goes on as it is, for the worker to refuse.
+        if callable(told) and not inspect.iscoroutinefunction(told):
+            dead = f"{space.name}.dead"
+            options = options | {"on_settled": lambda job, end: job.topic == dead or told(job, end)}
         self._space, self._tasks = space, _Tasks(space, home, options)
-        hooks: TaskWorkOptions = options | {"until_empty": False, "on_settled": None}
-        errors: TaskWorkOptions = hooks | {"concurrency": ERRORS_AT_ONCE}
-        self._letters = [
-            _Errors(space, ("dead",), home, errors),
-            _Hooks(space, ("dead",), home, hooks),
-        ]
-        self._started: list[Working] = []
+        self._has_started = False
 
     async def _set_up(self) -> None:
         while True:
@@ -381,28 +365,19 @@ class Crew(Service):
         await unless_set(self._stopping, self._set_up())
         if self._stopping.is_set():
             return
-        self._started = [self._tasks, *self._letters]
-        for worker in self._started:
-            worker.start()
-        guards = [asyncio.create_task(self._stop_with(worker)) for worker in self._started]
+        self._has_started = True
+        self._tasks.start()
+        guard = asyncio.create_task(self._stop_with_worker())
         await self._tasks.join()
-        # The tasks have run out, or both stop anyway. The last letters may have come just now.
-        # The end of one would stop the other.
-        for guard in guards:
-            guard.cancel()
-        for letters in self._letters:
-            letters._changed()
-            letters._until_empty = True
-        for letters in self._letters:
-            await letters.join()
-        self._failure = next((it._failure for it in self._started if it._failure), None)
+        guard.cancel()
+        self._failure = self._tasks._failure
 
-    async def _stop_with(self, worker: Working) -> None:
-        await worker._stopping.wait()
+    async def _stop_with_worker(self) -> None:
+        await self._tasks._stopping.wait()
         if not self._stopping.is_set():
             self._stop(None)
 
     def _stop(self, seconds: float | None) -> None:
         super()._stop(None)
-        for worker in self._started:
-            worker._stop(seconds)
+        if self._has_started:
+            self._tasks._stop(seconds)

@@ -1,13 +1,20 @@
 // What the sender of a task can learn of it, and do to it.
 
-import type { Ayder } from "../ayder.ts";
 import type { CallOptions } from "../cluster.ts";
 import { AyderError, isTransient, unless } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
 import { checkMs } from "../options.ts";
 import { groupPathOf } from "../paths.ts";
 import { after, onAbort, orAbort, pause } from "../waiting.ts";
-import { DAY_MS, GROUP, type Outcome, type Place, resultOf, stemOf } from "./record.ts";
+import {
+  type Client,
+  DAY_MS,
+  GROUP,
+  type Outcome,
+  type Place,
+  resultOf,
+  stemOf,
+} from "./record.ts";
 import type { Results } from "./results.ts";
 
 /** `ended`: it is over, and no outcome is stored. */
@@ -28,7 +35,7 @@ export interface TaskHandle<Result = unknown> {
 
 /** What the handles of one set share. */
 export interface Shared {
-  readonly ayder: Ayder;
+  readonly ayder: Client;
   readonly set: string;
   readonly results: Results;
 }
@@ -83,24 +90,20 @@ export class Handle<Result> implements TaskHandle<Result> {
 
   /** @param isThorough Whether a task without an outcome is looked up in its queue. */
   async #look(isThorough: boolean, signal?: AbortSignal): Promise<Look> {
-    const { ayder, set, results } = this.#shared;
+    const { results } = this.#shared;
     const { offset, id } = this.#place;
     const read = () => results.read<Outcome>("r", this.#place, signal);
     let found = await read();
     if (!found && !isThorough) return { state: "waiting" };
-    if (!found) {
-      const job = await this.#job(offset, signal);
-      const state = RUNNING[((id !== undefined && job.successor) || job).state];
-      if (state !== undefined) return { state };
-    }
+    // A worker stores an outcome before the job is settled, or with it. So once the job is, no earlier outcome can appear.
     if (found?.offset !== offset) {
-      // Its own error may be on the way, and comes before the outcome of a later send.
-      const { ready, leased, delayed } = await ayder.queues.get(`${set}.dead`, GROUP, { signal });
-      if (ready + leased + delayed > 0) return { state: "waiting" };
+      const job = await this.#job(offset, signal);
+      const state = RUNNING[((id !== undefined && !found && job.successor) || job).state];
+      if (state !== undefined) return { state };
       found = await read();
     }
     if (!found) return { state: "ended" };
-    // A redrive may have brought a failed task back.
+    // An error counts only while its job is dead.
     const isFailed = found.value.error?.code === "task_failed";
     const again = isFailed ? RUNNING[(await this.#job(found.offset, signal)).state] : undefined;
     return again ? { state: again } : { state: stateOf(found.value), outcome: found.value };
@@ -164,9 +167,9 @@ export class Handle<Result> implements TaskHandle<Result> {
       }
       wasEnded = look?.state === "ended";
       const told = await nap(wasEnded ? LOOK_MS_MIN : pauseMs);
-      if (told) return told;
+      if (told && told.error?.code !== "task_failed") return told;
       isThorough = told === undefined;
-      if (isThorough) pauseMs = Math.min(2 * pauseMs, LOOK_MS_MAX);
+      pauseMs = isThorough ? Math.min(2 * pauseMs, LOOK_MS_MAX) : LOOK_MS_MIN;
     }
   }
 

@@ -1,16 +1,21 @@
 // How a task is written as a record, and where its outcome is stored. The Python client has the same forms.
 
+import type { Cluster } from "../cluster.ts";
 import { AyderError } from "../errors.ts";
+import type { Keys } from "../keys.ts";
 import { bytesOf, contentOf, type Message } from "../messages.ts";
+import type { Outbox } from "../outbox.ts";
+import type { Producer } from "../producer.ts";
+import type { Queues } from "../queues.ts";
+import type { Schedules } from "../schedules.ts";
+import type { Topics } from "../topics.ts";
 
 /** The highest first. */
 export const PRIORITIES = ["high", "normal", "low"] as const;
 /** A worker takes a task only while none of a higher priority is ready. */
 export type Priority = (typeof PRIORITIES)[number];
-/** The name of the queues of tasks, and of the one that stores their errors. */
+/** The name of every queue of tasks. */
 export const GROUP = "tasks";
-/** Runs `onDead`. It is a queue of its own, so that a slow one holds back no error. */
-export const HOOKS = "on-dead";
 export const DAY_MS = 86_400_000;
 
 const NAME_CHARS_MAX = 200;
@@ -20,6 +25,16 @@ const ENCODED_CHARS_MAX = 960;
 const OFFSET_DIGITS = 16;
 /** Begins the reason of a record that no worker can run. */
 export const NO_TASK = "Not a task: ";
+
+/** What tasks use of `Ayder`. */
+export interface Client extends Pick<Producer, "produce"> {
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly keys: Keys;
+  readonly queues: Queues;
+  readonly schedules: Schedules;
+  readonly outbox: Outbox;
+}
 
 /** Names one send of a task. */
 export interface Place {

@@ -1,12 +1,11 @@
 // The keys in which a set of tasks has its outcomes and its progress, and the one watch that all who wait for them share.
 
-import type { Ayder } from "../ayder.ts";
 import { unless } from "../errors.ts";
 import { Entry } from "../keys.ts";
 import type { Value } from "../messages.ts";
 import { queryOf, segmentOf } from "../paths.ts";
 import { store, Transaction } from "../transaction.ts";
-import { keyOf, type Outcome, type Place, stemOf } from "./record.ts";
+import { type Client, keyOf, type Outcome, type Place, stemOf } from "./record.ts";
 
 /** The watch outlasts its last waiter by this long, for the next one. */
 const LINGER_MS = 1000;
@@ -29,7 +28,7 @@ type Waiter = (outcome: Outcome | undefined) => void;
 /** The outcomes of one set of tasks. */
 export class Results {
   readonly namespace: string;
-  readonly #ayder: Ayder;
+  readonly #ayder: Client;
   /** By the key of a task without an id, and by the stem of one with. */
   readonly #waiters = new Map<string, Set<Waiter>>();
   #watch: { readonly begun: Promise<unknown>; readonly end: AbortController } | undefined;
@@ -38,7 +37,7 @@ export class Results {
   readonly #lines: Promise<unknown>[] = [];
   #reads = 0;
 
-  constructor(ayder: Ayder, set: string) {
+  constructor(ayder: Client, set: string) {
     this.#ayder = ayder;
     this.namespace = `${set}.results`;
   }

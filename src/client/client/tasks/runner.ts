@@ -1,4 +1,4 @@
-// Runs tasks as the jobs of one worker, and their dead letters as those of two others.
+// Runs tasks, and the `onDead` of their dead letters, as the jobs of one worker.
 
 import { AyderError, isKeysFull } from "../errors.ts";
 import { type Job, reasonOf, type Verdict } from "../job.ts";
@@ -38,8 +38,18 @@ export class Runner implements Omit<Policy, "prepare"> {
     return this.#parts.definitions.get(job.headers["task"] ?? "");
   }
 
-  #priorityOf(topic: string): Priority {
-    return topic.slice(this.#parts.set.length + 1) as Priority;
+  #isLetter(job: Job): boolean {
+    return job.topic === `${this.#parts.set}.dead`;
+  }
+
+  #placeOf({ topic, partition, offset }: Job, { name, id }: Pick<Place, "name" | "id">): Place {
+    return {
+      priority: topic.slice(this.#parts.set.length + 1) as Priority,
+      partition,
+      offset,
+      name,
+      id,
+    };
   }
 
   #outcomeKey(place: Place): string {
@@ -51,11 +61,13 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   afterFailure(job: Job, verdict: Verdict): Verdict {
+    if (this.#isLetter(job)) return { ...verdict, delayMs: 1000 * 4 ** (job.attempt - 1) };
     const definition = this.#definitionOf(job);
     return definition ? afterFailure(definition, job, verdict) : verdict;
   }
 
   readonly run = async (job: Job, txn: Transaction): Promise<void> => {
+    if (this.#isLetter(job)) return this.#runHook(job, txn);
     const task = taskIn(job);
     if (typeof task === "string") return job.reject(task);
     const { name, id, args } = task;
@@ -64,10 +76,9 @@ export class Runner implements Omit<Policy, "prepare"> {
       return this.#postpone(job) ? undefined : job.reject(UNKNOWN + name);
     const refusal = refusalOf(definition, job);
     if (refusal !== undefined) return job.reject(refusal);
-    const { partition, offset } = job;
-    const place = { priority: this.#priorityOf(job.topic), partition, offset, name, id };
-    // Its error no longer holds.
-    if (job.isRedriven)
+    const place = this.#placeOf(job, task);
+    // An earlier attempt may have stored an error, which no longer holds.
+    if (job.isRedriven || job.hasExpired)
       await this.#parts.ayder.keys
         .delete(this.#outcomeKey(place))
         .catch((error: unknown) => this.#parts.report(error, job));
@@ -97,22 +108,18 @@ export class Runner implements Omit<Policy, "prepare"> {
     return store();
   }
 
-  readonly storeError = async (letter: Job): Promise<void> => {
-    const { reason = "", origin_topic: topic = "", ...more } = letter.headers;
-    const task = taskIn(letter);
-    if (typeof task === "string") return;
-    const [partition, offset] = [Number(more["origin_partition"]), Number(more["origin_offset"])];
-    const place = { priority: this.#priorityOf(topic), partition, offset, ...task };
-    const error = { code: "task_failed", message: reason } as const;
-    const ttlMs = Math.max(DAY_MS, this.#definitionOf(letter)?.resultTtlMs ?? 0);
-    await this.#parts.results.put("r", place, { error }, ttlMs, false).catch((refusal: unknown) => {
-      if (refusal instanceof AyderError && refusal.isPassing && !isKeysFull(refusal))
-        letter.release();
-      this.#parts.report(refusal, letter);
-    });
-  };
+  /** Stores the error first, so that a handle never finds a dead task without one. */
+  async beforeReject(job: Job, { trace, reason = "" }: Verdict): Promise<void> {
+    const task = taskIn(job);
+    if (typeof task === "string" || this.#isLetter(job)) return;
+    const error = { code: "task_failed", message: trace ?? reason } as const;
+    const ttlMs = Math.max(DAY_MS, this.#definitionOf(job)?.resultTtlMs ?? 0);
+    await this.#parts.results
+      .put("r", this.#placeOf(job, task), { error }, ttlMs, false)
+      .catch((refusal: unknown) => this.#parts.report(refusal, job));
+  }
 
-  readonly runHook = async (letter: Job, txn: Transaction): Promise<void> => {
+  async #runHook(letter: Job, txn: Transaction): Promise<void> {
     const { reason = "", attempts } = letter.headers;
     const task = taskIn(letter);
     if (typeof task === "string") return;
@@ -121,7 +128,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
     await definition?.onDead?.(task.args, { reason, attempts: Number(attempts), id: task.id }, txn);
-  };
+  }
 
   /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */
   #postpone(job: Job): boolean {

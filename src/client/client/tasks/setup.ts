@@ -1,10 +1,9 @@
 // Creates the topics and queues of a set of tasks. It changes no queue that exists, so an operator's settings stay.
 
-import type { Ayder } from "../ayder.ts";
 import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf, segmentOf } from "../paths.ts";
 import type { QueueSettings } from "../queue.ts";
-import { DAY_MS, GROUP, HOOKS, PRIORITIES } from "./record.ts";
+import { type Client, DAY_MS, GROUP, PRIORITIES } from "./record.ts";
 
 /** Unlike 0, this also overrides a rule for all topics. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
@@ -19,7 +18,7 @@ const LIVE: QueueSettings = {
   backoffMs: [1000],
 };
 
-const hasQueue = async ({ cluster }: Ayder, topic: string): Promise<boolean> => {
+const hasQueue = async ({ cluster }: Client, topic: string): Promise<boolean> => {
   const path = groupPathOf(topic, GROUP);
   const found = await cluster
     .json<{ mode?: string }>({ path })
@@ -28,7 +27,7 @@ const hasQueue = async ({ cluster }: Ayder, topic: string): Promise<boolean> => 
 };
 
 /** Each step may be repeated, also by another process at the same time. The last queue shows that all are done. */
-export async function setUp(ayder: Ayder, set: string): Promise<void> {
+export async function setUp(ayder: Client, set: string): Promise<void> {
   if (await hasQueue(ayder, `${set}.low`)) return;
   try {
     for (const part of ["dead", ...PRIORITIES]) {
@@ -45,7 +44,6 @@ export async function setUp(ayder: Ayder, set: string): Promise<void> {
         body: { topic, ...rule },
         isRepeatable: true,
       });
-      if (isDead) await ayder.queues.put(topic, HOOKS, DEAD);
       await ayder.queues.put(topic, GROUP, isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` });
     }
   } catch (cause) {
@@ -56,7 +54,7 @@ export async function setUp(ayder: Ayder, set: string): Promise<void> {
 }
 
 /** A new topic begins at offset 0 again, so the keys of an earlier one would be taken for its own. */
-async function forgetOutcomes({ cluster }: Ayder, set: string, priority: string): Promise<void> {
+async function forgetOutcomes({ cluster }: Client, set: string, priority: string): Promise<void> {
   for (const kind of ["r", "p"]) {
     const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix: `${kind}/${priority}/` })}`;
     while ((await cluster.json<{ truncated: boolean }>({ method: "DELETE", path })).truncated);

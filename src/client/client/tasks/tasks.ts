@@ -1,9 +1,8 @@
 // Named tasks on three work queues, one for each priority. The node knows nothing of them.
 
-import type { Ayder } from "../ayder.ts";
 import { unless } from "../errors.ts";
 import type { Job } from "../job.ts";
-import { checkMs, optionCheck, refuse, type StopOptions } from "../options.ts";
+import { checkMs, optionCheck, refuse } from "../options.ts";
 import type { OutboxConnection } from "../outbox.ts";
 import type { WorkTopics } from "../queue-set.ts";
 import {
@@ -18,8 +17,8 @@ import { type Definition, definitionOf, type TaskHandler, type TaskOptions } fro
 import { Handle, type Shared, type TaskHandle } from "./handle.ts";
 import { runInline } from "./inline.ts";
 import {
+  type Client,
   checkName,
-  HOOKS,
   PRIORITIES,
   type Priority,
   placeIn,
@@ -95,8 +94,6 @@ type Work = (
   policy: Policy,
 ) => Worker;
 
-const ERRORS_AT_ONCE = 16;
-
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
 const checkSend = optionCheck<SendOptions & Within>("send", {
   ...WRITE_OPTIONS,
@@ -118,7 +115,7 @@ export class Tasks {
   #ready: Promise<unknown> | undefined;
   #sent = 0;
 
-  constructor(ayder: Ayder, set: string, work: Work, options: TasksOptions = {}) {
+  constructor(ayder: Client, set: string, work: Work, options: TasksOptions = {}) {
     checkTasks(options, refuse);
     if (typeof set !== "string" || !/^[\w.-]{1,200}$/.test(set))
       throw new TypeError("The name of a set of tasks must have only letters, digits, _, . and -");
@@ -250,77 +247,19 @@ export class Tasks {
     if (this.#inline)
       throw new TypeError("Inline tasks run when they are sent, and have no worker");
     const { set } = this.#shared;
-    const report = (error: unknown, job?: Job): void => live.report(error, job);
+    const report = (error: unknown, job?: Job): void => worker.report(error, job);
     const runner = new Runner({
       ...this.#shared,
       definitions: this.#definitions,
       unknownMs,
       report,
     });
-    let preparing: Promise<void> | undefined;
-    const prepare = (): Promise<void> => {
-      preparing ??= this.setup().finally(() => {
-        preparing = undefined;
-      });
-      return preparing;
-    };
-    const topics = PRIORITIES.map((priority) => `${set}.${priority}`);
-    const live = this.#work(
-      topics,
-      runner.run,
-      { ...options, queue: false },
-      Object.assign(runner, { prepare }),
-    );
-    const { untilEmpty, onError } = options;
-    let [dead, isStopped]: [Worker[], boolean] = [[], false];
-    const bury = (): Promise<void>[] => {
-      const how = { untilEmpty, onError, queue: false } as const;
-      const hooks: Policy = {
-        prepare,
-        limitMs: (letter) => runner.limitMs(letter) ?? options.timeoutMs,
-        afterFailure: ({ attempt }, verdict) => ({
-          ...verdict,
-          delayMs: 1000 * 4 ** (attempt - 1),
-        }),
-      };
-      const topic = `${set}.dead`;
-      if (!isStopped)
-        dead = [
-          this.#work(
-            topic,
-            runner.storeError,
-            { ...how, concurrency: ERRORS_AT_ONCE },
-            { prepare },
-          ),
-          this.#work(
-            [{ topic, group: HOOKS }],
-            runner.runHook,
-            { ...how, concurrency: options.concurrency },
-            hooks,
-          ),
-        ];
-      return dead.map((worker) => worker.done);
-    };
-    const stop = (how?: StopOptions): void => {
-      isStopped = true;
-      for (const worker of [live, ...dead]) worker.stop(how).catch(() => undefined);
-    };
-    // None goes on without the others.
-    const all: Promise<unknown>[] = untilEmpty
-      ? [live.done.then(() => Promise.all(bury()))]
-      : [live.done, ...bury()].map((one) => one.finally(stop));
-    const done = Promise.allSettled(all).then(() => Promise.all(all).then(() => undefined));
-    return {
-      done,
-      get isAlive() {
-        return live.isAlive;
-      },
-      stop: (how) => {
-        stop(how);
-        return done;
-      },
-      rest: (ms) => live.rest(ms),
-    };
+    const topics = ["dead", ...PRIORITIES].map((part) => `${set}.${part}`);
+    const onSettled: WorkOptions["onSettled"] = (job, ...more) =>
+      job.topic === topics[0] ? undefined : options.onSettled?.(job, ...more);
+    const policy = Object.assign(runner, { prepare: () => this.setup() });
+    const worker = this.#work(topics, runner.run, { ...options, onSettled, queue: false }, policy);
+    return worker;
   }
 }
 

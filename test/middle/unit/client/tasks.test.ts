@@ -231,7 +231,7 @@ test("an onDead that hangs holds back no error, and a failure comes before a lat
     },
     options,
   );
-  const worker = tasks.work({ onError: () => undefined });
+  const worker = tasks.work({ concurrency: 3, onError: () => undefined });
 
   const first = await flip.send({ n: 1 }, { id: "x" });
   const ends = [await codeOf(first), await codeOf(await sent.promise)];

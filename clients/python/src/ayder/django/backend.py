@@ -122,7 +122,7 @@ class AyderBackend(BaseTaskBackend):  # type: ignore[misc]
             return "RUNNING" if history.is_final or history.ended_at is None else "READY"
         if self._store.is_waiting(place):
             return "READY"
-        # It has just ended, or the worker of the dead letters has yet to store its outcome.
+        # It has just ended.
         return "FAILED" if history.is_final else "RUNNING"
 
     def work(self, queue: str, **options: Unpack[TaskWorkOptions]) -> Worker:

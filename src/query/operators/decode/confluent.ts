@@ -32,11 +32,16 @@ export function idOf(framed: Uint8Array): number {
 /** What follows the frame. */
 export const payloadOf = (framed: Uint8Array): Uint8Array => framed.subarray(FRAME_BYTES);
 
-/** Splits a record in Confluent's wire format into its schema id and its payload. @throws DecodeError when it has another format. */
-export function unframe(bytes: Uint8Array): { readonly number: number; readonly tap: Tap } {
+/** The schema id of a record in Confluent's wire format. @throws DecodeError when it has another format. */
+export function framedId(bytes: Uint8Array): number {
   if (bytes.length < FRAME_BYTES || bytes[0] !== 0)
     throw new DecodeError("Not in Confluent's framing");
-  return { number: idOf(bytes), tap: new Tap(bytes, FRAME_BYTES) };
+  return idOf(bytes);
+}
+
+/** Splits a record in Confluent's wire format into its schema id and its payload. @throws DecodeError when it has another format. */
+export function unframe(bytes: Uint8Array): { readonly number: number; readonly tap: Tap } {
+  return { number: framedId(bytes), tap: new Tap(bytes, FRAME_BYTES) };
 }
 
 /** Looks up a schema by its registry id. @throws DecodeError when the request does not contain it. */

@@ -1,7 +1,8 @@
 // Converts a decoded Protobuf message into fields. Field names are those of the `.proto` file, 64-bit integers stay exact,
-// enums become names, bytes become base64, and well-known types look as in Protobuf's JSON encoding.
+// enums become names, bytes become base64, and well-known types have their own forms. The same rules hold inside an Any.
 
 import {
+  create,
   type DescEnum,
   type DescField,
   type DescMessage,
@@ -9,14 +10,13 @@ import {
   type Message,
   type Registry,
   ScalarType,
-  toBinary,
-  toJson,
 } from "@bufbuild/protobuf";
 import { type Any, FeatureSet_FieldPresence as Presence } from "@bufbuild/protobuf/wkt";
 import type { Fields, Value } from "../compare.ts";
 import { setField } from "../path.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
+import { formOf, showUnpacked } from "./proto-forms.ts";
 import { DEPTH_MAX, readMessage } from "./proto-wire.ts";
 
 type Show = (value: unknown, depth: number) => Value;
@@ -24,9 +24,12 @@ type Show = (value: unknown, depth: number) => Value;
 /** Converts decoded Protobuf messages of one `.proto` file into fields. The conversion is prepared once per message type. */
 export class MessageViewer {
   readonly #registry: Registry;
+  readonly #hasBareEntries: boolean;
   readonly #shown = new Map<DescMessage, (message: Message, depth: number) => Fields>();
 
-  constructor(registry: Registry) {
+  /** @param hasBareEntries Whether the schema comes from a registry, which may have dropped the option that marks the entry types of maps. */
+  constructor(registry: Registry, { hasBareEntries = false } = {}) {
+    this.#hasBareEntries = hasBareEntries;
     this.#registry = registry;
   }
 
@@ -73,84 +76,111 @@ export class MessageViewer {
   }
 
   #showField(field: DescField): Show {
-    switch (field.fieldKind) {
-      case "scalar":
-        return showScalar(field.scalar);
-      case "enum":
-        return showEnum(field.enum);
-      case "message":
-        return this.#showMessage(field.message, field.oneof === undefined);
-      case "list": {
-        const show =
-          field.listKind === "scalar"
-            ? showScalar(field.scalar)
-            : field.listKind === "enum"
-              ? showEnum(field.enum)
-              : this.#showMessage(field.message, false);
-        return (value, depth) => (value as readonly unknown[]).map((item) => show(item, depth));
-      }
-      case "map": {
-        const show =
-          field.mapKind === "scalar"
-            ? showScalar(field.scalar)
-            : field.mapKind === "enum"
-              ? showEnum(field.enum)
-              : this.#showMessage(field.message, false);
-        return (value, depth) => {
-          const entries: Record<string, Value> = {};
-          for (const [key, item] of Object.entries(value as object))
-            setField(entries, key, show(item, depth));
-          return entries;
-        };
-      }
-    }
+    const show = this.#showItem(field);
+    if (field.fieldKind === "map")
+      return (value, depth) => {
+        const entries: Record<string, Value> = {};
+        for (const [key, item] of Object.entries(value as object))
+          setField(entries, key, show(item, depth));
+        return entries;
+      };
+    if (field.fieldKind !== "list") return show;
+    const list: Show = (value, depth) => (value as unknown[]).map((item) => show(item, depth));
+    return this.#hasBareEntries && isEntryOf(field)
+      ? this.#showEntries(field.message as DescMessage, list)
+      : list;
   }
 
-  /**
-   * @param isField Whether the message is the value of a singular field outside a oneof. Only there, the Protobuf library
-   *   unwraps wrapper types. It returns a Struct as an object in every field.
-   */
-  #showMessage(type: DescMessage, isField: boolean): Show {
-    const { typeName } = type;
-    if (WRAPPERS.has(typeName)) {
-      const [inner] = type.fields;
-      const show = inner?.fieldKind === "scalar" ? showScalar(inner.scalar) : () => null;
-      return isField
-        ? (value) => show(value, 0)
-        : (value) => show((value as { readonly value: unknown }).value, 0);
-    }
-    if (typeName === "google.protobuf.Struct") return (value) => value as Value;
-    if (typeName === "google.protobuf.Any")
-      return (value, depth) => this.#showAny(type, value as Any, depth);
-    if (AS_JSON.has(typeName)) {
-      const options = { registry: this.#registry, useProtoFieldName: true };
-      return (value) => toJson(type, value as Message, options) as Value;
-    }
+  /** Shows a singular field, or one item of a list or map. */
+  #showItem(field: DescField): Show {
+    const { message: type } = field;
+    if (type === undefined)
+      return field.enum === undefined ? showScalar(field.scalar) : showEnum(field.enum);
+    // In these places the library has already replaced the message with its content.
+    if (type.typeName === STRUCT && field.parent.typeName !== VALUE) return showUnpacked;
+    const isSingular = field.fieldKind === "message" && field.oneof === undefined;
+    if (isSingular && WRAPPERS.has(type.typeName)) return showWrapped(type);
+    return this.#showAsValue(type) ?? this.#showFields(type);
+  }
+
+  #showFields(type: DescMessage): Show {
     return (value, depth) => this.#viewOf(type)(value as Message, depth + 1);
   }
 
-  /** Shows an Any as in Protobuf's JSON encoding. If the schema lacks its type, `value` has its bytes as base64. */
-  #showAny(anyType: DescMessage, any: Any, depth: number): Value {
-    const { typeUrl, value } = any;
-    if (typeUrl === "") return {};
-    if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
-    const type = this.#registry.getMessage(typeUrl.slice(typeUrl.lastIndexOf("/") + 1));
-    if (type === undefined) return { "@type": typeUrl, value: value.toBase64() };
-    const message = readMessage(type, value);
-    try {
-      const fitting: Any = { ...any, value: toBinary(type, message) };
-      return toJson(anyType, fitting, {
-        registry: this.#registry,
-        useProtoFieldName: true,
-      }) as Value;
-    } catch {
-      // The library refuses a message that contains an Any of an unknown type.
-      return type.typeName === anyType.typeName
-        ? { "@type": typeUrl, value: this.#showAny(type, message as Any, depth + 1) }
-        : { "@type": typeUrl, ...this.#viewOf(type)(message, depth + 1) };
+  /** Undefined: the type has no form of its own. A message that its form cannot express is shown as its fields. */
+  #showAsValue(type: DescMessage): Show | undefined {
+    if (type.typeName === ANY) return (value, depth) => this.#showAny(value as Any, depth);
+    if (WRAPPERS.has(type.typeName)) {
+      const show = showWrapped(type);
+      return (value) => show((value as { readonly value: unknown }).value, 0);
     }
+    const form = formOf(type);
+    if (form === undefined) return undefined;
+    return (value) => {
+      const shown = form(value as Message);
+      return shown === undefined ? this.fields(type, value as Message) : shown;
+    };
+  }
+
+  /** If the schema lacks the type of an Any, or its bytes cannot be read as that, `value` has them as base64. */
+  #showAny({ typeUrl, value }: Any, depth: number): Value {
+    if (typeUrl === "" && value.length === 0) return {};
+    const type = this.#registry.getMessage(typeUrl.slice(typeUrl.lastIndexOf("/") + 1));
+    if (type !== undefined && depth <= DEPTH_MAX)
+      try {
+        const message = readMessage(type, value);
+        const show = this.#showAsValue(type);
+        return show === undefined
+          ? { "@type": typeUrl, ...this.#viewOf(type)(message, depth + 1) }
+          : { "@type": typeUrl, value: show(message, depth + 1) };
+      } catch {
+        // Protobuf's parsers do not look inside an Any, so the record around it is valid.
+      }
+    return { "@type": typeUrl, value: value.toBase64() };
+  }
+
+  /** Shows entries as a map. With a repeated key they stay a list, because a map would lose one. */
+  #showEntries(entry: DescMessage, asList: Show): Show {
+    const field = entry.field["value"] as DescField;
+    const show = this.#showItem(field);
+    const { message: type } = field;
+    const showUnset = type && (this.#showAsValue(type) ?? this.#showFields(type));
+    return (value, depth) => {
+      const items = value as readonly { readonly key: unknown; readonly value: unknown }[];
+      const names = items.map(({ key }) => String(key));
+      if (new Set(names).size < names.length) return asList(value, depth);
+      const entries: Record<string, Value> = {};
+      items.forEach(({ value: item }, i) => {
+        const isUnset = item === undefined && type !== undefined && showUnset !== undefined;
+        const shown = isUnset ? showUnset(create(type), depth) : show(item, depth);
+        setField(entries, names[i] as string, shown);
+      });
+      return entries;
+    };
   }
 }
+
+const NO_KEYS = new Set([ScalarType.FLOAT, ScalarType.DOUBLE, ScalarType.BYTES]);
+
+/** Whether a field is a list of just the type that the compiler makes for a map of its name. */
+export function isEntryOf({ fieldKind, name, parent, message: entry }: DescField): boolean {
+  if (fieldKind !== "list" || entry?.parent !== parent || entry.fields.length !== 2) return false;
+  const { key, value } = entry.field;
+  return (
+    entry.name.toLowerCase() === `${name.replaceAll("_", "").toLowerCase()}entry` &&
+    key?.number === 1 &&
+    value?.number === 2 &&
+    key.fieldKind === "scalar" &&
+    !NO_KEYS.has(key.scalar) &&
+    value.fieldKind !== "list" &&
+    value.fieldKind !== "map" &&
+    entry.proto.oneofDecl.length === 0
+  );
+}
+
+const ANY = "google.protobuf.Any";
+const STRUCT = "google.protobuf.Struct";
+const VALUE = "google.protobuf.Value";
 
 const named = (...names: readonly string[]): ReadonlySet<string> =>
   new Set(names.map((name) => `google.protobuf.${name}`));
@@ -166,7 +196,9 @@ const WRAPPERS = named(
   "StringValue",
   "BytesValue",
 );
-const AS_JSON = named("Timestamp", "Duration", "FieldMask", "Value", "ListValue");
+
+const showWrapped = ({ fields: [inner] }: DescMessage): Show =>
+  inner?.fieldKind === "scalar" ? showScalar(inner.scalar) : () => null;
 
 function showScalar(scalar: ScalarType): Show {
   switch (scalar) {

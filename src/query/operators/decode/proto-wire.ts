@@ -32,6 +32,41 @@ export function readMessage(type: DescMessage, bytes: Uint8Array): Message {
   return fromBinary(type, fitting ?? bytes, OPTIONS);
 }
 
+/** Whether a writer with this very type can have made the bytes: they are well-formed, and have no unknown field. */
+export function fitsExactly(type: DescMessage, bytes: Uint8Array): boolean {
+  try {
+    if (!hasOnly(shapesOf(type), new BinaryReader(bytes), bytes.length, 0)) return false;
+    fromBinary(type, bytes, OPTIONS);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether all fields up to `end`, or up to the end tag of a group, have these shapes. */
+function hasOnly(
+  shapes: Shapes,
+  reader: BinaryReader,
+  end: number,
+  depth: number,
+  isGroup = false,
+): boolean {
+  while (reader.pos < end) {
+    const [number, wireType] = reader.tag();
+    if (wireType === WireType.EndGroup) return isGroup;
+    const shape = shapes.get(number);
+    const isDelimited = wireType === WireType.LengthDelimited;
+    if (wireType !== shape?.wireType && !(isDelimited && shape?.mayBePacked)) return false;
+    if (shape?.inner === undefined) reader.skip(wireType, number);
+    else {
+      const innerEnd = isDelimited ? reader.uint32() + reader.pos : end;
+      if (innerEnd > end || depth >= DEPTH_MAX) return false;
+      if (!hasOnly(shape.inner(), reader, innerEnd, depth + 1, !isDelimited)) return false;
+    }
+  }
+  return !isGroup && reader.pos === end;
+}
+
 /** Reads fields up to `end`, or up to and with the end tag of a group. Returns the fitting ones, or undefined if all fit. */
 function filter(
   shapes: Shapes,

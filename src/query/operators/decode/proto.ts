@@ -7,11 +7,11 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Fields } from "../compare.ts";
 import { setField } from "../path.ts";
 import { SchemaError } from "./avro-schema.ts";
-import type { Tap } from "./avro-tap.ts";
-import { type PayloadReader, type Referred, schemaOf, unframe } from "./confluent.ts";
+import { framedId, type PayloadReader, type Referred, schemaOf, unframe } from "./confluent.ts";
 import { DecodeError, type Decoder } from "./decoder.ts";
 import { loadWithImports } from "./proto-imports.ts";
-import { impliedEntries, parseProto } from "./proto-parse.ts";
+import { nestedAt, storedNestedAt, TypeFinder, withNested } from "./proto-indexes.ts";
+import { parseProto } from "./proto-parse.ts";
 import { resolveProto } from "./proto-resolve.ts";
 import { MessageViewer } from "./proto-values.ts";
 import { readMessage } from "./proto-wire.ts";
@@ -37,7 +37,8 @@ const CHAR_BYTES = 200;
 export const makeProtoDecoder = (spec: ProtoSpec): Result<Decoder, Refusal> =>
   decoderOf(() => {
     const schema = load(spec.text);
-    const { registry, viewer } = schema;
+    const { registry } = schema;
+    const viewer = new MessageViewer(registry);
     const type = choose(schema.messages, spec.message);
     const json = { ignoreUnknownFields: true, registry };
     const renames = renamesOf(type, spec.aliases);
@@ -56,75 +57,41 @@ export const makeFramedProtoDecoder = (
   texts: ReadonlyMap<number, string>,
 ): Result<Decoder, Refusal> =>
   decoderOf(() => {
-    const schemas = new Map([...texts].map(([number, text]) => [number, load(text)]));
+    const schemas = new Map(
+      [...texts].map(([number, text]) => {
+        const { registry, messages, bytes } = load(text);
+        return [number, framedReader(registry, new TypeFinder(messages, nestedAt), bytes)];
+      }),
+    );
     return {
       bytes: schemas.values().reduce((sum, { bytes }) => sum + bytes, 0),
-      read: (bytes) => {
-        const { number, tap } = unframe(bytes);
-        const { messages, viewer } = schemaOf(schemas, number);
-        const type = messageAt(messages, tap, nestedAt);
-        return viewer.fields(type, readMessage(type, bytes.subarray(tap.at)));
-      },
+      read: (bytes) => schemaOf(schemas, framedId(bytes)).read(bytes),
     };
   });
 
 /** Reads the records of a registry's Protobuf schema. @throws SchemaError */
 export function registeredProto(text: string, referred: readonly Referred[]): PayloadReader {
   const { registry, file } = loadWithImports(text, referred);
-  const viewer = new MessageViewer(registry);
   const chars = referred.reduce((sum, one) => sum + one.text.length, text.length);
+  return framedReader(registry, new TypeFinder(file.messages, storedNestedAt), chars * CHAR_BYTES);
+}
+
+function framedReader(registry: FileRegistry, types: TypeFinder, bytes: number) {
+  const viewer = new MessageViewer(registry, { hasBareEntries: true });
   return {
-    bytes: chars * CHAR_BYTES,
-    read: (framed) => {
+    bytes,
+    read: (framed: Uint8Array): Fields => {
       const { tap } = unframe(framed);
-      const type = messageAt(file.messages, tap, storedNestedAt);
+      const type = types.find(tap);
       return viewer.fields(type, readMessage(type, framed.subarray(tap.at)));
     },
-    typeOf: (framed) => messageAt(file.messages, unframe(framed).tap, storedNestedAt).typeName,
+    typeOf: (framed: Uint8Array): string => types.find(unframe(framed).tap).typeName,
   };
-}
-
-/**
- * Registries print fields before nested messages, so the text does not tell how many entry types of maps the writer counted
- * before a message. A guess would give a sibling's fields without an error.
- */
-function storedNestedAt(outer: DescMessage, index: number): DescMessage | undefined {
-  const maps = outer.proto.nestedType.filter((type) => impliedEntries.has(type)).length;
-  if (maps === 0) return nestedAt(outer, index);
-  const [only, other] = outer.nestedMessages.filter((_, at) => at <= index && index <= at + maps);
-  if (other === undefined) return only;
-  throw new DecodeError(
-    `Its index can mean ${only?.name} or ${other.name}, because ${outer.name} has map fields`,
-  );
-}
-
-/** Reads Confluent's message indexes: the path to a possibly nested message type. An empty path means the first type. */
-function messageAt(
-  messages: readonly DescMessage[],
-  tap: Tap,
-  inside: typeof nestedAt,
-): DescMessage {
-  const length = tap.int();
-  if (length < 0) throw new DecodeError("It has no message indexes");
-  let found = messages[length > 0 ? tap.int() : 0];
-  for (let i = 1; i < length && found !== undefined; i++) found = inside(found, tap.int());
-  if (found === undefined) throw new DecodeError("Its schema has no message at this position");
-  return found;
-}
-
-/**
- * Confluent's indexes count the hidden entry types of maps. Its Java client leaves them out if it normalizes schemas, which
- * shows only when the index would name such a type.
- */
-function nestedAt({ proto, nestedMessages }: DescMessage, index: number): DescMessage | undefined {
-  const counted = proto.nestedType[index];
-  return nestedMessages.find((nested) => nested.proto === counted) ?? nestedMessages[index];
 }
 
 interface ProtoSchema {
   readonly registry: FileRegistry;
   readonly messages: readonly DescMessage[];
-  readonly viewer: MessageViewer;
   readonly bytes: number;
 }
 
@@ -136,7 +103,7 @@ function load(text: string): ProtoSchema {
     .filter(({ proto }) => proto === parsed.file)
     .flatMap((file) => file.messages);
   const bytes = parsed.file.messageType.length * MESSAGE_BYTES + text.length * CHAR_BYTES;
-  return { registry, messages, viewer: new MessageViewer(registry), bytes };
+  return { registry, messages, bytes };
 }
 
 /** Creates a Protobuf decoder from a function that prepares its schemas. Schema errors become refusals; decoding errors become texts. */
@@ -164,10 +131,6 @@ function decoderOf(
     throw error;
   }
 }
-
-/** All message types of a `.proto` file. Nested messages follow the message that contains them. */
-const withNested = (messages: readonly DescMessage[]): DescMessage[] =>
-  messages.flatMap((message) => [message, ...withNested(message.nestedMessages)]);
 
 function choose(messages: readonly DescMessage[], name: string | undefined): DescMessage {
   const shown = (some: readonly DescMessage[]): string =>

@@ -1,7 +1,11 @@
 // The Protobuf decoder: the parser of `.proto` files, the form of decoded messages, and malicious schemas and data.
 
 import { describe, expect, test } from "bun:test";
+import { create, toBinary, toJson } from "@bufbuild/protobuf";
+import { DurationSchema, FieldMaskSchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import protobuf from "protobufjs";
+import { writeJson } from "../../../../src/base/lib/json.ts";
+import { registeredProto } from "../../../../src/query/operators/decode/proto.ts";
 import { type DecodeSpec, decodeOne, makeDecoders } from "../../../support/streams/inflate.ts";
 
 const proto = (schema_text: string, more: Partial<DecodeSpec> = {}): DecodeSpec => ({
@@ -239,7 +243,7 @@ const field = (number: number, ...bytes: readonly number[]): number[] => [
 const letters = (text: string): number[] => [...Buffer.from(text)];
 
 describe("well-known types", () => {
-  const imports = ["wrappers", "struct", "any", "timestamp"]
+  const imports = ["wrappers", "struct", "any", "timestamp", "duration", "field_mask"]
     .map((name) => `import "google/protobuf/${name}.proto";`)
     .join("");
   const struct = field(1, ...field(1, 97), ...field(2, ...field(3, 98)));
@@ -256,6 +260,25 @@ describe("well-known types", () => {
     ["Value", field(5, ...struct), { a: "b" }],
     ["ListValue", field(1, ...field(5, ...struct)), [{ a: "b" }]],
     ["Timestamp", [8, 1], "1970-01-01T00:00:01Z"],
+    ["Timestamp", [16, ...varint(1e9)], { seconds: 0, nanos: 1e9 }],
+    ["Duration", [16, ...varint(1e9)], { seconds: 0, nanos: 1e9 }],
+    ["FieldMask", field(1, ...letters("aB")), { paths: ["aB"] }],
+    ["ListValue", field(1), [null]],
+    ["Value", [17, 0, 0, 0, 0, 0, 0, 0xf0, 0x7f], "Infinity"],
+    ["Any", any("t/N"), { "@type": "t/N", n: 0 }],
+    ["Any", any("t/N", 8), { "@type": "t/N", value: "CA==" }],
+    ["Any", any("", 8), { "@type": "", value: "CA==" }],
+    [
+      "Any",
+      any("t/google.protobuf.Int64Value", 8, 7),
+      { "@type": "t/google.protobuf.Int64Value", value: 7 },
+    ],
+    [
+      "Any",
+      any("t/google.protobuf.Struct", ...struct),
+      { "@type": "t/google.protobuf.Struct", value: { a: "b" } },
+    ],
+    ["Any", any("t/google.protobuf.Value"), { "@type": "t/google.protobuf.Value", value: null }],
     ["Any", any("t/x.Y", 8, 1), { "@type": "t/x.Y", value: "CAE=" }],
     ["Any", any("t/N", 8, 1), { "@type": "t/N", n: 1 }],
     [
@@ -281,6 +304,49 @@ describe("well-known types", () => {
         e: seen,
       });
     });
+
+  test("times and masks have the library's JSON form wherever that exists", () => {
+    const seconds = [
+      0, 1, 62_135_596_800, 62_135_596_801, 253_402_300_799, 253_402_300_800, 315_576_000_000,
+      315_576_000_001,
+    ];
+    const signed = (numbers: number[]) => numbers.flatMap((number) => [number, -number || 0]);
+    const times = signed(seconds).flatMap((seconds) =>
+      signed([0, 1, 1000, 120_000_000, 999_999_999]).map((nanos) => ({ seconds, nanos })),
+    );
+    const masks = [[], ["a_b.c_d", "e"], ["_a"], ["a_"], ["a_", "b"], ["a__b"], ["a_1"], ["a1_b"]];
+    for (const [type, values] of [
+      [TimestampSchema, times],
+      [DurationSchema, times],
+      [FieldMaskSchema, masks.map((paths) => ({ paths }))],
+    ] as const) {
+      const spec = proto(`syntax = "proto3"; ${imports} message M { ${type.typeName} a = 1; }`);
+      for (const value of values) {
+        const message = create(
+          type,
+          ("seconds" in value ? { ...value, seconds: BigInt(value.seconds) } : value) as never,
+        );
+        let a: unknown = value;
+        try {
+          a = toJson(type, message);
+        } catch {
+          // It has no such form.
+        }
+        expect<unknown>(
+          decodeOne(spec, new Uint8Array(field(1, ...toBinary(type, message)))),
+        ).toEqual({ a });
+      }
+    }
+  });
+
+  test("an Any that is nested too deeply ends as bytes", () => {
+    const url = field(1, ...letters("t/google.protobuf.Any"));
+    let bytes: number[] = [];
+    for (let i = 0; i < 150; i++) bytes = [...url, 18, ...varint(bytes.length), ...bytes];
+    const spec = proto(`syntax = "proto3"; ${imports} message M { google.protobuf.Any a = 1; }`);
+    const read = decodeOne(spec, new Uint8Array([10, ...varint(bytes.length), ...bytes]));
+    expect(JSON.stringify(read).match(/@type/g)).toHaveLength(102);
+  });
 });
 
 describe("wire types", () => {
@@ -347,4 +413,160 @@ test("Confluent's message indexes count the entry types of maps", () => {
     { paid: 50 },
     "Its schema has no message at this position",
   ]);
+});
+
+/** Reads what follows the frame by a registry's schema. Returns the type and the JSON, or the reason. */
+function readFramed(text: string, payload: string | readonly number[]): [string, unknown] | string {
+  const bytes = typeof payload === "string" ? Uint8Array.fromHex(payload) : payload;
+  const framed = new Uint8Array([0, 0, 0, 0, 1, ...bytes]);
+  const reader = registeredProto(`syntax = "proto3"; package shop; ${text}`, []);
+  try {
+    const json = JSON.parse(writeJson(reader.read(framed)));
+    return [reader.typeOf!(framed), json];
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+describe("records of Confluent's Python serializer 2.16.2", () => {
+  const imports = ["any", "timestamp", "duration", "field_mask", "struct"].map(
+    (name) => `import "google/protobuf/${name}.proto";`,
+  );
+  // The maps are as Karapace 6.2.0 stores those of a compiled descriptor.
+  const text = `${imports.join("")} import "confluent/type/decimal.proto";
+    message Order { string id = 1; google.protobuf.Timestamp at = 2; google.protobuf.Duration took = 3;
+      google.protobuf.FieldMask changed = 4; google.protobuf.Value extra = 5; google.protobuf.Struct more = 6;
+      google.protobuf.Any event = 7; repeated confluent.type.Decimal amounts = 8; }
+    message Stock { int64 sku = 1; int32 left = 2; float weight = 3; google.protobuf.Timestamp at = 4; }
+    message Tagged { repeated .shop.Tagged.LabelsEntry labels = 1; repeated .shop.Tagged.BySkuEntry by_sku = 2;
+      message LabelsEntry { string key = 1; string value = 2; }
+      message BySkuEntry { int64 key = 1; .shop.Stock value = 2; } }`;
+
+  test("a value without a JSON form costs only that form, and strings keep a leading U+FEFF", () => {
+    const bytes =
+      "000a06efbbbf6f2d3112070880d095ffbc311a0d080110fbffffffffffffffff01220b0a09616464726573735f312a0032230a0d0a04efbbbf6212051a03efbbbf0a120a0161120d320b0a0911000000000000f87f";
+    expect(readFramed(text, bytes)[1]).toEqual({
+      id: "\ufeffo-1",
+      at: { seconds: 1_700_000_000_000, nanos: 0 },
+      took: { seconds: 1, nanos: -5 },
+      changed: { paths: ["address_1"] },
+      extra: null,
+      more: { a: ["NaN"], "\ufeffb": "\ufeff" },
+      amounts: [],
+    });
+  });
+
+  test("a message inside an Any looks as it does outside", () => {
+    const stock = "08051dcdcc8c3f221608ffffffffffffffffff011080b6ca91feffffffff01";
+    const order = `003a410a1e747970652e676f6f676c65617069732e636f6d2f73686f702e53746f636b121f${stock}`;
+    const fields = { sku: 5, left: 0, weight: 1.1, at: { seconds: -1, nanos: -500_000_000 } };
+    expect(readFramed(text, `0202${stock}`)).toEqual(["shop.Stock", fields]);
+    expect(readFramed(text, order)[1]).toEqual({
+      id: "",
+      event: { "@type": "type.googleapis.com/shop.Stock", ...fields },
+      amounts: [],
+    });
+  });
+
+  test("decimals have all their digits, and one with a huge scale keeps its fields", () => {
+    const bytes =
+      "0042080a0207b71004180242080a02fdda1003180242050a0100100142100a0101100118fdffffffffffffffff0142100a0a029d42b64e76714244cb10171803";
+    const amounts = ["19.75", "-5.50", "0", "1000", "12345678901234567890.123"];
+    expect(readFramed(text, bytes)[1]).toEqual({ id: "", amounts });
+    expect(
+      readFramed(text, [0, ...field(8), ...field(8, ...field(1, 1), 24, ...varint(2e9))])[1],
+    ).toEqual({
+      id: "",
+      amounts: ["0", { value: "AQ==", precision: 0, scale: 2e9 }],
+    });
+  });
+
+  test("entries without their option are a map, unless a key is repeated", () => {
+    const stock = { sku: 0, left: 0, weight: 0 };
+    expect(
+      readFramed(text, "02040a0c0a06726567696f6e12026575120d08818080808080801012021002")[1],
+    ).toEqual({
+      labels: { region: "eu" },
+      by_sku: { "9007199254740993": { ...stock, left: 2 } },
+    });
+    const label = (value: number) => field(1, ...field(1, 97), ...field(2, value));
+    expect(readFramed(text, [2, 4, ...label(98), ...label(99), ...field(2)])[1]).toEqual({
+      labels: [
+        { key: "a", value: "b" },
+        { key: "a", value: "c" },
+      ],
+      by_sku: { 0: stock },
+    });
+  });
+});
+
+test("other lists of keys and values stay lists", () => {
+  const schema = (name: string, more = "") =>
+    `message M { repeated ${name} tags = 1; message ${name} { string key = 1; int32 value = 2; ${more} } }`;
+  const bytes = field(1, ...field(1, 97), 16, 3);
+  const list = { tags: [{ key: "a", value: 3 }] };
+  expect(readFramed(schema("TagsEntry"), [0, ...bytes])[1]).toEqual({ tags: { a: 3 } });
+  expect(readFramed(schema("LogEntry"), [0, ...bytes])[1]).toEqual(list);
+  expect(readFramed(schema("TagsEntry", "M m = 3;"), [0, ...bytes])[1]).toEqual(list);
+  expect(
+    decodeOne(proto(`syntax = "proto3"; ${schema("TagsEntry")}`), new Uint8Array(bytes)),
+  ).toEqual(list);
+});
+
+describe("frames without message indexes", () => {
+  const order = "message Order { string id = 1; int32 qty = 2; map<string, string> labels = 3; }";
+  const both = `${order} message Refund { string id = 1; string why = 2; }`;
+
+  test("records of @kafkajs/confluent-schema-registry 3.9.0 are read by the only message that fits", () => {
+    expect(readFramed(both, "0a036f2d311003")).toEqual([
+      "shop.Order",
+      { id: "o-1", qty: 3, labels: {} },
+    ]);
+    expect(readFramed(both, "0a036f2d3112046c617465")).toEqual([
+      "shop.Refund",
+      { id: "o-1", why: "late" },
+    ]);
+    expect(readFramed(order, "")).toEqual(["shop.Order", { id: "", qty: 0, labels: {} }]);
+    const spec = {
+      type: "proto",
+      encoding: "confluent",
+      schemas: { 1: `syntax = "proto3"; ${both}` },
+    } as const;
+    expect(decodeOne(spec, Uint8Array.fromHex("00000000010a036f2d311003"))).toMatchObject({
+      qty: 3,
+    });
+  });
+
+  test("are refused with the cause if several messages fit, or none", () => {
+    for (const bytes of ["0a036f2d31", ""])
+      expect(readFramed(both, bytes)).toBe(
+        "It has no message indexes, and fits both Order and Refund",
+      );
+    for (const bytes of [
+      "0a036f2d",
+      "0a036f2d312001",
+      "0801",
+      "0a01ff",
+      "0c0100",
+      "1a021001",
+      "ffffffffff",
+    ])
+      expect(readFramed(order, bytes)).toBe(
+        "It has no message indexes, and fits no message of its schema",
+      );
+    const many = Array.from({ length: 200 }, (_, i) => `message M${i} {}`).join("");
+    expect(readFramed(order + many, "0a036f2d31")).toContain("over 200 messages");
+  });
+
+  test("a long path is read as indexes, unless the record also fits without", () => {
+    const four = (name: string) => [0, 1, 2, 3].map((i) => `message ${name}${i} {}`).join("");
+    const text = (fields: string) =>
+      `message A { ${fields} ${four("B")} message B { message C { ${four("D")} message D { bytes d = 1; } } } }`;
+    // The path 0, 4, 0, 4 and eight bytes in d; or seven numbers in a.
+    const bytes = [8, 0, 8, 0, 8, 10, 8, 0, 8, 0, 8, 0, 8, 0x80, 1];
+    expect(readFramed(text(""), bytes)).toEqual(["shop.A.B.C.D", { d: "AAgACAAIgAE=" }]);
+    expect(readFramed(text("repeated int32 a = 1;"), bytes)).toBe(
+      "It fits D with message indexes, and A without",
+    );
+  });
 });

@@ -27,6 +27,7 @@ const ARTIFACTS = {
   debezium: [
     ...kafka("connect-runtime", "connect-json"),
     "io.debezium:debezium-connector-postgres:3.7.1.Final",
+    "io.apicurio:apicurio-registry-utils-converter:2.6.13.Final",
   ],
 };
 

@@ -32,6 +32,7 @@ const PARTS: Readonly<Record<string, Read>> = {
   $value: (record) => record.value,
   $event_time_ms: (record) => record.eventTimeMs,
   $header_list: (record) => record.headerList,
+  $value_type: (record) => record.valueType,
 };
 
 const own = (fields: Fields, name: string): Value | undefined =>

@@ -6,6 +6,8 @@ import type { Fields, Value } from "./compare.ts";
 export interface StreamRecord {
   /** The record's decoded value. A query with `unnest` replaces it for each list item. */
   value: Fields;
+  /** The Avro type or Protobuf message of a value that its registry has decoded. */
+  readonly valueType?: string | undefined;
   /** The record's key as text, or decoded by its registry; null when the record has no key. */
   readonly key: Value;
   readonly headers: Fields;

@@ -14,8 +14,9 @@ import {
   shortName,
 } from "./avro-schema.ts";
 import { defaultBudget, Tap, TapWriter } from "./avro-tap.ts";
-import { bytesReader, integerReader } from "./avro-values.ts";
+import { bytesReader, integerReader, variableDecimal } from "./avro-values.ts";
 import { writeAvro } from "./avro-write.ts";
+import { isVariableDecimal } from "./conventions.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 
@@ -29,10 +30,14 @@ export type AvroRead = (tap: Tap) => Value;
 export function compileAvro(
   writer: AvroType,
   reader: AvroType,
-): { readonly read: AvroRead; readonly bytes: number } {
+): {
+  readonly read: AvroRead;
+  readonly bytes: number;
+  readonly caveats: ReadonlyMap<string, string>;
+} {
   const compiler = new Compiler();
   const read = compiler.read(writer, reader, "$");
-  return { read, bytes: compiler.steps * STEP_BYTES };
+  return { read, bytes: compiler.steps * STEP_BYTES, caveats: compiler.caveats };
 }
 
 /** Maximum number of steps to resolve one Avro schema: nested unions multiply the steps. */
@@ -44,6 +49,8 @@ class Compiler {
   /** Avro record types that are already compiled or being compiled, because schemas can be recursive. */
   readonly #records = new Map<AvroRecord, Map<AvroRecord, { read: AvroRead }>>();
   readonly #branches = new Map<AvroUnion, ReadonlyMap<string, AvroType>>();
+  /** What a reader should know about fields, by their names. */
+  readonly caveats = new Map<string, string>();
 
   steps = 0;
 
@@ -83,10 +90,29 @@ class Compiler {
       case "map":
         return this.#map((writer as typeof reader).values, reader.values, place);
       case "record":
+        if (isVariableDecimal(writer) && isVariableDecimal(reader)) return variableDecimal;
         return this.#record(writer as AvroRecord, reader, place);
       case "union":
-        return this.read(writer, this.#branchFor(writer, reader, place), place);
+        return this.#branch(writer, this.#branchFor(writer, reader, place), reader, place);
     }
+  }
+
+  /** Reads a branch of the reader's union. Of several records, each gets its name as a further member: their fields can be alike. */
+  #branch(writer: AvroType, branch: AvroType, union: AvroUnion, place: string): AvroRead {
+    const read = this.read(writer, branch, place);
+    if (!isObject(branch) || !union.branches.some((other) => other !== branch && isObject(other)))
+      return read;
+    const { name, fields } = branch;
+    // A registry's schema can have fields with any name.
+    const taken = new Set(fields.map((field) => field.name).filter((text) => text[0] === "@"));
+    this.#step(place, taken.size);
+    let member = "@type";
+    while (taken.has(member)) member = `@${member}`;
+    return (tap) => {
+      const value = read(tap) as Record<string, Value>;
+      value[member] = name;
+      return value;
+    };
   }
 
   /** The branch of the reader's union with the writer's type and full name, or else the first one that matches. */
@@ -116,7 +142,9 @@ class Compiler {
     const reads = writer.branches.map((branch): AvroRead => {
       try {
         // If the writer's and the reader's Avro schema are the same union, each branch is read as itself.
-        return this.read(branch, writer === reader ? branch : reader, place);
+        return writer === reader
+          ? this.#branch(branch, branch, writer, place)
+          : this.read(branch, reader, place);
       } catch (error) {
         if (!(error instanceof SchemaError)) throw error;
         const { message } = error;
@@ -192,6 +220,8 @@ class Compiler {
         return { name: undefined, read: this.read(field.type, field.type, there) };
       }
       taken.add(target);
+      const caveat = caveatOf(target.type);
+      if (caveat !== undefined) this.caveats.set(target.name, caveat);
       return { name: target.name, read: this.read(field.type, target.type, there) };
     });
     const defaults = reader.fields
@@ -241,6 +271,16 @@ class Compiler {
     const read = this.read(type, type, `${place}.${name}`);
     return (tap) => read(new Tap(bytes, 0, tap));
   }
+}
+
+const isObject = (type: AvroType): type is AvroRecord =>
+  type.kind === "record" && !isVariableDecimal(type);
+
+/** The caveat of a field's type, also if that is optional or a list. */
+function caveatOf(type: AvroType): string | undefined {
+  if (type.kind === "array") return caveatOf(type.items);
+  if (type.kind === "union") return type.branches.map(caveatOf).find(Boolean);
+  return "logical" in type && type.logical?.kind === "caveat" ? type.logical.caveat : undefined;
 }
 
 function inOrder(fields: Fields, names: readonly string[]): Fields {

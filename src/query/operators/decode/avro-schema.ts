@@ -3,30 +3,9 @@
 
 import { jsonErrorAt, parseJson } from "../../../base/lib/json.ts";
 import type { Value } from "../compare.ts";
+import type { Logical, Primitive } from "./avro-logical.ts";
+import { connectLogical } from "./conventions.ts";
 import { readSchema } from "./quoted-schema.ts";
-
-/** Avro's primitive types. */
-export type Primitive =
-  "null" | "boolean" | "int" | "long" | "float" | "double" | "bytes" | "string";
-
-/** An Avro logical type, such as `decimal`, which annotates an underlying type. */
-export type Logical =
-  | { readonly kind: "decimal"; readonly scale: number }
-  | {
-      readonly kind:
-        | "big-decimal"
-        | "uuid"
-        | "date"
-        | "time-millis"
-        | "time-micros"
-        | "timestamp-millis"
-        | "local-timestamp-millis"
-        | "timestamp-micros"
-        | "timestamp-nanos"
-        | "local-timestamp-micros"
-        | "local-timestamp-nanos"
-        | "duration";
-    };
 
 /** An Avro type. All references to a record, an enum or a fixed share one object, so types can be recursive. */
 export type AvroType =
@@ -229,7 +208,10 @@ class Parser {
         if (typeof type !== "string" || !PRIMITIVES.has(type))
           return this.type(type, namespace, `${place}.type`, depth + 1);
         const kind = type as Primitive;
-        return { kind, logical: logicalOf(source, kind, undefined) };
+        return {
+          kind,
+          logical: logicalOf(source, kind, undefined) ?? connectLogical(source, kind),
+        };
       }
     }
   }

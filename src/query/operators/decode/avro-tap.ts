@@ -8,7 +8,7 @@ const DEPTH_MAX = 200;
 /** An Avro value may have one array or map item per byte, and in addition this many items that take no bytes, such as nulls. */
 const EMPTY_ITEMS_MAX = 65_536;
 
-const utf8 = new TextDecoder("utf-8", { fatal: true });
+const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** A decoded Avro integer: a number, or a bigint beyond 2^53. */
 export type Integer = number | bigint;

@@ -2,9 +2,15 @@
 
 import type { Value } from "../compare.ts";
 import { isoDay, isoMoment } from "../time.ts";
-import type { Logical } from "./avro-schema.ts";
+import type { Logical } from "./avro-logical.ts";
 import { type Integer, Tap } from "./avro-tap.ts";
-import { decimalOf } from "./conventions.ts";
+import {
+  decimalOf,
+  INFINITE_DAYS,
+  INFINITIES,
+  isPaddedScale,
+  paddedDecimalOf,
+} from "./conventions.ts";
 import { DecodeError } from "./decoder.ts";
 
 /** Reads an Avro `bytes` or `fixed` value. */
@@ -22,6 +28,13 @@ function bigDecimal(bytes: Uint8Array): Value {
   return decimalOf(digits, scale) ?? bytes.toBase64();
 }
 
+/** Reads Debezium's `VariableScaleDecimal`. One that is too long stays a record. */
+export function variableDecimal(tap: Tap): Value {
+  const scale = tap.int();
+  const digits = tap.bytesField();
+  return decimalOf(digits, scale) ?? { scale, value: digits.toBase64() };
+}
+
 /** Creates the reader of an Avro `bytes` or `fixed` value, according to the logical types of the writer and the reader. */
 export function bytesReader(
   read: ReadBytes,
@@ -35,9 +48,10 @@ export function bytesReader(
       return (tap) => bigDecimal(read(tap));
     case "decimal": {
       const { scale } = logical;
+      const convert = isPaddedScale(scale) ? paddedDecimalOf(scale) : decimalOf;
       return (tap) => {
         const bytes = read(tap);
-        return decimalOf(bytes, scale) ?? bytes.toBase64();
+        return convert(bytes, scale) ?? bytes.toBase64();
       };
     }
     case "uuid":
@@ -95,17 +109,28 @@ export function integerReader(
   wanted: Logical | undefined,
 ): (tap: Tap) => Value {
   const read = inUnit(readWritten, written, wanted);
+  const isOpen = wanted !== undefined && "isOpen" in wanted;
+  const local = (perSecond: bigint, digits: number): ((tap: Tap) => Value) => {
+    if (!isOpen) return (tap) => isoMoment(BigInt(read(tap)), perSecond, digits);
+    return (tap) => {
+      const units = read(tap);
+      return INFINITIES.get(units) ?? isoMoment(BigInt(units), perSecond, digits);
+    };
+  };
   switch (wanted?.kind) {
     case "date":
-      return (tap) => isoDay(Number(read(tap)));
+      return (tap) => {
+        const days = Number(read(tap));
+        return (isOpen ? INFINITE_DAYS.get(days) : undefined) ?? isoDay(days);
+      };
     case "timestamp-micros":
       return (tap) => `${isoMoment(BigInt(read(tap)), 1_000_000n, 6)}Z`;
     case "timestamp-nanos":
       return (tap) => `${isoMoment(BigInt(read(tap)), 1_000_000_000n, 9)}Z`;
     case "local-timestamp-micros":
-      return (tap) => isoMoment(BigInt(read(tap)), 1_000_000n, 6);
+      return local(1_000_000n, 6);
     case "local-timestamp-nanos":
-      return (tap) => isoMoment(BigInt(read(tap)), 1_000_000_000n, 9);
+      return local(1_000_000_000n, 9);
     default:
       return read;
   }

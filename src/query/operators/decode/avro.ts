@@ -4,6 +4,7 @@ import { parseJson } from "../../../base/lib/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Fields, Value } from "../compare.ts";
+import { isFields } from "../path.ts";
 import { type Inflate, readBlocks, readHeader } from "./avro-file.ts";
 import { fingerprint } from "./avro-fingerprint.ts";
 import { type AvroRead, compileAvro } from "./avro-read.ts";
@@ -76,12 +77,13 @@ export function registeredAvro(text: string, referred: readonly Referred[]): Pay
     for (const [name, type] of named) if (!known.has(name)) known.set(name, type);
   }
   const type = parseAvroSchema(text, find, { named: new Map() });
-  const { read, bytes } = compileAvro(type, type);
+  const { read, bytes, caveats } = compileAvro(type, type);
   // For the schema `bytes`, serializers leave out the length.
   const tapOf = (framed: Uint8Array): Tap =>
     type.kind === "bytes" ? withLength(payloadOf(framed)) : unframe(framed).tap;
   return {
     bytes,
+    ...(caveats.size > 0 && { caveats }),
     read: (framed) => readWhole(tapOf(framed), read),
     typeOf: (framed) =>
       labelOf((type.kind === "union" && type.branches[tapOf(framed).int()]) || type),
@@ -120,9 +122,8 @@ function decoderOf(read: ReadRecord, sizeOf: () => number): Decoder {
       const objects: Fields[] = [];
       try {
         for (const value of read(bytes)) {
-          if (typeof value !== "object" || value === null || Array.isArray(value))
-            return "Not a record";
-          objects.push(value as Fields);
+          if (!isFields(value)) return "Not a record";
+          objects.push(value);
         }
       } catch (error) {
         return error instanceof Error ? error.message : String(error);

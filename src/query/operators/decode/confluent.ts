@@ -10,6 +10,8 @@ import { DecodeError } from "./decoder.ts";
 export interface PayloadReader {
   /** Its approximate memory. */
   readonly bytes: number;
+  /** What a reader should know about fields, by their names. */
+  readonly caveats?: ReadonlyMap<string, string>;
   /** @throws when the record does not fit the schema. */
   read(framed: Uint8Array): Value;
   /** The name of the type of a record that it has read: one schema can have several. */

@@ -1,11 +1,17 @@
 // What other programs mean by their own type names, where the plain reading of a value would be a wrong number or time.
 
 import { Decimal } from "../../../base/lib/decimal.ts";
+import type { Fields } from "../compare.ts";
+import { isFields } from "../path.ts";
+import type { Logical, Primitive } from "./avro-logical.ts";
 
 /** Largest decimal in bytes that is converted to digits: conversion takes quadratic time. */
 const DECIMAL_BYTES_MAX = 512;
 /** Maximum scale, in both directions. Each unit of it adds a digit to the text. */
 const SCALE_MAX = 1000;
+
+const signedInteger = (bytes: Uint8Array): bigint =>
+  bytes.length === 0 ? 0n : BigInt.asIntN(8 * bytes.length, BigInt(`0x${bytes.toHex()}`));
 
 /**
  * The number `unscaled` × 10^-`scale`, as Java's `BigDecimal` stores it. Undefined: it is too long.
@@ -13,11 +19,94 @@ const SCALE_MAX = 1000;
  */
 export function decimalOf(unscaled: Uint8Array, scale: number): Decimal | undefined {
   if (unscaled.length > DECIMAL_BYTES_MAX || Math.abs(scale) > SCALE_MAX) return undefined;
-  const digits =
-    unscaled.length === 0
-      ? 0n
-      : BigInt.asIntN(8 * unscaled.length, BigInt(`0x${unscaled.toHex()}`));
+  const digits = signedInteger(unscaled);
   return scale < 0
     ? new Decimal(digits * 10n ** BigInt(-scale), 0, true)
     : new Decimal(digits, scale, true);
+}
+
+/** Whether a scale is Debezium's for a negative one of PostgreSQL: `numeric(5, -2)` has 2,046 zeros after its point. */
+export const isPaddedScale = (scale: number): boolean => scale > SCALE_MAX && scale < 2048;
+const PADDED_BYTES_MAX = 1024;
+
+/** Returns the conversion of integers that have such a scale. It gives undefined for any other number. */
+export function paddedDecimalOf(scale: number): (unscaled: Uint8Array) => Decimal | undefined {
+  let one: bigint | undefined;
+  return (unscaled) => {
+    if (unscaled.length > PADDED_BYTES_MAX) return undefined;
+    one ??= 10n ** BigInt(scale);
+    const digits = signedInteger(unscaled);
+    return digits % one === 0n ? new Decimal(digits / one, 0, true) : undefined;
+  };
+}
+
+/** The Avro logical type that means the same as a type of Kafka Connect, and the Avro type that carries it. */
+const EQUIVALENTS = new Map<string, readonly [Primitive, Logical]>([
+  ["org.apache.kafka.connect.data.Date", ["int", { kind: "date" }]],
+  ["io.debezium.time.Date", ["int", { kind: "date", isOpen: true }]],
+  ["io.debezium.time.Timestamp", ["long", { kind: "local-timestamp-millis" }]],
+  ["io.debezium.time.MicroTimestamp", ["long", { kind: "local-timestamp-micros", isOpen: true }]],
+  ["io.debezium.time.NanoTimestamp", ["long", { kind: "local-timestamp-nanos", isOpen: true }]],
+]);
+
+/** Types whose values cannot be mended, with what a reader should know. */
+const CAVEATS = new Map([
+  [
+    "io.debezium.time.MicroDuration",
+    "is in microseconds, and Debezium counts a month as 30.4375 days where PostgreSQL counts 30",
+  ],
+  ["io.debezium.time.Interval", "is a text such as P1Y2M, which neither adds nor sorts by length"],
+  ["io.debezium.time.ZonedTime", "is a text in UTC, which can sort otherwise than in the database"],
+  ["io.debezium.data.Bits", "is base64, which counts as 0"],
+]);
+
+/** Debezium's timestamps for PostgreSQL's `infinity` and `-infinity`, in any unit: those of 3.7, and those of its manual. */
+export const INFINITIES: ReadonlyMap<number | bigint, string> = new Map([
+  [2n ** 63n - 1n, "infinity"],
+  [-(2n ** 63n), "-infinity"],
+  [9_223_372_036_825_200_000n, "infinity"],
+  [-9_223_372_036_832_400_000n, "-infinity"],
+]);
+
+/** Its dates for them, which lie outside of PostgreSQL's range. */
+export const INFINITE_DAYS: ReadonlyMap<number, string> = new Map([
+  [2_146_033_979, "infinity"],
+  [-2_147_472_691, "-infinity"],
+]);
+
+/** What Kafka Connect's converters say about a primitive Avro type, in its attributes `connect.name` and `connect.parameters`. */
+export function connectLogical(source: Fields, kind: Primitive): Logical | undefined {
+  const { "connect.name": name, "connect.parameters": parameters } = source;
+  if (typeof name !== "string") return undefined;
+  if (name === "org.apache.kafka.connect.data.Decimal") {
+    // Unlike Avro's scale, this one may be negative or above the precision.
+    const { scale } = isFields(parameters) ? parameters : { scale: undefined };
+    const isValid = kind === "bytes" && typeof scale === "string" && /^-?\d{1,9}$/.test(scale);
+    return isValid ? { kind: "decimal", scale: Number(scale) } : undefined;
+  }
+  const caveat = CAVEATS.get(name);
+  if (caveat !== undefined) return { kind: "caveat", caveat };
+  const [carrier, logical] = EQUIVALENTS.get(name) ?? [];
+  return carrier === kind ? logical : undefined;
+}
+
+/** Whether a type is Debezium's record for a decimal whose column has no scale. */
+export function isVariableDecimal(type: {
+  readonly kind: string;
+  readonly name?: string;
+  readonly fields?: readonly { readonly name: string; readonly type: { readonly kind: string } }[];
+}): boolean {
+  if (type.name !== "io.debezium.data.VariableScaleDecimal") return false;
+  const fields = type.fields?.map((field) => `${field.name} ${field.type.kind}`);
+  return fields?.join() === "scale int,value bytes";
+}
+
+const CONNECT_JSON = Buffer.from('{"schema":{');
+const DECIMAL_NAMES = ['"org.apache.kafka.connect.data.Decimal"', '.VariableScaleDecimal"'];
+
+/** Whether a value is Connect's JSON with a schema, and that has decimals. Its converter writes them as base64 by default. */
+export function hasConnectDecimals(bytes: Uint8Array): boolean {
+  if (!CONNECT_JSON.every((byte, i) => bytes[i] === byte)) return false;
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return DECIMAL_NAMES.some((name) => text.includes(name));
 }

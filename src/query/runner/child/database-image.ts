@@ -27,12 +27,17 @@ const TYPE = { null: 0, int16: 2, int32: 4, int48: 5, int64: 6, blob: 12, text: 
 const INT32_MAX = 0x7f_ff_ff_ff;
 const TWO_32 = 0x1_00_00_00_00;
 
-/**
- * The SQL statement that creates the table for a topic's records. The type `text` lets `key = 42` find the key `42`.
- * @param isWide Whether it also has the columns that only a statement which needs them gets.
- */
-export const tableSql = (name: string, isWide = false): string =>
-  `create table "${name.replaceAll('"', '""')}" ("partition" integer, "offset" integer, time_ms integer, key text, value text, headers${isWide ? ", event_time_ms integer, header_list" : ""})`;
+/** The columns that only a statement which needs them gets. */
+export interface FurtherColumns {
+  /** `event_time_ms` and `header_list`. */
+  readonly isWide?: boolean;
+  /** `value_type`. */
+  readonly isTyped?: boolean;
+}
+
+/** The SQL statement that creates the table for a topic's records. The type `text` lets `key = 42` find the key `42`. */
+export const tableSql = (name: string, { isWide, isTyped }: FurtherColumns): string =>
+  `create table "${name.replaceAll('"', '""')}" ("partition" integer, "offset" integer, time_ms integer, key text, value text, headers${isWide ? ", event_time_ms integer, header_list" : ""}${isTyped ? ", value_type text" : ""})`;
 
 /** A range of a byte array. */
 interface Part {
@@ -55,8 +60,8 @@ interface Child {
 
 /** Builds an SQLite database file in memory, one table of records at a time. */
 export class DatabaseImage {
-  /** Whether the tables have the further columns of `tableSql`. */
   readonly isWide: boolean;
+  readonly isTyped: boolean;
   #bytes: Uint8Array;
   /** Number of SQLite pages in use. The first page holds the schema table. */
   #pages = 1;
@@ -69,8 +74,9 @@ export class DatabaseImage {
   #free = 0;
 
   /** @param bytes The expected size of the SQLite database. The memory is only taken when it is used. */
-  constructor(bytes = 0, isWide = false) {
+  constructor(bytes = 0, { isWide = false, isTyped = false }: FurtherColumns = {}) {
     this.isWide = isWide;
+    this.isTyped = isTyped;
     this.#bytes = new Uint8Array(PAGE_BYTES * (PAGES_MIN + Math.ceil(bytes / PAGE_BYTES)));
   }
 
@@ -95,9 +101,10 @@ export class DatabaseImage {
     value: Part,
     headers: Uint8Array | undefined,
     headerList?: Uint8Array,
+    typeName?: Uint8Array,
   ): void {
     const { keyStart, keyEnd, isNull, eventTimeMs } = cursor;
-    const { isWide } = this;
+    const { isWide, isTyped } = this;
     const hasEventTime = isWide && eventTimeMs !== -1;
     const isLong = offset > INT32_MAX;
     const valueBytes = value.end - value.start;
@@ -105,13 +112,15 @@ export class DatabaseImage {
     const valueType = isNull ? TYPE.null : TYPE.blob + 2 * valueBytes;
     const headersType = headers === undefined ? TYPE.null : TYPE.text + 2 * headers.length;
     const listType = headerList === undefined ? TYPE.null : TYPE.text + 2 * headerList.length;
+    const nameType = typeName === undefined ? TYPE.null : TYPE.text + 2 * typeName.length;
     // SQLite's row header, which lists the column types, is shorter than 128 bytes here, so its length takes one byte.
     const typeBytes =
       4 +
       varintSize(keyType) +
       varintSize(valueType) +
       varintSize(headersType) +
-      (isWide ? 1 + varintSize(listType) : 0);
+      (isWide ? 1 + varintSize(listType) : 0) +
+      (isTyped ? varintSize(nameType) : 0);
     const rowBytes =
       typeBytes +
       (isLong ? 16 : 12) +
@@ -119,7 +128,8 @@ export class DatabaseImage {
       valueBytes +
       (headers?.length ?? 0) +
       (hasEventTime ? 8 : 0) +
-      (headerList?.length ?? 0);
+      (headerList?.length ?? 0) +
+      (typeName?.length ?? 0);
     const isLarge = rowBytes > LOCAL_BYTES_MAX;
     const at = isLarge ? 0 : this.#openCell(rowBytes, rowBytes);
     const target = isLarge ? new Uint8Array(rowBytes) : this.#bytes;
@@ -135,6 +145,7 @@ export class DatabaseImage {
       target[next] = hasEventTime ? TYPE.int64 : TYPE.null;
       next = putVarint(target, next + 1, listType);
     }
+    if (isTyped) next = putVarint(target, next, nameType);
     next = putInteger(target, next, 2, partition);
     if (isLong) next = putInteger(target, next, 4, Math.floor(offset / TWO_32));
     next = putInteger(target, next, 4, offset % TWO_32);
@@ -155,6 +166,7 @@ export class DatabaseImage {
       next = putInteger(target, next, 4, eventTimeMs % TWO_32);
     }
     if (headerList !== undefined) target.set(headerList, next);
+    if (typeName !== undefined) target.set(typeName, next + (headerList?.length ?? 0));
     if (isLarge) this.#addLarge(target);
   }
 
@@ -188,7 +200,7 @@ export class DatabaseImage {
   }
 
   #addSchemaRow(name: string, root: number): void {
-    const texts = ["table", name, name, tableSql(name, this.isWide)].map(encodeText);
+    const texts = ["table", name, name, tableSql(name, this)].map(encodeText);
     const types = texts.map(({ length }) => TYPE.text + 2 * length);
     types.splice(3, 0, TYPE.int32);
     const typeBytes = 1 + types.reduce((sum, type) => sum + varintSize(type), 0);

@@ -6,6 +6,7 @@ import {
   type Fields,
   isFields,
   loadDecoders,
+  type PayloadReader,
   type RegistryDecoder,
   type Value,
 } from "../../operators/mod.ts";
@@ -17,6 +18,11 @@ import { openRegistry } from "./registry-topic.ts";
 
 /** Why a record cannot be decoded is told in so many characters. */
 export const REASON_CHARS_MAX = 200;
+/** Names of subjects and types are repeated with each record. */
+export const NAME_CHARS_MAX = 400;
+
+/** Maximum number of fields of one topic whose caveats are kept. */
+export const CAVEATS_MAX = 10_000;
 
 /** Caches the record decoders of earlier queries, because parsing a schema can take long. */
 let known: InstanceType<Awaited<ReturnType<typeof loadDecoders>>["Decoders"]> | undefined;
@@ -41,6 +47,11 @@ export class RecordDecoder {
   readonly #failsOnError: boolean;
   /** Statistics of the records that the query could not decode. */
   failures: SkippedRecords = { skipped: 0 };
+  /** What a reader should know about the fields of the decoded values, by their names. */
+  readonly caveats = new Map<string, string>();
+  /** The last value, and its schema if the registry has decoded it. */
+  #value: Uint8Array | undefined;
+  #schema: PayloadReader | undefined;
 
   private constructor(
     decoder: Decoder,
@@ -75,6 +86,7 @@ export class RecordDecoder {
     takeOther?: (value: Value) => void,
   ): void {
     const framed = this.registry?.value(value);
+    this.#remember(value, typeof framed === "object" ? framed.schema : undefined);
     let cause: string | undefined;
     if (typeof framed !== "object") cause = framed ?? this.#decoder.decode(value, take);
     else if (isFields(framed.value)) take(framed.value);
@@ -92,6 +104,19 @@ export class RecordDecoder {
       );
     const { skipped, first_skipped: first = { offset, partition, reason } } = this.failures;
     this.failures = { ...this.failures, skipped: skipped + 1, first_skipped: first };
+  }
+
+  #remember(value: Uint8Array, schema: PayloadReader | undefined): void {
+    this.#value = value;
+    if (schema === this.#schema) return;
+    this.#schema = schema;
+    for (const [field, caveat] of schema?.caveats ?? [])
+      if (this.caveats.size < CAVEATS_MAX) this.caveats.set(field, caveat);
+  }
+
+  /** The type of the value that `decode` is passing on. Few statements ask, so it is found only then. */
+  get valueType(): string | undefined {
+    return this.#value && this.#schema?.typeOf?.(this.#value).slice(0, NAME_CHARS_MAX);
   }
 
   /** Decodes a framed key. Undefined: the key stays as it is. */

@@ -26,6 +26,8 @@ export class PartitionFeed implements StreamRecord {
   value: Fields = {};
   /** Decodes a framed key; its result undefined leaves the key as it is. */
   decodeKey: ((bytes: Uint8Array) => Value | undefined) | undefined;
+  /** Tells the type of the value that was decoded last. */
+  decoded: { readonly valueType: string | undefined } | undefined;
   /** The key of the record at `#keyOffset`: a query can ask for it several times. */
   #key: Value = null;
   #keyOffset = -1;
@@ -83,6 +85,10 @@ export class PartitionFeed implements StreamRecord {
     this.#key = decoded === undefined ? key.toString(isUtf8(key) ? "utf8" : "base64") : decoded;
     this.#keyOffset = this.offset;
     return this.#key;
+  }
+
+  get valueType(): string | undefined {
+    return this.cursor.isNull ? undefined : this.decoded?.valueType;
   }
 
   get headers(): Fields {

@@ -6,14 +6,12 @@ import { searchFor } from "../../../base/lib/text-search.ts";
 import type { RegistryDecoder } from "../../operators/mod.ts";
 import type { DecodedPart, DecodeRequest, EncodedRecord } from "../decode-request.ts";
 import type { NodeChannel } from "./node-channel.ts";
-import { REASON_CHARS_MAX } from "./record-decoder.ts";
+import { NAME_CHARS_MAX, REASON_CHARS_MAX } from "./record-decoder.ts";
 import { openRegistry } from "./registry-topic.ts";
 import { ReplyWriter } from "./reply-writer.ts";
 
 /** Defaults can make a small record huge, and the node holds each piece of a reply whole. */
 const JSON_CHARS_MAX = 16_777_216;
-/** Names are repeated with each record. */
-const NAME_CHARS_MAX = 400;
 
 /** Decodes records. The last chunk of the reply stays in `node.body`, for the caller to send. */
 export async function runDecode(

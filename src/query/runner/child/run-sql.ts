@@ -24,6 +24,7 @@ interface Loaded {
   readonly image: Uint8Array | undefined;
   readonly covers: "all" | "page";
   readonly tables: Readonly<Record<string, TableStats>>;
+  readonly warnings: readonly string[];
   readonly hugeIntegers?: HugeIntegers;
 }
 
@@ -31,7 +32,13 @@ interface Loaded {
 export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Coverage> {
   const startMs = performance.now();
   const sql = markTopics(request.sql);
-  const { image, covers, tables, hugeIntegers } = await load(node, { ...request, sql });
+  const {
+    image,
+    covers,
+    tables,
+    hugeIntegers,
+    warnings: caveats,
+  } = await load(node, { ...request, sql });
   using database = openDatabase(image);
   const loadedMs = performance.now();
 
@@ -42,7 +49,11 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   const names = distinctNames(attempt(() => written.columns()).map(({ name }) => unmarked(name)));
   const exact = hugeIntegers?.install(database, sql);
   const statement = exact?.warning === undefined ? written : prepare(database, exact.sql);
-  const warnings = [...(request.warnings ?? []), ...(exact?.warning ? [exact.warning] : [])];
+  const warnings = [
+    ...(request.warnings ?? []),
+    ...caveats,
+    ...(exact?.warning ? [exact.warning] : []),
+  ];
   const writer = rowWriter(request, names);
   const rows = rowsOf(statement, params);
 
@@ -70,22 +81,30 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
 }
 
 async function load(node: NodeChannel, { sql, tableBytesMax }: SqlRequest): Promise<Loaded> {
-  const { names, isWide } = tablesOf(sql);
-  if (names.length === 0) return { image: undefined, covers: "all", tables: {} };
+  const { names, further } = tablesOf(sql);
+  if (names.length === 0) return { image: undefined, covers: "all", tables: {}, warnings: [] };
   const sources = node.ask({ ask: "tables", names: names.map(unmarked) })
     .answer as readonly TableSource[];
   const image = new DatabaseImage(
     sources.reduce((sum, { bytes }) => sum + bytes, 0),
-    isWide,
+    further,
   );
   const loader = new TableLoader(node, image, tableBytesMax);
   // A topic can be named `__proto__`.
   const tables: Record<string, TableStats> = Object.create(null);
+  const warnings: string[] = [];
   for (const [i, source] of sources.entries()) {
     const name = names[i] ?? "";
     tables[unmarked(name)] = await loader.load(i, name, source);
+    warnings.push(...loader.warningsFor(sql, unmarked(name)));
   }
   const { hugeIntegers } = loader;
   const isWhole = sources.every((source) => source.isWhole);
-  return { image: image.finish(), covers: isWhole ? "all" : "page", tables, hugeIntegers };
+  return {
+    image: image.finish(),
+    covers: isWhole ? "all" : "page",
+    tables,
+    hugeIntegers,
+    warnings,
+  };
 }

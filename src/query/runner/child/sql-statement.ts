@@ -2,7 +2,7 @@
 
 import { constants, DatabaseSync, type StatementSync } from "node:sqlite";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { tableSql } from "./database-image.ts";
+import { type FurtherColumns, tableSql } from "./database-image.ts";
 import { Refused } from "./refused.ts";
 import type { Cell } from "./row-writer.ts";
 import { parametersOf, tokensOf } from "./sql-text.ts";
@@ -96,26 +96,31 @@ export function prepare(database: DatabaseSync, sql: string): StatementSync {
   return statement;
 }
 
-/** An error of SQLite that the further columns of a table may cure. */
-const LACKS_COLUMN = /\bcolumn\b.*\b(?:event_time_ms|header_list)\b/i;
+/** The errors of SQLite that the further columns of a table may cure. */
+const LACKS_COLUMN = [
+  ["isWide", /\bcolumn\b.*\b(?:event_time_ms|header_list)\b/i],
+  ["isTyped", /\bcolumn\b.*\bvalue_type\b/i],
+] as const;
 
 /**
  * The names of the tables that an SQL statement reads, spelled as in the statement. The tables get their further columns only
  * if the statement is invalid without them, so that they change neither `select *` nor an alias with the same name.
  */
-export function tablesOf(sql: string): {
-  readonly names: readonly string[];
-  readonly isWide: boolean;
-} {
+export function tablesOf(
+  sql: string,
+  further: FurtherColumns = {},
+): { readonly names: readonly string[]; readonly further: FurtherColumns } {
   try {
-    return { names: namesOf(sql, false), isWide: false };
+    return { names: namesOf(sql, further), further };
   } catch (error) {
-    if (!(error instanceof Refused && LACKS_COLUMN.test(error.message))) throw error;
-    return { names: namesOf(sql, true), isWide: true };
+    const message = error instanceof Refused ? error.message : "";
+    const [cure] = LACKS_COLUMN.find(([flag, lack]) => !further[flag] && lack.test(message)) ?? [];
+    if (cure === undefined) throw error;
+    return tablesOf(sql, { ...further, [cure]: true });
   }
 }
 
-function namesOf(sql: string, isWide: boolean): readonly string[] {
+function namesOf(sql: string, further: FurtherColumns): readonly string[] {
   const names: string[] = [];
   using database = openDatabase();
   for (;;) {
@@ -131,7 +136,7 @@ function namesOf(sql: string, isWide: boolean): readonly string[] {
     if (names.length === TABLES_MAX)
       throw new Refused(refuse("invalid_sql", `Statement reads more than ${TABLES_MAX} tables`));
     database.setAuthorizer(null);
-    attempt(() => database.exec(tableSql(missing, isWide)));
+    attempt(() => database.exec(tableSql(missing, further)));
     allowOnlyReads(database);
     names.push(missing);
   }

@@ -33,7 +33,10 @@ export class StreamInput {
     this.feed = feed;
     this.#decoder = decoder;
     if (decoder.registry !== undefined)
-      for (const part of feed.parts) part.decodeKey = (bytes) => decoder.key(bytes);
+      for (const part of feed.parts) {
+        part.decodeKey = (bytes) => decoder.key(bytes);
+        part.decoded = decoder;
+      }
   }
 
   /** @param number Index of the query's input. @param name Its request parameter, for error messages. */

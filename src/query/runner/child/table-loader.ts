@@ -4,13 +4,13 @@ import { encodeText } from "../../../base/lib/bytes.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { headerObjectOf, listedHeadersOf } from "../../../base/model/header-list.ts";
 import { RecordCursor } from "../../../base/model/record.ts";
-import type { Value } from "../../operators/mod.ts";
+import { hasConnectDecimals, type Value } from "../../operators/mod.ts";
 import { type PartitionSlice, slicesOf } from "../record-chunk.ts";
 import type { TableSource } from "../sql-request.ts";
 import type { DatabaseImage, RowRecord } from "./database-image.ts";
 import { HugeIntegers } from "./huge-integers.ts";
 import type { NodeChannel } from "./node-channel.ts";
-import { RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
+import { CAVEATS_MAX, RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
 import { Refused } from "./refused.ts";
 import { writeForSql } from "./sql-numbers.ts";
 import { unmarked } from "./sql-text.ts";
@@ -24,6 +24,13 @@ export interface TableStats extends Partial<SkippedRecords> {
   readonly since_ms?: number;
 }
 
+const ROUNDED =
+  "has decimals of over 15 digits, which ->> and arithmetic round: -> gives all digits";
+const CONNECT_DECIMALS =
+  "has decimals in Kafka Connect's JSON, which count as 0 where they are base64: set decimal.handling.mode=string, or use Avro";
+/** Maximum number of warnings about the fields of one table. */
+const WARNINGS_MAX = 16;
+
 /** Loads the records of topics into SQLite tables, one table at a time. */
 export class TableLoader {
   readonly #node: NodeChannel;
@@ -34,6 +41,7 @@ export class TableLoader {
   #decoder: RecordDecoder | undefined;
   #sinceMs = 0;
   #records = 0;
+  #hasConnectDecimals = false;
   readonly hugeIntegers = new HugeIntegers();
 
   /** @param bytesMax Maximum bytes that all tables of the SQL statement together may take. */
@@ -50,6 +58,7 @@ export class TableLoader {
     this.#decoder = decode && (await RecordDecoder.open(this.#node, decode, topic, parameter));
     this.#sinceMs = sinceMs ?? 0;
     this.#records = 0;
+    this.#hasConnectDecimals = false;
     this.#image.beginTable();
     this.#read(number, source);
     this.#image.endTable(name);
@@ -63,6 +72,21 @@ export class TableLoader {
         failures),
     };
   }
+
+  /** What the author of a statement should know about the table that was loaded last. Only fields that it names count. */
+  warningsFor(sql: string, table: string): readonly string[] {
+    const words = new Set(sql.match(/\w+/g));
+    const fields = [...(this.#decoder?.caveats ?? [])]
+      .filter(([field]) => (/^\w+$/.test(field) ? words.has(field) : sql.includes(field)))
+      .slice(0, WARNINGS_MAX)
+      .map(([field, caveat]) => `Field ${field} of ${table} ${caveat}`);
+    return this.#hasConnectDecimals ? [`Table ${table} ${CONNECT_DECIMALS}`, ...fields] : fields;
+  }
+
+  readonly #onRounded = (field: string): void => {
+    const caveats = this.#decoder?.caveats;
+    if (caveats !== undefined && caveats.size < CAVEATS_MAX) caveats.set(field, ROUNDED);
+  };
 
   #read(source: number, { ranges }: TableSource): void {
     const ends = new Map(ranges.map(({ partition, to }) => [partition, to]));
@@ -97,11 +121,17 @@ export class TableLoader {
       if (timeMs < this.#sinceMs) continue;
       this.#records += 1;
       const value = { bytes: slice.bytes, start: cursor.valueStart, end: cursor.valueEnd };
+      // The schema of a topic seldom changes, so a sample is enough.
+      if (!this.#hasConnectDecimals && (this.#records % 64 === 1 || offset === to - 1))
+        this.#hasConnectDecimals = hasConnectDecimals(slice.bytes.subarray(value.start, value.end));
       const row = this.#rowOf(cursor);
       const add = (part: typeof value): void => {
         this.hugeIntegers.collect(part.bytes, part.start, part.end);
         const list = this.#image.isWide ? headerListTextOf(cursor) : undefined;
-        this.#image.addRow(slice.partition, offset, timeMs, row, part, headersOf(cursor), list);
+        const name = this.#image.isTyped && !cursor.isNull ? this.#decoder?.valueType : undefined;
+        const type = name === undefined ? undefined : encodeText(name);
+        const headers = headersOf(cursor);
+        this.#image.addRow(slice.partition, offset, timeMs, row, part, headers, list, type);
       };
       if (this.#decoder === undefined || cursor.isNull) {
         add(value);
@@ -109,7 +139,7 @@ export class TableLoader {
       }
       const bytes = slice.bytes.subarray(value.start, value.end);
       const addJson = (decoded: Value): void => {
-        const text = encodeText(writeForSql(decoded));
+        const text = encodeText(writeForSql(decoded, this.#onRounded));
         add({ bytes: text, start: 0, end: text.length });
       };
       this.#decoder.decode(bytes, { partition: slice.partition, offset }, addJson, addJson);

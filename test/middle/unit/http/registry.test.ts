@@ -5,6 +5,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { ContractClient, freshName } from "../../../suites/http/client.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
+import { FIXTURE, QUESTIONS, WARNED } from "../../../support/streams/debezium.ts";
 import {
   append,
   encodedProto,
@@ -89,6 +90,75 @@ test("SQL decodes each record by its own schema, also a deleted one, and the key
     ["plain", '{"id":2,"city":"Oslo","note":"gift"}'],
     ['{"id":100}', null],
   ]);
+});
+
+test("SQL and queries tell the type of a record, and select * keeps its columns", async () => {
+  const text =
+    'syntax = "proto3"; message Placed { string id = 1; } message Gone { string id = 1; }';
+  const id = await register(text, PROTO);
+  const headed = framedAvro(1, ORDER, { id: 1, city: "x".repeat(40_000) });
+  const values = [framed(id, [0]), framed(id, [2, 2]), null, headed, "{}"];
+  await write(
+    "typed",
+    values.map((value) => ({ value })),
+  );
+  const types = ["Placed", "Gone", null, "shop.Order", null];
+
+  expect((await sql("select value_type from typed")).rows.flat()).toEqual(types);
+  const both = await sql("select value_type, header_list, event_time_ms from typed");
+  expect(both.rows).toEqual(types.map((type) => [type, null, null]));
+  expect((await sql("select * from typed")).columns).toHaveLength(6);
+  expect((await sql("select * from typed where header_list is null")).columns).toHaveLength(8);
+  const aliased = await sql("select 7 as value_type from typed where value_type = 7");
+  expect(aliased.rows).toHaveLength(5);
+  const { json } = await client.post("/broker/query", {
+    source: { topic: "typed", decode },
+    transform: { emit_rows: 9, left_fields: ["$value_type"] },
+  });
+  expect(json.rows.map((row) => row.$value_type ?? null)).toEqual(types);
+});
+
+test("the records of a union are named, and a field with the same name stays", async () => {
+  const payload = [
+    "null",
+    recordOf("a.Placed", { n: "int" }),
+    recordOf("a.Gone", { "@type": "int" }),
+  ];
+  const id = await register(recordOf("Event", { payload }));
+  await write(
+    "events",
+    [[0], [2, 2], [4, 2]].map((bytes) => ({ value: framed(id, bytes) })),
+  );
+  expect((await sql("select value->>'payload' from events")).rows.flat()).toEqual([
+    null,
+    '{"n":1,"@type":"a.Placed"}',
+    '{"@type":1,"@@type":"a.Gone"}',
+  ]);
+  const placed = "select offset from events where value->>'$.payload.@type' = 'a.Placed'";
+  expect((await sql(placed)).rows).toEqual([[1]]);
+});
+
+test("records of a real Debezium give PostgreSQL's answers, or a warning", async () => {
+  const { schemas, records, connectJson, answers } = await Bun.file(FIXTURE).json();
+  const registeredIds: number[] = [];
+  for (const schema of schemas) registeredIds.push(await register(schema));
+  const entries = records.map((base64) => {
+    const bytes = Buffer.from(base64, "base64");
+    return { value: framed(registeredIds[bytes.readUInt32BE(1) - 1]!, bytes.subarray(5)) };
+  });
+  await write("shop.public.kinds", entries);
+  for (const { column, ayder } of QUESTIONS) {
+    const { rows, stats } = await sql(ayder);
+    expect([column, rows[0]]).toEqual([column, answers[column]]);
+    expect(stats.warnings?.length ?? 0).toBe(column === "span" ? 1 : 0);
+  }
+  for (const { ayder, warning } of WARNED)
+    expect((await sql(ayder)).stats.warnings).toEqual([expect.stringContaining(warning)]);
+
+  await write("enveloped", [{ value: connectJson }]);
+  const sum = "select sum(value->>'$.payload.after.price') from enveloped";
+  const { stats } = await sql(sum, { decode: undefined });
+  expect(stats.warnings).toEqual([expect.stringContaining("base64")]);
 });
 
 test("Avro is joined with Protobuf and with plain JSON", async () => {

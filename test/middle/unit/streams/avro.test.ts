@@ -36,6 +36,24 @@ test("a schema may begin with a byte order mark", () => {
   expect(makeDecoders().get(spec, "decode").ok).toBe(true);
 });
 
+test("a string keeps a leading U+FEFF", () => {
+  const schema = record({ name: "a", type: "string" });
+  expect(decodeOne(avro(schema), encode(schema, { a: "\ufeffx" }))).toEqual({ a: "\ufeffx" });
+});
+
+test("the reader's union decides whether a record is named", () => {
+  const [a, b] = ["A", "B"].map((name) => ({ type: "record", name, fields: [] }));
+  const of = (type: unknown) => record({ name: "u", type });
+  expect(resolve(of(a), of([b, a]), { u: {} })).toEqual({ u: { "@type": "A" } });
+  expect(resolve(of([a, b]), of(["null", a]), { u: { A: {} } })).toEqual({ u: {} });
+});
+
+test("a reader's plain type gives Debezium's number", () => {
+  const day = record({ name: "a", type: { type: "int", "connect.name": "io.debezium.time.Date" } });
+  expect(resolve(day, day, { a: 1 })).toEqual({ a: "1970-01-02" });
+  expect(resolve(day, record({ name: "a", type: "int" }), { a: 1 })).toEqual({ a: 1 });
+});
+
 describe("resolution", () => {
   const promoted = (from: unknown, to: unknown, value: unknown) =>
     resolve(record({ name: "a", type: from }), record({ name: "a", type: to }), { a: value });
@@ -676,7 +694,7 @@ describe("schemas of a registry", () => {
       type: [named("v1.Order", id), named("v2.Order", id, { name: "n", type: "int" })],
     });
     const spec = avro(schema, { encoding: "confluent", schemas: { 1: schema } });
-    expect(decodeOne(spec, framed(2, 2, 4))).toEqual({ a: { id: 1, n: 2 } });
+    expect(decodeOne(spec, framed(2, 2, 4))).toEqual({ a: { id: 1, n: 2, "@type": "v2.Order" } });
   });
 
   test.each([[undefined], [outer]])("refer to each other in any order", (reader) => {

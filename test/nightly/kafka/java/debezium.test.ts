@@ -10,6 +10,8 @@ import { hasPostgres, startPostgres } from "../../../support/postgres.ts";
 import { kafkaCluster } from "../../../support/process/kafka-cluster.ts";
 import { freePorts } from "../../../support/process/network.ts";
 import { waitUntil } from "../../../support/process/node.ts";
+import { FIXTURE, QUESTIONS, ROWS, TABLE, WARNED } from "../../../support/streams/debezium.ts";
+import { registered, wireOf } from "../../../support/streams/registry.ts";
 
 setDefaultTimeout(900_000);
 const WAIT_MS = 300_000;
@@ -17,8 +19,8 @@ const TOPIC = '"shop.public.items"';
 const insert = (from: number, to: number) =>
   `insert into items select id, 'item', id * 0.37 - 20 from generate_series(${from}, ${to}) id`;
 
-/** Starts a cluster, a table of 200 rows, and a worker whose connector has `settings`. Resolves when those rows are copied. */
-async function startScene(settings: Record<string, string>) {
+/** Starts a cluster, PostgreSQL, and a worker without connectors. */
+async function startWorker() {
   await using stack = new AsyncDisposableStack();
   const { path, clean } = temporaryDirectory();
   stack.defer(clean);
@@ -27,8 +29,6 @@ async function startScene(settings: Record<string, string>) {
   for (const node of cluster.nodes) node.start();
   await cluster.ready();
   const { port, sql } = stack.use(await startPostgres());
-  await sql`create table items (id int primary key, name text, price numeric(10, 2))`;
-  await sql.unsafe(insert(1, 200));
 
   const url = `http://127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`;
   const own = [
@@ -49,22 +49,37 @@ async function startScene(settings: Record<string, string>) {
       },
       WAIT_MS,
     ).catch((cause: unknown) => Promise.reject(new Error(worker.output().slice(-4000), { cause })));
-  const body = JSON.stringify({
-    ...settings,
-    "database.hostname": "127.0.0.1",
-    "database.port": port,
-  });
-  const request = { method: "PUT", body, headers: { "content-type": "application/json" } };
-  await until(
-    "the connector exists",
-    async () => (await fetch(`${url}/connectors/shop/config`, request)).ok,
-  );
-
-  const query = async (text: string): Promise<unknown[][]> => {
-    const reply = await (await cluster.leader()).ask("/broker/sql", { method: "POST", body: text });
-    if (!reply.ok) throw new Error(await reply.text());
-    return ((await reply.json()) as { rows: unknown[][] }).rows;
+  const connect = (name: string, settings: Record<string, string>) => {
+    const body = JSON.stringify({
+      ...settings,
+      "database.hostname": "127.0.0.1",
+      "database.port": port,
+    });
+    const request = { method: "PUT", body, headers: { "content-type": "application/json" } };
+    return until(
+      "the connector exists",
+      async () => (await fetch(`${url}/connectors/${name}/config`, request)).ok,
+    );
   };
+  const post = async (path: string, body: object) => {
+    const reply = await (await cluster.leader()).ask(path, {
+      method: "POST",
+      body: JSON.stringify(body),
+    });
+    if (!reply.ok) throw new Error(await reply.text());
+    return (await reply.json()) as { rows: unknown[][]; stats: { warnings?: string[] } };
+  };
+  return Object.assign(stack.move(), { cluster, sql, until, connect, post });
+}
+
+/** Starts a table of 200 rows, and a connector with `settings`. Resolves when those rows are copied. */
+async function startScene(settings: Record<string, string>) {
+  await using stack = new AsyncDisposableStack();
+  const { cluster, sql, until, connect, post } = stack.use(await startWorker());
+  await sql`create table items (id int primary key, name text, price numeric(10, 2))`;
+  await sql.unsafe(insert(1, 200));
+  await connect("shop", settings);
+  const query = async (text: string) => (await post("/broker/sql", { sql: text })).rows;
   const untilCopied = (id: number) =>
     until(
       `row ${id} is copied`,
@@ -76,6 +91,41 @@ async function startScene(settings: Record<string, string>) {
     (await sql`select count(*), sum(price) from items`.values())[0].map(Number);
   await untilCopied(200);
   return Object.assign(stack.move(), { cluster, sql, query, untilCopied, totals });
+}
+
+/** Takes the schemas of Apicurio's converter, and writes them to `_schemas` as a registry would. */
+function startRegistry(post: (path: string, body: object) => Promise<unknown>) {
+  const schemas: string[] = [];
+  const server = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    async fetch(request) {
+      if (request.method !== "POST") return Response.json([]);
+      const sent = await request.text();
+      const schema: string = JSON.parse(sent).content ?? sent;
+      if (!schemas.includes(schema)) schemas.push(schema);
+      const id = schemas.indexOf(schema) + 1;
+      const subject = request.headers.get("x-registry-artifactid");
+      const record = wireOf(registered(subject, id, id, schema));
+      await post("/broker/txn", { produce: [{ topic: "_schemas", partition: 0, ...record }] });
+      return Response.json({
+        id: subject,
+        version: `${id}`,
+        type: "AVRO",
+        globalId: id,
+        contentId: id,
+      });
+    },
+  });
+  const settings = {
+    "value.converter": "io.apicurio.registry.utils.converter.AvroConverter",
+    "value.converter.apicurio.registry.url": `${server.url}apis/registry/v2`,
+    "value.converter.apicurio.registry.auto-register": "true",
+    "value.converter.apicurio.registry.serializer.dereference-schema": "true",
+    "value.converter.apicurio.registry.headers.enabled": "false",
+    "value.converter.apicurio.registry.as-confluent": "true",
+  };
+  return { schemas, settings, [Symbol.asyncDispose]: () => server.stop(true) };
 }
 
 describe.if(hasJava() && hasPostgres() && isLongRun)("Debezium", () => {
@@ -121,5 +171,53 @@ describe.if(hasJava() && hasPostgres() && isLongRun)("Debezium", () => {
     expect(await scene.query(price)).toEqual([[Buffer.from([0x06, 0xa4]).toString("base64")]]);
     const [found] = await scene.query(blockOf("sql debezium"));
     expect(found).toEqual([count, expect.not.closeTo(sum ?? 0)]);
+  });
+
+  test("sums, minimums and maximums of numerics, times, intervals and arrays equal PostgreSQL's, or the reply warns", async () => {
+    await using worker = await startWorker();
+    const { sql, until, connect, post } = worker;
+    await post("/broker/topics", { name: "_schemas", partitions: 1 });
+    await using registry = startRegistry(post);
+    await sql.unsafe(TABLE);
+    await sql.unsafe(ROWS[0] ?? "");
+    const { "decimal.handling.mode": _, ...settings } = propertiesOf("debezium");
+    await connect("avro", { ...settings, ...registry.settings });
+    const json = {
+      "topic.prefix": "json",
+      "slot.name": "json",
+      "value.converter.schemas.enable": "true",
+    };
+    const plain = (text: string) => post("/broker/sql", { sql: text });
+    const untilRows = (prefix: string, count: number) =>
+      until(
+        `${count} rows are copied`,
+        async () => (await plain(`select 1 from "${prefix}.public.kinds"`)).rows.length === count,
+      );
+    await untilRows("shop", 2);
+    await connect("json", { ...settings, ...json });
+    await sql.unsafe(ROWS[1] ?? "");
+    await untilRows("shop", 4);
+    await untilRows("json", 4);
+
+    const answers: Record<string, unknown> = {};
+    for (const { column, postgres } of QUESTIONS)
+      answers[column] = [...(await sql.unsafe(postgres).values())[0]];
+    if (process.env["RECORD"] === "1") {
+      const records = (await plain('select value from "shop.public.kinds"')).rows.flat();
+      const [connectJson] = (await plain('select value from "json.public.kinds"')).rows.flat();
+      const fixture = { schemas: registry.schemas, records, connectJson, answers };
+      await Bun.write(FIXTURE, `${JSON.stringify(fixture, null, 2)}\n`);
+    }
+    const decoded = (text: string) =>
+      post("/broker/sql", { sql: text, decode: { type: "registry" } });
+    const found: Record<string, unknown> = {};
+    for (const { column, ayder } of QUESTIONS) found[column] = (await decoded(ayder)).rows[0];
+    expect(found).toEqual(answers);
+    for (const { ayder, warning } of WARNED)
+      expect((await decoded(ayder)).stats.warnings).toContainEqual(
+        expect.stringContaining(warning),
+      );
+    const sum = await plain(`select sum(value->>'$.payload.after.price') from "json.public.kinds"`);
+    expect(sum.stats.warnings).toContainEqual(expect.stringContaining("base64"));
   });
 });

@@ -25,22 +25,21 @@ export const ROWS = [
 
 const TOPIC = '"shop.public.kinds"';
 const after = (column: string): string => `value->>'$.after.${column}'`;
+const DAYS = "% - date '1970-01-01'";
 const ISO = `'YYYY-MM-DD"T"HH24:MI:SS.US'`;
 
 /** A column, the aggregates to ask for, and how PostgreSQL gives the result `%` in the same form. */
 const COLUMNS = [
   ...["free", "price", "hundreds", "tiny"].map((name) => [name, "sum min max", "%::float8"]),
   ["cash", "sum min max", "%::numeric::float8"],
-  ["day", "min max", "%::text"],
-  ["at", "min max", `to_char(%, ${ISO})`],
+  ["day", "min max", DAYS],
+  ["at", "min max", "(extract(epoch from %) * 1000000)::float8"],
   ["at_ms", "min max", "(extract(epoch from %) * 1000)::float8"],
-  ["due", "min max", "%::text"],
-  ["ends", "min max", "%::text"],
   ["zoned", "min max", `to_char(% at time zone 'UTC', ${ISO}) || 'Z'`],
   ["clock", "min max", "(extract(epoch from %) * 1000000)::float8"],
   ["span", "sum min max", "(extract(epoch from %) * 1000000)::float8"],
   ...["counts[]", "prices[]", "frees[]"].map((name) => [name, "sum min max", "%::float8"]),
-  ["days[]", "min max", "%::text"],
+  ["days[]", "min max", DAYS],
 ];
 
 /** Pairs of statements with one row. Sums are rounded, because SQLite adds doubles. */
@@ -63,6 +62,8 @@ export const QUESTIONS = COLUMNS.map(([name = "", aggregates = "", form = ""]) =
 /** The columns whose answers differ from PostgreSQL's, each with its statement and a part of its warning. */
 export const WARNED = Object.entries({
   wide: "over 15 digits",
+  due: "days since 1970",
+  ends: "microseconds since 1970",
   term: "30.4375 days",
-  zoned_clock: "text in UTC",
+  zoned_clock: "string in UTC",
 }).map(([column, warning]) => ({ ayder: `select max(${after(column)}) from ${TOPIC}`, warning }));

@@ -23,6 +23,4 @@ export type Logical =
         | "local-timestamp-micros"
         | "local-timestamp-nanos"
         | "duration";
-      /** Whether a date or timestamp can be one of Debezium's infinities. */
-      readonly isOpen?: boolean;
     };

@@ -4,13 +4,7 @@ import type { Value } from "../compare.ts";
 import { isoDay, isoMoment } from "../time.ts";
 import type { Logical } from "./avro-logical.ts";
 import { type Integer, Tap } from "./avro-tap.ts";
-import {
-  decimalOf,
-  INFINITE_DAYS,
-  INFINITIES,
-  isPaddedScale,
-  paddedDecimalOf,
-} from "./conventions.ts";
+import { decimalOf, isPaddedScale, paddedDecimalOf } from "./conventions.ts";
 import { DecodeError } from "./decoder.ts";
 
 /** Reads an Avro `bytes` or `fixed` value. */
@@ -109,28 +103,17 @@ export function integerReader(
   wanted: Logical | undefined,
 ): (tap: Tap) => Value {
   const read = inUnit(readWritten, written, wanted);
-  const isOpen = wanted !== undefined && "isOpen" in wanted;
-  const local = (perSecond: bigint, digits: number): ((tap: Tap) => Value) => {
-    if (!isOpen) return (tap) => isoMoment(BigInt(read(tap)), perSecond, digits);
-    return (tap) => {
-      const units = read(tap);
-      return INFINITIES.get(units) ?? isoMoment(BigInt(units), perSecond, digits);
-    };
-  };
   switch (wanted?.kind) {
     case "date":
-      return (tap) => {
-        const days = Number(read(tap));
-        return (isOpen ? INFINITE_DAYS.get(days) : undefined) ?? isoDay(days);
-      };
+      return (tap) => isoDay(Number(read(tap)));
     case "timestamp-micros":
       return (tap) => `${isoMoment(BigInt(read(tap)), 1_000_000n, 6)}Z`;
     case "timestamp-nanos":
       return (tap) => `${isoMoment(BigInt(read(tap)), 1_000_000_000n, 9)}Z`;
     case "local-timestamp-micros":
-      return local(1_000_000n, 6);
+      return (tap) => isoMoment(BigInt(read(tap)), 1_000_000n, 6);
     case "local-timestamp-nanos":
-      return local(1_000_000_000n, 9);
+      return (tap) => isoMoment(BigInt(read(tap)), 1_000_000_000n, 9);
     default:
       return read;
   }

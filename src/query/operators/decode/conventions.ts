@@ -40,38 +40,29 @@ export function paddedDecimalOf(scale: number): (unscaled: Uint8Array) => Decima
   };
 }
 
-/** The Avro logical type that means the same as a type of Kafka Connect, and the Avro type that carries it. */
-const EQUIVALENTS = new Map<string, readonly [Primitive, Logical]>([
-  ["org.apache.kafka.connect.data.Date", ["int", { kind: "date" }]],
-  ["io.debezium.time.Date", ["int", { kind: "date", isOpen: true }]],
-  ["io.debezium.time.Timestamp", ["long", { kind: "local-timestamp-millis" }]],
-  ["io.debezium.time.MicroTimestamp", ["long", { kind: "local-timestamp-micros", isOpen: true }]],
-  ["io.debezium.time.NanoTimestamp", ["long", { kind: "local-timestamp-nanos", isOpen: true }]],
-]);
+const DAYS = "is in days since 1970: date(x * 86400, 'unixepoch') gives the date";
+const since1970 = (unit: string, perSecond: string): string =>
+  `is in ${unit} since 1970: datetime(x / ${perSecond}, 'unixepoch') gives the time`;
 
-/** Types whose values cannot be mended, with what a reader should know. */
+/** Types that stay as they were written, with what a reader should know. Programs compute with the numbers of dates and times. */
 const CAVEATS = new Map([
+  ["org.apache.kafka.connect.data.Date", DAYS],
+  ["io.debezium.time.Date", DAYS],
+  ["io.debezium.time.MicroTimestamp", since1970("microseconds", "1e6")],
+  ["io.debezium.time.NanoTimestamp", since1970("nanoseconds", "1e9")],
   [
     "io.debezium.time.MicroDuration",
     "is in microseconds, and Debezium counts a month as 30.4375 days where PostgreSQL counts 30",
   ],
-  ["io.debezium.time.Interval", "is a text such as P1Y2M, which neither adds nor sorts by length"],
-  ["io.debezium.time.ZonedTime", "is a text in UTC, which can sort otherwise than in the database"],
+  [
+    "io.debezium.time.Interval",
+    "is a string such as P1Y2M, which neither adds nor sorts by length",
+  ],
+  [
+    "io.debezium.time.ZonedTime",
+    "is a string in UTC, which can sort otherwise than in the database",
+  ],
   ["io.debezium.data.Bits", "is base64, which counts as 0"],
-]);
-
-/** Debezium's timestamps for PostgreSQL's `infinity` and `-infinity`, in any unit: those of 3.7, and those of its manual. */
-export const INFINITIES: ReadonlyMap<number | bigint, string> = new Map([
-  [2n ** 63n - 1n, "infinity"],
-  [-(2n ** 63n), "-infinity"],
-  [9_223_372_036_825_200_000n, "infinity"],
-  [-9_223_372_036_832_400_000n, "-infinity"],
-]);
-
-/** Its dates for them, which lie outside of PostgreSQL's range. */
-export const INFINITE_DAYS: ReadonlyMap<number, string> = new Map([
-  [2_146_033_979, "infinity"],
-  [-2_147_472_691, "-infinity"],
 ]);
 
 /** What Kafka Connect's converters say about a primitive Avro type, in its attributes `connect.name` and `connect.parameters`. */
@@ -85,9 +76,7 @@ export function connectLogical(source: Fields, kind: Primitive): Logical | undef
     return isValid ? { kind: "decimal", scale: Number(scale) } : undefined;
   }
   const caveat = CAVEATS.get(name);
-  if (caveat !== undefined) return { kind: "caveat", caveat };
-  const [carrier, logical] = EQUIVALENTS.get(name) ?? [];
-  return carrier === kind ? logical : undefined;
+  return caveat === undefined ? undefined : { kind: "caveat", caveat };
 }
 
 /** Whether a type is Debezium's record for a decimal whose column has no scale. */

@@ -150,7 +150,9 @@ test("records of a real Debezium give PostgreSQL's answers, or a warning", async
   for (const { column, ayder } of QUESTIONS) {
     const { rows, stats } = await sql(ayder);
     expect([column, rows[0]]).toEqual([column, answers[column]]);
-    expect(stats.warnings?.length ?? 0).toBe(column === "span" ? 1 : 0);
+    expect(stats.warnings?.length ?? 0).toBe(
+      ["day", "at", "span", "days"].includes(column) ? 1 : 0,
+    );
   }
   for (const { ayder, warning } of WARNED)
     expect((await sql(ayder)).stats.warnings).toEqual([expect.stringContaining(warning)]);

@@ -48,10 +48,11 @@ test("the reader's union decides whether a record is named", () => {
   expect(resolve(of([a, b]), of(["null", a]), { u: { A: {} } })).toEqual({ u: {} });
 });
 
-test("a reader's plain type gives Debezium's number", () => {
+test("Debezium's date stays a number, unless the reader asks for a date", () => {
   const day = record({ name: "a", type: { type: "int", "connect.name": "io.debezium.time.Date" } });
-  expect(resolve(day, day, { a: 1 })).toEqual({ a: "1970-01-02" });
-  expect(resolve(day, record({ name: "a", type: "int" }), { a: 1 })).toEqual({ a: 1 });
+  const date = record({ name: "a", type: { type: "int", logicalType: "date" } });
+  expect(resolve(day, day, { a: 1 })).toEqual({ a: 1 });
+  expect(resolve(day, date, { a: 1 })).toEqual({ a: "1970-01-02" });
 });
 
 describe("resolution", () => {

@@ -174,6 +174,8 @@ def test_schedules(ayder, name):
     ayder.schedules.pause(name, "a/b")
     [shown] = ayder.schedules.list(name)
     assert (shown.every, shown.json(), shown.is_paused) == (timedelta(hours=1), {"a": 1}, True)
+    ayder.schedules.resume(name, "a/b", skip_missed=True)
+    assert not ayder.schedules.get(name, "a/b").is_paused
     ayder.schedules.resume(name, "a/b")
 
     assert [ayder.schedules.run(name, "a/b", idempotency_key="ü").offset for _ in range(2)] == [

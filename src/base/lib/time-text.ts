@@ -70,6 +70,15 @@ export function timeInText(text: string): number | undefined {
   );
 }
 
+/** Like `timeInText`, but a time without a zone is in `timeZone`. Throws a `RangeError` if it needs that zone, and it is unknown. */
+export function timeInZone(text: string, timeZone: string): number | undefined {
+  const ms = timeInText(text);
+  const parts = (ISO.exec(text) ?? BASIC.exec(text))?.groups;
+  if (ms === undefined || parts === undefined || parts["zone"] !== undefined) return ms;
+  const wall = Temporal.Instant.fromEpochMilliseconds(ms).toZonedDateTimeISO("UTC");
+  return wall.toPlainDateTime().toZonedDateTime(timeZone).epochMilliseconds;
+}
+
 /** Like `timeInText`, but in nanoseconds, so that no digit of the text is lost. */
 export function nanosInText(text: string): bigint | undefined {
   const ms = timeInText(text);

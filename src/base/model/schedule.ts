@@ -84,6 +84,8 @@ export type ScheduleChange = {
 /** A pause or its end. */
 export interface ScheduleSteering {
   readonly op: "pause" | "resume";
+  /** A resume drops the due times that have passed. */
+  readonly skipsMissed?: boolean | undefined;
 }
 
 /** What a change has done. `row` is the schedule after it was set, or before it was cancelled. */

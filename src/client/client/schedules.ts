@@ -153,10 +153,15 @@ export class Schedules {
     await this.#cluster.text({ ...options, method: "POST", path, isRepeatable: true });
   }
 
-  /** Ends a pause. Of the due times in it, the last or all fire now, as `missed` says. */
-  async resume(topic: string, name: string, options?: CallOptions): Promise<void> {
+  /** Ends a pause. Of the due times in it, the last or all fire now, as `missed` says, or none with `skipMissed`. */
+  async resume(
+    topic: string,
+    name: string,
+    { skipMissed, ...options }: CallOptions & { readonly skipMissed?: boolean | undefined } = {},
+  ): Promise<void> {
     const path = `${pathOf(topic, name)}/resume`;
-    await this.#cluster.text({ ...options, method: "POST", path, isRepeatable: true });
+    const body = skipMissed ? '{"skip_missed":true}' : undefined;
+    await this.#cluster.text({ ...options, method: "POST", path, body, isRepeatable: true });
   }
 
   /** Writes the record of a schedule now. Its due times stay as they are. */

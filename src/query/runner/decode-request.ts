@@ -16,6 +16,8 @@ export interface SchemasSource {
 export interface DecodeRequest {
   readonly kind: "decode";
   readonly topic: string;
+  /** The only context of the registry whose schemas count. */
+  readonly context?: string | undefined;
   /** Each record's result says whether its decoded key or value contains this. */
   readonly search?: string | undefined;
   /** Each record's result says whether its decoded key is this: a string as it is, anything else as JSON. */
@@ -28,6 +30,8 @@ export interface DecodeRequest {
 export interface EncodedRecord {
   readonly key_b64?: string | null | undefined;
   readonly value_b64?: string | null | undefined;
+  /** The topic that a dead letter was first written to. */
+  readonly origin_topic?: string | null | undefined;
 }
 
 /** A framed key or value: `json` with its schema, or `error`. */

@@ -3,6 +3,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { isFramed } from "../../base/lib/framing.ts";
+import { originTopicIn } from "../../base/model/origin-topic.ts";
 import { AyderError, type WireMessage } from "../../client/client/mod.ts";
 import type { Connection } from "./connection.ts";
 import type { Voice } from "./terminal.ts";
@@ -27,6 +28,8 @@ export interface DecodedMessage extends Partial<Record<PartName, DecodedPart | u
 
 /** What a command wants of its `Decoding`. */
 export interface DecodingOptions {
+  /** The only context of the registry whose schemas count. */
+  readonly context?: string | undefined;
   readonly skipsKeys?: boolean;
   /** A value without a frame must be JSON, or counts as undecodable. */
   readonly wantsJson?: boolean;
@@ -38,8 +41,9 @@ export interface DecodingOptions {
 interface Framed {
   readonly of: DecodedMessage;
   readonly name: PartName;
-  /** Its item in the request's `records`. */
-  readonly item: string;
+  /** Its bytes, and the origin of a dead letter, as members of an item in the request's `records`. */
+  readonly bytes: string;
+  readonly origin: string;
 }
 
 /** A follower that lags behind would call a new schema unknown. */
@@ -48,6 +52,7 @@ export const DECODE_PATH = "/broker/decode?consistency=linearizable";
 const REQUEST_ITEMS_MAX = 1000;
 /** A request has at most this size, unless one item is larger. */
 const REQUEST_BYTES_MAX = 1 << 20;
+const BAD_REQUEST = 400;
 const TOO_LARGE = 413;
 /** Eight characters of base64 hold a frame. */
 const FRAME_CHARS = 8;
@@ -62,6 +67,8 @@ export class Decoding {
   /** Shrinks while a record exhausts the memory of a query process. */
   #itemsMax = REQUEST_ITEMS_MAX;
   #isChecked = false;
+  /** A node of 0.5.0 refuses them. */
+  #sendsOrigins = true;
   readonly #failures = new Map<PartName, { count: number; readonly first: string }>();
 
   constructor(connection: Connection, topic: string, options: DecodingOptions) {
@@ -80,7 +87,7 @@ export class Decoding {
         const base64 = of.message[`${name}_b64`];
         if (typeof base64 !== "string") continue;
         if (isFramed(Uint8Array.fromBase64(base64.slice(0, FRAME_CHARS))))
-          framed.push({ of, name, item: `{"${name}_b64":"${base64}"}` });
+          framed.push({ of, name, bytes: `"${name}_b64":"${base64}"`, origin: originOf(of) });
         else if (name === "value" && this.#options.wantsJson) of.value = plainJsonOf(base64);
       }
     await this.#connection.during(`decode ${this.#topic}`, this.#decodeAll(framed));
@@ -127,20 +134,28 @@ export class Decoding {
   /** As many of the first items as fit into a request, and at least one. */
   #batchOf(framed: readonly Framed[]): readonly Framed[] {
     let bytes = this.#bodyOf([]).length;
-    const end = framed.findIndex(({ item }) => {
-      bytes += item.length + 1;
+    const end = framed.findIndex((one) => {
+      bytes += one.bytes.length + one.origin.length + "{},".length;
       return bytes > this.#bytesMax;
     });
     return end === -1 ? framed : framed.slice(0, Math.max(1, end));
   }
 
-  /** Undefined: the batch is too large, and the next one will be smaller. */
+  /** Undefined: the batch is too large or too new for the node, and the next one will differ. */
   async #decodeBatch(batch: readonly Framed[]): Promise<readonly Parts[] | undefined> {
     const body = this.#bodyOf(batch);
     try {
       return await this.#ask(body);
     } catch (error) {
       if (!(error instanceof AyderError)) throw error;
+      if (
+        this.#sendsOrigins &&
+        error.status === BAD_REQUEST &&
+        /origin_topic/.test(error.message)
+      ) {
+        this.#sendsOrigins = false;
+        return undefined;
+      }
       const isSent = error.code === "limit_exceeded" && error.reply["limit"] === "memory_bytes";
       if (!isSent && error.status !== TOO_LARGE) throw error;
       const part = {
@@ -156,7 +171,9 @@ export class Decoding {
   }
 
   #bodyOf(batch: readonly Framed[]): string {
-    return `{"topic":${JSON.stringify(this.#topic)},"records":[${batch.map(({ item }) => item)}]}`;
+    const head = JSON.stringify({ topic: this.#topic, context: this.#options.context });
+    const items = batch.map(({ bytes, origin }) => `{${bytes}${this.#sendsOrigins ? origin : ""}}`);
+    return `${head.slice(0, -1)},"records":[${items}]}`;
   }
 
   async #ask(body: string): Promise<readonly Parts[]> {
@@ -178,6 +195,11 @@ export class Decoding {
 type Parts = Omit<DecodedMessage, "message">;
 
 const RETRY_MS = 1000;
+
+function originOf({ message }: DecodedMessage): string {
+  const topic = originTopicIn(message.headers);
+  return topic === undefined ? "" : `,"origin_topic":${JSON.stringify(topic)}`;
+}
 
 function plainJsonOf(base64: string): DecodedPart {
   const bytes = Buffer.from(base64, "base64");

@@ -22,11 +22,20 @@ export interface Option {
   readonly repeats?: "list" | "commas";
   /** The only actions of the command that use the option. */
   readonly actions?: readonly string[];
+  /** The only values of `--mode` that use the option. */
+  readonly modes?: readonly string[];
+  /** The only kind of first argument that uses the option. */
+  readonly source?: Source;
+  /** Other options that have no effect with this one. */
+  readonly overrules?: readonly string[];
   /** Another option without which this one has no effect. */
   readonly needs?: string;
   /** Another option with which this one has no effect. */
   readonly yieldsTo?: string;
 }
+
+/** What a command reads: a node by its address, a bucket, or a file or directory. */
+export type Source = "node" | "bucket" | "file";
 
 /** What shell completion suggests as the option's value. */
 export type Completes = "file" | "directory";

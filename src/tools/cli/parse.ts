@@ -7,7 +7,7 @@ import { bareValue } from "../../base/lib/user-text.ts";
 import { flagIn, wordIn } from "../../base/lib/words.ts";
 import { usageOf } from "./help.ts";
 import { flagsOf, isCommand, listOf, unknownCommand } from "./lookup.ts";
-import type { CommandFacts, Option, Values } from "./option.ts";
+import type { CommandFacts, Option, Source, Values } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
 /** The CLI command to run, and its arguments. */
@@ -113,19 +113,39 @@ function unusedIn(
       notes.push(`${name} is ignored: it is only for ${listOf(actions, "and")}`);
   };
   const isOn = (option: string): boolean => typed.has(option) && values[option] !== false;
-  for (const [option, { repeats, actions, needs, yieldsTo }] of Object.entries(facts.options)) {
+  const options = Object.entries(facts.options);
+  for (const [option, { repeats, actions, modes, source, needs, yieldsTo }] of options) {
     if (repeats === undefined && new Set(typed.get(option)).size > 1)
       notes.push(`--${option} is given more than once: only the last one counts`);
     if (!isOn(option)) continue;
-    if (yieldsTo !== undefined && isOn(yieldsTo))
-      notes.push(`--${option} is ignored, because of --${yieldsTo}`);
+    const [stronger] =
+      options.find(
+        ([other, { overrules }]) =>
+          isOn(other) && (other === yieldsTo || overrules?.includes(option)),
+      ) ?? [];
+    if (source !== undefined && source !== sourceOf(words[0] ?? ""))
+      notes.push(`--${option} is ignored: it is only for ${SOURCES[source]}`);
+    else if (stronger !== undefined) notes.push(`--${option} is ignored, because of --${stronger}`);
     else if (needs !== undefined && !isOn(needs))
       notes.push(`--${option} is ignored without --${needs}`);
+    else if (modes?.includes(String(values["mode"])) === false)
+      notes.push(`--${option} is ignored: it is only for --mode ${listOf(modes)}`);
     else checkAction(`--${option}`, actions);
   }
   for (const { name, actions } of facts.arguments.slice(0, words.length))
     checkAction(`<${name}>`, actions);
   return notes;
+}
+
+const SOURCES: Readonly<Record<Source, string>> = {
+  node: "the address of a node",
+  bucket: "a backup in a bucket",
+  file: "a backup in a file",
+};
+
+function sourceOf(word: string): Source {
+  if (/^s3:\/\//i.test(word)) return "bucket";
+  return /^https?:$/.test(URL.parse(addressOf(word))?.protocol ?? "") ? "node" : "file";
 }
 
 /** The choice that a word means in any letter case; otherwise the word itself. */

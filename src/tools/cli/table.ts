@@ -3,6 +3,7 @@
 import { PAGES_BY_NAME } from "../../server/manual/mod.ts";
 import {
   CA_OPTION,
+  CONTEXT_OPTION,
   DECODE_OPTION,
   JSON_OPTION,
   TOKEN_FILE_OPTION,
@@ -79,6 +80,7 @@ export const COMMANDS = {
           "Requests per second over all connections. Default: each connection sends its next request after the reply.",
         value: "N",
         range: [1, 10_000_000],
+        modes: ["produce", "batch", "consume"],
       },
       bytes: {
         summary: "Size of a record in bytes.",
@@ -91,6 +93,7 @@ export const COMMANDS = {
         value: "N",
         fallback: "100",
         range: [1, 1000],
+        modes: ["batch", "consume"],
       },
       token: TOKEN_OPTION,
       "token-file": TOKEN_FILE_OPTION,
@@ -200,6 +203,7 @@ export const COMMANDS = {
         yieldsTo: "data",
       },
       decode: DECODE_OPTION,
+      context: CONTEXT_OPTION,
       token: { ...TOKEN_OPTION, yieldsTo: "data" },
       "token-file": { ...TOKEN_FILE_OPTION, yieldsTo: "data" },
       ca: { ...CA_OPTION, yieldsTo: "data" },
@@ -245,10 +249,11 @@ export const COMMANDS = {
         value: "WHICH",
         fallback: "linearizable",
         choices: ["linearizable", "local"],
+        source: "node",
       },
-      token: TOKEN_OPTION,
-      "token-file": TOKEN_FILE_OPTION,
-      ca: CA_OPTION,
+      token: { ...TOKEN_OPTION, source: "node" },
+      "token-file": { ...TOKEN_FILE_OPTION, source: "node" },
+      ca: { ...CA_OPTION, source: "node" },
       json: JSON_OPTION,
     },
     examples: [
@@ -261,7 +266,11 @@ export const COMMANDS = {
     summary: "Verify every record of a backup and report whether the backup can be restored.",
     details: "Exit status 12: data in the backup is damaged or missing.",
     arguments: [BACKUP_ARGUMENT],
-    options: { earlier: EARLIER_OPTION, cluster: CLUSTER_OPTION, json: JSON_OPTION },
+    options: {
+      earlier: { ...EARLIER_OPTION, source: "file" },
+      cluster: { ...CLUSTER_OPTION, source: "bucket" },
+      json: JSON_OPTION,
+    },
     examples: ["ayder verify ./node.backup --json"],
   },
   restore: {
@@ -300,10 +309,12 @@ export const COMMANDS = {
       list: {
         summary:
           "Show the clusters in a bucket, with their topics and the times that can be restored.",
+        overrules: ["node-id", "to", "index", "borrow", "take-over", "instead-of"],
       },
       borrow: {
         summary:
           "For a drill: read the packs of the old cluster, which keeps them and may delete them.",
+        yieldsTo: "topic",
       },
       "take-over": {
         summary:
@@ -318,6 +329,7 @@ export const COMMANDS = {
       topic: { summary: "Restore only this topic, into a running cluster.", value: "TOPIC" },
       as: {
         summary: "The name of the restored topic. Default: its name in the backup.",
+        needs: "topic",
         value: "TOPIC",
       },
       earlier: EARLIER_OPTION,

@@ -149,6 +149,32 @@ test("the command line sets, runs and deletes schedules, and lists all pages lik
   expect((await run("pause", "t", "z", "--until", "2100-01-01")).err).toContain("only for put");
   expect(await reply("pause", "t", "z")).toMatchObject({ changed: true, paused: true });
   expect(await reply("resume", "t", "z")).toMatchObject({ changed: true });
+  const west = ["--time-zone", "America/Los_Angeles"];
+  for (const [timing, time, utc] of [
+    [["--cron", "0 18 * * *", "--until"], "2099-12-31T18:00", "2100-01-01T02:00Z"],
+    [["--every", "1d", "--until"], "2099-07-01", "2099-07-01T07:00Z"],
+    [["--at"], "2099-07-01 09:00", "2099-07-01T16:00Z"],
+    [["--at"], "2099-07-01T09:00Z", "2099-07-01T09:00Z"],
+  ] as const) {
+    const set = await reply("put", "t", "west", ...west, ...timing, time);
+    expect(set.until_ms ?? set.at_ms).toBe(Date.parse(utc));
+  }
+  expect((await run("put", "t", "x", "--at", "2099-07-01", "--time-zone", "Mars")).err).toContain(
+    "must be a zone",
+  );
+  // Only a timer that is due shows at once whether the node was asked to skip.
+  const atMs = Date.now() + 1000;
+  await it.ayder.schedules.put("t", "due", { at: atMs });
+  await it.ayder.schedules.pause("t", "due");
+  await Bun.sleep(atMs + 50 - Date.now());
+  expect((await run("resume", "t", "due", "--skip-missed")).err).toContain("cannot skip a timer");
+  await expect(it.ayder.schedules.resume("t", "due", { skipMissed: true })).rejects.toThrow(
+    "cannot skip a timer",
+  );
+  const path = "/broker/topics/t/schedules/due/resume?skip_missed=true";
+  await expect(it.ayder.cluster.text({ method: "POST", path })).rejects.toThrow(
+    "cannot skip a timer",
+  );
   expect(await reply("run", "t", "a/b")).toMatchObject({ partition: 0, offset: 0 });
   expect(await reply("delete", "t", "a/b")).toMatchObject({ deleted: true });
   expect((await run("get", "t", "a/b")).err).toContain("schedule_not_found");

@@ -104,6 +104,19 @@ describe.if(hasTools("chromium"))("the console's decoded records, in Chromium", 
       await row(page, '{"id":3,"city":"München Ost"}').waitFor();
     }));
 
+  test("a record of several contexts is decoded once one is chosen", async () => {
+    await append(node.url, "_schemas", [
+      registered("users-value", 1, 9, KEY),
+      registered(":.shop:sales-value", 1, 9, ORDER),
+    ]);
+    await append(node.url, "mixed", [{ value: framedAvro(9, ORDER, { id: 1, city: "Lyon" }) }]);
+    await open("topics/mixed", WIDE, async (page: Page) => {
+      await page.getByLabel("Schema context").fill(".shop");
+      await page.keyboard.press("Enter");
+      await row(page, '{"id":1,"city":"Lyon"}').waitFor();
+    });
+  });
+
   test("the bytes appear if the token may not decode, and if decoding fails", async () => {
     const look = (reason: string) => async (page: Page) => {
       await page.locator(".notice.info", { hasText: reason }).waitFor();

@@ -35,6 +35,14 @@ test.if(hasTools("chromium"))(
       await row("digest").getByRole("button", { name: "Resume" }).click();
       await paused.waitFor({ state: "detached" });
 
+      await ayder.schedules.put("mail", "often", { everyMs: 1000 });
+      await ayder.schedules.pause("mail", "often");
+      await row("often").getByRole("button", { name: "Skip missed" }).click();
+      await page.getByRole("dialog").getByRole("button", { name: "Skip missed" }).click();
+      await row("often").getByRole("button", { name: "Pause" }).waitFor();
+      await ayder.schedules.delete("mail", "often");
+      await row("often").waitFor({ state: "detached" });
+
       await page.getByRole("link", { name: "Next" }).click();
       await row("trial/69").getByRole("button", { name: "Delete" }).click();
       await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();

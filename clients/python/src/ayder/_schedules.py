@@ -106,9 +106,10 @@ async def pause(cluster: Cluster, topic: str, name: str) -> None:
     await cluster.request("POST", f"{_path_of(topic, name)}/pause", repeatable=True)
 
 
-async def resume(cluster: Cluster, topic: str, name: str) -> None:
-    """Ends a pause. Of the due times in it, the last or all fire now, as `missed` says."""
-    await cluster.request("POST", f"{_path_of(topic, name)}/resume", repeatable=True)
+async def resume(cluster: Cluster, topic: str, name: str, *, skip_missed: bool = False) -> None:
+    """Ends a pause. Its due times fire now as `missed` says, or with `skip_missed` not at all."""
+    body = {"skip_missed": True} if skip_missed else None
+    await cluster.request("POST", f"{_path_of(topic, name)}/resume", body, repeatable=True)
 
 
 async def run(

@@ -206,7 +206,8 @@ export class Schedules {
       const firing = this.firing(change.name, old.record, nowMs, old.lastMs);
       return succeed({ record: { topic: topic.name, partition: old.partition, ...firing } });
     }
-    if (change.op === "pause" || change.op === "resume") return this.#steer(place, old, change);
+    if (change.op === "pause" || change.op === "resume")
+      return this.#steer(place, old, change, nowMs);
     if (change.op !== "set") {
       const outcome = { isChanged: old !== undefined, row: old };
       return succeed({ outcome, write: old && { ...place, after: undefined } });
@@ -269,7 +270,8 @@ export class Schedules {
   #steer(
     place: Omit<RowWrite, "after">,
     old: ScheduleRow | undefined,
-    { op, guest: asker }: ScheduleChange & ScheduleSteering,
+    { op, guest: asker, skipsMissed }: ScheduleChange & ScheduleSteering,
+    nowMs: number,
   ): Result<Decided, Refusal> {
     const [isPaused, name] = [op === "pause", decodeText(place.name)];
     if (old === undefined) return fail(noSuchSchedule(place.topic.name, name));
@@ -284,11 +286,26 @@ export class Schedules {
     if (old.record === undefined)
       return fail(refuse("schedule_not_found", `Cannot pause ${name}: it has fired or ended`));
     if (!this.#canSteer) return fail(STEERING_TOO_EARLY);
-    const row = { ...old, isPaused, guest };
+    const steered = { ...old, isPaused, guest };
+    const made = skipsMissed === true ? this.#skipping(steered, nowMs) : succeed(steered);
+    if (!made.ok) return made;
+    const row = made.value;
     return succeed({
       outcome: { isChanged, row },
       write: { ...place, after: encodeRow(row) },
     });
+  }
+
+  /** A schedule without its due times up to now. */
+  #skipping(row: ScheduleRow, nowMs: number): Result<ScheduleRow, Refusal> {
+    if (row.dueMs > nowMs) return succeed(row);
+    // It could only be remembered as fired, which is not true.
+    if (row.timing.kind === "at")
+      return fail(invalidParameter("skip_missed", true, "cannot skip a timer: delete it instead"));
+    const after = dueTimesOfRow(row);
+    if (!after.ok) return after;
+    const dueMs = after.value(nowMs);
+    return succeed(Number.isFinite(dueMs) ? { ...row, dueMs, late: 0 } : this.ended(row, nowMs));
   }
 
   /** The record of a firing as it is written. */

@@ -24,6 +24,8 @@ export interface DecodeSpec {
   readonly writer_schema_text?: string | undefined;
   readonly writer_schema?: unknown;
   readonly apply_defaults?: boolean | undefined;
+  /** For the type `registry`: the only context whose schemas count. */
+  readonly context?: string | undefined;
   readonly message?: string | undefined;
   readonly field_aliases?: Readonly<Record<string, readonly string[]>> | undefined;
 }
@@ -60,6 +62,8 @@ export class Decoders {
   /** Returns the record decoder for a query's decoding options. Fails with `invalid_schema`, which says where the schema is invalid. */
   get(spec: DecodeSpec, parameter: string): Result<Decoder, Refusal> {
     if (spec.type === "registry") return plainDecoder(spec, parameter);
+    if (spec.context !== undefined)
+      return fail(invalid(`${parameter}.context`, "needs the type registry"));
     if (spec.type === "json")
       return succeed(spec.encoding === "confluent" ? framedJsonDecoder : jsonDecoder);
     const asked = writeJson(spec as unknown as Json);
@@ -132,7 +136,8 @@ export class Decoders {
 /** Beside a registry's records, a topic may have plain JSON. */
 function plainDecoder(spec: DecodeSpec, parameter: string): Result<Decoder, Refusal> {
   const [other] = Object.entries(spec).filter(
-    ([name, it]) => !["type", "on_error"].includes(name) && it !== undefined && it !== "confluent",
+    ([name, it]) =>
+      !["type", "on_error", "context"].includes(name) && it !== undefined && it !== "confluent",
   );
   if (other === undefined) return succeed(jsonDecoder);
   return fail(invalid(`${parameter}.${other[0]}`, "has no effect with the type registry"));

@@ -26,10 +26,14 @@ const LATEST = -1;
 export class RegistryIndex {
   readonly #subjects = new Map<string, Map<number, Version>>();
   readonly #ids = new Map<number, Set<Version>>();
+  /** The prefixes of all contexts that have had a schema, and the default one. */
+  readonly contexts = new Set([""]);
   #sequence = -1;
 
-  /** Takes the next record of the topic. One that is no schema is passed over. @param value null: a tombstone. */
-  take(key: Uint8Array, value: Uint8Array | null, { partition, offset }: Place): void {
+  /** Takes the next record of the topic. One that is no schema is passed over. @param stored null: a tombstone. */
+  take(key: Uint8Array, stored: Uint8Array | null, { partition, offset }: Place): void {
+    // Karapace's tombstones are empty.
+    const value = stored?.length === 0 ? null : stored;
     const { keytype, subject, version, seq } = objectIn(key);
     if (typeof seq === "number" && value !== null) {
       // Redpanda's writers guess their offset, and the loser of a race is void. A mirror changes offsets, but not the order.
@@ -46,12 +50,18 @@ export class RegistryIndex {
     if (id === null) return;
     const found = { id, subject, version, partition, offset };
     this.#subjects.set(subject, versions.set(version, found));
+    this.contexts.add(contextOf(found));
     this.#ids.set(id, (this.#ids.get(id) ?? new Set<Version>()).add(found));
   }
 
   /** The versions that have an id, the last written first. */
   withId(id: number): readonly Version[] {
     return [...(this.#ids.get(id) ?? [])].reverse();
+  }
+
+  /** The contexts that have a subject, or had it until it was deleted. */
+  contextsOf(subject: string): readonly string[] {
+    return [...this.contexts].filter((context) => this.#subjects.has(context + subject));
   }
 
   /** The version that a reference names. A subject without a context is in that of the schema that refers to it. */
@@ -65,6 +75,20 @@ export class RegistryIndex {
 
 /** The prefix of a subject that names its context; empty for the default one. Each context counts its own ids. */
 export const contextOf = ({ subject }: Version): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? "";
+
+/** The prefix of a context that is given as `shop`, `.shop` or `:.shop:`. The default one is `.`. */
+export function contextNamed(name: string): string {
+  const bare = name.replace(/^:(.*):$/, "$1").replace(/^\./, "");
+  return bare === "" ? "" : `:.${bare}:`;
+}
+
+const NAMED_MAX = 3;
+
+/** The first few contexts, by the names that registries give them. */
+export function namesOf(contexts: Iterable<string>): string {
+  const names = [...new Set(contexts)].map((prefix) => `"${prefix.slice(1, -1) || "."}"`).sort();
+  return names.slice(0, NAMED_MAX).join(", ") + (names.length > NAMED_MAX ? " and more" : "");
+}
 
 function idIn(value: Uint8Array): number | undefined {
   const early = EARLY_ID.exec(decodeText(value.subarray(0, EARLY_BYTES)))?.[1];

@@ -7,7 +7,7 @@ import { registeredAvro } from "./avro.ts";
 import { SchemaError } from "./avro-schema.ts";
 import { type PayloadReader, payloadOf, type Referred } from "./confluent.ts";
 import { registeredProto } from "./proto.ts";
-import { objectIn, type Place, RegistryIndex, type Version } from "./registry-index.ts";
+import { contextOf, objectIn, type Place, RegistryIndex, type Version } from "./registry-index.ts";
 
 /** Reads the value of a record of the registry's topic. Throws if that is gone. */
 export type ReadPlace = (place: Place) => Uint8Array;
@@ -62,6 +62,23 @@ export class RegistrySchemas {
     this.#kept.set(version, made);
     this.#bytes += ENTRY_BYTES + (typeof made === "string" ? 0 : made.bytes);
     return made;
+  }
+
+  /** Whether versions with one id are one schema, as they are in one context, or after a copy to another. */
+  areAlike(versions: readonly Version[]): boolean {
+    const [first, ...others] = new Map(versions.map((one) => [contextOf(one), one])).values();
+    if (first === undefined || others.length === 0) return true;
+    const textOf = (version: Version): string => {
+      const stored = this.#stored(version);
+      return JSON.stringify([stored.schemaType, stored.schema, this.#referredBy(version, stored)]);
+    };
+    try {
+      const text = textOf(first);
+      return others.every((other) => textOf(other) === text);
+    } catch (error) {
+      if (error instanceof SchemaError || error instanceof RangeError) return false;
+      throw error;
+    }
   }
 
   #compile(version: Version): Compiled {

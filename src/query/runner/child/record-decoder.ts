@@ -1,6 +1,8 @@
 // Decodes the records of one topic for a query. Records that cannot be decoded are counted, or fail the query if its request says so.
 
 import { refuse } from "../../../base/model/errors.ts";
+import { originTopicAt } from "../../../base/model/origin-topic.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
 import {
   type Decoder,
   type Fields,
@@ -74,18 +76,23 @@ export class RecordDecoder {
   ): Promise<RecordDecoder> {
     known ??= new (await loadDecoders()).Decoders(inflate);
     const decoder = accepted(known.get(decode, parameter));
-    const registry = decode.type === "registry" ? await openRegistry(node, topic) : undefined;
+    const registry =
+      decode.type === "registry" ? await openRegistry(node, topic, decode.context) : undefined;
     return new RecordDecoder(decoder, registry, topic, decode.on_error === "fail");
   }
 
   /** Decodes a record, and passes the fields of each object in it to `take`. @param takeOther Takes a framed value that is no object. */
   decode(
     value: Uint8Array,
-    { partition, offset }: Readonly<Record<"partition" | "offset", number>>,
+    {
+      partition,
+      offset,
+      cursor,
+    }: Readonly<{ partition: number; offset: number; cursor: RecordCursor }>,
     take: (fields: Fields) => void,
     takeOther?: (value: Value) => void,
   ): void {
-    const framed = this.registry?.value(value);
+    const framed = this.registry?.value(value, this.#originAt(cursor));
     this.#remember(value, typeof framed === "object" ? framed.schema : undefined);
     let cause: string | undefined;
     if (typeof framed !== "object") cause = framed ?? this.#decoder.decode(value, take);
@@ -120,10 +127,14 @@ export class RecordDecoder {
   }
 
   /** Decodes a framed key. Undefined: the key stays as it is. */
-  key(bytes: Uint8Array): Value | undefined {
-    const framed = this.registry?.key(bytes);
+  key(bytes: Uint8Array, cursor: RecordCursor): Value | undefined {
+    const framed = this.registry?.key(bytes, this.#originAt(cursor));
     if (typeof framed !== "string") return framed?.value;
     this.failures = { ...this.failures, undecoded_keys: (this.failures.undecoded_keys ?? 0) + 1 };
     return undefined;
+  }
+
+  #originAt(cursor: RecordCursor): string | undefined {
+    return this.registry?.heedsOrigins ? originTopicAt(cursor) : undefined;
   }
 }

@@ -2,6 +2,7 @@
 // request first asks the node for the topic, which is where its token is checked.
 
 import { refuse } from "../../../base/model/errors.ts";
+import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { RecordCursor } from "../../../base/model/record.ts";
 import { loadDecoders, type RegistryDecoder, type RegistrySchemas } from "../../operators/mod.ts";
 import { SCHEMAS_SOURCE, type SchemasSource } from "../decode-request.ts";
@@ -20,7 +21,11 @@ interface Followed {
 let followed: Followed | undefined;
 
 /** A decoder that knows every schema that the node has now. While it decodes it can ask the node, which ends the last answer's bytes. */
-export async function openRegistry(node: NodeChannel, topic: string): Promise<RegistryDecoder> {
+export async function openRegistry(
+  node: NodeChannel,
+  topic: string,
+  context: string | undefined,
+): Promise<RegistryDecoder> {
   const { RegistryDecoder, RegistrySchemas } = await loadDecoders();
   const { topicId, ranges } = node.ask({ ask: "schemas" }).answer as SchemasSource;
   const identity = [topicId, ...ranges.map(({ from }) => from)].join();
@@ -50,7 +55,10 @@ export async function openRegistry(node: NodeChannel, topic: string): Promise<Re
     }
     nexts.set(partition, to);
   }
-  return new RegistryDecoder(schemas, topic);
+  const decoder = new RegistryDecoder(schemas, topic, context);
+  const rule = decoder.contextRule;
+  if (rule !== undefined) throw new Refused(invalidParameter("context", context, rule));
+  return decoder;
 }
 
 /** @param bytes About how many to fetch at once. */

@@ -16,11 +16,11 @@ const JSON_CHARS_MAX = 16_777_216;
 /** Decodes records. The last chunk of the reply stays in `node.body`, for the caller to send. */
 export async function runDecode(
   node: NodeChannel,
-  { topic, search, key: wanted, charsMax = Infinity }: DecodeRequest,
+  { topic, context, search, key: wanted, charsMax = Infinity }: DecodeRequest,
   body: Uint8Array,
 ): Promise<void> {
   const records = JSON.parse(decodeText(body)) as readonly EncodedRecord[];
-  const registry = await openRegistry(node, topic);
+  const registry = await openRegistry(node, topic, context);
   const has = search === undefined ? undefined : searchFor(search);
   const reply = new ReplyWriter(node);
   reply.write('{"ok":true,"records":[');
@@ -51,7 +51,7 @@ function decodedOf(
   record: EncodedRecord,
 ): DecodedPart | undefined {
   const bytes = Uint8Array.fromBase64(record[`${name}_b64`] ?? "");
-  const decoded = registry[name](bytes);
+  const decoded = registry[name](bytes, record.origin_topic ?? undefined);
   if (decoded === undefined) return undefined;
   if (typeof decoded === "string") return { error: decoded.slice(0, REASON_CHARS_MAX) };
   const { id, subject, version } = decoded.version;

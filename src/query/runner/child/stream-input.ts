@@ -34,7 +34,7 @@ export class StreamInput {
     this.#decoder = decoder;
     if (decoder.registry !== undefined)
       for (const part of feed.parts) {
-        part.decodeKey = (bytes) => decoder.key(bytes);
+        part.decodeKey = (bytes) => decoder.key(bytes, part.cursor);
         part.decoded = decoder;
       }
   }

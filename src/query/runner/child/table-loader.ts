@@ -142,14 +142,14 @@ export class TableLoader {
         const text = encodeText(writeForSql(decoded, this.#onRounded));
         add({ bytes: text, start: 0, end: text.length });
       };
-      this.#decoder.decode(bytes, { partition: slice.partition, offset }, addJson, addJson);
+      this.#decoder.decode(bytes, { partition: slice.partition, offset, cursor }, addJson, addJson);
     }
   }
 
   /** The record at the cursor with its key decoded: a string as it is, so that it equals a plain key, and anything else as JSON. */
   #rowOf(cursor: RecordCursor): RowRecord {
     if (this.#decoder?.registry === undefined || cursor.keyStart < 0) return cursor;
-    const key = this.#decoder.key(cursor.bytes.subarray(cursor.keyStart, cursor.keyEnd));
+    const key = this.#decoder.key(cursor.bytes.subarray(cursor.keyStart, cursor.keyEnd), cursor);
     if (key === undefined) return cursor;
     const bytes = encodeText(typeof key === "string" ? key : writeForSql(key));
     this.hugeIntegers.collect(bytes, 0, bytes.length);

@@ -6,6 +6,7 @@ import { decodeText } from "../../../base/lib/bytes.ts";
 import { isFramed } from "../../../base/lib/framing.ts";
 import { type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
+import { originTopicAt } from "../../../base/model/origin-topic.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { DecodedRecord, DecodeRequest, EncodedRecord } from "../../../query/runner/mod.ts";
 import type { Browsed } from "../../serving/mod.ts";
@@ -33,7 +34,8 @@ function framedOf(cursor: RecordCursor): EncodedRecord | undefined {
   };
   const key = part(cursor.keyStart, cursor.keyEnd);
   const value = part(cursor.valueStart, cursor.valueEnd);
-  return (key ?? value) === undefined ? undefined : { key_b64: key, value_b64: value };
+  if ((key ?? value) === undefined) return undefined;
+  return { key_b64: key, value_b64: value, origin_topic: originTopicAt(cursor) };
 }
 
 /** Collects the framed parts of the records of one page. Without a registry that the client may read, it only notes why. */
@@ -71,8 +73,7 @@ export async function decodePage(
 ): Promise<Result<Browsed<object>, Refusal>> {
   const { limit, isBackward, ...request } = wanted;
   const framed = page.items.flatMap((item) => item.framed ?? []);
-  const decoded =
-    framed.length > 0 ? await decodeAll(services, call, request, framed) : succeed([]);
+  const decoded = await decodeAll(services, call, request, framed);
   if (!decoded.ok) return decoded;
   const results = decoded.value.toReversed();
   const items: object[] = [];
@@ -94,15 +95,37 @@ export async function decodePage(
   return succeed({ items, to: new Map([...page.to, ...rest]), reachedMs });
 }
 
+/**
+ * Decodes the first records, or all. A record that exhausts the memory of a query process is found by halving, and only it
+ * keeps its bytes. That ends processes, so it stops after the time of one request.
+ */
 async function decodeAll(
   services: HttpServices,
   call: Call,
   request: Omit<DecodeRequest, "kind">,
   records: readonly EncodedRecord[],
 ): Promise<Result<readonly DecodedRecord[], Refusal>> {
-  const reply = await runByProcess(services, call, limits.STREAM_TIME_MS_DEFAULT, {
-    request: { kind: "decode", ...request },
-    details: JSON.stringify(records),
-  });
-  return reply.ok ? succeed(JSON.parse(decodeText(reply.value)).records) : reply;
+  const untilMs = performance.now() + limits.STREAM_TIME_MS_DEFAULT;
+  const results: DecodedRecord[] = [];
+  const batches = records.length === 0 ? [] : [records];
+  for (let batch = batches.pop(); batch !== undefined; batch = batches.pop()) {
+    if (results.length > 0 && performance.now() > untilMs) break;
+    const reply = await runByProcess(services, call, limits.STREAM_TIME_MS_DEFAULT, {
+      request: { kind: "decode", ...request },
+      details: JSON.stringify(batch),
+    });
+    if (reply.ok) {
+      const done: readonly DecodedRecord[] = JSON.parse(decodeText(reply.value)).records;
+      results.push(...done);
+      if (done.length < batch.length) break;
+    } else if (reply.error.fields?.["limit"] !== "memory_bytes") return reply;
+    else if (batch.length === 1) results.push(tooLarge(batch[0]));
+    else batches.push(batch.slice(batch.length >> 1), batch.slice(0, batch.length >> 1));
+  }
+  return succeed(results);
+}
+
+function tooLarge({ key_b64: key, value_b64: value }: EncodedRecord = {}): DecodedRecord {
+  const part = { error: "Too large to decode: the record exhausts the memory of a query process" };
+  return { ...(key && { key: part }), ...(value && { value: part }) };
 }

@@ -31,13 +31,16 @@ export const decodeRoutes = (services: HttpServices): readonly Route[] => [
     const query = checkQuery(StreamQuery, call.request.url);
     if (!query.ok) return query;
     const { consistency, timeout_ms: timeMsMax = limits.STREAM_TIME_MS_DEFAULT } = query.value;
-    return withJson(services, call, DecodeRecordsBody, ({ topic, records }) =>
+    return withJson(services, call, DecodeRecordsBody, ({ topic, context, records }) =>
       answerByProcess(services, call, {
         form: "json",
         timeMsMax,
         isLinearizable: consistency === "linearizable",
         open: () =>
-          succeed({ request: { kind: "decode", topic }, details: JSON.stringify(records) }),
+          succeed({
+            request: { kind: "decode", topic, context },
+            details: JSON.stringify(records),
+          }),
       }),
     );
   }),

@@ -163,6 +163,7 @@ async function pageOf(
   );
   const wanted = {
     topic: topic.name,
+    context: query.context,
     search,
     key: key && decodeText(key),
     charsMax: limits.BROWSE_SHOWN_BYTES,
@@ -254,6 +255,7 @@ async function get(services: HttpServices, call: Call): Promise<Outcome> {
   });
   const wanted = {
     topic: topic.value.name,
+    context: query.value.context,
     limit: 1,
     isBackward: false,
     charsMax: limits.BROWSE_DECODED_CHARS_MAX,

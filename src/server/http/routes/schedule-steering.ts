@@ -1,7 +1,7 @@
 // The HTTP routes that pause and resume a schedule or a timer.
 
 import type { Route, RouteDoc } from "../route.ts";
-import { SetScheduleReply } from "../schemas/schedules.ts";
+import { ResumeScheduleBody, SetScheduleReply } from "../schemas/schedules.ts";
 import type { HttpServices } from "../services.ts";
 import { writeRoute } from "../write-route.ts";
 import { ONE, ScheduleWriter } from "./schedules.ts";
@@ -23,7 +23,9 @@ const RESUME: RouteDoc = {
   id: "resumeSchedule",
   summary: "Resume a schedule or a timer",
   description:
-    "Of the due times in the pause, the last or all fire now, as `missed` says. A short-lived token can resume only a timer that it could pause.",
+    "Of the due times in the pause, the last or all fire now, as `missed` says, or none with `skip_missed`. A short-lived token can resume only a timer that it could pause.",
+  body: ResumeScheduleBody,
+  isBodyOptional: true,
 };
 
 /** Creates the two routes. */

@@ -39,6 +39,8 @@ import {
   AllSchedulesQuery,
   AllSchedulesReply,
   DeleteScheduleReply,
+  PauseScheduleBody,
+  ResumeScheduleBody,
   RunScheduleReply,
   SchedulePath,
   ScheduleQuery,
@@ -47,7 +49,6 @@ import {
   SchedulesQuery,
   SchedulesReply,
   SetScheduleReply,
-  SteerScheduleBody,
 } from "../schemas/schedules.ts";
 import type { HttpServices } from "../services.ts";
 import { timeoutOf } from "../waiters.ts";
@@ -157,7 +158,7 @@ export class ScheduleWriter implements WriteHandler {
     const { broker, config, waiters } = this.#services;
     const misspelt = urlWarnings(request.url, undefined, true);
     if (!misspelt.ok) return misspelt.error;
-    const made = this.#changeOf(params, body, grant);
+    const made = this.#changeOf(params, body, grant, request.url);
     if (!made.ok) return made.error;
     const change = made.value;
     // Setting and cancelling can be repeated without a key.
@@ -184,7 +185,12 @@ export class ScheduleWriter implements WriteHandler {
     });
   }
 
-  #changeOf(params: Params, bytes: Uint8Array, grant: Grant): Result<ScheduleChange, Refusal> {
+  #changeOf(
+    params: Params,
+    bytes: Uint8Array,
+    grant: Grant,
+    url: string,
+  ): Result<ScheduleChange, Refusal> {
     const { broker, config } = this.#services;
     const op = this.#op;
     let sent: unknown;
@@ -199,8 +205,13 @@ export class ScheduleWriter implements WriteHandler {
     const path = checkPath(SchedulePath, params);
     if (!path.ok) return path;
     const place = { ...path.value, part: 0, guest: grant.guest };
-    if (op === "pause" || op === "resume") {
-      const empty = bytes.length > 0 ? checkJson(SteerScheduleBody, bytes) : succeed({});
+    // Ignoring the field in the URL would fire what was to be skipped.
+    if (op === "resume" && (bytes.length > 0 || /[?&]skip[-_]?missed=/i.test(url))) {
+      const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url);
+      return how.ok ? succeed({ op, ...place, skipsMissed: how.value.skip_missed }) : how;
+    }
+    if (op === "pause") {
+      const empty = bytes.length > 0 ? checkJson(PauseScheduleBody, bytes) : succeed({});
       if (!empty.ok) return empty;
       return succeed({ op, ...place });
     }

@@ -14,6 +14,15 @@ const base64 = (description: string) =>
     ),
   );
 
+const SHORT_RULE = "must be a string of 1 to 255 characters";
+const shortText = (description: string) =>
+  v.pipe(
+    v.string(SHORT_RULE),
+    v.minLength(1, SHORT_RULE),
+    v.maxLength(255, SHORT_RULE),
+    v.description(description),
+  );
+
 function isBase64(text: string): boolean {
   try {
     return Uint8Array.fromBase64(text) !== undefined;
@@ -22,11 +31,27 @@ function isBase64(text: string): boolean {
   }
 }
 
+/** What `context` means, wherever a request has it. */
+export const CONTEXT_MEANING =
+  "The only context of the registry whose schemas count, like `.shop`; `.` is the default context. Default: that of the topic's subject.";
+
+/** The name of a registry's context in a body. */
+export const ContextName = v.optional(shortText(CONTEXT_MEANING));
+
 /** Body of a request to decode records. */
 export const DecodeRecordsBody = v.object({
   topic: nameInBody("The topic that the records are from. It tells which subject is meant."),
+  context: ContextName,
   records: v.pipe(
-    v.array(v.object({ key_b64: base64("The key."), value_b64: base64("The value.") })),
+    v.array(
+      v.object({
+        key_b64: base64("The key."),
+        value_b64: base64("The value."),
+        origin_topic: v.nullish(
+          shortText("For a dead letter: the topic that it was first written to."),
+        ),
+      }),
+    ),
     v.maxLength(
       limits.CONSUME_RECORDS_MAX,
       `must have at most ${limits.CONSUME_RECORDS_MAX} records`,

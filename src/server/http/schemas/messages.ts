@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { DecodedRecord } from "./decode.ts";
+import { CONTEXT_MEANING, DecodedRecord } from "./decode.ts";
 import { atMost, bytes, integer, offsetInPath, parsed, searchWords, word } from "./parameters.ts";
 import { count, RecordReply, yes } from "./replies.ts";
 import { PartitionPath } from "./requests.ts";
@@ -29,6 +29,13 @@ const encoding = word(["b64"], "`b64`: values and keys as base64. Default: as te
 const decode = word(
   ["registry"],
   "`registry`: framed keys and values also come `decoded`, by the schemas in the topic `RF_SCHEMAS_TOPIC`, and `text` searches that too.",
+);
+
+const context = parsed(
+  (text) => (text.length <= 255 ? text : undefined),
+  "must have at most 255 characters",
+  `With \`decode\`. ${CONTEXT_MEANING}`,
+  { schema: { type: "string" } },
 );
 
 const undecoded = v.optional(
@@ -64,13 +71,14 @@ export const MessagesQuery = v.object({
   ),
   encoding,
   decode,
+  context,
 });
 
 /** Path parameters of one message. */
 export const MessagePath = v.object({ ...PartitionPath.entries, offset: offsetInPath() });
 
 /** URL parameters of one message. */
-export const MessageQuery = v.object({ encoding, decode });
+export const MessageQuery = v.object({ encoding, decode, context });
 
 const Message = v.strictObject({
   ...RecordReply.entries,

@@ -38,8 +38,18 @@ export const AllSchedulesQuery = v.object({
   after: pageMark("The `next_after` of the previous page."),
 });
 
-/** A pause and a resume have no settings. One that was ignored, like an end, would mislead. */
-export const SteerScheduleBody = v.object({});
+/** A pause has no settings. One that was ignored, like an end, would mislead. */
+export const PauseScheduleBody = v.object({});
+
+/** Body of a resume, which may be left out. */
+export const ResumeScheduleBody = v.object({
+  skip_missed: v.optional(
+    v.pipe(
+      v.boolean("must be true or false"),
+      v.description("Fire none of the due times that have passed."),
+    ),
+  ),
+});
 
 const described = <Schema extends v.GenericSchema>(schema: Schema, description: string) =>
   v.pipe(schema, v.description<v.InferOutput<Schema>, string>(description));

@@ -4,6 +4,7 @@ import * as v from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { nearestOf } from "../../../base/lib/nearest.ts";
 import { FIELDS_MAX } from "../../../query/operators/mod.ts";
+import { ContextName } from "./decode.ts";
 import {
   anyCase,
   atMostInBody,
@@ -88,6 +89,7 @@ export const DecodeBody = v.object({
       ),
     ),
   ),
+  context: ContextName,
   on_error: v.optional(
     oneOf(
       ["skip", "fail"],

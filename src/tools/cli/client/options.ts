@@ -32,6 +32,13 @@ export const DECODE_OPTION = {
   summary: "Decode Avro, Protobuf and JSON records by the schemas in your registry's topic.",
 } as const satisfies Option;
 
+/** The `--context` option of the same commands. */
+export const CONTEXT_OPTION = {
+  summary: "The registry's context whose schemas --decode uses, like .shop; . is the default one.",
+  value: "NAME",
+  needs: "decode",
+} as const satisfies Option;
+
 /** The options of every client command. */
 export const CLIENT_OPTIONS = {
   url: {

@@ -42,7 +42,7 @@ function messageText(message: Message, { style }: Voice): string {
 }
 
 /** The options that say how records are printed. */
-type Form = Pick<Given<"tail">["values"], "raw" | "b64" | "decode">;
+type Form = Pick<Given<"tail">["values"], "raw" | "b64" | "decode" | "context">;
 
 const encodingOf = ({ raw, b64, decode }: Form): string | undefined =>
   raw || b64 || decode ? "b64" : undefined;
@@ -97,7 +97,7 @@ interface Printer {
 }
 
 function printerOf(session: Session, topic: string, form: Form, isEndless: boolean): Printer {
-  const options = { skipsKeys: form.raw, isEndless };
+  const options = { context: form.context, skipsKeys: form.raw, isEndless };
   const decoding = form.decode ? new Decoding(session.connection, topic, options) : undefined;
   return {
     print: async (messages) => {
@@ -112,11 +112,16 @@ function printerOf(session: Session, topic: string, form: Form, isEndless: boole
 }
 
 /** What `--curl` prints besides the request that reads. */
-const sequelOf = (topic: string, { decode }: Form): Plan["sequel"] =>
+const sequelOf = (topic: string, { decode, context }: Form): Plan["sequel"] =>
   decode
     ? {
         note: 'The framed keys and values are then sent in "records", each as key_b64 or value_b64:',
-        request: { act: "decode", method: "POST", path: DECODE_PATH, body: { topic, records: [] } },
+        request: {
+          act: "decode",
+          method: "POST",
+          path: DECODE_PATH,
+          body: { topic, context, records: [] },
+        },
       }
     : undefined;
 

@@ -1,7 +1,7 @@
 // `ayder schedules`: lists, sets, shows, runs, pauses and deletes the schedules of a topic.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { timeInText } from "../../../base/lib/time-text.ts";
+import { timeInZone } from "../../../base/lib/time-text.ts";
 import type { Given } from "../parse.ts";
 import {
   type Fields,
@@ -36,8 +36,15 @@ export function schedules({ values, words }: Given<"schedules">): Plan {
     const body = { ...timesOf(values), ...recordOf(values), value: value ?? "" };
     return plan({ act: `set ${what}`, method: "PUT", path, body }, printOne);
   }
-  if (action === "pause" || action === "resume")
-    return plan({ act: `${action} ${what}`, method: "POST", path: `${path}/${action}` }, printOne);
+  if (action === "pause" || action === "resume") {
+    const skips = action === "resume" && values["skip-missed"];
+    const request = {
+      act: `${action} ${what}`,
+      method: "POST",
+      path: `${path}/${action}`,
+    } as const;
+    return plan(skips ? { ...request, body: { skip_missed: true } } : request, printOne);
+  }
   if (action === "run")
     return plan({ act: `run ${what}`, method: "POST", path: `${path}/run` }, (session, reply) =>
       printOutcome(session, reply, `Wrote the record ${reply["partition"]}:${reply["offset"]}`),
@@ -60,13 +67,28 @@ const plan = (
 function timesOf({ cron, "time-zone": zone, every, at, until, missed }: Values): object {
   if ([cron, every, at].filter((text) => text !== undefined).length !== 1)
     throw new FatalError("invalid_arguments", "Give one of --cron, --every and --at");
-  const times = { at_ms: timeOption("at", at), until_ms: timeOption("until", until) };
-  return { cron, time_zone: zone, every_ms: durationOption("every", every), ...times, missed };
+  const times = { at_ms: timeOption("at", at, zone), until_ms: timeOption("until", until, zone) };
+  // The node takes a zone only with a cron expression, and refuses one that nothing uses.
+  const isSpent = cron === undefined && (at ?? until) !== undefined;
+  return {
+    cron,
+    time_zone: isSpent ? undefined : zone,
+    every_ms: durationOption("every", every),
+    ...times,
+    missed,
+  };
 }
 
-function timeOption(name: string, text: string | undefined): number | undefined {
-  const ms = text === undefined ? undefined : timeInText(text);
-  if (text !== undefined && ms === undefined)
+function timeOption(name: string, text: string | undefined, zone = "UTC"): number | undefined {
+  if (text === undefined) return undefined;
+  let ms: number | undefined;
+  try {
+    ms = timeInZone(text, zone);
+  } catch (cause) {
+    const message = `--time-zone ${zone}: must be a zone like Europe/Berlin`;
+    throw new FatalError("invalid_arguments", message, { cause });
+  }
+  if (ms === undefined)
     throw new FatalError(
       "invalid_arguments",
       `--${name} ${text}: must be a time like 2030-06-01T12:00Z`,

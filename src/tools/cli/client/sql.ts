@@ -26,7 +26,7 @@ const ROW_START = '{"row":';
 /** Builds the request of `ayder sql`, and the function that runs the command. */
 export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
   const { since } = values;
-  const decode = values.decode ? { type: "registry" } : undefined;
+  const decode = values.decode ? { type: "registry", context: values.context } : undefined;
   checkSince(since);
   const request = {
     act: "run the statement",

@@ -1,7 +1,7 @@
 // Defines the client commands of the CLI, which use the HTTP API of a running node.
 
 import type { CommandFacts, Option } from "../option.ts";
-import { CLIENT_OPTIONS, DECODE_OPTION } from "./options.ts";
+import { CLIENT_OPTIONS, CONTEXT_OPTION, DECODE_OPTION } from "./options.ts";
 import { QUEUE_COMMAND } from "./queue-table.ts";
 
 const PARTITION = {
@@ -171,6 +171,7 @@ export const CLIENT_COMMANDS = {
       raw: RAW,
       b64: B64,
       decode: DECODE_OPTION,
+      context: CONTEXT_OPTION,
       ...CLIENT_OPTIONS,
     },
     examples: [
@@ -189,6 +190,7 @@ export const CLIENT_COMMANDS = {
       raw: RAW,
       b64: B64,
       decode: DECODE_OPTION,
+      context: CONTEXT_OPTION,
       ...CLIENT_OPTIONS,
     },
     examples: ["ayder tail clicks --since 1h"],
@@ -287,13 +289,14 @@ export const CLIENT_COMMANDS = {
     options: {
       cron: { summary: "Fire by this cron expression.", actions: ["put"], value: "EXPRESSION" },
       "time-zone": {
-        summary: "The zone of --cron, like Europe/Berlin. Default: UTC.",
+        summary:
+          "The zone of --cron, and of --at and --until if they name none, like Europe/Berlin. Default: UTC.",
         actions: ["put"],
         value: "ZONE",
       },
       every: { summary: "Fire at this interval, like 5m.", actions: ["put"], value: "TIME" },
       at: {
-        summary: "Fire once, at a time like 2030-06-01T12:00Z (UTC without a zone).",
+        summary: "Fire once, at a time like 2030-06-01T12:00Z.",
         actions: ["put"],
         value: "TIME",
       },
@@ -307,6 +310,10 @@ export const CLIENT_COMMANDS = {
         actions: ["put"],
         value: "WHICH",
         choices: ["last", "all"],
+      },
+      "skip-missed": {
+        summary: "Fire none of the due times that have passed.",
+        actions: ["resume"],
       },
       key: { summary: "The record's key.", actions: ["put"], value: "KEY" },
       headers: {
@@ -376,6 +383,7 @@ export const CLIENT_COMMANDS = {
         value: "TIME",
       },
       decode: DECODE_OPTION,
+      context: CONTEXT_OPTION,
       ...CLIENT_OPTIONS,
     },
     examples: [

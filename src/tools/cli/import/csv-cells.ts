@@ -20,6 +20,7 @@ export interface Dialect {
 /** In the order in which they win a tie: commas are the most likely to be part of the values. */
 const SEPARATORS = ["\t", ";", "|", ","];
 const SAMPLE_ROWS = 200;
+const PREAMBLE_ROWS_MAX = 30;
 /** Excel's first line that names the separator. */
 const SEPARATOR_LINE = /^"?sep=(.)"?[,;\t]*\n/i;
 
@@ -119,18 +120,58 @@ export function separatorOf(
   return best !== undefined && best.count > 0 ? best.separator : ",";
 }
 
-/** The row with the names of the columns: the first one that is no title. Throws `BadInput` if it looks like data. */
-export function headerOf(sample: readonly Cells[]): Cells | undefined {
-  const width = usualOf(sample.map(({ cells }) => cells.findLastIndex(isFilled) + 1)).value;
-  const isTitle = ({ cells }: Cells): boolean => {
-    const used = cells.findLastIndex(isFilled) + 1;
+/** A number, a date or a time. */
+const isValue = (cell: string): boolean => /^\s*-?\d[\d.,:/TZ -]*$/.test(cell);
+/** Signs for a missing number say nothing about a row. */
+const isTelling = (cell: string): boolean =>
+  !/^\s*(n\/?a|nan|null|none|\\N|[-?.]*)\s*$/i.test(cell);
+const widthOf = ({ cells }: Cells): number => cells.findLastIndex(isFilled) + 1;
+
+/** The number of values in the fullest column that has a text in this row, and only values below. 0 if the row has a number in any spelling. */
+function valuesBelow(sample: readonly Cells[], at: number): number {
+  const { cells = [] } = sample[at] ?? {};
+  if (cells.some((cell) => /^\P{L}*\d/u.test(cell))) return 0;
+  const below = sample.slice(at + 1);
+  return cells.reduce((most, name, column) => {
+    if (!isTelling(name)) return most;
+    const all = below.map((row) => row.cells[column] ?? "").filter(isTelling);
+    return all.every(isValue) ? Math.max(most, all.length) : most;
+  }, 0);
+}
+
+/**
+ * The row with the names of the columns: the first one that is no title, or the one above the numbers if only narrower rows
+ * and comments precede it. Throws `BadInput` if it looks like data.
+ */
+export function headerOf(
+  sample: readonly Cells[],
+  note: (sentence: string) => void,
+): Cells | undefined {
+  const width = usualOf(sample.map(widthOf)).value;
+  const isTitle = (row: Cells): boolean => {
+    const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
-  const header = sample.find((row) => !isTitle(row));
-  const value = header?.cells.find((cell) => /^\s*-?\d[\d.,:/TZ -]*$/.test(cell));
-  if (header === undefined || value === undefined) return header;
-  throw new BadInput(
-    `has ${shown(value)} as the name of a column: give the line of the names, like --header-line ${header.line}, or the names with --columns`,
-    header.line,
-  );
+  const first = sample.findIndex((row) => !isTitle(row));
+  const at = sample
+    .slice(0, PREAMBLE_ROWS_MAX)
+    .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
+  const [header, lower] = [sample[first], at > first ? sample[at] : undefined];
+  if (header === undefined) return undefined;
+  if (lower !== undefined) {
+    const isPreamble = (row: Cells): boolean =>
+      widthOf(row) < widthOf(lower) || /^\s*#\s/.test(row.cells[0] ?? "");
+    if (sample.slice(0, at).every(isPreamble)) return lower;
+  }
+  const value = header.cells.find(isValue);
+  if (value !== undefined)
+    throw new BadInput(
+      `has ${shown(value)} as the name of a column: give the line of the names, like --header-line ${(lower ?? header).line}, or the names with --columns`,
+      header.line,
+    );
+  if (lower !== undefined && valuesBelow(sample, at) > 1)
+    note(
+      `Line ${lower.line} has text above a column of numbers; if it has the names of the columns, give --header-line ${lower.line}`,
+    );
+  return header;
 }

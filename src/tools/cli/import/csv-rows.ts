@@ -163,7 +163,7 @@ async function layoutOf(
       labels: names,
       isPadded: false,
     };
-  const firstLine = headerLine ?? headerOf(sample)?.line ?? 1;
+  const firstLine = headerLine ?? headerOf(sample, note)?.line ?? 1;
   const [title] = sample;
   if (headerLine === undefined && title !== undefined && title.line < firstLine)
     note(

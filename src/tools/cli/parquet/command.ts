@@ -47,7 +47,9 @@ export async function exportParquet(
   const to = needed("export", "--to PLACE", values.to);
   const access = { token: tokenOf(values), ca: readAuthorities(values.ca) };
   const connection = new Connection({ urls: [new URL(url)], ...access });
-  const decoding = values.decode ? new Decoding(connection, topic, { wantsJson: true }) : undefined;
+  const decoding = values.decode
+    ? new Decoding(connection, topic, { wantsJson: true, context: values.context })
+    : undefined;
   const job = new Export(connection, destinationOf(to, env), topic, values.group, decoding);
   for (;;) {
     const startMs = performance.now();

@@ -40,6 +40,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["sep=", "sep=:\nname:price\nZoë:1.5\nAl:20", ""],
   ["decimal commas", "name;price\nZoë;1,5\nAl;20", "decimal commas"],
   ["titles and empty cells", "Prices,,\n,,\nname,price,\nZoë,1.5,\n\n,,\nAl,20,\n", "line 3"],
+  ["a comment", `# prices, daily\n${CLEAN}`, "line 2"],
   ["joined files", "name,price\nZoë,1.5\n\ufeffname,price\nAl,20\n", "Line 3 repeats"],
   ["an array", '[\n {"name": "Zoë",\n "price": 1.5},\n {"name":"Al","price":20}]', ""],
 ])("a file is read as the clean one: %s", async (_, content, note) => {
@@ -137,6 +138,26 @@ test.each<[string, string, string[], unknown[]]>([
 
   expect((await preview(file)).notes).toContain(option);
   expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
+});
+
+test.each([
+  "Account:;Giro;\nFrom:;01.01.2024;\n\n",
+  "From:;01.01.2024\n".repeat(5),
+  "When;What;\n",
+])("the names are found below %j", async (preamble) => {
+  const { rows, notes } = await preview(`${preamble}day;amount;text\n2024-01-02;-12;bread\n`);
+  expect(rows).toEqual([{ day: "2024-01-02", amount: -12, text: "bread" }]);
+  expect(notes).toContain("--header-line");
+});
+
+test("a row of text as wide as the names stays a record", async () => {
+  const units = await preview("time,heat\ns,K\n1,2\n3,4");
+  expect([units.rows[0], units.notes]).toEqual([
+    { time: "s", heat: "K" },
+    expect.stringContaining("--header-line 2"),
+  ]);
+  const missing = await preview("a,b,\nx,NA,p\ny,1,q\nz,2,r");
+  expect([missing.rows.length, missing.notes.includes("--header-line")]).toEqual([3, false]);
 });
 
 test("every column gets a name of its own", async () => {

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
 import { ContractClient, freshName } from "../../../suites/http/client.ts";
+import { runCommand } from "../../../support/process/node.ts";
 import { type HttpNode, startHttpNode } from "../../../support/sim/http-node.ts";
 import { FIXTURE, QUESTIONS, WARNED } from "../../../support/streams/debezium.ts";
 import {
@@ -339,6 +340,99 @@ test("a tombstone removes a version, and contexts have ids of their own", async 
   expect((await decoded(value, { topic: "b" })).value.json).toBe("false");
   expect(await contentOf(value)).toContain("several contexts");
 });
+
+test("Karapace's empty tombstone removes a version too", async () => {
+  const gone = registered("emptied", 1, 82, '"int"');
+  await write("_schemas", [gone, { key: gone.key, value: "" }]);
+  expect(await contentOf(framed(82, [0]))).toContain("not in the registry");
+});
+
+test("no context wins by default, unless all have the same schema", async () => {
+  await write("_schemas", [
+    registered("flags-value", 1, 83, '"boolean"'),
+    registered(":.shop:sums-value", 1, 83, '"int"'),
+    registered("same-value", 1, 84, '"int"'),
+    registered(":.copy:same-value", 1, 84, '"int"'),
+  ]);
+
+  expect(await contentOf(framed(83, [0]))).toEndWith('choose one of ".", ".shop" as context');
+  expect(await contentOf(framed(84, [0]))).toBe(0);
+  expect((await decoded(framed(84, [0]), { topic: "sums" })).value.error).toContain(
+    'not in the context ".shop"',
+  );
+});
+
+test("a dead letter is decoded in the context of its origin, or in the one that is asked for", async () => {
+  const [topic, value] = [freshName(), framed(85, [0])];
+  const [user, sale] = [recordOf("U", { n: "boolean" }), recordOf("S", { n: "int" })];
+  await write("_schemas", [
+    registered("users-value", 1, 85, user),
+    registered(":.shop:sales-value", 1, 85, sale),
+  ]);
+  await write(topic, [{ value }]);
+  const letters = [
+    { origin_topic: "sales" },
+    { origin_topic: "users" },
+    { origin_topic: "sales.dead", origin_header_origin_topic: "sales" },
+  ];
+  await client.post("/broker/txn", {
+    produce: letters.map((headers) => ({ topic, headers, ...wireOf({ value }) })),
+  });
+  const [sold, known] = ['{"n":0}', '{"n":false}'];
+  const select = (more = {}) =>
+    sql(`select value from "${topic}"`, { decode: { ...decode, ...more } });
+  const page = async (more = "") =>
+    (
+      await client.get(`/broker/topics/${topic}/messages?decode=registry&order=oldest${more}`)
+    ).json.messages.map((one) => one.decoded.value.json);
+  const consumed = async (...more) => {
+    const { out } = await runCommand(["consume", topic, "--decode", "--url", server.url, ...more]);
+    return out
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line).value?.n);
+  };
+
+  const { rows, stats } = await select();
+  expect([rows.flat(), stats.tables[topic].skipped]).toEqual([[sold, known, sold], 1]);
+  const query = { source: { topic, decode }, transform: { emit_rows: 9 } };
+  expect((await client.post("/broker/query", query)).json.rows).toMatchObject([
+    { n: 0 },
+    { n: false },
+    { n: 0 },
+  ]);
+  expect(await page()).toEqual([undefined, sold, known, sold]);
+  expect(await consumed()).toEqual([undefined, 0, false, 0]);
+
+  for (const context of ["shop", ".shop", ":.shop:"])
+    expect((await select({ context })).rows.flat()).toEqual(Array(4).fill(sold));
+  expect(await page("&context=.")).toEqual(Array(4).fill(known));
+  expect(await consumed("--context", ".shop")).toEqual([0, 0, 0, 0]);
+  expect((await select({ context: "shpo" })).message).toContain(
+    "must be a context of the registry",
+  );
+  expect((await select({ type: "json", context: "shop" })).message).toContain(
+    "needs the type registry",
+  );
+}, 30_000);
+
+test("a record that exhausts a query process costs a page only itself", async () => {
+  await using small = await startHttpNode({ RF_QUERY_BYTES: String(128 << 20) });
+  const fields = Array.from({ length: 300 }, (_, i) => `int32 f${i} = ${i + 2};`).join(" ");
+  const text = `syntax = "proto3"; message M { repeated M items = 1; ${fields} }`;
+  await append(small.url, "_schemas", [registered("t-value", 1, 1, text, PROTO)]);
+  const values = [0, 300_000, 0].map((items) => ({ value: framed(1, [0], "\n\0".repeat(items)) }));
+  await append(small.url, "t", values);
+
+  const own = await ContractClient.connect(small.url);
+  const { json } = await own.get("/broker/topics/t/messages?decode=registry");
+
+  expect(json.messages.map((one) => one.decoded.value)).toMatchObject([
+    { schema_id: 1 },
+    { error: expect.stringContaining("Too large to decode") },
+    { schema_id: 1 },
+  ]);
+}, 60_000);
 
 test("of Redpanda's writers the loser of a race does not count", async () => {
   const inKey = { seq: 5000, node: 0 };

@@ -57,8 +57,8 @@ class Scene {
     return this.change(setting("t", "n", timing, more));
   }
 
-  steer(op: "pause" | "resume" | "run") {
-    return this.change({ op, topic: "t", name: "n", part: 0 });
+  steer(op: "pause" | "resume" | "run", more = {}) {
+    return this.change({ op, topic: "t", name: "n", part: 0, ...more });
   }
 
   pass(ms: number): void {
@@ -165,6 +165,34 @@ test("a pause works on a full disk, and holds for another timing", () => {
   scene.steer("resume");
   scene.pass(300);
   expect(scene.fired(atMs)).toEqual([0]);
+});
+
+test.each([
+  [undefined, [4000, 5000]],
+  [3000, []],
+])("a resume that skips keeps the phase, and the end %p", (endMs, fired) => {
+  const scene = new Scene();
+  const start = scene.now;
+  scene.set(EVERY_SECOND, { missed: "all", untilMs: endMs && start + endMs });
+  scene.steer("pause");
+  scene.pass(3500);
+
+  const skip = () => scene.steer("resume", { skipsMissed: true });
+  expect([skip(), skip()]).toEqual([true, false]);
+  scene.pass(1800);
+
+  expect(scene.fired(start)).toEqual(fired);
+});
+
+test("a timer that is due cannot be skipped, and stays paused", () => {
+  const scene = new Scene();
+  scene.set({ kind: "at", atMs: scene.now + 1000 });
+  scene.steer("pause");
+  scene.pass(1500);
+
+  expect(scene.steer("resume", { skipsMissed: true })).toBe("invalid_parameter");
+  scene.pass(300);
+  expect(scene.fired(0)).toEqual([]);
 });
 
 test("an end can be removed and brought forward, and a later one starts an ended schedule anew", () => {

@@ -136,6 +136,16 @@ describe("parseArguments()", () => {
     ["kv get n k v", ["<value> is ignored: it is only for put"]],
     ["export --data d --follow", ["--follow is ignored, because of --data"]],
     ["export http://h --every 1s", ["--every is ignored without --follow"]],
+    ["bench http://h --batch 5", ["--batch is ignored: it is only for --mode batch or consume"]],
+    ["bench http://h --batch 5 --mode BATCH --rate 9", []],
+    ["bench http://h --mode tail --rate 9", [expect.stringContaining("--rate is ignored")]],
+    ["backup ./data f --token t", ["--token is ignored: it is only for the address of a node"]],
+    ["backup localhost:1109 f --token t --consistency local", []],
+    ["verify f --cluster c", ["--cluster is ignored: it is only for a backup in a bucket"]],
+    ["verify s3://b --earlier d", ["--earlier is ignored: it is only for a backup in a file"]],
+    ["restore s3://b --list --take-over", ["--take-over is ignored, because of --list"]],
+    ["restore f d --as t", ["--as is ignored without --topic"]],
+    ["consume t --context shop", ["--context is ignored without --decode"]],
   ])("accepts %p with the notes %j", (line, notes) => {
     const [name = "", ...argv] = line.split(" ");
 

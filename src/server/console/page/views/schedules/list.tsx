@@ -40,7 +40,7 @@ const refusalOf = ({ topic, refused, refused_message: why }: Schedule): VNode | 
   refused === undefined ? undefined : <Words>{withNames(`${why} (${refused})`, [topic])}</Words>;
 
 /** A timer that has fired keeps no record that could be written again. */
-function Buttons({ topic, name, next_ms: [next], paused }: Schedule): VNode {
+function Buttons({ topic, name, next_ms: [next], at_ms: atMs, paused }: Schedule): VNode {
   const [target, words] = [schedulePath(topic, name), `schedule ${named(name)}`];
   const right = { needs: "write", on: { name: topic } } as const;
   return (
@@ -63,6 +63,15 @@ function Buttons({ topic, name, next_ms: [next], paused }: Schedule): VNode {
               warning: `The ${words} became due during its pause, and fires at once.`,
             })}
           done={(reply) => `${reply.paused ? "Paused" : "Resumed"} the ${words}`}
+        />
+      )}
+      {paused && atMs === undefined && next !== undefined && next <= Date.now() && (
+        <Action
+          label="Skip missed"
+          {...right}
+          call={() => withJson(`${target}/resume`, { skip_missed: true })}
+          warning={`The ${words} resumes, and fires none of the due times that have passed.`}
+          done={() => `Resumed the ${words}`}
         />
       )}
       <Action

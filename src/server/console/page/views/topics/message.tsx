@@ -88,7 +88,9 @@ function SchemaFact({ name, part }: { readonly name: string; readonly part: Part
 export function Message({
   topic,
   listed,
+  context,
 }: {
+  readonly context?: string | undefined;
   readonly topic: string;
   readonly listed: Listed;
 }): VNode {
@@ -96,8 +98,8 @@ export function Message({
   const isCut =
     listed.truncated ?? listed.decoded?.key?.truncated ?? listed.decoded?.value?.truncated;
   const loaded = useLoaded<Pick<MessageReply, "message" | "undecoded">>(
-    isCut || lacksDecoding(listed) ? `${topic}/${partition}/${offset}` : undefined,
-    (signal) => loadMessage(topic, listed, signal),
+    isCut || lacksDecoding(listed) ? `${topic}/${partition}/${offset}/${context}` : undefined,
+    (signal) => loadMessage(topic, listed, context, signal),
     Infinity,
   );
   return (
@@ -110,8 +112,10 @@ export function Message({
           />
           <div>
             <div class="actions">
-              <a href={href(["topics", topic], { partition, offset })}>Link to this message</a>
-              <CopyCurl call={messageCall(topic, message)} />
+              <a href={href(["topics", topic], { partition, offset, context })}>
+                Link to this message
+              </a>
+              <CopyCurl call={messageCall(topic, message, context)} />
             </div>
             <dl>
               <Fact name="Place">{`partition ${partition}, offset ${offset}`}</Fact>

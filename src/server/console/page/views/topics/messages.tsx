@@ -28,7 +28,17 @@ interface Props {
 /** A page, which is stale while the next one is loaded. */
 type ShownPage = Page & { readonly isStale: boolean };
 
-const filterOf = ({ partition, key, text }: Address["query"]): Query => ({ partition, key, text });
+const filterOf = ({ partition, key, text, context }: Address["query"]): Query => ({
+  partition,
+  key,
+  text,
+  context,
+});
+/** Few registries have contexts, so the control for one appears only when a record needs it. */
+const lacksContext = ({ decoded }: Listed): boolean =>
+  [decoded?.key, decoded?.value].some((part) =>
+    /^Written with .* contexts? /.test(part?.error ?? ""),
+  );
 const placeOf = ({
   partition,
   offset,
@@ -42,7 +52,11 @@ const openedOf = ({ open, partition, offset }: Address["query"]): string | undef
 const localOf = (time = ""): string =>
   Number.isNaN(Date.parse(time)) ? "" : moment(Date.parse(time)).replace(" ", "T");
 
-function Filters({ topic: { topic: name, partitions }, query }: Props): VNode {
+function Filters({
+  topic: { topic: name, partitions },
+  query,
+  hasContext,
+}: Props & { readonly hasContext: boolean }): VNode {
   const numbers = Array.from({ length: partitions }, (_, at) => [`p${at}`, `${at}`]);
   // Controls keep what the user has typed, and the focus. They begin anew only when something else changes the address.
   const address = JSON.stringify([filterOf(query), query["offset"], query["time"]]);
@@ -86,6 +100,9 @@ function Filters({ topic: { topic: name, partitions }, query }: Props): VNode {
         type="datetime-local"
         value={localOf(query["time"])}
       />
+      {hasContext && (
+        <Field {...field("context")} label="Schema context" placeholder="by subject" />
+      )}
       <button type="submit">Find</button>
     </form>
   );
@@ -243,7 +260,11 @@ export function Messages({ topic, query }: Props): VNode {
     !messages.some((one) => one.offset === Number(offset));
   return (
     <Card title="Messages" actions={actions} call={pageCall(name, wanted)} isFlush>
-      <Filters topic={topic} query={query} />
+      <Filters
+        topic={topic}
+        query={query}
+        hasContext={Boolean(query["context"] || loaded.data?.messages.some(lacksContext))}
+      />
       <Shown of={loaded}>
         {(page) => (
           <div class="messages" aria-busy={page.isStale}>
@@ -269,7 +290,9 @@ export function Messages({ topic, query }: Props): VNode {
                 keyOf={placeOf}
                 columns={columnsOf(page.messages, toggle, opened)}
                 detail={(message) =>
-                  placeOf(message) === opened && <Message topic={name} listed={message} />
+                  placeOf(message) === opened && (
+                    <Message topic={name} listed={message} context={query["context"]} />
+                  )
                 }
               />
             )}

@@ -26,8 +26,8 @@ const messagePath = (topic: string, { partition, offset }: Listed): string =>
   `${messagesPath(topic)}/${partition}/${offset}`;
 
 /** The call for one message. */
-export const messageCall = (topic: string, listed: Listed): Call => ({
-  path: messagePath(topic, listed) + queryOf({ decode: listed.decoded && "registry" }),
+export const messageCall = (topic: string, listed: Listed, context?: string): Call => ({
+  path: messagePath(topic, listed) + queryOf({ decode: listed.decoded && "registry", context }),
 });
 
 /** The call for a page. @param wanted The parameters of the route. */
@@ -57,8 +57,9 @@ const askPage = (topic: string, wanted: Query, signal: AbortSignal): Promise<Mes
 export const loadMessage = (
   topic: string,
   listed: Listed,
+  context: string | undefined,
   signal: AbortSignal,
-): Promise<MessageReply> => askDecoded(messagePath(topic, listed), {}, signal);
+): Promise<MessageReply> => askDecoded(messagePath(topic, listed), { context }, signal);
 
 /** Whether a message seems to name a schema, but has come as bytes alone. A small binary number would name the schema 0. */
 export const lacksDecoding = ({ key_b64: key, value_b64: value, decoded }: Listed): boolean =>

@@ -7,6 +7,8 @@ import type { RecordCursor } from "./record.ts";
 const HEADERS = [
   "__connect.errors.topic",
   "kafka_dlt-original-topic",
+  "kafka_original-topic",
+  "origin_header_origin_header_origin_topic",
   "origin_header_origin_topic",
   "origin_topic",
 ];

@@ -17,25 +17,26 @@ import { defaultBudget, Tap, TapWriter } from "./avro-tap.ts";
 import { bytesReader, integerReader, variableDecimal } from "./avro-values.ts";
 import { writeAvro } from "./avro-write.ts";
 import { isVariableDecimal } from "./conventions.ts";
-import { DecodeError } from "./decoder.ts";
+import { type Caveats, DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 
 /** A compiled function that decodes one Avro value. */
 export type AvroRead = (tap: Tap) => Value;
 
-/**
- * Compiles a function that reads Avro data of the schema `writer` as `reader`. `bytes` is the function's approximate memory.
- * @throws SchemaError when the schemas are not compatible.
- */
-export function compileAvro(
-  writer: AvroType,
-  reader: AvroType,
-): {
+/** The read function of a pair of schemas, and what a reader should know about its fields. */
+export interface CompiledAvro {
   readonly read: AvroRead;
   readonly bytes: number;
-  readonly caveats: ReadonlyMap<string, string>;
-} {
-  const compiler = new Compiler();
+  readonly caveats: Caveats;
+}
+
+/**
+ * Compiles a function that reads Avro data of the schema `writer` as `reader`. `bytes` is the function's approximate memory.
+ * @param namesRecords Whether the records of a union get the member `@type`.
+ * @throws SchemaError when the schemas are not compatible.
+ */
+export function compileAvro(writer: AvroType, reader: AvroType, namesRecords = true): CompiledAvro {
+  const compiler = new Compiler(namesRecords);
   const read = compiler.read(writer, reader, "$");
   return { read, bytes: compiler.steps * STEP_BYTES, caveats: compiler.caveats };
 }
@@ -52,7 +53,13 @@ class Compiler {
   /** What a reader should know about fields, by their names. */
   readonly caveats = new Map<string, string>();
 
+  readonly #namesRecords: boolean;
+
   steps = 0;
+
+  constructor(namesRecords: boolean) {
+    this.#namesRecords = namesRecords;
+  }
 
   read(writer: AvroType, reader: AvroType, place: string): AvroRead {
     this.#step(place);
@@ -100,8 +107,8 @@ class Compiler {
   /** Reads a branch of the reader's union. Of several records, each gets its name as a further member: their fields can be alike. */
   #branch(writer: AvroType, branch: AvroType, union: AvroUnion, place: string): AvroRead {
     const read = this.read(writer, branch, place);
-    if (!isObject(branch) || !union.branches.some((other) => other !== branch && isObject(other)))
-      return read;
+    if (!this.#namesRecords || !isObject(branch)) return read;
+    if (!union.branches.some((other) => other !== branch && isObject(other))) return read;
     const { name, fields } = branch;
     // A registry's schema can have fields with any name.
     const taken = new Set(fields.map((field) => field.name).filter((text) => text[0] === "@"));

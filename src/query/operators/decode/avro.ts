@@ -7,13 +7,13 @@ import type { Fields, Value } from "../compare.ts";
 import { isFields } from "../path.ts";
 import { type Inflate, readBlocks, readHeader } from "./avro-file.ts";
 import { fingerprint } from "./avro-fingerprint.ts";
-import { type AvroRead, compileAvro } from "./avro-read.ts";
+import { type AvroRead, type CompiledAvro, compileAvro } from "./avro-read.ts";
 import { AvroReferences } from "./avro-references.ts";
 import { type AvroType, labelOf, parseAvroSchema, SchemaError } from "./avro-schema.ts";
 import { recordBudget, Tap, TapWriter } from "./avro-tap.ts";
 import { writeAvro } from "./avro-write.ts";
 import { type PayloadReader, payloadOf, type Referred, schemaOf, unframe } from "./confluent.ts";
-import { DecodeError, type Decoder } from "./decoder.ts";
+import { type Caveats, DecodeError, type Decoder } from "./decoder.ts";
 
 /** The supported wire encodings of Avro records. */
 export type AvroEncoding = "binary" | "json" | "single_object" | "ocf" | "confluent";
@@ -50,14 +50,13 @@ export function makeAvroDecoder(spec: AvroSpec): Result<Decoder, Refusal> {
       return succeed(framedDecoder(new Writers(reader, references), spec.schemas));
     }
     if (reader === undefined || writer === undefined) throw new SchemaError("It is missing");
-    const { read, bytes: size } = compileAvro(writer, reader);
+    if (spec.encoding === "json") return succeed(jsonDecoder(writer, reader, spec.applyDefaults));
+    const compiled = compileAvro(writer, reader);
     const readRecord =
-      spec.encoding === "json"
-        ? jsonEncoded(writer, read, spec.applyDefaults)
-        : spec.encoding === "single_object"
-          ? singleObject(fingerprint(writer), read)
-          : (bytes: Uint8Array) => [readWhole(new Tap(bytes), read)];
-    return succeed(decoderOf(readRecord, () => size));
+      spec.encoding === "single_object"
+        ? singleObject(fingerprint(writer), compiled.read)
+        : (bytes: Uint8Array) => [readWhole(new Tap(bytes), compiled.read)];
+    return succeed(decoderOf(readRecord, compiled));
   } catch (error) {
     if (error instanceof SchemaError)
       return fail(refuse("invalid_schema", `Avro schema is not valid: ${error.message}`));
@@ -113,10 +112,13 @@ type ReadRecord = (bytes: Uint8Array) => Iterable<Value>;
  * Creates an Avro decoder from a read function. The decoder converts exceptions to an error text, and passes on a record's
  * objects only after all of them were read.
  */
-function decoderOf(read: ReadRecord, sizeOf: () => number): Decoder {
+function decoderOf(read: ReadRecord, schemas: Pick<Decoder, "bytes" | "caveats">): Decoder {
   return {
     get bytes() {
-      return sizeOf();
+      return schemas.bytes;
+    },
+    get caveats() {
+      return schemas.caveats;
     },
     decode(bytes, take) {
       const objects: Fields[] = [];
@@ -140,14 +142,23 @@ function readWhole(tap: Tap, read: AvroRead): Value {
   return value;
 }
 
-function jsonEncoded(writer: AvroType, read: AvroRead, applyDefaults: boolean): ReadRecord {
-  const form = { applyDefaults, isDefault: false };
+/** A record in which the branch of a union is guessed names no branch. */
+function jsonDecoder(writer: AvroType, reader: AvroType, applyDefaults: boolean): Decoder {
+  const named = compileAvro(writer, reader);
+  const unnamed = compileAvro(writer, reader, false);
+  let { read } = named;
+  const onGuess = (): void => {
+    ({ read } = unnamed);
+  };
+  const form = { applyDefaults, isDefault: false, onGuess };
   const binary = new TapWriter(recordBudget(Number.MAX_SAFE_INTEGER));
-  return (bytes) => {
+  const readRecord: ReadRecord = (bytes) => {
+    ({ read } = named);
     binary.reset();
     writeAvro(binary, writer, parseJson(utf8.decode(bytes)), form);
     return [readWhole(new Tap(binary.view()), read)];
   };
+  return decoderOf(readRecord, { bytes: named.bytes + unnamed.bytes, caveats: named.caveats });
 }
 
 function singleObject(mark: Uint8Array, read: AvroRead): ReadRecord {
@@ -167,9 +178,10 @@ const WRITERS_BYTES_MAX = 8_388_608;
 /** Compiles each Avro writer's schema when the first record needs it, and caches the read functions. */
 class Writers {
   readonly #reader: AvroType | undefined;
-  readonly #reads = new Map<string, AvroRead>();
+  readonly #reads = new Map<string, CompiledAvro>();
   readonly #references: AvroReferences;
   #bytes = 0;
+  caveats: Caveats | undefined;
 
   constructor(reader: AvroType | undefined, references: AvroReferences) {
     this.#reader = reader;
@@ -181,36 +193,34 @@ class Writers {
   }
 
   readOf(schemaText: string): AvroRead {
-    const known = this.#reads.get(schemaText);
-    if (known !== undefined) return known;
+    const { read, caveats } = this.#reads.get(schemaText) ?? this.#compile(schemaText);
+    this.caveats = caveats;
+    return read;
+  }
+
+  #compile(schemaText: string): CompiledAvro {
     const writer = this.#references.parse(schemaText);
     const made = compileAvro(writer, this.#reader ?? writer);
     if (this.#bytes + made.bytes > WRITERS_BYTES_MAX) {
       this.#reads.clear();
       this.#bytes = 0;
     }
-    this.#reads.set(schemaText, made.read);
+    this.#reads.set(schemaText, made);
     this.#bytes += made.bytes + 2 * schemaText.length;
-    return made.read;
+    return made;
   }
 }
 
 function fileDecoder(writers: Writers, inflate: Inflate): Decoder {
-  return decoderOf(
-    (bytes) => {
-      const header = readHeader(bytes);
-      return readBlocks(bytes, header, writers.readOf(header.schemaText), inflate);
-    },
-    () => writers.bytes,
-  );
+  return decoderOf((bytes) => {
+    const header = readHeader(bytes);
+    return readBlocks(bytes, header, writers.readOf(header.schemaText), inflate);
+  }, writers);
 }
 
 function framedDecoder(writers: Writers, schemas: ReadonlyMap<number, string>): Decoder {
-  return decoderOf(
-    (bytes) => {
-      const { number, tap } = unframe(bytes);
-      return [readWhole(tap, writers.readOf(schemaOf(schemas, number)))];
-    },
-    () => writers.bytes,
-  );
+  return decoderOf((bytes) => {
+    const { number, tap } = unframe(bytes);
+    return [readWhole(tap, writers.readOf(schemaOf(schemas, number)))];
+  }, writers);
 }

@@ -40,16 +40,20 @@ export function paddedDecimalOf(scale: number): (unscaled: Uint8Array) => Decima
   };
 }
 
-const DAYS = "is in days since 1970: date(x * 86400, 'unixepoch') gives the date";
+const DAYS = "is in days since 1970: SQL's date(x * 86400, 'unixepoch') gives the date";
 const since1970 = (unit: string, perSecond: string): string =>
-  `is in ${unit} since 1970: datetime(x / ${perSecond}, 'unixepoch') gives the time`;
+  `is in ${unit} since 1970: SQL's datetime(x / ${perSecond}, 'unixepoch') gives the time`;
 
 /** Types that stay as they were written, with what a reader should know. Programs compute with the numbers of dates and times. */
 const CAVEATS = new Map([
   ["org.apache.kafka.connect.data.Date", DAYS],
   ["io.debezium.time.Date", DAYS],
+  ["io.debezium.time.Timestamp", since1970("milliseconds", "1e3")],
   ["io.debezium.time.MicroTimestamp", since1970("microseconds", "1e6")],
   ["io.debezium.time.NanoTimestamp", since1970("nanoseconds", "1e9")],
+  ["io.debezium.time.Time", "is in milliseconds since midnight"],
+  ["io.debezium.time.MicroTime", "is in microseconds since midnight"],
+  ["io.debezium.time.NanoTime", "is in nanoseconds since midnight"],
   [
     "io.debezium.time.MicroDuration",
     "is in microseconds, and Debezium counts a month as 30.4375 days where PostgreSQL counts 30",

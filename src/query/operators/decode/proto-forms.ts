@@ -108,9 +108,9 @@ const WELL_KNOWN_FORMS = new Map<string, (message: never) => Value | undefined>(
   ["google.protobuf.Value", value],
 ]);
 
-/** A schema can bring its own definition of this name. */
-const isDecimal = ({ typeName, field: { value: digits, scale } }: DescMessage): boolean =>
-  typeName === "confluent.type.Decimal" &&
+/** Confluent's decimal, or Debezium's as a converter nests it. A schema can bring its own definition of these names. */
+const isDecimal = ({ typeName, name, field: { value: digits, scale } }: DescMessage): boolean =>
+  (typeName === "confluent.type.Decimal" || name === "VariableScaleDecimal") &&
   digits?.fieldKind === "scalar" &&
   digits.scalar === ScalarType.BYTES &&
   scale?.fieldKind === "scalar" &&

@@ -60,7 +60,8 @@ export const makeFramedProtoDecoder = (
     const schemas = new Map(
       [...texts].map(([number, text]) => {
         const { registry, messages, bytes } = load(text);
-        return [number, framedReader(registry, new TypeFinder(messages, nestedAt), bytes)];
+        const types = new TypeFinder(messages, nestedAt);
+        return [number, framedReader(new MessageViewer(registry), types, bytes)];
       }),
     );
     return {
@@ -73,11 +74,11 @@ export const makeFramedProtoDecoder = (
 export function registeredProto(text: string, referred: readonly Referred[]): PayloadReader {
   const { registry, file } = loadWithImports(text, referred);
   const chars = referred.reduce((sum, one) => sum + one.text.length, text.length);
-  return framedReader(registry, new TypeFinder(file.messages, storedNestedAt), chars * CHAR_BYTES);
+  const viewer = new MessageViewer(registry, { hasBareEntries: true });
+  return framedReader(viewer, new TypeFinder(file.messages, storedNestedAt), chars * CHAR_BYTES);
 }
 
-function framedReader(registry: FileRegistry, types: TypeFinder, bytes: number) {
-  const viewer = new MessageViewer(registry, { hasBareEntries: true });
+function framedReader(viewer: MessageViewer, types: TypeFinder, bytes: number) {
   return {
     bytes,
     read: (framed: Uint8Array): Fields => {

@@ -119,8 +119,10 @@ export class RegistryDecoder {
         : [this.#context];
     const near = homes.length === 0 ? all : all.filter((one) => homes.includes(contextOf(one)));
     const own = near.filter((one) => subjects.includes(bareSubjectOf(one)));
-    const fitting = own.length > 0 ? own : near;
-    const chosen = fitting.find((one) => contextOf(one) === "") ?? fitting[0];
+    // A topic's subject with other ids does not prove that this record is of its context.
+    const fitting = own.length > 0 ? own : this.#context === undefined ? all : near;
+    const offered = own.length > 0 ? own : near;
+    const chosen = offered.find((one) => contextOf(one) === "") ?? offered[0];
     if (chosen === undefined)
       return `Written with schema ${id}, which is not in the context ${namesOf(homes)}, but in ${namesOf(all.map(contextOf))}`;
     if (this.#schemas.areAlike(fitting)) return chosen;

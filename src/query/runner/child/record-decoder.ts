@@ -24,7 +24,9 @@ export const REASON_CHARS_MAX = 200;
 export const NAME_CHARS_MAX = 400;
 
 /** Maximum number of fields of one topic whose caveats are kept. */
-export const CAVEATS_MAX = 10_000;
+const CAVEATS_MAX = 10_000;
+/** Maximum number of warnings about the fields of one topic. */
+const WARNINGS_MAX = 16;
 
 /** Caches the record decoders of earlier queries, because parsing a schema can take long. */
 let known: InstanceType<Awaited<ReturnType<typeof loadDecoders>>["Decoders"]> | undefined;
@@ -50,7 +52,8 @@ export class RecordDecoder {
   /** Statistics of the records that the query could not decode. */
   failures: SkippedRecords = { skipped: 0 };
   /** What a reader should know about the fields of the decoded values, by their names. */
-  readonly caveats = new Map<string, string>();
+  readonly #caveats = new Map<string, string>();
+  #lastCaveats: Decoder["caveats"];
   /** The last value, and its schema if the registry has decoded it. */
   #value: Uint8Array | undefined;
   #schema: PayloadReader | undefined;
@@ -93,12 +96,14 @@ export class RecordDecoder {
     takeOther?: (value: Value) => void,
   ): void {
     const framed = this.registry?.value(value, this.#originAt(cursor));
-    this.#remember(value, typeof framed === "object" ? framed.schema : undefined);
+    this.#value = value;
+    this.#schema = typeof framed === "object" ? framed.schema : undefined;
     let cause: string | undefined;
     if (typeof framed !== "object") cause = framed ?? this.#decoder.decode(value, take);
     else if (isFields(framed.value)) take(framed.value);
     else if (takeOther === undefined) cause = "Not a record";
     else takeOther(framed.value);
+    this.#noteAll((this.#schema ?? this.#decoder).caveats);
     if (cause === undefined) return;
     const reason = cause.slice(0, REASON_CHARS_MAX);
     if (this.#failsOnError)
@@ -113,12 +118,25 @@ export class RecordDecoder {
     this.failures = { ...this.failures, skipped: skipped + 1, first_skipped: first };
   }
 
-  #remember(value: Uint8Array, schema: PayloadReader | undefined): void {
-    this.#value = value;
-    if (schema === this.#schema) return;
-    this.#schema = schema;
-    for (const [field, caveat] of schema?.caveats ?? [])
-      if (this.caveats.size < CAVEATS_MAX) this.caveats.set(field, caveat);
+  #noteAll(caveats: Decoder["caveats"]): void {
+    if (caveats === this.#lastCaveats) return;
+    this.#lastCaveats = caveats;
+    for (const [field, caveat] of caveats ?? []) this.note(field, caveat);
+  }
+
+  /** Keeps what a reader should know about a field. */
+  note(field: string, caveat: string): void {
+    if (this.#caveats.size < CAVEATS_MAX) this.#caveats.set(field, caveat);
+  }
+
+  /** The warnings about the decoded fields that the text of a request names. */
+  warningsFor(request: string, table = this.#topic): readonly string[] {
+    if (this.#caveats.size === 0) return [];
+    const words = new Set(request.match(/\w+/g));
+    return [...this.#caveats]
+      .filter(([field]) => (/^\w+$/.test(field) ? words.has(field) : request.includes(field)))
+      .slice(0, WARNINGS_MAX)
+      .map(([field, caveat]) => `Field ${field} of ${table} ${caveat}`);
   }
 
   /** The type of the value that `decode` is passing on. Few statements ask, so it is found only then. */

@@ -34,7 +34,8 @@ export async function runJoin(
   const join = new JoinRun(plan, STREAM_LIMITS);
   collect(inputs, join);
   writePairs(join, output);
-  output.end(tailOf(inputs, join, spec.dedupe === "once", warnings));
+  const caveats = new Set([...inputs.left.caveatsFor(spec), ...inputs.right.caveatsFor(spec)]);
+  output.end(tailOf(inputs, join, spec.dedupe === "once", [...warnings, ...caveats]));
   reply.end();
 }
 

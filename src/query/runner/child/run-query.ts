@@ -36,7 +36,7 @@ export async function runQuery(
   });
   scan(input, query, output);
   for (const _ of query.finish()) if (output.isFull) query.shut();
-  output.end(tailOf(input, query, warnings));
+  output.end(tailOf(input, query, [...warnings, ...input.caveatsFor(spec)]));
   reply.end();
 }
 

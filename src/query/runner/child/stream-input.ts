@@ -1,7 +1,7 @@
 // Reads the input records of a query or of one side of a join, and collects the statistics about them for the reply.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
-import { parseExactJson } from "../../../base/lib/json.ts";
+import { type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
 import type { Fields } from "../../operators/mod.ts";
 import type { Decoding } from "../sql-request.ts";
 import type { StreamDetails, StreamSource } from "../stream-request.ts";
@@ -81,6 +81,11 @@ export class StreamInput {
     if (this.source.recordsMax !== undefined || this.feed.isAtEnd) return [];
     const { consumed } = this.feed;
     return [`Only ${consumed} records were read: set ${this.#name}.limit to read more, or all`];
+  }
+
+  /** Warnings about the decoded fields that a query or join names. */
+  caveatsFor(spec: object): readonly string[] {
+    return this.#decoder.warningsFor(writeJson(spec as Json));
   }
 
   /** The coverage of a query's result: `all` when it read from the requested start to the end of the requested partitions; `page` when a limit ended it earlier. */

@@ -10,7 +10,7 @@ import type { TableSource } from "../sql-request.ts";
 import type { DatabaseImage, RowRecord } from "./database-image.ts";
 import { HugeIntegers } from "./huge-integers.ts";
 import type { NodeChannel } from "./node-channel.ts";
-import { CAVEATS_MAX, RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
+import { RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
 import { Refused } from "./refused.ts";
 import { writeForSql } from "./sql-numbers.ts";
 import { unmarked } from "./sql-text.ts";
@@ -28,8 +28,6 @@ const ROUNDED =
   "has decimals of over 15 digits, which ->> and arithmetic round: -> gives all digits";
 const CONNECT_DECIMALS =
   "has decimals in Kafka Connect's JSON, which count as 0 where they are base64: set decimal.handling.mode=string, or use Avro";
-/** Maximum number of warnings about the fields of one table. */
-const WARNINGS_MAX = 16;
 
 /** Loads the records of topics into SQLite tables, one table at a time. */
 export class TableLoader {
@@ -75,18 +73,11 @@ export class TableLoader {
 
   /** What the author of a statement should know about the table that was loaded last. Only fields that it names count. */
   warningsFor(sql: string, table: string): readonly string[] {
-    const words = new Set(sql.match(/\w+/g));
-    const fields = [...(this.#decoder?.caveats ?? [])]
-      .filter(([field]) => (/^\w+$/.test(field) ? words.has(field) : sql.includes(field)))
-      .slice(0, WARNINGS_MAX)
-      .map(([field, caveat]) => `Field ${field} of ${table} ${caveat}`);
+    const fields = this.#decoder?.warningsFor(sql, table) ?? [];
     return this.#hasConnectDecimals ? [`Table ${table} ${CONNECT_DECIMALS}`, ...fields] : fields;
   }
 
-  readonly #onRounded = (field: string): void => {
-    const caveats = this.#decoder?.caveats;
-    if (caveats !== undefined && caveats.size < CAVEATS_MAX) caveats.set(field, ROUNDED);
-  };
+  readonly #onRounded = (field: string): void => this.#decoder?.note(field, ROUNDED);
 
   #read(source: number, { ranges }: TableSource): void {
     const ends = new Map(ranges.map(({ partition, to }) => [partition, to]));

@@ -206,7 +206,7 @@ export class ScheduleWriter implements WriteHandler {
     if (!path.ok) return path;
     const place = { ...path.value, part: 0, guest: grant.guest };
     // Ignoring the field in the URL would fire what was to be skipped.
-    if (op === "resume" && (bytes.length > 0 || /[?&]skip[-_]?missed=/i.test(url))) {
+    if (op === "resume" && (bytes.length > 0 || /[?&]skip[-_]?missed\b/i.test(url))) {
       const how = checkJson(ResumeScheduleBody, bytes, undefined, undefined, url);
       return how.ok ? succeed({ op, ...place, skipsMissed: how.value.skip_missed }) : how;
     }

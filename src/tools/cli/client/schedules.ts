@@ -83,6 +83,8 @@ function timeOption(name: string, text: string | undefined, zone = "UTC"): numbe
   if (text === undefined) return undefined;
   let ms: number | undefined;
   try {
+    // Also a zone that this time does not need must exist.
+    Temporal.Now.zonedDateTimeISO(zone);
     ms = timeInZone(text, zone);
   } catch (cause) {
     const message = `--time-zone ${zone}: must be a zone like Europe/Berlin`;

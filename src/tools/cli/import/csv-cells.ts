@@ -139,9 +139,19 @@ function valuesBelow(sample: readonly Cells[], at: number): number {
   }, 0);
 }
 
+/** The row after a block of labels with their values, as banks write it: an empty line ends it, and the table is wider. */
+function afterLabels(sample: readonly Cells[], width: number): Cells | undefined {
+  const rows = sample.filter((row) => widthOf(row) > 0).slice(0, PREAMBLE_ROWS_MAX);
+  const at = rows.findIndex((row) => widthOf(row) > 2);
+  const [last, row] = [rows[at - 1], rows[at]];
+  if (last === undefined || row === undefined || width <= 2 || widthOf(row) < width) return;
+  const isApart = row.line > last.line + last.cells.join().split("\n").length;
+  return isApart && !row.cells.some(isValue) ? row : undefined;
+}
+
 /**
- * The row with the names of the columns: the first one that is no title, or the one above the numbers if only narrower rows
- * and comments precede it. Throws `BadInput` if it looks like data.
+ * The row with the names of the columns: the first one that is no title or label. A lower row that looks like names may be
+ * data, so it only gets a note. Throws `BadInput` if the row looks like data.
  */
 export function headerOf(
   sample: readonly Cells[],
@@ -152,17 +162,13 @@ export function headerOf(
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
-  const first = sample.findIndex((row) => !isTitle(row));
+  const labelled = afterLabels(sample, width);
+  const first = sample.findIndex((row) => (labelled ? row === labelled : !isTitle(row)));
   const at = sample
     .slice(0, PREAMBLE_ROWS_MAX)
     .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
   const [header, lower] = [sample[first], at > first ? sample[at] : undefined];
   if (header === undefined) return undefined;
-  if (lower !== undefined) {
-    const isPreamble = (row: Cells): boolean =>
-      widthOf(row) < widthOf(lower) || /^\s*#\s/.test(row.cells[0] ?? "");
-    if (sample.slice(0, at).every(isPreamble)) return lower;
-  }
   const value = header.cells.find(isValue);
   if (value !== undefined)
     throw new BadInput(

@@ -40,7 +40,6 @@ test.each<[string, string | Uint8Array, string]>([
   ["sep=", "sep=:\nname:price\nZoë:1.5\nAl:20", ""],
   ["decimal commas", "name;price\nZoë;1,5\nAl;20", "decimal commas"],
   ["titles and empty cells", "Prices,,\n,,\nname,price,\nZoë,1.5,\n\n,,\nAl,20,\n", "line 3"],
-  ["a comment", `# prices, daily\n${CLEAN}`, "line 2"],
   ["joined files", "name,price\nZoë,1.5\n\ufeffname,price\nAl,20\n", "Line 3 repeats"],
   ["an array", '[\n {"name": "Zoë",\n "price": 1.5},\n {"name":"Al","price":20}]', ""],
 ])("a file is read as the clean one: %s", async (_, content, note) => {
@@ -140,14 +139,24 @@ test.each<[string, string, string[], unknown[]]>([
   expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
 });
 
+test.each(["Account:;Giro;\nFrom:;01.01.2024;\n\n", "From:;01.01.2024\nTo:;31.01.2024\n;;\n"])(
+  "the names are found below %j",
+  async (preamble) => {
+    const { rows, notes } = await preview(
+      `${preamble}day;amount;text\n${"2024-01-02;-12;bread\n".repeat(3)}`,
+    );
+    expect(rows).toEqual(Array(3).fill({ day: "2024-01-02", amount: -12, text: "bread" }));
+    expect(notes).toContain("--header-line");
+  },
+);
+
 test.each([
-  "Account:;Giro;\nFrom:;01.01.2024;\n\n",
-  "From:;01.01.2024\n".repeat(5),
-  "When;What;\n",
-])("the names are found below %j", async (preamble) => {
-  const { rows, notes } = await preview(`${preamble}day;amount;text\n2024-01-02;-12;bread\n`);
-  expect(rows).toEqual([{ day: "2024-01-02", amount: -12, text: "bread" }]);
-  expect(notes).toContain("--header-line");
+  "name,qty,\nAnn,unknown,late\nBob,2,\nCy,3,\n",
+  "# of seats,room\nTBD,Aula\n12,Lab\n30,Hall\n",
+  "When,What,\nday,amount,text\n2024-01-02,-12,bread\n2024-01-03,-700,rent\n",
+])("no row of %j is left out, and a note points to the line below", async (text) => {
+  const { rows, notes } = await preview(text);
+  expect([rows.length, notes]).toEqual([3, expect.stringContaining("--header-line 2")]);
 });
 
 test("a row of text as wide as the names stays a record", async () => {

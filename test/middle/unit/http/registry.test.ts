@@ -148,15 +148,29 @@ test("records of a real Debezium give PostgreSQL's answers, or a warning", async
     return { value: framed(registeredIds[bytes.readUInt32BE(1) - 1]!, bytes.subarray(5)) };
   });
   await write("shop.public.kinds", entries);
+  const aboutFields = ({ warnings = [] }) => warnings.filter((text) => text.startsWith("Field"));
   for (const { column, ayder } of QUESTIONS) {
     const { rows, stats } = await sql(ayder);
     expect([column, rows[0]]).toEqual([column, answers[column]]);
-    expect(stats.warnings?.length ?? 0).toBe(
-      ["day", "at", "span", "days"].includes(column) ? 1 : 0,
-    );
+    const hasUnit = ["day", "at", "at_ms", "clock", "span", "days"].includes(column);
+    expect([column, aboutFields(stats).length]).toEqual([column, hasUnit ? 1 : 0]);
   }
   for (const { ayder, warning } of WARNED)
-    expect((await sql(ayder)).stats.warnings).toEqual([expect.stringContaining(warning)]);
+    expect(aboutFields((await sql(ayder)).stats)).toEqual([expect.stringContaining(warning)]);
+
+  const days = [expect.stringContaining("day of shop.public.kinds is in days")];
+  const pasted = {
+    type: "avro",
+    encoding: "confluent",
+    schemas: Object.fromEntries(registeredIds.map((id, at) => [id, schemas[at]])),
+  };
+  for (const chosen of [decode, pasted]) {
+    const { json } = await client.post("/broker/query", {
+      source: { topic: "shop.public.kinds", decode: chosen },
+      transform: { emit_rows: 9, left_fields: ["after.day"] },
+    });
+    expect(json.stats.warnings).toEqual(days);
+  }
 
   await write("enveloped", [{ value: connectJson }]);
   const sum = "select sum(value->>'$.payload.after.price') from enveloped";
@@ -360,6 +374,8 @@ test("no context wins by default, unless all have the same schema", async () => 
   expect((await decoded(framed(84, [0]), { topic: "sums" })).value.error).toContain(
     'not in the context ".shop"',
   );
+  await write("_schemas", [registered(":.shop:mixed-value", 1, 84, '"long"')]);
+  expect((await decoded(framed(83, [0]), { topic: "mixed" })).value.error).toContain("choose one");
 });
 
 test("a dead letter is decoded in the context of its origin, or in the one that is asked for", async () => {
@@ -372,7 +388,7 @@ test("a dead letter is decoded in the context of its origin, or in the one that 
   await write(topic, [{ value }]);
   const letters = [
     { origin_topic: "sales" },
-    { origin_topic: "users" },
+    { "kafka_original-topic": "users" },
     { origin_topic: "sales.dead", origin_header_origin_topic: "sales" },
   ];
   await client.post("/broker/txn", {

@@ -48,6 +48,16 @@ test("the reader's union decides whether a record is named", () => {
   expect(resolve(of([a, b]), of(["null", a]), { u: { A: {} } })).toEqual({ u: {} });
 });
 
+test("in the JSON encoding, a record is named only if its branch is no guess", () => {
+  const fields = [{ name: "n", type: "int" }];
+  const type = ["A", "B"].map((name) => ({ type: "record", name, fields }));
+  const spec = avro(record({ name: "u", type }), { encoding: "json" });
+  const read = (u: unknown) => decodeOne(spec, Buffer.from(JSON.stringify({ u })));
+  expect(read({ n: 1 })).toEqual({ u: { n: 1 } });
+  expect(read({ B: { n: 1 } })).toEqual({ u: { n: 1, "@type": "B" } });
+  expect(read({ n: 1, "@type": "B" })).toEqual({ u: { n: 1, "@type": "B" } });
+});
+
 test("Debezium's date stays a number, unless the reader asks for a date", () => {
   const day = record({ name: "a", type: { type: "int", "connect.name": "io.debezium.time.Date" } });
   const date = record({ name: "a", type: { type: "int", logicalType: "date" } });

@@ -511,6 +511,16 @@ test("other lists of keys and values stay lists", () => {
   expect(
     decodeOne(proto(`syntax = "proto3"; ${schema("TagsEntry")}`), new Uint8Array(bytes)),
   ).toEqual(list);
+  const schemas = { 1: `syntax = "proto3"; ${schema("TagsEntry")}` };
+  const pasted = { type: "proto", encoding: "confluent", schemas };
+  expect(decodeOne(pasted, new Uint8Array([0, 0, 0, 0, 1, 0, ...bytes]))).toEqual(list);
+});
+
+test("Debezium's decimal without a scale is a decimal", () => {
+  const text = `message M { VariableScaleDecimal amount = 1;
+    message VariableScaleDecimal { int32 scale = 1; bytes value = 2; } }`;
+  const bytes = [0, ...field(1, 8, 2, ...field(2, 7, 0xb7))];
+  expect(readFramed(text, bytes)[1]).toEqual({ amount: "19.75" });
 });
 
 describe("frames without message indexes", () => {

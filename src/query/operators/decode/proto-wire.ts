@@ -24,10 +24,16 @@ interface Shape {
 
 type Shapes = ReadonlyMap<number, Shape>;
 
+/** Each message gets all its fields, so two bytes can become hundreds of values. More would exhaust a query process. */
+const FIELDS_MAX = 5_000_000;
+/** Those of the messages that `filter` has met in the current record. */
+let fieldCount = 0;
+
 const OPTIONS = { readUnknownFields: false };
 
 /** Decodes a binary Protobuf message, and ignores its unknown fields. @throws Error when it is malformed. */
 export function readMessage(type: DescMessage, bytes: Uint8Array): Message {
+  fieldCount = 0;
   const fitting = filter(shapesOf(type), bytes, new BinaryReader(bytes), bytes.length, 0);
   return fromBinary(type, fitting ?? bytes, OPTIONS);
 }
@@ -36,7 +42,7 @@ export function readMessage(type: DescMessage, bytes: Uint8Array): Message {
 export function fitsExactly(type: DescMessage, bytes: Uint8Array): boolean {
   try {
     if (!hasOnly(shapesOf(type), new BinaryReader(bytes), bytes.length, 0)) return false;
-    fromBinary(type, bytes, OPTIONS);
+    readMessage(type, bytes);
     return true;
   } catch {
     return false;
@@ -76,6 +82,8 @@ function filter(
   depth: number,
 ): Uint8Array | undefined {
   if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
+  fieldCount += shapes.size;
+  if (fieldCount > FIELDS_MAX) throw new DecodeError(`A record has more than ${FIELDS_MAX} values`);
   let kept: BinaryWriter | undefined;
   let keptTo = reader.pos;
   while (reader.pos < end) {

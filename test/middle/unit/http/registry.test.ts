@@ -432,12 +432,27 @@ test("a dead letter is decoded in the context of its origin, or in the one that 
   );
 }, 30_000);
 
+test("a Protobuf record with too many values costs a statement only itself", async () => {
+  const fields = Array.from({ length: 300 }, (_, i) => `int32 f${i} = ${i + 2};`).join(" ");
+  const text = `syntax = "proto3"; message M { repeated M items = 1; ${fields} }`;
+  const id = await register(text, PROTO);
+  await write(
+    "swollen",
+    [1, 300_000, 1].map((items) => ({ value: framed(id, [0], "\n\0".repeat(items)) })),
+  );
+
+  const { rows, stats } = await sql("select offset from swollen");
+
+  expect(rows.flat()).toEqual([0, 2]);
+  expect(stats.tables.swollen.first_skipped.reason).toContain("more than 5000000 values");
+});
+
 test("a record that exhausts a query process costs a page only itself", async () => {
   await using small = await startHttpNode({ RF_QUERY_BYTES: String(128 << 20) });
   const fields = Array.from({ length: 300 }, (_, i) => `int32 f${i} = ${i + 2};`).join(" ");
   const text = `syntax = "proto3"; message M { repeated M items = 1; ${fields} }`;
   await append(small.url, "_schemas", [registered("t-value", 1, 1, text, PROTO)]);
-  const values = [0, 300_000, 0].map((items) => ({ value: framed(1, [0], "\n\0".repeat(items)) }));
+  const values = [0, 16_000, 0].map((items) => ({ value: framed(1, [0], "\n\0".repeat(items)) }));
   await append(small.url, "t", values);
 
   const own = await ContractClient.connect(small.url);

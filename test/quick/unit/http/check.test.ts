@@ -7,12 +7,8 @@ import {
   type ParameterSchema,
 } from "../../../../src/server/http/schemas/check.ts";
 import { TransactionBody } from "../../../../src/server/http/schemas/keys.ts";
-import {
-  LeaseBody,
-  QueueBody,
-  RedriveBody,
-  SettleBody,
-} from "../../../../src/server/http/schemas/queues.ts";
+import { LeaseBody, SettleBody } from "../../../../src/server/http/schemas/leases.ts";
+import { QueueBody, RedriveBody } from "../../../../src/server/http/schemas/queues.ts";
 import {
   AddNodeBody,
   CollectBody,

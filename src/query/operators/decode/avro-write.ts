@@ -12,7 +12,7 @@ export interface JsonForm {
   readonly applyDefaults: boolean;
   /** Whether the JSON value is a default from an Avro schema. In defaults, the value of a union does not name its branch. */
   readonly isDefault: boolean;
-  /** Called when an object does not name its branch, and fits several records of a union. */
+  /** Called when an object in a union of several records does not name its branch. */
   readonly onGuess?: () => void;
 }
 
@@ -184,24 +184,15 @@ function writeUnion(
     }
   }
   if (index < 0) {
-    index = bareBranchOf(value, branches, form);
+    index = branches.findIndex((branch) => looksLike(value, branch, form));
+    if (isFields(value) && branches.filter(({ kind }) => kind === "record").length > 1)
+      form.onGuess?.();
     inner = value;
   }
   const branch = branches[index];
   if (branch === undefined) throw wrong("a value of the union", place);
   into.long(index);
   writeAvro(into, branch, inner, form, place, depth + 1);
-}
-
-/** The branch that a value fits: the one in its `@type`, or else the first. */
-function bareBranchOf(value: Value, branches: readonly AvroType[], form: JsonForm): number {
-  const fits = (branch: AvroType): boolean => looksLike(value, branch, form);
-  if (!isFields(value)) return branches.findIndex(fits);
-  const fitting = branches.filter(fits);
-  const named = fitting.find((branch) => labelOf(branch) === value["@type"]);
-  if (named === undefined && fitting.length > 1) form.onGuess?.();
-  const chosen = named ?? fitting[0];
-  return chosen === undefined ? -1 : branches.indexOf(chosen);
 }
 
 /** Whether a JSON value can have the Avro type `type`. Nested values are not checked. */

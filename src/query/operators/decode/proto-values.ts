@@ -17,7 +17,7 @@ import { setField } from "../path.ts";
 import { DecodeError } from "./decoder.ts";
 import { floatValue, shortFloat } from "./floats.ts";
 import { formOf, showUnpacked } from "./proto-forms.ts";
-import { DEPTH_MAX, readMessage } from "./proto-wire.ts";
+import { DEPTH_MAX, readPacked, TooManyValues } from "./proto-wire.ts";
 
 type Show = (value: unknown, depth: number) => Value;
 
@@ -128,13 +128,14 @@ export class MessageViewer {
     const type = this.#registry.getMessage(typeUrl.slice(typeUrl.lastIndexOf("/") + 1));
     if (type !== undefined && depth <= DEPTH_MAX)
       try {
-        const message = readMessage(type, value);
+        const message = readPacked(type, value);
         const show = this.#showAsValue(type);
         return show === undefined
           ? { "@type": typeUrl, ...this.#viewOf(type)(message, depth + 1) }
           : { "@type": typeUrl, value: show(message, depth + 1) };
-      } catch {
+      } catch (error) {
         // Protobuf's parsers do not look inside an Any, so the record around it is valid.
+        if (error instanceof TooManyValues) throw error;
       }
     return { "@type": typeUrl, value: value.toBase64() };
   }

@@ -9,6 +9,7 @@ import {
   ScalarType,
 } from "@bufbuild/protobuf";
 import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
+import { FeatureSet_FieldPresence as Presence } from "@bufbuild/protobuf/wkt";
 import { DecodeError } from "./decoder.ts";
 
 /** Maximum nesting of Protobuf messages, as in Protobuf's own libraries. */
@@ -22,18 +23,27 @@ interface Shape {
   readonly inner?: () => Shapes;
 }
 
-type Shapes = ReadonlyMap<number, Shape>;
+/** The fields of a message by their numbers, and how many of them it has without being set. */
+type Shapes = ReadonlyMap<number, Shape> & { readonly defaults?: number };
 
-/** Each message gets all its fields, so two bytes can become hundreds of values. More would exhaust a query process. */
-const FIELDS_MAX = 5_000_000;
+/** Each message gets its defaults, so two bytes can become hundreds of values. More would exhaust a query process. */
+const VALUES_MAX = 5_000_000;
 /** Those of the messages that `filter` has met in the current record. */
-let fieldCount = 0;
+let values = 0;
+
+/** Thrown for a record with too many values, also from inside an Any. */
+export class TooManyValues extends DecodeError {}
 
 const OPTIONS = { readUnknownFields: false };
 
 /** Decodes a binary Protobuf message, and ignores its unknown fields. @throws Error when it is malformed. */
 export function readMessage(type: DescMessage, bytes: Uint8Array): Message {
-  fieldCount = 0;
+  values = 0;
+  return readPacked(type, bytes);
+}
+
+/** The same for the content of an Any, whose values count for the record that was read last. */
+export function readPacked(type: DescMessage, bytes: Uint8Array): Message {
   const fitting = filter(shapesOf(type), bytes, new BinaryReader(bytes), bytes.length, 0);
   return fromBinary(type, fitting ?? bytes, OPTIONS);
 }
@@ -44,7 +54,8 @@ export function fitsExactly(type: DescMessage, bytes: Uint8Array): boolean {
     if (!hasOnly(shapesOf(type), new BinaryReader(bytes), bytes.length, 0)) return false;
     readMessage(type, bytes);
     return true;
-  } catch {
+  } catch (error) {
+    if (error instanceof TooManyValues) throw error;
     return false;
   }
 }
@@ -82,8 +93,8 @@ function filter(
   depth: number,
 ): Uint8Array | undefined {
   if (depth > DEPTH_MAX) throw new DecodeError(`Nested deeper than ${DEPTH_MAX}`);
-  fieldCount += shapes.size;
-  if (fieldCount > FIELDS_MAX) throw new DecodeError(`A record has more than ${FIELDS_MAX} values`);
+  values += 1 + (shapes.defaults ?? 0);
+  if (values > VALUES_MAX) throw new TooManyValues(`A record has more than ${VALUES_MAX} values`);
   let kept: BinaryWriter | undefined;
   let keptTo = reader.pos;
   while (reader.pos < end) {
@@ -121,7 +132,9 @@ const known = new WeakMap<DescMessage, Shapes>();
 function shapesOf(type: DescMessage): Shapes {
   let shapes = known.get(type);
   if (shapes === undefined) {
-    shapes = new Map(type.fields.map((field) => [field.number, shapeOf(field)]));
+    const byNumber = new Map(type.fields.map((field) => [field.number, shapeOf(field)]));
+    const defaults = type.fields.filter(({ presence }) => presence === Presence.IMPLICIT).length;
+    shapes = Object.assign(byNumber, { defaults });
     known.set(type, shapes);
   }
   return shapes;

@@ -139,18 +139,8 @@ function valuesBelow(sample: readonly Cells[], at: number): number {
   }, 0);
 }
 
-/** The row after a block of labels with their values, as banks write it: an empty line ends it, and the table is wider. */
-function afterLabels(sample: readonly Cells[], width: number): Cells | undefined {
-  const rows = sample.filter((row) => widthOf(row) > 0).slice(0, PREAMBLE_ROWS_MAX);
-  const at = rows.findIndex((row) => widthOf(row) > 2);
-  const [last, row] = [rows[at - 1], rows[at]];
-  if (last === undefined || row === undefined || width <= 2 || widthOf(row) < width) return;
-  const isApart = row.line > last.line + last.cells.join().split("\n").length;
-  return isApart && !row.cells.some(isValue) ? row : undefined;
-}
-
 /**
- * The row with the names of the columns: the first one that is no title or label. A lower row that looks like names may be
+ * The row with the names of the columns: the first one that is no title. A lower row that looks like names may be
  * data, so it only gets a note. Throws `BadInput` if the row looks like data.
  */
 export function headerOf(
@@ -162,8 +152,7 @@ export function headerOf(
     const used = widthOf(row);
     return used < width && (used === 1 || used * 2 <= width);
   };
-  const labelled = afterLabels(sample, width);
-  const first = sample.findIndex((row) => (labelled ? row === labelled : !isTitle(row)));
+  const first = sample.findIndex((row) => !isTitle(row));
   const at = sample
     .slice(0, PREAMBLE_ROWS_MAX)
     .findIndex((_, i) => i >= first && valuesBelow(sample, i) > 0);
@@ -175,9 +164,12 @@ export function headerOf(
       `has ${shown(value)} as the name of a column: give the line of the names, like --header-line ${(lower ?? header).line}, or the names with --columns`,
       header.line,
     );
+  const advise = ({ line }: Cells, sign: string): void =>
+    note(`Line ${line} ${sign}; if it has the names of the columns, give --header-line ${line}`);
+  const wider = sample.slice(first).find((row) => widthOf(row) >= width);
   if (lower !== undefined && valuesBelow(sample, at) > 1)
-    note(
-      `Line ${lower.line} has text above a column of numbers; if it has the names of the columns, give --header-line ${lower.line}`,
-    );
+    advise(lower, "has text above a column of numbers");
+  else if (wider !== undefined && wider.line > header.line + 1 && !wider.cells.some(isValue))
+    advise(wider, "is the first as wide as the table");
   return header;
 }

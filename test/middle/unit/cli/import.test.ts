@@ -139,14 +139,12 @@ test.each<[string, string, string[], unknown[]]>([
   expect([rows.map((row) => Object.values(row)[1]), notes]).toEqual([seconds, ""]);
 });
 
-test.each(["Account:;Giro;\nFrom:;01.01.2024;\n\n", "From:;01.01.2024\nTo:;31.01.2024\n;;\n"])(
-  "the names are found below %j",
-  async (preamble) => {
-    const { rows, notes } = await preview(
-      `${preamble}day;amount;text\n${"2024-01-02;-12;bread\n".repeat(3)}`,
-    );
-    expect(rows).toEqual(Array(3).fill({ day: "2024-01-02", amount: -12, text: "bread" }));
-    expect(notes).toContain("--header-line");
+test.each(["", "Total;-24 EUR;\n"])(
+  "a note names the line below a bank's preamble, with the footer %j",
+  async (footer) => {
+    const table = `day;amount;text\n${"2024-01-02;-12;bread\n".repeat(4)}${footer}`;
+    const { notes } = await preview(`Account:;Giro;\nFrom:;01.01.2024;\n\n${table}`);
+    expect(notes).toContain("give --header-line 4");
   },
 );
 
@@ -157,6 +155,11 @@ test.each([
 ])("no row of %j is left out, and a note points to the line below", async (text) => {
   const { rows, notes } = await preview(text);
   expect([rows.length, notes]).toEqual([3, expect.stringContaining("--header-line 2")]);
+});
+
+test("an empty line below the first rows moves no names", async () => {
+  const { rows } = await preview("name,city,\nAnn,Lyon,\n\nBob,Rome,b\nCy,Oslo,c\nDi,Bern,d\n");
+  expect(rows.map(({ name }) => name)).toEqual(["Ann", "Bob", "Cy", "Di"]);
 });
 
 test("a row of text as wide as the names stays a record", async () => {

@@ -55,7 +55,7 @@ test("in the JSON encoding, a record is named only if its branch is no guess", (
   const read = (u: unknown) => decodeOne(spec, Buffer.from(JSON.stringify({ u })));
   expect(read({ n: 1 })).toEqual({ u: { n: 1 } });
   expect(read({ B: { n: 1 } })).toEqual({ u: { n: 1, "@type": "B" } });
-  expect(read({ n: 1, "@type": "B" })).toEqual({ u: { n: 1, "@type": "B" } });
+  expect(read({ n: 1, "@type": "B" })).toEqual({ u: { n: 1 } });
 });
 
 test("Debezium's date stays a number, unless the reader asks for a date", () => {

@@ -516,6 +516,17 @@ test("other lists of keys and values stay lists", () => {
   expect(decodeOne(pasted, new Uint8Array([0, 0, 0, 0, 1, 0, ...bytes]))).toEqual(list);
 });
 
+test("the values inside Any count for its record, and unset choices do not", () => {
+  const fields = Array.from({ length: 1000 }, (_, i) => `int32 f${i} = ${i + 3};`).join(" ");
+  const schema = (more: string) => `import "google/protobuf/any.proto";
+    message M { repeated M items = 1; google.protobuf.Any packed = 2; ${more} }`;
+  const inner = [...Buffer.from("\n\0".repeat(6000))];
+  const any = [...field(1, ...Buffer.from("x/shop.M")), 18, ...varint(inner.length), ...inner];
+  const bytes = [0, 18, ...varint(any.length), ...any];
+  expect(readFramed(schema(fields), bytes)).toContain("more than 5000000 values");
+  expect(readFramed(schema(`oneof kind { ${fields} }`), bytes)[1].packed.items).toHaveLength(6000);
+});
+
 test("Debezium's decimal without a scale is a decimal", () => {
   const text = `message M { VariableScaleDecimal amount = 1;
     message VariableScaleDecimal { int32 scale = 1; bytes value = 2; } }`;

@@ -27,6 +27,7 @@ import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { IdClaims } from "./id-claims.ts";
 import { hasTaken, type IdUser, keyOfId, mayUseId, widensIntoRival } from "./id-owners.ts";
+import { isUnused, LOST_ID, runAfter } from "./id-runs.ts";
 import { LoggedTransactions, type Running } from "./logged-transactions.ts";
 import { batchRefusal } from "./produce-encoded.ts";
 import { RangeSweeper } from "./range-sweeper.ts";
@@ -568,32 +569,10 @@ export class KafkaTransactions {
   }
 }
 
-const LOST_ID: IdState = {
-  producerId: 0,
-  epoch: 0,
-  timeMs: 0,
-  timeoutMs: 0,
-  phase: "none",
-  replaced: NOBODY,
-  committed: NOBODY,
-  scope: "",
-  transaction: 0,
-  isStrict: true,
-  isFirst: false,
-};
-
 const ended = (
   { producerId, epoch }: ProducerEpoch,
   stored: readonly StagedBatch[] = [],
 ): Decision<Ended> => succeed({ producerId, epoch, stored });
-
-/** The next run of an id. No producer gets the highest epoch, so that there is always one left to fence it. */
-const runAfter = ({ producerId, epoch }: ProducerEpoch, freshId: number): ProducerEpoch =>
-  epoch >= EPOCH_MAX - 1 ? { producerId: freshId, epoch: 0 } : { producerId, epoch: epoch + 1 };
-
-/** Whether no request has ended a transaction in an id's epoch. */
-const isUnused = ({ phase, replaced }: IdState): boolean =>
-  phase === "none" || replaced.producerId >= 0;
 
 const isNamed = (state: IdState, transaction: number): boolean =>
   state.transaction === transaction && !state.hasMoved;

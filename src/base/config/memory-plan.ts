@@ -70,11 +70,11 @@ const withReserves = (config: MemorySettings, bytes: number): number =>
 export const rewriteBytesOf = ({ segmentBytes, memoryBytes }: MemorySettings): number =>
   Math.floor(Math.min(2 * segmentBytes, memoryBytes / 6));
 
-/** The default number of readers that may wait: those that fit into a sixteenth of the memory, within bounds. */
+/** The default number of readers that may wait: those that fit into a twentieth of the memory, within bounds. */
 export const waitingReadersOf = (memoryBytes: number): number =>
   Math.min(
     WAITING_READERS_MAX,
-    Math.max(WAITING_READERS_MIN, Math.floor(memoryBytes / 16 / WAITING_READER_BYTES)),
+    Math.max(WAITING_READERS_MIN, Math.floor(memoryBytes / 20 / WAITING_READER_BYTES)),
   );
 
 /** The memory of a node and its shares. */

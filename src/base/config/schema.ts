@@ -200,7 +200,7 @@ export const ConfigSchema = v.object({
     undefined,
     2,
     1_000_000,
-    "How many long polls, leases, Kafka fetches, tails and watches may wait for records at the same time. Tails and watches get at most half. A request that need not wait does not count. The node takes as many connections, and at least 20,000. Default: as many as fit into 1/16 of the memory of the machine or container at 10 KiB each, from 20,000 to 100,000.",
+    "How many long polls, leases, Kafka fetches, tails and watches may wait for records at the same time. Tails and watches get at most half. A request that need not wait does not count. The node takes as many connections, and at least 20,000. Default: as many as fit into 1/20 of the memory of the machine or container at 10 KiB each, from 20,000 to 100,000.",
   ),
   RF_QUERY_PROCESSES: wholeNumber(
     4,

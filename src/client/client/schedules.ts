@@ -157,8 +157,9 @@ export class Schedules {
   async resume(
     topic: string,
     name: string,
-    { skipMissed, ...options }: CallOptions & { readonly skipMissed?: boolean | undefined } = {},
+    given?: CallOptions & { readonly skipMissed?: boolean | undefined },
   ): Promise<void> {
+    const { skipMissed, ...options } = given ?? {};
     const path = `${pathOf(topic, name)}/resume`;
     const body = skipMissed ? '{"skip_missed":true}' : undefined;
     await this.#cluster.text({ ...options, method: "POST", path, body, isRepeatable: true });

@@ -19,7 +19,7 @@ test("a token with a scope adds a quarter to the shares that have reserves", () 
 
 test.each([
   [2 ** 28, {}, 20_000],
-  [2 ** 33, {}, 52_428],
+  [2 ** 33, {}, 41_943],
   [2 ** 40, {}, 100_000],
   [2 ** 33, { RF_WAITING_READERS_MAX: "500" }, 500],
 ])("with %d bytes of memory and %j, %d readers may wait", (memoryBytes, env, readers) => {

@@ -26,6 +26,7 @@ export const DIFFERENCES: readonly Difference[] = [
         'await put(topic, "once", { at_ms: FAR_MS });\n      await put(topic, "often", { cron: "@yearly" });\n      await steer("once", "pause");',
         'await client().call("PUT", pathOf(topic, "once"), { token, body: JSON.stringify({ at_ms: FAR_MS }) }); await put(topic, "often", { cron: "@yearly" }); await steer("once", "pause");',
       ],
+      ['(await steer("often", "pause")).json.paused', '(await get(topic, "often")).json.paused'],
     ],
   },
   {

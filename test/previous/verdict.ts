@@ -29,7 +29,7 @@ export function complaintsOf(
   accepted: readonly Difference[],
   upgrading: string,
 ): string[] {
-  const newest = upgrading.split(/^## (?=\d)/m)[1] ?? "";
+  const newest = upgrading.split(/^## (?=\d|Unreleased)/m)[1] ?? "";
   const [failed, listed] = [new Set(failures.map(nameOf)), new Set(accepted.map(nameOf))];
   return [
     ...[...failed.difference(listed)].map((name) => `Not listed: ${name}`),

@@ -135,14 +135,14 @@ const ANY_BYTES = {
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
 };
 
-function requestBodyOf({ id, body, isBodyOptional }: RouteDoc, schemas: NamedSchemas): object {
+function requestBodyOf({ id, body }: RouteDoc, schemas: NamedSchemas): object {
   if (body === undefined) return {};
   const { [id]: example } = BODY_EXAMPLES;
   const content =
     body === "bytes"
       ? ANY_BYTES
       : { "application/json": { schema: schemas.of(body), ...(example && { example }) } };
-  return { requestBody: { required: isBodyOptional !== true, content } };
+  return { requestBody: { required: true, content } };
 }
 
 function replyOf(

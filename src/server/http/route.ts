@@ -80,8 +80,6 @@ export interface RouteDoc {
   readonly headers?: readonly HeaderDoc[];
   /** The schema of the route's JSON request body, or `bytes` if the body is arbitrary bytes. */
   readonly body?: GenericSchema | "bytes";
-  /** Set if a request may have no body. */
-  readonly isBodyOptional?: true;
   /** Set if unknown members of the JSON body are named in `warnings`, not refused: programs written for 0.1.0 send them. */
   readonly isLenient?: boolean;
   /** Whether a URL parameter counts as the body's field of its name. */

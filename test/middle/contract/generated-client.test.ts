@@ -26,7 +26,7 @@ const typedExamples = ({ paths }: Document): string =>
     .flatMap(([path, operations]) =>
       Object.entries(operations).flatMap(([method, { requestBody }]) => {
         const json = requestBody?.content["application/json"];
-        const type = `NonNullable<paths["${path}"]["${method}"]["requestBody"]>["content"]["application/json"]`;
+        const type = `paths["${path}"]["${method}"]["requestBody"]["content"]["application/json"]`;
         return json === undefined ? [] : `${JSON.stringify(json.example)} satisfies ${type},\n`;
       }),
     )

@@ -1,7 +1,7 @@
 // The HTTP routes that pause and resume a schedule or a timer.
 
 import type { Route, RouteDoc } from "../route.ts";
-import { ResumeScheduleBody, SetScheduleReply } from "../schemas/schedules.ts";
+import { ResumeScheduleQuery, SetScheduleReply } from "../schemas/schedules.ts";
 import type { HttpServices } from "../services.ts";
 import { writeRoute } from "../write-route.ts";
 import { ONE, ScheduleWriter } from "./schedules.ts";
@@ -24,8 +24,7 @@ const RESUME: RouteDoc = {
   summary: "Resume a schedule or a timer",
   description:
     "Of the due times in the pause, the last or all fire now, as `missed` says, or none with `skip_missed`. A short-lived token can resume only a timer that it could pause.",
-  body: ResumeScheduleBody,
-  isBodyOptional: true,
+  query: ResumeScheduleQuery,
 };
 
 /** Creates the two routes. */

@@ -20,7 +20,6 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   redriveQueue: { key: "customer-7" },
   redrive: { from: "failed" },
   setSchedule: { at_ms: 4_102_444_800_000, value: { task: "invoices" } },
-  resumeSchedule: { skip_missed: true },
   deleteBefore: { topic: "orders", partition: 0, before_offset: 1 },
   setRetention: { topic: "orders", ttl_ms: 604_800_000 },
   collect: { max_age_ms: 604_800_000 },

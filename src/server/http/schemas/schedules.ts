@@ -9,6 +9,7 @@ import {
   nameInPath,
   pageMark,
   parsed,
+  word,
 } from "./parameters.ts";
 import { count, warnings, yes } from "./replies.ts";
 
@@ -41,14 +42,14 @@ export const AllSchedulesQuery = v.object({
 /** A pause has no settings. One that was ignored, like an end, would mislead. */
 export const PauseScheduleBody = v.object({});
 
-/** Body of a resume, which may be left out. */
+/** URL parameters of a resume. */
+export const ResumeScheduleQuery = v.object({
+  skip_missed: word(["true", "false"], "Fire none of the due times that have passed."),
+});
+
+/** The same in a body, which a node without this option refuses instead of firing. */
 export const ResumeScheduleBody = v.object({
-  skip_missed: v.optional(
-    v.pipe(
-      v.boolean("must be true or false"),
-      v.description("Fire none of the due times that have passed."),
-    ),
-  ),
+  skip_missed: v.optional(v.boolean("must be true or false")),
 });
 
 const described = <Schema extends v.GenericSchema>(schema: Schema, description: string) =>

@@ -86,13 +86,9 @@ test("every route with a JSON body refuses unknown members with strict=1", async
 
   expect(routes.length).toBeGreaterThan(10);
   for (const [method, path] of routes) {
-    const { status, json } = await client.call(
-      method,
-      `${path.replace(/\{\w+\}/g, "1")}?strict=1`,
-      {
-        body: '{"no_such_member":1}',
-      },
-    );
+    const { status, json } = await client.call(method, `${path}?strict=1`, {
+      body: '{"no_such_member":1}',
+    });
     expect({ path, status, error: json.error, parameter: json.parameter }).toEqual({
       path,
       status: 400,

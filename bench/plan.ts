@@ -52,6 +52,7 @@ const PLAN: readonly Benchmark[] = [
     programs("redis-server"),
     "bench/workers.ts",
     "bench/workers.ts --prefetch 0 --name workers-no-prefetch",
+    "bench/workers.ts --tasks --jobs 10000 --concurrency 16,64 --name tasks",
   ),
   entry("python-workers", programs("redis-server", "python3"), "bench/python-workers.ts"),
   entry("compaction", programs(), "bench/compaction.ts --seconds 3"),

@@ -1,8 +1,11 @@
 // Saves and prints benchmark results. Each saved result names its machine and commit, because figures of different machines or
 // versions are not comparable.
 
+import { mkdtempSync, rmSync } from "node:fs";
 import { cpus, release, totalmem } from "node:os";
 import { join } from "node:path";
+import packageFile from "../../package.json" with { type: "json" };
+import { openDisk } from "../../src/adapters/io/mod.ts";
 import type { LatencySummary, LoadResult } from "../../src/tools/load/mod.ts";
 
 const RESULTS = join(import.meta.dir, "../results");
@@ -16,11 +19,22 @@ export interface Circumstances {
   readonly kernel: string;
   /** File system and device of the directory in which the benchmarked servers keep their data. */
   readonly disk: string;
+  /** The disk backend that a node chooses there. */
+  readonly backend: string;
+  readonly version: string;
   readonly bun: string;
   readonly commit: string;
   readonly command: string;
   /** The load average before the benchmark run. Above 0, other processes were using the machine. */
   readonly loadBefore: number;
+}
+
+async function backendIn(directory: string): Promise<string> {
+  const path = mkdtempSync(join(directory, "ayder-bench-backend-"));
+  const { disk } = await openDisk(path);
+  await disk.close();
+  rmSync(path, { recursive: true });
+  return disk.kind === "uring" ? "io_uring" : "a worker thread";
 }
 
 /** Describes the machine, software and command of this benchmark run. @param directory Where the servers keep their data. */
@@ -34,7 +48,13 @@ export async function circumstances(directory: string): Promise<Circumstances> {
     return child.stdout.toString().trim();
   };
   // The files that benchmarks write are no change of the measured program.
-  const written = ["bench/results", "bench/README.md", "README.md", "docs/concepts/performance.md"];
+  const written = [
+    "bench/results",
+    "bench/README.md",
+    "README.md",
+    "docs/concepts/performance.md",
+    "docs/operating/sizing.md",
+  ];
   const paths = [":/", ...written.map((path) => `:(top,exclude)${path}`)];
   const changes = await said("git", "status", "--porcelain", "--untracked-files=no", ...paths);
   const commit = await said("git", "rev-parse", "--short", "HEAD");
@@ -49,6 +69,8 @@ export async function circumstances(directory: string): Promise<Circumstances> {
     memoryGiB: Math.round(totalmem() / 2 ** 30),
     kernel: release(),
     disk: `${mount[1]} on ${mount[0]}`,
+    backend: await backendIn(directory),
+    version: packageFile.version,
     bun: Bun.version,
     commit: changes === "" ? commit : `${commit} with changes`,
     command: ["bun", ...process.argv.slice(1)]

@@ -56,10 +56,12 @@ function machine(results: Results): string {
     if (it === undefined) return undefined;
     const linux = it.kernel.split(".").slice(0, 2).join(".");
     const facts = `${it.machine}, ${it.memoryGiB} GiB, ${it.disk.split(" ")[0]}, Linux ${linux}`;
-    machines.add(`a machine with ${counted(it.cores, "core")} (${facts})`);
+    machines.add(
+      `Ayder ${it.version}, writing through ${it.backend}, on a machine with ${counted(it.cores, "core")} (${facts})`,
+    );
     return it;
   };
   for (const part of Object.values(MEASURED)) part(noting);
   if (machines.size === 0) return NOT_MEASURED;
-  return `The figures were measured on ${[...machines].join(" and on ")}, which also ran the load generator.`;
+  return `The figures are of ${[...machines].join(" and of ")}, which also ran the load generator.`;
 }

@@ -2,7 +2,7 @@
 
 import { FIGURES } from "../kafka/loads.ts";
 import { type Compared, KAFKAS, type KafkaName, losses, measuredOf, rounded } from "./kafka.ts";
-import type { Failover } from "./parts.ts";
+import type { Failover, Tasks } from "./parts.ts";
 import { AYDER, type Peers, REDIS, standingOf } from "./peers.ts";
 import { counted, figure, NOT_MEASURED, type Part, table } from "./summary.ts";
 import { type Measured, TIE_RULE, verdictOf } from "./verdict.ts";
@@ -13,8 +13,14 @@ const BESIDE_KAFKA: readonly (readonly [string, string, string, KafkaName])[] = 
   ["the same", "write 1 KB", FIGURES.rate, "kafka-fsync"],
   ["64 writers of single records", "64 writers of single records", FIGURES.rate, "kafka-fsync"],
   ["reads 100 B", "read 100 B", FIGURES.rate, "kafka"],
+  [
+    "reads an old backlog in 1,000 partitions",
+    "read an old backlog in all 1,000",
+    FIGURES.rate,
+    "kafka",
+  ],
   ["writer to reader", "writer to reader, 1,000 records/s", FIGURES.p50, "kafka"],
-  ["memory", "memory", "MiB at the peak", "kafka"],
+  ["memory (Kafka's is mostly its fixed heap)", "memory", "MiB at the peak", "kafka"],
 ];
 
 /** A title, the section of the comparison, and the other system. */
@@ -28,7 +34,7 @@ const cells = (title: string, unit: string, ours: Measured, name: string, theirs
   `${title}, ${unit}`,
   rounded(ours.value),
   `${name}: ${rounded(theirs.value)}`,
-  verdictOf(ours, theirs, unit === FIGURES.rate),
+  verdictOf(ours, theirs, unit.endsWith("/s")),
 ];
 
 const kafkaCells = ({ rows }: Compared): string[][] =>
@@ -51,16 +57,27 @@ const peerCells = (peers: Peers): string[][] =>
       : [];
   });
 
+function taskCells({ rows, resultMs }: Tasks<"bullmq">): string[][] {
+  const [concurrency, ours, theirs] = rows[0] ?? [];
+  const beside = (title: string, unit: string, own: unknown, other: unknown): string[] =>
+    cells(title, unit, { value: Number(own) }, "BullMQ", { value: Number(other) });
+  return [
+    beside(`one worker, ${concurrency} at a time`, "tasks/s", ours, theirs),
+    beside("a task from send to result", "p50 ms", resultMs.ayder, resultMs.bullmq),
+  ];
+}
+
 /** The table of the README, with its circumstances. */
 export const headline: Part = (results) => {
   const [kafka, peers] = [results<Compared>("kafka"), results<Peers>("peers")];
   const failover = results<Failover>("cluster-failover");
-  if (kafka === undefined || peers === undefined || failover === undefined) return NOT_MEASURED;
+  const tasks = results<Tasks<"bullmq">>("tasks");
+  if (!kafka || !peers || !failover || !tasks) return NOT_MEASURED;
   return [
-    `Medians of interleaved rounds, on ${counted(kafka.cores, "shared core")} that also ran the load. Ayder, Redis and etcd fsync before they reply; ${kafka.kafka} does so only "with fsync". ${TIE_RULE}`,
+    `Ayder ${kafka.version}, writing through ${kafka.backend}: medians of interleaved rounds, on ${counted(kafka.cores, "shared core")} that also ran the load. Ayder, Redis (also under BullMQ) and etcd fsync before they reply; ${kafka.kafka} does so only "with fsync". ${TIE_RULE}`,
     table({
       header: ["one node, unless stated", "Ayder", "compared with", ""],
-      rows: [...kafkaCells(kafka), ...peerCells(peers)],
+      rows: [...kafkaCells(kafka), ...peerCells(peers), ...taskCells(tasks)],
     }),
     `When the leader of three nodes is killed, writes resume after ${figure(failover.nextWrite.median)} ms. In the [full tables](docs/concepts/performance.md), which add the settings, CPU time and bytes, ${losses(kafka.rows)}.`,
   ].join("\n\n");

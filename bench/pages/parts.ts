@@ -15,6 +15,9 @@ import {
 /** The figures of `bench/cluster-failover.ts`, in milliseconds. */
 export type Failover = Record<"nextWrite" | "ready", Record<"median" | "worst", number>>;
 
+/** The figures of `bench/workers.ts --tasks` and `bench/python-workers.ts`, with the milliseconds from a send to its result. */
+export type Tasks<Other extends string> = Rows & { readonly resultMs: Numbers<"ayder" | Other> };
+
 type Numbers<Name extends string> = Readonly<Record<Name, number>>;
 type Idle = Numbers<
   | "binaryMB"
@@ -129,10 +132,23 @@ const workers: Part = (results) => {
   ]);
 };
 
-const pythonWorkers = partOf<Rows>("python-workers", ({ settings, header, rows }) => [
-  `One process of ${settings["python"]} works on a queue of ${counted(settings["jobs"], "job")} with an empty handler. Celery ${settings["celery"]} and Dramatiq ${settings["dramatiq"]} use Redis with \`appendfsync always\` and hiredis, acknowledge after the job, store no results, and fetch ${counted(settings["prefetch"], "job")} ahead for each handler. Celery has the pool \`solo\` for one handler, and \`threads\` for more. Ayder has its defaults. The servers count the acknowledged jobs while the queue goes from 90 % to 10 %, for at most ${settings["seconds"]} s. The figures are medians of ${counted(settings["rounds"], "round")}.`,
-  table({ header, rows }),
+const roundTrip = (ours: number, name: string, theirs: number): string =>
+  `From sending one task until its sender has the result takes ${figure(ours, 1)} ms, and with ${name} ${figure(theirs, 1)} ms (medians).`;
+
+const tasks = partOf<Tasks<"bullmq">>("tasks", ({ settings, rows, resultMs }) => [
+  `The same with ${counted(settings["jobs"], "task")}.`,
+  table({ header: ["concurrency", "Ayder tasks/s", "BullMQ jobs/s", "ratio"], rows }),
+  roundTrip(resultMs.ayder, "BullMQ", resultMs.bullmq),
 ]);
+
+const pythonWorkers = partOf<Tasks<"celery">>(
+  "python-workers",
+  ({ settings, header, rows, resultMs }) => [
+    `One process of ${settings["python"]} works on a queue of ${counted(settings["jobs"], "job")} with an empty handler. Celery ${settings["celery"]} and Dramatiq ${settings["dramatiq"]} use Redis with \`appendfsync always\` and hiredis, acknowledge after the job, store no results, and fetch ${counted(settings["prefetch"], "job")} ahead for each handler. Celery has the pool \`solo\` for one handler, and \`threads\` for more. Ayder has its defaults. The servers count the acknowledged jobs while the queue goes from 90 % to 10 %, for at most ${settings["seconds"]} s. The figures are medians of ${counted(settings["rounds"], "round")}.`,
+    table({ header, rows }),
+    roundTrip(resultMs.ayder, "Celery", resultMs.celery),
+  ],
+);
 
 const compaction = partOf<Compaction>(
   "compaction",
@@ -159,6 +175,7 @@ export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   "large-node": largeNode,
   client,
   workers,
+  tasks,
   "python-workers": pythonWorkers,
   compaction,
   import: importing,

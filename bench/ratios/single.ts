@@ -1,4 +1,4 @@
-// Compares durable single records with the no-op route: the highest rate, and the p99 at half of it.
+// Compares durable single records with the no-op route: the highest rate, and the p99 at half of it. Also compares the disk backends.
 
 import { median } from "../load/report.ts";
 import { createTopic, startAyder, startNoop } from "../load/servers.ts";
@@ -40,6 +40,18 @@ export const single: Measure = async (settings) => {
     rows.push(rowOf(measure, UNITS.rate, own, other));
   }
   return rows;
+};
+
+export const backend: Measure = async (settings) => {
+  await using worker = await startAyder(settings.binary, { ...ONE_THREAD, RF_DISK: "worker" });
+  await using ring = await startAyder(settings.binary, ONE_THREAD);
+  for (const { url } of [worker, ring]) await createTopic(url, TARGET);
+  const { own, other } = await byTurns(
+    { own: () => rateOf(worker.url, settings), other: () => rateOf(ring.url, settings) },
+    settings.rounds,
+  );
+  const measure = "Single records through a worker thread, as in a container ÷ the default backend";
+  return [rowOf(measure, UNITS.rate, own, other)];
 };
 
 export const p99: Measure = async (settings) => {

@@ -56,7 +56,8 @@ test("a difference within the range of the rounds is a tie, in the full table an
     sections: [],
     nextWrite: { median: 1 },
   };
-  const results = (() => summary) as Results;
+  const tasks = { rows: [[16, 900, 800]], resultMs: { ayder: 6, bullmq: 2 } };
+  const results = ((name) => (name === "tasks" ? tasks : summary)) as Results;
   const page = renderPage(marked("kafka", ""), results);
   expect(page).toContain("loses 1 of 3 figures to Kafka, and 1 to Kafka with fsync");
   expect(page).toContain("| p99 ms | 3,000 | 4,000 | 2,000 | 0.75 win | 1.50 loss |");
@@ -67,6 +68,7 @@ test("a difference within the range of the rounds is a tie, in the full table an
       "| reads 100 B, records/s | 5,000 | Kafka: 4,000 | win |",
     ].join("\n"),
   );
+  expect(renderPage(marked("headline", ""), results)).toContain("p50 ms | 6 | BullMQ: 2 | loss |");
 });
 
 test("the table shows background work, a read that stops, and a load without Kafka with fsync", () => {

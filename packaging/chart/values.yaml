@@ -1,10 +1,10 @@
 # The manual: `ayder docs kubernetes`.
 
 # NAME in the comments below. Default: the name of the release, or RELEASE-ayder as a dependency. The volumes are named
-# after it, so the chart refuses a change.
+# after it, so an upgrade refuses a change, and an installation finds old volumes only under their name.
 fullnameOverride: ""
-# Allows a name without volumes in a release that has others, as for a second alias.
-allowNewVolumes: false
+# NAME, to let an upgrade add this cluster to a release that runs another, as for a second alias.
+newCluster: ""
 
 image:
   # Such as HOST/OWNER/ayder. The chart of a release has the address of its images here.

@@ -49,25 +49,23 @@
 {{- fail (printf "The volumes belong to a release with nodes=%s, and that number cannot change: move the data to a new release" $stored) }}
 {{- end }}
 
-{{- /* The volumes follow the name, so a changed one would start the nodes empty. */}}
-{{- if not (or $stored .Values.allowNewVolumes) }}
-{{- $former := include "ayder.storedNodes" (list $namespace .Release.Name) | empty | ternary "" .Release.Name }}
-{{- if .Release.IsUpgrade }}
+{{- /* The volumes follow the name. A changed name looks like a further cluster, so only the user can tell them apart. */}}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- if and .Release.IsUpgrade (not $set) (ne $name (toString .Values.newCluster)) }}
+{{- $running := list }}
 {{- range (lookup "apps/v1" "StatefulSet" $namespace "").items }}
 {{- $notes := .metadata.annotations | default dict }}
-{{- if and (hasKey $notes "ayder/tls") (eq (get $notes "meta.helm.sh/release-name") $.Release.Name) (ne .metadata.name $name) }}
-{{- $former = .metadata.name }}
+{{- if and (hasKey $notes "ayder/tls") (eq (get $notes "meta.helm.sh/release-name") $.Release.Name) }}
+{{- $running = append $running .metadata.name }}
 {{- end }}
 {{- end }}
-{{- end }}
-{{- with $former }}
-{{- fail (printf "The nodes of %s would start empty, and this release has data as %s: set fullnameOverride=%s to keep it, or allowNewVolumes for a further cluster" $name . .) }}
+{{- with $running }}
+{{- fail (printf "This release runs %s, and %s would not have that data. If it is a further cluster, set newCluster=%s. If it had another name, set fullnameOverride to that" (join " and " .) $name $name) }}
 {{- end }}
 {{- end }}
 
-{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
 {{- if and $restore.from $stored (ne (dig "metadata" "annotations" "ayder/restore" "" $set) (toJson $restore)) }}
-{{- fail (printf "A restore fills only empty volumes, and the claims data-%s-* exist: remove restore.from to keep their data, or restore into another release" $name) }}
+{{- fail (printf "A restore fills only empty volumes, and the claims data-%s-* exist: remove restore.from to keep their data, or restore under another name (the release's, or fullnameOverride)" $name) }}
 {{- end }}
 
 {{- with $set }}

@@ -1,6 +1,6 @@
 {{/* The name of the StatefulSet, on which all others are based. A dependency leaves the release's name to its parent. */}}
 {{- define "ayder.name" -}}
-{{ .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name (kebabcase .Chart.Name)) .Chart.IsRoot) }}
+{{ .Values.fullnameOverride | default (ternary .Release.Name (printf "%s-%s" .Release.Name (.Chart.Name | lower | replace "_" "-")) .Chart.IsRoot) }}
 {{- end }}
 
 {{/* The number of nodes that the volumes with this namespace and name belong to; empty if there are none. */}}

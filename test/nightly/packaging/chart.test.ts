@@ -216,25 +216,30 @@ describe.if(hasTools("helm"))("the chart", () => {
     expect(selectorOf("log-ayder")).not.toEqual(selectorOf("log-jobs"));
   });
 
-  test("a change of name is refused, and the message says how to keep the volumes", async () => {
-    const [plain, named] = await Promise.all([
+  test("an upgrade adds a name to those that a release runs only if newCluster has it", async () => {
+    const [plain, own] = await Promise.all([
       render({}, []),
       render({ fullnameOverride: "own" }, []),
     ]);
-    const [running, uninstalled] = [installed(plain, 3), installed(plain, 3).slice(1)];
+    const running = installed(plain, 3);
     const keep = { fullnameOverride: "log" };
 
-    for (const stored of [running, uninstalled]) {
-      await expect(renderParent({ events: {} }, stored)).rejects.toThrow("fullnameOverride=log ");
-      await expect(render({ fullnameOverride: "new" }, stored)).rejects.toThrow(
-        "fullnameOverride=log ",
-      );
-      expect(await renderParent({ events: keep }, stored)).toEqual(plain);
-    }
-    await expect(render({}, installed(named, 3))).rejects.toThrow("fullnameOverride=own ");
-    const two = await renderParent({ events: keep, jobs: { allowNewVolumes: true } }, running);
+    await expect(renderParent({ events: {} }, running)).rejects.toThrow(
+      "runs log, and log-events ",
+    );
+    expect(await renderParent({ events: keep }, running)).toEqual(plain);
+    const claimsOfOwn = installed(own, 3).slice(1);
+    await expect(render({ fullnameOverride: "own" }, [...running, ...claimsOfOwn])).rejects.toThrow(
+      "runs log, and own ",
+    );
+
+    const further = { newCluster: "log-jobs" };
+    const two = await renderParent({ events: keep, jobs: further }, running);
     expect(namesOf(two)).toEndWith("StatefulSet/log StatefulSet/log-jobs");
-    expect(namesOf(await renderParent({ ayder: {} }, []))).toEndWith("StatefulSet/log-ayder");
+    await expect(
+      renderParent({ tasks: further }, [...running, ...installed(own, 3)]),
+    ).rejects.toThrow("runs log and own, and log-tasks ");
+    expect(namesOf(await renderParent({ S3_log: {} }, []))).toEndWith("StatefulSet/log-s3-log");
   });
 
   test("a restore is refused on volumes that it has not filled itself", async () => {

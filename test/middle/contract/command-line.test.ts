@@ -44,6 +44,9 @@ test("ayder bench works in every mode and at a fixed rate, and ayder inspect fin
   expect(paced.json["latency_ms"]).toMatchObject({ count: expect.any(Number) });
   expect(paced.json["service_ms"]).toMatchObject({ count: expect.any(Number) });
 
+  // Retention would go on deleting between the listing and the stop.
+  const unlimited = { method: "POST", headers: H, body: '{"settings":{"retention.bytes":"-1"}}' };
+  expect((await fetch(`${node.url}/broker/topics/ayder.bench/settings`, unlimited)).ok).toBe(true);
   // The bench does not wait for its last write. This one is applied after it.
   const last = `${node.url}/broker/topics/ayder.bench/produce`;
   expect((await fetch(last, { method: "POST", headers: H, body: "last" })).status).toBe(200);

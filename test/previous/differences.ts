@@ -42,4 +42,6 @@ export const DIFFERENCES: readonly Difference[] = [
 ];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
-export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};
+export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {
+  "test/contract/command-failures.test.ts": [["must be start, ", "must be model, start, "]],
+};

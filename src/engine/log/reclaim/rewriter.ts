@@ -81,6 +81,8 @@ export class Rewriter {
   memoryBytes = 0;
   /** The last entry that can have influenced the choice of records. */
   appliedIndex: () => number = () => 0;
+  /** Called before records leave the files. */
+  onDropping: () => void = () => undefined;
   readonly #parts: LogParts;
   /** The version that `meta.json` has, or is about to get. */
   #format: number;
@@ -335,6 +337,7 @@ export class Rewriter {
     { room = this.#parts.space.room(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
   ): void {
     const { manifest, segments, onReclaimed } = this.#parts;
+    if (isDropping) this.onDropping();
     manifest.note((newest) => {
       const changed = replacing(newest, olds, archive);
       // Without a value, a log that has lost entries counts as one of a release that kept no note.

@@ -12,6 +12,7 @@ import { manifestOf, readManifest } from "../../../../src/engine/log/format/mani
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
 import { inspectLog } from "../../../../src/engine/log/mod.ts";
+import { readPromises } from "../../../../src/engine/log/recovery/identity.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { repairOf } from "../../../support/log/repair.ts";
@@ -399,6 +400,13 @@ test("a cut is refused below the entry at which files were last reclaimed, and n
   loseEntries(files, new Set([reclaimedAt]));
   expectRefusal(files, "has since removed records");
   expect(files.quarantined()).toEqual([]);
+});
+
+test("a single node knows that the entries were durable for which it has removed files", () => {
+  const { files } = written(1).node.disk;
+  const { reclaimedAt = Infinity } = readManifest(files);
+
+  expect(readPromises(files).state.commitIndex).toBeGreaterThanOrEqual(reclaimedAt);
 });
 
 const JOBS = { limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 } };

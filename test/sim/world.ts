@@ -327,7 +327,7 @@ export class World {
     this.trace.event("heal");
     this.#faults.heal();
     const before = this.shadow.writes.length;
-    let isWritten = false;
+    let [isWritten, fewest] = [false, Infinity];
     for (let i = 0; i < LIVENESS_STEPS_MAX && !this.isOver; i++) {
       this.#guard(() => {
         const { node } = this;
@@ -338,6 +338,8 @@ export class World {
       this.#guard(() => this.#look());
       const { node } = this;
       if (node?.isSettled !== true || node.replica.log.isFull) continue;
+      // Queued retention passes run one after the other, perhaps a partition in each step.
+      if (node.inFlight < fewest) [fewest, i] = [node.inFlight, 0];
       if (node.inFlight > 0) continue;
       const last = this.shadow.writes.at(-1);
       isWritten =

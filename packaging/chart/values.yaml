@@ -1,10 +1,8 @@
 # The manual: `ayder docs kubernetes`.
 
 # NAME in the comments below. Default: the name of the release, or RELEASE-ayder as a dependency. The volumes are named
-# after it, so an upgrade refuses a change, and an installation finds old volumes only under their name.
+# after it, so another name is another cluster. Do not change it.
 fullnameOverride: ""
-# NAME, to let an upgrade add this cluster to a release that runs another, as for a second alias.
-newCluster: ""
 
 image:
   # Such as HOST/OWNER/ayder. The chart of a release has the address of its images here.

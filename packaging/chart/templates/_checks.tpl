@@ -49,23 +49,38 @@
 {{- fail (printf "The volumes belong to a release with nodes=%s, and that number cannot change: move the data to a new release" $stored) }}
 {{- end }}
 
-{{- /* The volumes follow the name. A changed name looks like a further cluster, so only the user can tell them apart. */}}
+{{- /* Helm lets one object overwrite another of its name. `.Release` is the only map that all dependencies share. */}}
+{{- with get .Release (print "ayder/" $name) }}
+{{- fail (printf "%s has the name %s too: give each cluster its own fullnameOverride" . $name) }}
+{{- end }}
+{{- $_ := set .Release (print "ayder/" $name) (dir .Template.BasePath) }}
+
+{{- /* The volumes follow the name. Only the user knows whether a dependency is a renamed cluster or a further one. */}}
 {{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
-{{- if and .Release.IsUpgrade (not $set) (ne $name (toString .Values.newCluster)) }}
-{{- $running := list }}
+{{- if and (not $set) (or .Chart.IsRoot (not .Values.fullnameOverride)) }}
+{{- $others := list }}
+{{- if .Release.IsUpgrade }}
 {{- range (lookup "apps/v1" "StatefulSet" $namespace "").items }}
 {{- $notes := .metadata.annotations | default dict }}
 {{- if and (hasKey $notes "ayder/tls") (eq (get $notes "meta.helm.sh/release-name") $.Release.Name) }}
-{{- $running = append $running .metadata.name }}
+{{- $others = append $others .metadata.name }}
 {{- end }}
 {{- end }}
-{{- with $running }}
-{{- fail (printf "This release runs %s, and %s would not have that data. If it is a further cluster, set newCluster=%s. If it had another name, set fullnameOverride to that" (join " and " .) $name $name) }}
+{{- end }}
+{{- if and .Chart.IsRoot $others }}
+{{- fail (printf "This release runs %s, and an upgrade cannot rename it to %s: keep the name with fullnameOverride, or install another release" (join " and " $others) $name) }}
+{{- end }}
+{{- /* In 0.5.0 a dependency had the name of its release. */}}
+{{- if and (not .Chart.IsRoot) (include "ayder.storedNodes" (list $namespace .Release.Name)) }}
+{{- $others = append $others .Release.Name | uniq }}
+{{- end }}
+{{- with $others }}
+{{- fail (printf "This release has data as %s, so the dependency %s needs fullnameOverride: the name that it had before, or an unused one for an empty cluster" (join " and " .) $.Chart.Name) }}
 {{- end }}
 {{- end }}
 
 {{- if and $restore.from $stored (ne (dig "metadata" "annotations" "ayder/restore" "" $set) (toJson $restore)) }}
-{{- fail (printf "A restore fills only empty volumes, and the claims data-%s-* exist: remove restore.from to keep their data, or restore under another name (the release's, or fullnameOverride)" $name) }}
+{{- fail (printf "A restore fills only empty volumes, and the claims data-%s-* exist: remove restore.from to keep their data, or install another release, with other names" $name) }}
 {{- end }}
 
 {{- with $set }}

@@ -216,7 +216,7 @@ describe.if(hasTools("helm"))("the chart", () => {
     expect(selectorOf("log-ayder")).not.toEqual(selectorOf("log-jobs"));
   });
 
-  test("an upgrade adds a name to those that a release runs only if newCluster has it", async () => {
+  test("a dependency has no default name beside other data of its release", async () => {
     const [plain, own] = await Promise.all([
       render({}, []),
       render({ fullnameOverride: "own" }, []),
@@ -224,22 +224,21 @@ describe.if(hasTools("helm"))("the chart", () => {
     const running = installed(plain, 3);
     const keep = { fullnameOverride: "log" };
 
-    await expect(renderParent({ events: {} }, running)).rejects.toThrow(
-      "runs log, and log-events ",
-    );
-    expect(await renderParent({ events: keep }, running)).toEqual(plain);
-    const claimsOfOwn = installed(own, 3).slice(1);
-    await expect(render({ fullnameOverride: "own" }, [...running, ...claimsOfOwn])).rejects.toThrow(
-      "runs log, and own ",
-    );
-
-    const further = { newCluster: "log-jobs" };
-    const two = await renderParent({ events: keep, jobs: further }, running);
-    expect(namesOf(two)).toEndWith("StatefulSet/log StatefulSet/log-jobs");
-    await expect(
-      renderParent({ tasks: further }, [...running, ...installed(own, 3)]),
-    ).rejects.toThrow("runs log and own, and log-tasks ");
+    for (const stored of [running, running.slice(1)]) {
+      await expect(renderParent({ events: {} }, stored)).rejects.toThrow("has data as log, ");
+      expect(await renderParent({ events: keep }, stored)).toEqual(plain);
+    }
+    await expect(renderParent({ events: {} }, installed(own, 3))).rejects.toThrow("data as own, ");
+    const two = await renderParent({ events: keep, jobs: { fullnameOverride: "more" } }, running);
+    expect(namesOf(two)).toEndWith("StatefulSet/log StatefulSet/more");
     expect(namesOf(await renderParent({ S3_log: {} }, []))).toEndWith("StatefulSet/log-s3-log");
+  });
+
+  test("a release of the chart itself cannot be renamed, and two dependencies cannot share a name", async () => {
+    const own = { fullnameOverride: "own" };
+
+    await expect(render(own, installed(await render({}, []), 3))).rejects.toThrow("cannot rename");
+    await expect(renderParent({ events: own, jobs: own })).rejects.toThrow("has the name own too");
   });
 
   test("a restore is refused on volumes that it has not filled itself", async () => {

@@ -127,6 +127,7 @@ export class SegmentLog {
     this.holds = this.#upkeep.holds;
     ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#upkeep);
     this.purge = this.reclaimer.purge;
+    this.rewriter.syncedIndex = () => this.#syncedIndex;
     this.keys.seal = () => {
       const { active } = this.segments;
       // Its unused end pays for the rest of the next segment.

@@ -2,7 +2,7 @@
 // All other results of an input go to the replica through `RaftEffects`.
 
 import type { Logger } from "../../base/lib/logger.ts";
-import { isAlone, isMember, type Membership } from "../../base/model/cluster.ts";
+import { isMember, type Membership } from "../../base/model/cluster.ts";
 import { FEATURE_LEVEL } from "../../base/model/features.ts";
 import { type HardState, type Identity, SegmentLog } from "../log/mod.ts";
 import { createRaft, type RaftInput, type RaftReady, type RaftState, step } from "../raft/mod.ts";
@@ -73,10 +73,6 @@ export class Consensus {
       version: options.version,
     };
     this.log = new SegmentLog({ disk, recovered: log, limits, randomSalt });
-    // Damage to the last write looks like a torn write. Without peers, a start would then go back to a state that needs these records.
-    this.log.rewriter.onDropping = () => {
-      if (isAlone(this.membership, meta.nodeId)) this.savePosition();
-    };
     this.#hardState = hardState;
     this.positions = new PeerPositions(
       hardState.membership,

@@ -5,7 +5,7 @@ import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { extentOf } from "../format/extents.ts";
 import { backupFormat, fileName } from "../format/files.ts";
-import { endOf, missingFiles, readManifest } from "../format/manifest.ts";
+import { endOf, knownDurable, missingFiles, readManifest } from "../format/manifest.ts";
 import { META_FILE, type Meta, STATE_FILE } from "../format/metadata.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
 import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
@@ -96,7 +96,7 @@ function headOf(files: Files): BackupHead {
     if (segment.lastIndex > end.index) end = endOf(segment);
   }
   const unsealed = findUnsealed(files, manifest, meta.clusterId).open;
-  const tail = scanTail(files, unsealed, end, state.commitIndex);
+  const tail = scanTail(files, unsealed, end, knownDurable(state, manifest));
   open.push(...tail.parts);
   end = tail.end;
   const { archives, base } = manifest;
@@ -131,12 +131,12 @@ function scanTail(
   files: Files,
   segments: UnsealedSegments["open"],
   sealedEnd: ChainEnd,
-  commitIndex: number,
+  durableIndex: number,
 ): { readonly parts: readonly OpenPart[]; readonly end: ChainEnd } {
   checkSizes(files, segments);
   const parts: OpenPart[] = [];
   let end = sealedEnd;
-  let syncedIndex = commitIndex;
+  let syncedIndex = durableIndex;
   let fault: string | undefined;
   for (const file of segments) {
     const { name, sequence, salt } = file;

@@ -4,7 +4,7 @@ import { assert } from "../../../base/lib/assert.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt, unusable } from "./damage.ts";
 import { FORMAT_VERSION, fileName } from "./files.ts";
-import { encodeChecked, MANIFEST_FILE } from "./metadata.ts";
+import { encodeChecked, type HardState, MANIFEST_FILE } from "./metadata.ts";
 import type { ChainEnd } from "./segment.ts";
 import { readChecked } from "./small-files.ts";
 
@@ -87,6 +87,11 @@ export interface Manifest {
   readonly clean?: CleanOffsets | undefined;
   /** The applied index when records last left the files. An earlier state may have had them. */
   readonly reclaimedAt?: number | undefined;
+  /**
+   * As much of `reclaimedAt` as was durable in this directory; a copy of the log does not inherit it. Without it, damage to the
+   * last write would pass for a torn write, and a start would go back to a state whose records are gone.
+   */
+  readonly syncedIndex?: number | undefined;
   /** The first and the last of the newest entries that are gone and have changed no key. A watch may skip them. */
   readonly keyless?: readonly [first: number, last: number] | undefined;
   /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
@@ -120,6 +125,10 @@ export const endOf = (segment: SealedSegment): ChainEnd => ({
   checksum: segment.lastChecksum,
   timestampMs: segment.lastTimestampMs,
 });
+
+/** The highest index that the small files know to have been durable. A log that ends before it is damaged. */
+export const knownDurable = (state?: HardState, manifest?: Manifest): number =>
+  Math.max(state?.commitIndex ?? 0, manifest?.syncedIndex ?? 0);
 
 /** The index up to which the sealed segments continue the compaction point without a gap. */
 export function unbrokenTo({ segments, compacted }: Manifest): number {

@@ -227,6 +227,7 @@ export class IncomingFiles {
       compacted,
       clean,
       reclaimedAt,
+      syncedIndex: undefined,
       segments: segments.map(({ salt: _salt, ...segment }, file) => ({
         ...segment,
         sequence: sequenceOf(file),

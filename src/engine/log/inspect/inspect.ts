@@ -10,7 +10,13 @@ import { scanArchive } from "../format/archive.ts";
 import { ChunkCursor } from "../format/chunks.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import { endOf, type Manifest, manifestOf, missingFiles } from "../format/manifest.ts";
+import {
+  endOf,
+  knownDurable,
+  type Manifest,
+  manifestOf,
+  missingFiles,
+} from "../format/manifest.ts";
 import { MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
@@ -116,7 +122,7 @@ export function inspectLog(directory: Files): DirectoryReport {
   for (const { name, fault } of archives)
     if (fault !== undefined) problems.push(`${name}: ${fault}`);
   const compressed = compressedOf(files, [...segments, ...archives], problems);
-  const durableIndex = Math.max(syncedIndex, state?.commitIndex ?? 0);
+  const durableIndex = Math.max(syncedIndex, knownDurable(state, manifest));
   // After a repair, an archive may have the last entries.
   const lastIndex = Math.max(chain.index, manifest?.compacted?.index ?? 0);
   if (lastIndex < durableIndex)

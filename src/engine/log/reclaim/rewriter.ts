@@ -81,8 +81,8 @@ export class Rewriter {
   memoryBytes = 0;
   /** The last entry that can have influenced the choice of records. */
   appliedIndex: () => number = () => 0;
-  /** Called before records leave the files. */
-  onDropping: () => void = () => undefined;
+  /** The last entry that is durable on this node, which may have applied later ones. */
+  syncedIndex: () => number = () => 0;
   readonly #parts: LogParts;
   /** The version that `meta.json` has, or is about to get. */
   #format: number;
@@ -337,13 +337,15 @@ export class Rewriter {
     { room = this.#parts.space.room(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
   ): void {
     const { manifest, segments, onReclaimed } = this.#parts;
-    if (isDropping) this.onDropping();
     manifest.note((newest) => {
       const changed = replacing(newest, olds, archive);
       // Without a value, a log that has lost entries counts as one of a release that kept no note.
       const before = newest.reclaimedAt ?? (newest.compacted === null ? 0 : undefined);
       const reclaimedAt = isDropping ? Math.max(before ?? 0, this.appliedIndex()) : before;
-      return { ...changed, reclaimedAt, keyless: keylessOf(newest, changed.compacted?.index ?? 0) };
+      const keyless = keylessOf(newest, changed.compacted?.index ?? 0);
+      const synced = isDropping ? Math.min(this.appliedIndex(), this.syncedIndex()) : 0;
+      const syncedIndex = Math.max(newest.syncedIndex ?? 0, synced);
+      return { ...changed, reclaimedAt, keyless, syncedIndex };
     });
     const compacted = manifest.current.compacted ?? CHAIN_START;
     manifest.save(() => {

@@ -11,6 +11,7 @@ import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
 import {
   encodeManifest,
+  knownDurable,
   type Manifest,
   missingFiles,
   readManifest,
@@ -383,7 +384,7 @@ class Recovery {
       lastWrites: new Map(),
       spare: undefined,
       fault: undefined,
-      syncedIndex: Math.max(this.#hardState.commitIndex, this.#previous.index),
+      syncedIndex: Math.max(knownDurable(this.#hardState, this.#manifest), this.#previous.index),
     };
     const noteMarks = (range: Parameters<typeof findMarks>[1]): void => {
       tail.syncedIndex = Math.max(tail.syncedIndex, findMarks(files, range).syncedIndex);
@@ -450,7 +451,8 @@ class Recovery {
     this.#mend();
     this.#meta = { ...this.#meta, incarnation: this.#options.randomId() };
     replaceFile(this.#files, META_FILE, encodeChecked(this.#meta));
-    // Saves a lower commit index, so that a restart before the lost entries are re-synced does not report the same loss again.
+    // Saves lower indexes, so that a restart before the lost entries are re-synced does not report the same loss again.
+    if (index < (this.#manifest.syncedIndex ?? 0)) this.#saveManifest({ syncedIndex: index });
     const commitIndex = Math.min(this.#commitIndex, index);
     this.#hardState = { ...this.#hardState, commitIndex };
     this.#stateCounter += 1;

@@ -7,7 +7,7 @@ import type { ReadableFiles } from "../disk.ts";
 import { headerOf, saltOf, writtenEnd } from "../format/damaged-segment.ts";
 import { extentOf, type SegmentFile, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import { type ArchiveFile, endOf, type SealedSegment } from "../format/manifest.ts";
+import { type ArchiveFile, endOf, knownDurable, type SealedSegment } from "../format/manifest.ts";
 import {
   CHAIN_START,
   type ChainEnd,
@@ -99,7 +99,7 @@ export class Survey {
     this.#readable = withFiller(files);
     this.#metadata = metadata;
     this.#sink = sink;
-    this.durableIndex = metadata.hardState.commitIndex;
+    this.durableIndex = knownDurable(metadata.hardState, metadata.manifest);
     this.#takeBase();
     const { manifest } = metadata;
     if (this.base?.endsWith(".base")) metadata.manifest = withoutGap(files, manifest);

@@ -12,7 +12,7 @@ import { manifestOf, readManifest } from "../../../../src/engine/log/format/mani
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
 import { inspectLog } from "../../../../src/engine/log/mod.ts";
-import { readPromises } from "../../../../src/engine/log/recovery/identity.ts";
+import { readPromises, writeState } from "../../../../src/engine/log/recovery/identity.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { repairOf } from "../../../support/log/repair.ts";
@@ -402,11 +402,24 @@ test("a cut is refused below the entry at which files were last reclaimed, and n
   expect(files.quarantined()).toEqual([]);
 });
 
-test("a single node knows that the entries were durable for which it has removed files", () => {
-  const { files } = written(1).node.disk;
-  const { reclaimedAt = Infinity } = readManifest(files);
+test("damage to the write for which files were removed is no torn write, even if no later write says so", () => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), SMALL);
+  const { files } = node.disk;
+  const topic = node.topic("t");
+  for (let i = 0; i < 30; i++) node.produce(topic, "x".repeat(9000));
+  node.rest();
+  const { counter, state } = readPromises(files);
+  node.replica.writes.appendIdleFrame = () => undefined;
+  node.good(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 25 }));
+  node.until(() => readManifest(files).reclaimedAt === node.replica.appliedIndex);
+  node.rest();
+  writeState(files, counter, state);
+  loseEntries(files, new Set([node.replica.appliedIndex]));
 
-  expect(readPromises(files).state.commitIndex).toBeGreaterThanOrEqual(reclaimedAt);
+  expect(inspectLog(files).problems.join()).toContain("was durable");
+  expect(() => [...backupOf(files, {})]).toThrow("was durable");
+  expectRefusal(files, "has since removed records");
+  expect(refusalOf(node)).toBe("log_corrupt");
 });
 
 const JOBS = { limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13 } };

@@ -128,6 +128,7 @@ export class Faults {
     const left = this.#prng.below(3 * plan.limits.segmentBytes);
     this.#takenBytes = Math.max(0, disk.files.freeBytesLimit - left);
     disk.files.freeBytesLimit -= this.#takenBytes;
+    disk.files.refusesAppends = this.#takenBytes > 0 && left % 4 === 0;
     this.#fullUntilStep = trace.step + 20 + this.#prng.below(300);
     this.#world.mayBeFull = true;
   }
@@ -136,6 +137,7 @@ export class Faults {
     if (this.#takenBytes === 0) return;
     this.#world.trace.event("room");
     this.#world.disk.files.freeBytesLimit += this.#takenBytes;
+    this.#world.disk.files.refusesAppends = false;
     this.#takenBytes = 0;
   }
 

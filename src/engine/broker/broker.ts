@@ -222,7 +222,7 @@ export class Broker {
    * `leader_url`), `not_leader`, `no_quorum` or `not_ready`. Every write request calls this before it looks up anything.
    */
   writeGate(): Refusal | undefined {
-    return this.replica.gate.refusal;
+    return this.replica.gate.retryRefusal;
   }
 
   /**

@@ -95,7 +95,8 @@ export class HookReceiver {
   /** Stores an event, unless it is a repeat. Either way, resolves when its record is committed. */
   receive(event: HookEvent): Promise<Received> {
     const { callbacks, gate, state } = this.#replica;
-    const refusal = gate.refusal ?? (state.featureLevel < FEATURE.hooks ? TOO_EARLY : undefined);
+    const refusal =
+      gate.retryRefusal ?? (state.featureLevel < FEATURE.hooks ? TOO_EARLY : undefined);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
     const topic = state.byName(event.topic);
     if (topic === undefined || topic.isBeingDeleted)

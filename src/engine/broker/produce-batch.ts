@@ -47,7 +47,7 @@ export class BatchProducer {
   /** Accepts a batch, or returns the reason for refusing all of it. */
   produce(waiter: number, batch: BatchRequest, note: BatchNote): Refusal | undefined {
     const { gate, state } = this.#replica;
-    const closed = gate.refusal;
+    const closed = gate.retryRefusal;
     if (closed !== undefined) return closed;
     const topic = state.byId(batch.topicId);
     if (topic === undefined || topic.isBeingDeleted) return refuse("topic_not_found");

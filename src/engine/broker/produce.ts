@@ -37,7 +37,7 @@ export class Producer {
   /** Accepts a produce request, or returns the reason for refusing it. */
   produce(waiter: number, request: ProduceRequest): Refusal | undefined {
     const replica = this.#replica;
-    const gate = replica.gate.refusal;
+    const gate = replica.gate.retryRefusal;
     if (gate !== undefined) return gate;
     const topic = replica.state.byId(request.topicId);
     if (topic === undefined || topic.isBeingDeleted) return refuse("topic_not_found");

@@ -93,7 +93,7 @@ export class Transactions {
     note: (outcome: TransactionOutcome) => void,
   ): Refusal | undefined {
     const { replica, keyValues, schedules } = this.#parts;
-    const gate = replica.gate.refusal;
+    const gate = replica.gate.retryRefusal;
     if (gate !== undefined) return gate;
     const { idempotencyKey, produce, kv, expect } = transaction;
     if (idempotencyKey !== undefined) {
@@ -106,7 +106,7 @@ export class Transactions {
         return undefined;
     }
     const isGrowing = produce.length > 0 || kv.some(({ value }) => value !== undefined);
-    const full = isGrowing ? replica.gate.diskRefusal : undefined;
+    const full = isGrowing ? replica.gate.diskRefusal : replica.gate.refusal;
     if (full !== undefined) return full;
 
     // The clock is read once, so that no key expires between a condition and the change that relies on it.

@@ -91,6 +91,8 @@ export class SegmentLog {
   readonly #randomSalt: () => number;
   #file: DiskFile | undefined;
   #inFlight: SealedWrite | undefined;
+  /** The write in flight, while it waits for disk space. To the replica that is a stalled disk. */
+  #refused: SealedWrite | undefined;
   #syncedIndex: number;
   /** The synced and the committed log index that the header of the newest disk write has recorded. */
   #framedIndex: number;
@@ -334,13 +336,14 @@ export class SegmentLog {
     return isTaken;
   }
 
-  /** Handles one completed disk operation. Throws `FatalError` after a failed write or fsync: the node must not go on. */
+  /** Handles one completed disk operation. Throws `FatalError` if a write or fsync fails, except for lack of space. */
   completed(completion: DiskCompletion): LogEvent | undefined {
     if (completion.token !== APPEND_TOKEN) return this.jobs.completed(completion);
     const write = this.#inFlight;
     assert(write !== undefined, "A completion must belong to a write");
-    if (completion.error?.kind === "no_space" && this.space.makeRoom()) {
-      this.#appendAgain(write);
+    if (completion.error?.kind === "no_space") {
+      if (this.space.makeRoom()) this.#appendAgain(write);
+      else this.#refused = write;
       return undefined;
     }
     this.#inFlight = undefined;
@@ -360,6 +363,7 @@ export class SegmentLog {
   #appendAgain({ slab, start, end }: SealedWrite): void {
     assert(this.#file !== undefined, "A write must be in flight to an open file");
     const position = this.segments.active.position - (end - start);
+    this.#refused = undefined;
     this.#disk.append(this.#file, slab.bytes, start, end, position, APPEND_TOKEN);
   }
 
@@ -562,9 +566,10 @@ export class SegmentLog {
     return this.isIdle && this.jobs.isQuiet;
   }
 
-  /** Starts a background check of the free disk space. */
+  /** Starts a background check of the free disk space. A refused write is its own check: `statfs` may not know of a quota. */
   askRoom(): void {
-    this.#upkeep.askRoom();
+    if (this.#refused === undefined) this.#upkeep.askRoom();
+    else this.#appendAgain(this.#refused);
   }
 
   /** Closes the log's files. No write and no background job may be in progress. */

@@ -60,11 +60,15 @@ export class Gate {
 
   /** The error with which this node refuses writes; undefined when it accepts them. */
   get refusal(): Refusal | undefined {
-    const { log, raft, tuning } = this.#consensus;
+    return this.retryRefusal ?? (this.#consensus.log.space.isOut ? this.diskRefusal : undefined);
+  }
+
+  /** Like `refusal`, for a write that may be a retry. That needs no space, and `disk_full` would deny that it is stored. */
+  get retryRefusal(): Refusal | undefined {
+    const { raft, tuning } = this.#consensus;
     if (this.isLeading) {
       // During a leadership transfer no writes are accepted: the next leader must have every entry before it takes over.
       if (raft.transferee !== undefined) return HANDING_OVER;
-      if (log.space.isOut) return this.diskRefusal;
       return this.#unapplied.bytes > tuning.uncommittedBytesMax ? NO_QUORUM : undefined;
     }
     if (this.isStopping) return STOPPING;

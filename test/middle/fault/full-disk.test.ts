@@ -2,7 +2,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { rmSync, statfsSync } from "node:fs";
+import { linkSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { canMount, type FileSystem, type Mount, mount } from "../../support/disk/mount.ts";
@@ -239,15 +239,19 @@ test.if(canMount("tmpfs"))(
   },
 );
 
+const hasReserved = (dataDir: string) =>
+  waitUntil("the file room is whole", () => Bun.file(join(dataDir, "room")).size > 16 << 20);
+
 test.if(canMount("btrfs"))(
   "btrfs, which never overwrites in place: on a full disk, a node refuses writes, continues, and can restart",
   async () => {
     using disk = mount("btrfs", 512) as Mount;
     const dataDir = join(disk.path, "data");
-    let node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+    await using first = await startNode({ dataDir, env: SMALL_SEGMENTS });
+    let node = first;
     await createTopic(node.url, TOPIC, 1);
     expect((await produce(node.url, { topic: TOPIC, partition: 0 }, "one")).status).toBe(200);
-    await Bun.sleep(LOOK_MS);
+    await hasReserved(dataDir);
     fill(disk.path);
     await waitUntil("records are refused", () => isRefused(node));
 
@@ -259,7 +263,8 @@ test.if(canMount("btrfs"))(
     };
     while ((await later()) !== 507) await Bun.sleep(1);
     await node.kill("SIGKILL");
-    node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+    await using second = await startNode({ dataDir, env: SMALL_SEGMENTS });
+    node = second;
     // The commit may succeed on the full disk, because the node keeps some space in reserve.
     expect(await later()).toBeOneOf([200, 507]);
     rmSync(join(disk.path, "filler"));
@@ -268,5 +273,39 @@ test.if(canMount("btrfs"))(
     await waitUntil("there is room", () => isTaken(node));
     expect(await later()).toBe(200);
     expect(await node.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+  },
+);
+
+test.if(canMount("btrfs"))(
+  "btrfs: a node keeps serving reads when another program also takes the space that it releases",
+  async () => {
+    using disk = mount("btrfs", 512) as Mount;
+    const dataDir = join(disk.path, "data");
+    const { load, oracle } = newLoad();
+    {
+      await using node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+      await createTopic(node.url, TOPIC, PARTITIONS);
+      await hasReserved(dataDir);
+      // With a second name, the file frees nothing when the node removes it.
+      linkSync(join(dataDir, "room"), join(disk.path, "taken"));
+      const { ended } = await load.run(node.url, 100);
+      load.stop();
+      await ended;
+      const sendKeyed = () => produce(node.url, { topic: "other", idempotencyKey: "k" }, "once");
+      await sendKeyed();
+      fill(disk.path);
+      for (let group = 0, status = 0; status !== 507; group++)
+        status = await commit(node.url, TOPIC, `g${group}`, 0, 0);
+      await oracle.check(node.url, true);
+      expect(await isRefused(node)).toBe(true);
+      expect(await sendKeyed()).toMatchObject({ status: 200, isDuplicate: true });
+
+      rmSync(join(disk.path, "filler"));
+      Bun.spawnSync(["sync", "--file-system", disk.path]);
+      await waitUntil("there is room", () => isTaken(node), ROOM_MS_MAX);
+    }
+    await using node = await startNode({ dataDir, env: SMALL_SEGMENTS });
+    await oracle.check(node.url, true);
+    expect(oracle.faults).toEqual([]);
   },
 );

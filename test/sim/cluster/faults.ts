@@ -151,11 +151,13 @@ export class ClusterFaults {
     const { files } = node.disk;
     node.takenBytes = Math.max(0, files.freeBytesLimit - left);
     files.freeBytesLimit -= node.takenBytes;
+    files.refusesAppends = left % 4 === 0;
     node.mayBeFull = true;
     this.#for(FULL_MS_MAX, () => {
       // The node's disk may have been replaced since the fault began.
       if (node.disk.files !== files) return;
       files.freeBytesLimit += node.takenBytes;
+      files.refusesAppends = false;
       node.takenBytes = 0;
     });
   }

@@ -147,9 +147,12 @@ export function spawnNode(options: NodeOptions): NodeProcess {
         START_MS_MAX,
       ),
     [Symbol.asyncDispose]: async () => {
-      if (showsLines) console.log(child.pid, child.exitCode, lines.slice(-8));
       if (isAlive()) child.kill("SIGKILL");
-      await exited;
+      const exit = await exited;
+      // A test sees only a broken connection of a node that ends by itself.
+      const hasFailed = exit.code !== 0 && exit.signal !== "SIGKILL";
+      if (showsLines || (hasFailed && lines.some(({ event }) => event === "started")))
+        console.log(`Node ${child.pid} ended:`, JSON.stringify([exit, ...lines.slice(-8)]));
     },
   };
 }

@@ -37,6 +37,8 @@ export class SimDirectory implements Files {
   };
   /** Free space of the simulated disk in bytes. Growing files use it; truncated files release it, and deleted ones once they are closed. */
   freeBytesLimit: number;
+  /** While true, appends to preallocated space fail too, as on a full copy-on-write file system. */
+  refusesAppends = false;
   readonly #prng: Prng;
   #names = new Map<string, SimFile>();
   #durableNames = new Map<string, SimFile>();

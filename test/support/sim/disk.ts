@@ -92,6 +92,8 @@ export class SimDisk implements MeasuredDisk {
   #completions: DiskCompletion[] = [];
   #nextAppendFailure: FileErrorKind | undefined;
   #nextReadFailure: FileErrorKind | undefined;
+  /** The last append, if it found no space. */
+  #refused: AppendUnderWay | undefined;
   #isClosed = false;
 
   /** @param files The files that an earlier simulated disk has left, when a node restarts. */
@@ -146,7 +148,10 @@ export class SimDisk implements MeasuredDisk {
     const target = fileOf(file);
     const submitted = slab.slice(start, end);
     const { name } = file;
-    if (this.#options.writesOnce === true) {
+    const refused = this.#refused;
+    if (refused?.file === target && refused.position === position) {
+      assert(Buffer.compare(refused.submitted, submitted) === 0, "A retry has other bytes");
+    } else if (this.#options.writesOnce === true) {
       const there = new Uint8Array(end - start);
       target.read(position, there, there.length);
       assert(isZero(there), `The bytes at ${position} of ${name} are written twice`);
@@ -295,8 +300,9 @@ export class SimDisk implements MeasuredDisk {
       `The buffer of the append ${token} to ${name} changed before its completion`,
     );
     this.#appends = this.#appends.filter((other) => other !== append);
-    const failure = this.#nextAppendFailure;
+    const failure = this.files.refusesAppends ? "no_space" : this.#nextAppendFailure;
     this.#nextAppendFailure = undefined;
+    this.#refused = failure === "no_space" ? append : undefined;
     try {
       if (failure !== undefined) {
         this.#writeInPart(append);

@@ -156,7 +156,7 @@ export class EncodedProducer {
 
 /** Why this node cannot take a batch, whatever its producer has sent before; undefined if it can. */
 export function batchRefusal({ gate, state }: Replica, batch: EncodedBatch): Refusal | undefined {
-  const closed = gate.refusal;
+  const closed = gate.retryRefusal;
   if (closed !== undefined) return closed;
   if (state.featureLevel < FEATURE.kafka) return NOT_YET;
   const topic = state.byId(batch.topicId);

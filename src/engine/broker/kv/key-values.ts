@@ -93,13 +93,13 @@ export class KeyValues {
   /** Accepts a put or deletion in the key-value store, or returns the reason for refusing it. */
   write(waiter: number, request: KvWrite): Refusal | undefined {
     const replica = this.#replica;
-    const gate = replica.gate.refusal;
+    const gate = replica.gate.retryRefusal;
     if (gate !== undefined) return gate;
     if (request.isRenewal === true) return this.#renew(waiter, request);
     const { idempotencyKey, key, value, expectedCas, addition } = request;
     if (idempotencyKey !== undefined && this.#isRepeat(waiter, request, idempotencyKey))
       return undefined;
-    const full = value !== undefined ? replica.gate.diskRefusal : undefined;
+    const full = value !== undefined ? replica.gate.diskRefusal : replica.gate.refusal;
     if (full !== undefined) return full;
     const looked = this.look(request.namespace, key);
     const { current, isExpired } = looked;

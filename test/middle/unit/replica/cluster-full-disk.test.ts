@@ -77,3 +77,19 @@ test("a leader with room refuses records while no majority has any, so that a de
   one.disk.files.freeBytesLimit = 2 ** 26;
   expect(refusal()).toBeUndefined();
 });
+
+test("a leader whose write finds no space hands over, and catches up when there is some", () => {
+  const cluster = SimCluster.ready();
+  const topic = cluster.topic("t");
+  const full = cluster.leader();
+  cluster.produce(topic, "before");
+  full.disk.files.refusesAppends = true;
+  cluster.until(() => cluster.leader() !== full, 30_000);
+  cluster.produce(topic, "meanwhile");
+  const index = cluster.leader().replica.appliedIndex;
+  cluster.pass(5000);
+  expect(full.replica.log.syncedIndex).toBeLessThan(index);
+
+  full.disk.files.refusesAppends = false;
+  cluster.until(() => full.replica.log.syncedIndex >= index && !full.replica.log.isFull, 5000);
+});

@@ -1,7 +1,9 @@
-// The free space that a node reserves depends on the size of its volume.
+// The free space that a node reserves depends on the size of its volume. A write that finds none at all waits.
 
 import { expect, test } from "bun:test";
 import { reserveFor } from "../../../../src/engine/log/mod.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+import { runFor } from "../../../support/sim/tiered-node.ts";
 
 const MIB = 1 << 20;
 
@@ -19,3 +21,28 @@ test.each([
     expect(reserveFor(segment * MIB, volume * MIB)).toBe(reserve * MIB);
   },
 );
+
+test("a write without space is tried once a second, while the node serves reads and refuses records", () => {
+  const node = SimNode.ready(simDisk(1));
+  const topic = node.topic("t");
+  const keyed = (key: string) => [topic, key, { idempotencyKey: key }] as const;
+  node.produce(...keyed("before"));
+  node.rest();
+  node.disk.files.refusesAppends = true;
+  node.send(...keyed("waits"));
+  const { appends } = node.disk;
+  for (let i = 0; i < 10; i++) {
+    runFor(node, 300);
+    expect(node.refusedProduce(topic, "refused")).toBe("disk_full");
+  }
+  expect(node.disk.appends - appends).toBeWithin(3, 6);
+  expect(node.texts(topic)).toEqual(["before"]);
+  expect(node.produce(...keyed("before"))).toBe(0);
+  const retry = node.send(...keyed("waits"));
+
+  node.disk.files.refusesAppends = false;
+  expect(node.outcome(retry)).toMatchObject({ firstOffset: 1 });
+  runFor(node, 1500);
+  node.produce(topic, "after");
+  expect(node.crashed().texts(topic)).toEqual(["before", "waits", "after"]);
+});

@@ -240,9 +240,11 @@ class Twins {
     this.#sorting.restart();
     const { node } = this.#sorting;
     // It also demands that no archive is larger than its segment.
-    watchSorts(node.replica, { limits: this.#limits, ends: () => void this.sorts++ });
+    watchSorts(node.replica, { limits: this.#limits });
     node.rest();
     node.until(() => node.replica.log.reclaimer.sorter.probe.scatteredBytes === 0);
+    // The first sort can begin during the start, before it is watched.
+    this.sorts += node.replica.log.reclaimer.sorter.probe.segments;
     expect(await look(this.#sorting), "after sorting").toEqual(before);
     this.#limits.sorts = false;
     await this.#both("restart", (side) => side.restart());

@@ -67,7 +67,11 @@ export class Clients {
     if (node.inFlight === 0) node.busySinceMs = this.#world.now;
     const alive = [...this.#shadow.topics.values()].filter((topic) => topic.isAlive);
     const topic = alive.length === 0 ? undefined : this.#pick(alive);
-    if (topic === undefined) this.#create(node);
+    // A disk that refuses appends leaves only reads and retries.
+    if (node.replica.log.space.isOut) {
+      if (topic !== undefined && this.#prng.chance(0.5)) this.#produce(node, topic);
+      else this.#readSet(node);
+    } else if (topic === undefined) this.#create(node);
     else if (!this.#prng.chance(plan.controlShare)) this.#produce(node, topic);
     else if (plan.isWasteful && this.#prng.chance(0.5)) this.#deleteBefore(node, topic);
     else this.#control(node, topic);
@@ -222,6 +226,8 @@ export class Clients {
       );
       if (!result.ok && result.error.code === "not_ready")
         return claim(!node.replica.isReady, `${what} is refused by a node that is ready`);
+      // It was waiting behind another request when the disk began to refuse appends.
+      if (!result.ok && result.error.code === "disk_full" && node.replica.log.space.isOut) return;
       judge(result);
     });
   }

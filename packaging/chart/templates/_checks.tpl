@@ -75,7 +75,8 @@
 {{- $others = append $others .Release.Name | uniq }}
 {{- end }}
 {{- with $others }}
-{{- fail (printf "This release has data as %s, so the dependency %s needs fullnameOverride: the name that it had before, or an unused one for an empty cluster" (join " and " .) $.Chart.Name) }}
+{{- $names := empty $stored | ternary . (append . $name) }}
+{{- fail (printf "This release has data as %s, so the dependency %s needs fullnameOverride: the name that it had before, or an unused one for an empty cluster" (join " and " $names) $.Chart.Name) }}
 {{- end }}
 {{- end }}
 

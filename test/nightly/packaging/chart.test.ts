@@ -229,6 +229,10 @@ describe.if(hasTools("helm"))("the chart", () => {
       expect(await renderParent({ events: keep }, stored)).toEqual(plain);
     }
     await expect(renderParent({ events: {} }, installed(own, 3))).rejects.toThrow("data as own, ");
+    const disabled = installed(await renderParent({ jobs: {} }, []), 3).slice(1);
+    await expect(renderParent({ jobs: {} }, [...running, ...disabled])).rejects.toThrow(
+      "log and log-jobs, ",
+    );
     const two = await renderParent({ events: keep, jobs: { fullnameOverride: "more" } }, running);
     expect(namesOf(two)).toEndWith("StatefulSet/log StatefulSet/more");
     expect(namesOf(await renderParent({ S3_log: {} }, []))).toEndWith("StatefulSet/log-s3-log");

@@ -194,13 +194,17 @@ export class Broker {
   /** The state of the node, for `/ready` and `/admin/sealed/status`. */
   status() {
     const { replica } = this;
+    const { clock, isLeading, log, writes } = replica;
+    // Its data gets older and older, so a load balancer should choose another node.
+    const isLeftBehind = log.space.isOut && !isLeading && writes.isStuck(clock.monotonicMs());
+    const trouble = isLeftBehind ? "disk_full" : "";
     return {
       /** Whether the node serves reads. Without a leader it still serves them from its local state. */
       ready: replica.isReady,
       hasLeader: replica.raft.leaderId !== undefined,
       term: replica.raft.term,
-      /** Why the node is not ready, as a machine-readable code; empty when the node is ready. */
-      reason: replica.isReady ? "" : whyNotReady(replica),
+      /** Why `/ready` fails, as a machine-readable code; otherwise empty. */
+      reason: replica.isReady ? trouble : whyNotReady(replica),
       lastSyncedBatchId: replica.raft.commitIndex,
       segmentBytes: replica.log.segmentBytes,
       readOnly: replica.log.isFull,
@@ -220,9 +224,11 @@ export class Broker {
   /**
    * Returns undefined when this node accepts writes, otherwise the refusal `redirect_to_leader` (with the field
    * `leader_url`), `not_leader`, `no_quorum` or `not_ready`. Every write request calls this before it looks up anything.
+   * A write that cannot be a retry (`new`) can also get `disk_full`.
    */
-  writeGate(): Refusal | undefined {
-    return this.replica.gate.retryRefusal;
+  writeGate(kind?: "new"): Refusal | undefined {
+    const { gate } = this.replica;
+    return kind === "new" ? gate.refusal : gate.retryRefusal;
   }
 
   /**

@@ -55,7 +55,9 @@ export class BatchProducer {
     if (early !== undefined) return early;
     const key = batch.idempotencyKey;
     if (topic.mode === "rocket")
-      return key === undefined ? this.#keep(waiter, topic, batch, note) : NO_ROCKET_KEY;
+      return key === undefined
+        ? (gate.refusal ?? this.#keep(waiter, topic, batch, note))
+        : NO_ROCKET_KEY;
     let keys = key === undefined ? 0 : 1;
     for (const one of batch.records)
       if (!("code" in one) && one.idempotencyKey !== undefined) keys += 1;

@@ -46,7 +46,8 @@ export class Producer {
     }
     const unfit = this.rules.refusal(topic, request);
     if (topic.mode === "rocket") {
-      if (unfit !== undefined) return unfit;
+      const closed = unfit ?? replica.gate.refusal;
+      if (closed !== undefined) return closed;
       request.traits = storedTraits(topic, request.traits);
       const partition =
         request.partition >= 0 ? request.partition : nextPartition(topic, request.key);

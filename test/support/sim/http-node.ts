@@ -42,7 +42,10 @@ export function follow(node: HttpNode, leaderUrl?: string): void {
 
 /** Makes a node answer all writes with the error `refusal`. If `refusal` is undefined, the node accepts writes again. */
 export function refuseWrites({ broker }: HttpNode, refusal: Refusal | undefined): void {
-  Object.defineProperty(broker.replica.gate, "retryRefusal", { value: refusal, configurable: true });
+  Object.defineProperty(broker.replica.gate, "retryRefusal", {
+    value: refusal,
+    configurable: true,
+  });
 }
 
 /** Starts a node on a simulated disk that serves HTTP, with the given environment variables. */

@@ -89,6 +89,9 @@ export class KeyReads {
   }
 
   #settled(): Promise<Result<undefined, Refusal>> {
+    const { refusal: closed } = this.#replica.gate;
+    // The expiry cannot be logged, so the caller would ask again for as long as the disk is full.
+    if (closed?.code === "disk_full") return Promise.resolve(fail(closed));
     return new Promise((resolve) => {
       this.#replica.confirm(
         () => resolve(succeed(undefined)),

@@ -78,7 +78,9 @@ export async function namedKeys(
   const found = names.map((key) => broker.readKey(namespace, key));
   const expiries = found.filter((one) => one instanceof Promise);
   if (expiries.length > 0) {
-    const refused = (await Promise.all(expiries)).find((ended) => !ended.ok);
+    const refused = (await Promise.all(expiries.map((one) => services.deadlines.bound(one)))).find(
+      (ended) => !ended.ok,
+    );
     return refused ?? namedKeys(services, namespace, names, encoding);
   }
   const entries = found.filter((one): one is KeyEntry => one !== undefined);
@@ -138,7 +140,7 @@ export async function pageOfKeys(
       isAfter = true;
       continue;
     }
-    const done = await step.ended;
+    const done = await services.deadlines.bound(step.ended);
     if (!done.ok) return done;
     keys = keys.slice(0, before.keys);
     bytes = before.bytes;

@@ -78,7 +78,7 @@ async function abort(
   { transactional_id: id, started_ms: startMs, retire }: InferOutput<typeof AbortTransactionBody>,
 ): Promise<Outcome> {
   const { broker, deadlines } = services;
-  const refusal = nameRefusal(grant, partsOfName(id).name) ?? broker.writeGate();
+  const refusal = nameRefusal(grant, partsOfName(id).name) ?? broker.writeGate("new");
   if (refusal !== undefined) return fail(refusal);
   const which = startMs === undefined ? "" : ` that began at ${startMs}`;
   const missing = refuse(
@@ -98,7 +98,7 @@ async function abort(
   const { error } = aborted.value;
   if (error === "notCoordinator" || error === "coordinatorLoading")
     return fail(
-      broker.writeGate() ?? refuse("not_ready", "The node cannot abort transactions now"),
+      broker.writeGate("new") ?? refuse("not_ready", "The node cannot abort transactions now"),
     );
   return fail(missing);
 }

@@ -258,7 +258,8 @@ function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const { key, isMeta } = place.value;
   const answer = (): Outcome | Promise<Outcome> => {
     const found = services.broker.readKey(namespace, key);
-    if (found instanceof Promise) return found.then((ended) => (ended.ok ? answer() : ended));
+    if (found instanceof Promise)
+      return services.deadlines.bound(found).then((ended) => (ended.ok ? answer() : ended));
     if (found === undefined) return noKey(key, services.broker.hasExpired(namespace, key));
     if (isMeta) return succeed(metaReply(services, found));
     const shown = shownValue(found.value, query.value.encoding);

@@ -34,7 +34,7 @@ async function deleteBefore(
   offset: number,
   timeoutMs: number,
 ): Promise<{ readonly startOffset?: number; readonly error?: number }> {
-  const refusal = call.broker.writeGate();
+  const refusal = call.broker.writeGate("new");
   if (refusal !== undefined) return { error: codeOf(refusal) };
   const topic = topicWith(call.broker, name, partition);
   if (topic === undefined) return { error: CODE.unknownTopicOrPartition };

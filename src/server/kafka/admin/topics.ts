@@ -226,7 +226,7 @@ async function deleteTopic(
   byId: TopicView | undefined,
   timeoutMs: number,
 ): Promise<Verdict> {
-  const refusal = call.broker.writeGate();
+  const refusal = call.broker.writeGate("new");
   if (refusal !== undefined) return verdictOf(refusal);
   const topic = byId ?? listedTopic(call.broker, name);
   if (topic === undefined) return UNKNOWN;

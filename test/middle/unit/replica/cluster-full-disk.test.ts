@@ -89,7 +89,9 @@ test("a leader whose write finds no space hands over, and catches up when there 
   const index = cluster.leader().replica.appliedIndex;
   cluster.pass(5000);
   expect(full.replica.log.syncedIndex).toBeLessThan(index);
+  expect(full.broker.status().reason).toBe("disk_full");
 
   full.disk.files.refusesAppends = false;
   cluster.until(() => full.replica.log.syncedIndex >= index && !full.replica.log.isFull, 5000);
+  expect(full.broker.status().reason).toBe("");
 });

@@ -46,3 +46,20 @@ test("a write without space is tried once a second, while the node serves reads 
   node.produce(topic, "after");
   expect(node.crashed().texts(topic)).toEqual(["before", "waits", "after"]);
 });
+
+test("without space, whatever needs a new entry is refused at once", () => {
+  const node = SimNode.ready(simDisk(1));
+  const { broker } = node;
+  const rocket = node.good(broker.createTopic({ name: "r", partitions: 1, mode: "rocket" }));
+  node.outcome(node.sendKeys([{ namespace: "n", key: "k", value: "v", ttlMs: 2000 }]));
+  node.disk.files.refusesAppends = true;
+  runFor(node, 3000);
+  const all = { namespace: "n", first: new Uint8Array(0), isAfter: false };
+
+  expect(node.refusal(broker.readKey("n", Buffer.from("k")))).toBe("disk_full");
+  expect(node.refusal(broker.listKeys(all, () => true))).toBe("disk_full");
+  expect(node.refusedProduce(rocket.topicId, "x")).toBe("disk_full");
+  expect(node.transactKeys(["k"])).toMatchObject({ refused: { code: "disk_full" } });
+  expect(broker.writeGate("new")?.code).toBe("disk_full");
+  expect(broker.status().reason).toBe("");
+});

@@ -194,17 +194,13 @@ export class Broker {
   /** The state of the node, for `/ready` and `/admin/sealed/status`. */
   status() {
     const { replica } = this;
-    const { clock, isLeading, log, writes } = replica;
-    // Its data gets older and older, so a load balancer should choose another node.
-    const isLeftBehind = log.space.isOut && !isLeading && writes.isStuck(clock.monotonicMs());
-    const trouble = isLeftBehind ? "disk_full" : "";
     return {
       /** Whether the node serves reads. Without a leader it still serves them from its local state. */
       ready: replica.isReady,
       hasLeader: replica.raft.leaderId !== undefined,
       term: replica.raft.term,
       /** Why `/ready` fails, as a machine-readable code; otherwise empty. */
-      reason: replica.isReady ? trouble : whyNotReady(replica),
+      reason: whyNotReady(replica),
       lastSyncedBatchId: replica.raft.commitIndex,
       segmentBytes: replica.log.segmentBytes,
       readOnly: replica.log.isFull,

@@ -2,8 +2,14 @@
 
 import type { Replica } from "../replica/mod.ts";
 
-/** Why a node that is not ready is not, as a machine-readable code. */
-export function whyNotReady({ appliedIndex, gate, isRemoved, raft, wasMember }: Replica): string {
+/** Whether a follower's write waits for space. Its data only gets older, so a load balancer should choose another node. */
+const isLeftBehind = ({ clock, isLeading, log, writes }: Replica): boolean =>
+  log.space.isOut && !isLeading && writes.isStuck(clock.monotonicMs());
+
+/** Why a node is not ready, as a machine-readable code; empty if it is. */
+export function whyNotReady(replica: Replica): string {
+  if (replica.isReady) return isLeftBehind(replica) ? "disk_full" : "";
+  const { appliedIndex, gate, isRemoved, raft, wasMember } = replica;
   if (gate.isStopping) return "stopping";
   if (isRemoved && wasMember) return "removed";
   // A new node does not count as a cluster member until it has replayed the log up to the entry that adds it.

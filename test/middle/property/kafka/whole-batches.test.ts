@@ -153,8 +153,10 @@ async function fetched(
 
 function exported({ node }: KafkaNode, topic: string | undefined): Shown[][] {
   const partitions = Array.from({ length: PARTITIONS }, (): Shown[] => []);
-  for (const slice of new Salvage(node.disk.files, { topic }).records())
+  const salvage = new Salvage(node.disk.files, { topic });
+  for (const slice of salvage.records())
     partitions[slice.partition]?.push(...shownIn(slice, slice.firstOffset));
+  expect(salvage.damagedPlaces).toBe(0);
   return partitions;
 }
 
@@ -290,12 +292,14 @@ class Twins {
     const beforeOffset = this.#pick(offset >> 1, offset >> 1, offset, offset, 1e9);
     const isReclaimed = this.#random.chance(0.5);
     const sizes: number[] = [];
-    await this.#both("deletion", ({ node }) => {
+    await this.#both("deletion", ({ node, topicId }) => {
       const freed = node.good(node.broker.deleteBefore({ topic: "t", partition, beforeOffset }));
       if (isReclaimed) node.replica.log.reclaimer.hurry();
       node.rest();
       sizes.push(freed.freedBytes);
-      return freed.deletedCount;
+      // Only at the level of whole batches does compaction free aborted ranges, whose offsets then count again.
+      const count = this.#holeBytesMax > 0 ? undefined : freed.deletedCount;
+      return [node.broker.partition(topicId, partition).startOffset, count];
     });
     this.#expectSame("freed bytes", sizes);
   }

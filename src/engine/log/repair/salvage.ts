@@ -170,6 +170,10 @@ export class Salvage {
         if (!chunk.isComplete) this.damagedPlaces += 1;
       }
     for (const [key, end] of this.#expectedEnds) this.#miss(key, end);
+    // A file that is gone, cut off or without an intact entry shows only by the records that it had.
+    this.damagedPlaces ||= this.missing.filter(
+      ({ topic, topicId }) => this.#topic === undefined || this.#topic === (topic ?? `${topicId}`),
+    ).length;
   }
 
   /** Notes that the records of a partition are missing up to `endOffset`. */

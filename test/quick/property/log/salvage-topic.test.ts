@@ -97,3 +97,16 @@ test.each([
     ),
   );
 });
+
+test.each(["missing", "zeros", "garbage"])(
+  "a file without an intact entry is damage: %s",
+  (harm) => {
+    const files = written(24, 0, 1 << 17, 1);
+    const name = files.list().find((one) => one.endsWith(".archive"));
+    expect(salvaged(files, undefined).isDamaged).toBe(false);
+    if (harm === "missing") files.remove(name);
+    else files.write(name, 0, new Uint8Array(files.size(name)).fill(harm === "zeros" ? 0 : 7));
+
+    for (const topic of [undefined, "quiet"]) expect(salvaged(files, topic).isDamaged).toBe(true);
+  },
+);

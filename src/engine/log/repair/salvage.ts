@@ -15,7 +15,8 @@ import {
   UNREADABLE_BYTE,
 } from "../disk.ts";
 import { ChunkCursor } from "../format/chunks.ts";
-import { lastIndexOf, segmentFiles } from "../format/extents.ts";
+import { headerOf } from "../format/damaged-segment.ts";
+import { extentOf, lastIndexOf, segmentFiles } from "../format/extents.ts";
 import { parseFileName } from "../format/files.ts";
 import { type Manifest, manifestOf } from "../format/manifest.ts";
 import { partitionKey } from "../format/offset-index.ts";
@@ -174,6 +175,20 @@ export class Salvage {
     this.damagedPlaces ||= this.missing.filter(
       ({ topic, topicId }) => this.#topic === undefined || this.#topic === (topic ?? `${topicId}`),
     ).length;
+    this.damagedPlaces ||= this.#lostOpenFiles();
+  }
+
+  /** The newest segments that are gone, cut off or without a header. No saved state tells which records they had. */
+  #lostOpenFiles(): number {
+    const [files, manifest] = [this.#readable, this.#manifest()];
+    const { open } = segmentFiles(this.#files, manifest);
+    const listed = manifest?.open.filter((sequence) => sequence >= manifest.openFrom) ?? [];
+    return listed
+      .map((sequence) => open.find((file) => file.sequence === sequence))
+      .filter(
+        (file) =>
+          !file || !headerOf(files, file.name) || extentOf(files, file, open).missingBytes > 0,
+      ).length;
   }
 
   /** Notes that the records of a partition are missing up to `endOffset`. */

@@ -110,3 +110,17 @@ test.each(["missing", "zeros", "garbage"])(
     for (const topic of [undefined, "quiet"]) expect(salvaged(files, topic).isDamaged).toBe(true);
   },
 );
+
+test.each(["missing", "zeros", "cut"])("the loss of the newest segment is damage: %s", (harm) => {
+  const files = written(2, 0, 1 << 17, 1 << 30);
+  const [name] = files
+    .list()
+    .filter((one) => one.endsWith(".log"))
+    .sort();
+  expect(salvaged(files, undefined).isDamaged).toBe(false);
+  if (harm === "missing") files.remove(name);
+  else if (harm === "cut") files.truncate(name, 4096);
+  else files.write(name, 0, new Uint8Array(files.size(name)));
+
+  expect(salvaged(files, undefined)).toMatchObject({ records: [], isDamaged: true });
+});

@@ -138,6 +138,8 @@ test("a learner that its leader calls ready is not promoted while its few entrie
   const learner = membership.nodes[2];
   expect(learner).toMatchObject({ lag_bytes: expect.any(Number), resyncing: expect.any(Boolean) });
   Object.assign(learner, { is_voter: false, ready: true, lag_entries: 5, last_contact_ms: 0 });
+  // It was frozen a moment ago, and may not have reconnected yet.
+  learner.connected = true;
   const lags = [4e8, 3e8, 2e8, 1e8, 1e6];
   const promotedAt: number[] = [];
   using leader = Bun.serve({

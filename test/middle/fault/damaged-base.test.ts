@@ -1,9 +1,10 @@
 // A real node whose base is damaged after segments were reclaimed.
 
 import { expect, test } from "bun:test";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { NodeFiles } from "../../../src/adapters/io/mod.ts";
+import { fileName } from "../../../src/engine/log/format/files.ts";
 import { manifestOf } from "../../../src/engine/log/format/manifest.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { hashOf } from "../../support/process/backup.ts";
@@ -36,11 +37,11 @@ test("a node starts with all topics, keys and groups after a byte of its base ha
   );
   const hash = await hashOf(url);
   await node.kill("SIGKILL");
-  for (const name of readdirSync(dataDir).filter((one) => one.endsWith(".base"))) {
-    const bytes = readFileSync(join(dataDir, name));
-    bytes.writeUint8(bytes.readUint8(120) ^ 1, 120);
-    writeFileSync(join(dataDir, name), bytes);
-  }
+  // The kill may leave the beginning of the next base beside it.
+  const path = join(dataDir, fileName(manifestOf(new NodeFiles(dataDir)).base.sequence, "base"));
+  const bytes = readFileSync(path);
+  bytes.writeUint8(bytes.readUint8(120) ^ 1, 120);
+  writeFileSync(path, bytes);
 
   await using next = await startNode({ dataDir, env });
   await next.line("base_rebuilt");

@@ -5,12 +5,17 @@ import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { extentOf } from "../format/extents.ts";
 import { backupFormat, fileName } from "../format/files.ts";
-import { endOf, knownDurable, missingFiles, readManifest } from "../format/manifest.ts";
+import { endOf, knownDurable, readManifest } from "../format/manifest.ts";
 import { META_FILE, type Meta, STATE_FILE } from "../format/metadata.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
 import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
 import { readChecked, readNewestState } from "../format/small-files.ts";
-import { checkSizes, findUnsealed, type UnsealedSegments } from "../format/unsealed.ts";
+import {
+  checkSizes,
+  findUnsealed,
+  missingFiles,
+  type UnsealedSegments,
+} from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { readAround } from "../repair/salvage.ts";

@@ -3,7 +3,7 @@
 import { assert } from "../../../base/lib/assert.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt, unusable } from "./damage.ts";
-import { FORMAT_VERSION, fileName } from "./files.ts";
+import { FORMAT_VERSION } from "./files.ts";
 import { encodeChecked, type HardState, MANIFEST_FILE } from "./metadata.ts";
 import type { ChainEnd } from "./segment.ts";
 import { readChecked } from "./small-files.ts";
@@ -174,10 +174,3 @@ export function manifestOf(files: ReadableFiles): Manifest {
   // Manifests of earlier Ayder versions have fewer fields: fill in defaults.
   return { ...EMPTY_MANIFEST, ...read };
 }
-
-/** Names of the unsealed segment files that are missing, although the manifest says that they contain log entries. */
-export const missingFiles = (files: Files, { open, openFrom }: Manifest): readonly string[] =>
-  open
-    .filter((sequence) => sequence >= openFrom)
-    .map((sequence) => fileName(sequence, "log"))
-    .filter((name) => files.size(name) === undefined);

@@ -1,9 +1,10 @@
 // Finds the segments at the end of the log, which the manifest does not list as sealed. Recovery and the backup of a stopped
 // node use the same rules. Nothing here changes a file.
 
-import type { Files } from "../disk.ts";
+import type { Files, ReadableFiles } from "../disk.ts";
 import { corrupt } from "./damage.ts";
 import { extentOf, type SegmentFile, segmentFiles } from "./extents.ts";
+import { fileName } from "./files.ts";
 import type { Manifest } from "./manifest.ts";
 import type { SegmentHeader } from "./segment.ts";
 import { isZeroFrom, readSegmentHeader } from "./segment-scan.ts";
@@ -50,3 +51,18 @@ export function checkSizes(files: Files, open: UnsealedSegments["open"]): void {
     if (extentOf(files, file, open).missingBytes > 0)
       throw corrupt(`Cannot find all of ${file.name}: it was created with ${file.fileBytes} bytes`);
 }
+
+/** Describes the listed unsealed segments that are gone or blank. The manifest lists one only once its header is durable. */
+export const missingFiles = (
+  files: ReadableFiles,
+  { open, openFrom }: Manifest,
+): readonly string[] =>
+  open
+    .filter((sequence) => sequence >= openFrom)
+    .flatMap((sequence) => {
+      const name = fileName(sequence, "log");
+      const size = files.size(name);
+      if (size === undefined) return name;
+      const hasHeader = typeof readSegmentHeader(files, name) !== "string";
+      return !hasHeader && isZeroFrom(files, name, 0, size) ? `the content of ${name}` : [];
+    });

@@ -10,13 +10,7 @@ import { scanArchive } from "../format/archive.ts";
 import { ChunkCursor } from "../format/chunks.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import {
-  endOf,
-  knownDurable,
-  type Manifest,
-  manifestOf,
-  missingFiles,
-} from "../format/manifest.ts";
+import { endOf, knownDurable, type Manifest, manifestOf } from "../format/manifest.ts";
 import { MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
@@ -32,6 +26,7 @@ import {
   readChecked,
   readNewestState,
 } from "../format/small-files.ts";
+import { missingFiles } from "../format/unsealed.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
@@ -109,7 +104,9 @@ export function inspectLog(directory: Files): DirectoryReport {
   const absent = (manifest?.segments ?? [])
     .map(({ sequence }) => fileName(sequence, "log"))
     .filter((name) => files.size(name) === undefined);
-  for (const name of manifest === undefined ? [] : [...absent, ...missingFiles(files, manifest)])
+  for (const name of manifest === undefined
+    ? []
+    : [...absent, ...missingFiles(withFiller(files), manifest)])
     problems.push(`${name} is missing, although the manifest lists it`);
   if (manifest !== undefined) problems.push(...damagedTables(files, manifest));
   if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);

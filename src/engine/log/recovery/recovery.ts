@@ -13,7 +13,6 @@ import {
   encodeManifest,
   knownDurable,
   type Manifest,
-  missingFiles,
   readManifest,
   type SealedSegment,
 } from "../format/manifest.ts";
@@ -38,7 +37,7 @@ import {
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, isZeroFrom, scanSegment } from "../format/segment-scan.ts";
 import { mendSmallFiles, replaceFile, writeSlot } from "../format/small-files.ts";
-import { checkSizes, findUnsealed } from "../format/unsealed.ts";
+import { checkSizes, findUnsealed, missingFiles } from "../format/unsealed.ts";
 import {
   chainBefore,
   freshSegment,
@@ -531,8 +530,10 @@ class Recovery {
       const behind = fileName(header.sequence, "log");
       const isEmpty = isZeroFrom(files, behind, SEGMENT_DATA_START, header.fileBytes);
       if (isEmpty && !this.#isLargeEnough(header)) files.remove(behind);
-      else if (isEmpty && tail.spare === undefined) tail.spare = header;
-      else files.quarantine(behind, folder);
+      else if (isEmpty && tail.spare === undefined) {
+        writeAgain(files, behind, 0, SEGMENT_DATA_START);
+        tail.spare = header;
+      } else files.quarantine(behind, folder);
     }
     files.syncDirectory();
   }

@@ -1,0 +1,31 @@
+// The manifest lists a segment only once its header is durable. A listed file that is blank has lost its content.
+
+import { expect, test } from "bun:test";
+import { inspectLog } from "../../../../src/engine/log/mod.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+
+function withBlank(name, bytes) {
+  const node = SimNode.ready(simDisk());
+  const topic = node.topic("t");
+  node.produce(topic, "acknowledged");
+  node.rest();
+  const disk = node.disk.reopened();
+  disk.files.remove(name);
+  disk.files.create(name);
+  disk.files.write(name, 0, new Uint8Array(bytes));
+  return { disk, topic };
+}
+
+test.each([0, 8192])("after a crash, a listed segment of %d zeros stops the start", (bytes) => {
+  const { disk } = withBlank("000000000001.log", bytes);
+
+  expect(inspectLog(disk.files).problems.join()).toContain("000000000001.log");
+  expect(() => SimNode.ready(disk)).toThrow("000000000001.log");
+});
+
+test.each([0, 8192])("an unlisted segment of %d zeros is an unfinished preallocation", (bytes) => {
+  const { disk, topic } = withBlank("000000000009.log", bytes);
+
+  expect(inspectLog(disk.files).problems).toEqual([]);
+  expect(SimNode.ready(disk).texts(topic)).toEqual(["acknowledged"]);
+});

@@ -6,9 +6,15 @@ import { decodeText } from "../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { headerMembersOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
-import { Salvage, type SalvagedRecords } from "../../engine/log/mod.ts";
+import {
+  FileError,
+  type Files,
+  Salvage,
+  type SalvagedRecords,
+  startProblems,
+} from "../../engine/log/mod.ts";
 import { needed } from "./client/plan.ts";
-import { dataDirectory } from "./data-directory.ts";
+import { confirmed, dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
 import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
@@ -39,8 +45,22 @@ export async function exportRecords(
   return printDirectory(resolve(needed("export", "--data DIR", data)), given, voice);
 }
 
-/** Prints every undamaged record of a data directory. Returns the exit status: 3 when something that it has read is damaged. */
-function printDirectory(directory: string, { values }: Given<"export">, voice: Voice): number {
+/** Why the directory cannot tell which records it had. If a node starts on it, the state is whole and shows every missing one. */
+export function stateProblems(files: Files): readonly string[] {
+  try {
+    return startProblems(files);
+  } catch (error) {
+    if (error instanceof FileError) return [error.message];
+    throw error;
+  }
+}
+
+/** Prints every undamaged record of a data directory. Returns the exit status: 3 when records may be missing. */
+async function printDirectory(
+  directory: string,
+  { values }: Given<"export">,
+  voice: Voice,
+): Promise<number> {
   const files = dataDirectory(directory, "export");
   const salvage = new Salvage(files, { topic: values.topic || undefined });
   const isWanted = ({ topic, topicId }: Pick<SalvagedRecords, "topic" | "topicId">): boolean =>
@@ -63,7 +83,8 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
     }
   }
   flush();
-  const { damagedPlaces } = salvage;
+  const { problems } = await confirmed(() => ({ problems: stateProblems(files) }));
+  const damagedPlaces = salvage.damagedPlaces || problems.length;
   const missing = salvage.missing.filter(isWanted);
   const packed = salvage.packed.filter(isWanted);
   // Standard output contains only records, so missing records are reported on standard error.
@@ -75,11 +96,13 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
             records: count,
             damaged_places: damagedPlaces,
             missing: missingFacts(missing),
+            ...(problems.length > 0 && { problems }),
             ...packedFacts(packed),
           })
         : [
             `Exported ${count} records, skipped ${damagedPlaces} damaged parts`,
             ...missingLines(missing),
+            ...problems,
           ].join("\n"),
     );
   else if (values.json && packed.length > 0)

@@ -3,7 +3,7 @@
 import { FatalError } from "../../../base/lib/fatal.ts";
 import type { Files } from "../disk.ts";
 import { withoutAdvice } from "../format/damage.ts";
-import { readMeta, readPromises } from "../recovery/identity.ts";
+import { readMeta, readPromises, refuseOrphans } from "../recovery/identity.ts";
 import { checkRecovery } from "../recovery/recovery.ts";
 
 const ignore = (): void => undefined;
@@ -14,6 +14,7 @@ export function startProblems(files: Files): readonly string[] {
   try {
     const meta = readMeta(files);
     const { state: hardState, counter: stateCounter } = readPromises(files);
+    if (meta === undefined) refuseOrphans(files);
     // A node that waits for its cluster has no log yet.
     if (meta === undefined || meta.clusterId === "") return [];
     checkRecovery(unchanging(files), {

@@ -118,12 +118,8 @@ export function readPromises(files: Files): {
   return slot;
 }
 
-/** Initializes an empty data directory. `meta.json` is written last, so its presence shows that the other files are complete. */
-function createIdentity(files: Files, options: IdentityOptions): Identity {
-  if (files.size(RESTORE_FOLDER) !== undefined)
-    throw unusable(
-      `Cannot start: ${RESTORE_FOLDER} has an incomplete restore. Run ayder restore again`,
-    );
+/** Throws `FatalError` if a directory without `meta.json` has data files. */
+export function refuseOrphans(files: Files): void {
   const found = files.list().filter((name) => parseFileName(name) !== undefined);
   if (found.length > 0) {
     // A directory with data files but no `meta.json` must not be initialized: the existing data must stay untouched.
@@ -131,6 +127,15 @@ function createIdentity(files: Files, options: IdentityOptions): Identity {
       `Cannot start: ${META_FILE} is missing, yet there is data, such as ${found.sort()[0]}`,
     );
   }
+}
+
+/** Initializes an empty data directory. `meta.json` is written last, so its presence shows that the other files are complete. */
+function createIdentity(files: Files, options: IdentityOptions): Identity {
+  if (files.size(RESTORE_FOLDER) !== undefined)
+    throw unusable(
+      `Cannot start: ${RESTORE_FOLDER} has an incomplete restore. Run ayder restore again`,
+    );
+  refuseOrphans(files);
   const { nodeId, startsAlone, randomId } = options;
   const incarnation = randomId();
   const membership = startsAlone ? aloneAs(nodeId, incarnation) : NO_MEMBERS;

@@ -15,8 +15,7 @@ import {
   UNREADABLE_BYTE,
 } from "../disk.ts";
 import { ChunkCursor } from "../format/chunks.ts";
-import { headerOf } from "../format/damaged-segment.ts";
-import { extentOf, lastIndexOf, segmentFiles } from "../format/extents.ts";
+import { lastIndexOf, segmentFiles } from "../format/extents.ts";
 import { parseFileName } from "../format/files.ts";
 import { type Manifest, manifestOf } from "../format/manifest.ts";
 import { partitionKey } from "../format/offset-index.ts";
@@ -175,20 +174,6 @@ export class Salvage {
     this.damagedPlaces ||= this.missing.filter(
       ({ topic, topicId }) => this.#topic === undefined || this.#topic === (topic ?? `${topicId}`),
     ).length;
-    this.damagedPlaces ||= this.#lostOpenFiles();
-  }
-
-  /** The newest segments that are gone, cut off or without a header. No saved state tells which records they had. */
-  #lostOpenFiles(): number {
-    const [files, manifest] = [this.#readable, this.#manifest()];
-    const { open } = segmentFiles(this.#files, manifest);
-    const listed = manifest?.open.filter((sequence) => sequence >= manifest.openFrom) ?? [];
-    return listed
-      .map((sequence) => open.find((file) => file.sequence === sequence))
-      .filter(
-        (file) =>
-          !file || !headerOf(files, file.name) || extentOf(files, file, open).missingBytes > 0,
-      ).length;
   }
 
   /** Notes that the records of a partition are missing up to `endOffset`. */
@@ -232,10 +217,10 @@ export class Salvage {
   #readStateFiles(commands: CommandCursor): void {
     for (const name of this.#files.list()) {
       const { kind, sequence = 0 } = parseFileName(name) ?? {};
-      if (kind !== "base" && kind !== "delta") continue;
+      const isBase = kind === "base" || kind === "copy";
       try {
-        const source = kind === "base" ? intactBase(this.#files, sequence) : name;
-        const reader = new StateFileReader(this.#files, source);
+        if (isBase ? name !== intactBase(this.#files, sequence) : kind !== "delta") continue;
+        const reader = new StateFileReader(this.#files, name);
         const topicIds = new Set<number>();
         while (reader.next()) {
           const { bytes, view, start, bodyEnd } = reader.item;
@@ -243,7 +228,7 @@ export class Salvage {
           commands.reset(bytes, view, start, bodyEnd);
           while (commands.next()) this.#note(commands, reader.header.chain.index, true);
         }
-        if (kind !== "base") continue;
+        if (!isBase) continue;
         this.#transactions.restOn(reader.header.chain.index);
         if (reader.header.topicIdMax >= this.#based.idMax)
           this.#based = { idMax: reader.header.topicIdMax, topicIds };

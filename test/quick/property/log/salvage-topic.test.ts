@@ -3,6 +3,7 @@
 import { expect, spyOn, test } from "bun:test";
 import fc from "fast-check";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
+import { stateProblems } from "../../../../src/tools/cli/export.ts";
 import { ByteFiles } from "../../../support/log/byte-files.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
@@ -31,6 +32,9 @@ function written(
   if (mergeBytesMin === 1) node.good(node.broker.deleteTopic(node.broker.topic("busy")!));
   node.replica.log.reclaimer.hurry();
   for (let i = 0; i < 5; i++) node.rest();
+  // As a stop does. After a crash, a tail of zeros is unused space.
+  node.replica.consensus.savePosition();
+  node.rest();
   return ByteFiles.copyOf(node.disk.files);
 }
 
@@ -111,16 +115,34 @@ test.each(["missing", "zeros", "garbage"])(
   },
 );
 
-test.each(["missing", "zeros", "cut"])("the loss of the newest segment is damage: %s", (harm) => {
-  const files = written(2, 0, 1 << 17, 1 << 30);
-  const [name] = files
-    .list()
-    .filter((one) => one.endsWith(".log"))
-    .sort();
-  expect(salvaged(files, undefined).isDamaged).toBe(false);
-  if (harm === "missing") files.remove(name);
-  else if (harm === "cut") files.truncate(name, 4096);
-  else files.write(name, 0, new Uint8Array(files.size(name)));
-
-  expect(salvaged(files, undefined)).toMatchObject({ records: [], isDamaged: true });
+test.each([
+  ["segments", 1 << 30],
+  ["archives", 1],
+])("an export from %s is whole, or says that it may not be", (_kind, mergeBytesMin) => {
+  const whole = written(24, 0, 1 << 17, mergeBytesMin);
+  const { records } = salvaged(whole, undefined);
+  expect(stateProblems(whole)).toEqual([]);
+  const check = (prefixes, harm = "missing", from = 0) => {
+    const files = ByteFiles.copyOf(whole);
+    for (const name of whole.list().filter((one) => prefixes.some((p) => one.startsWith(p)))) {
+      const at = from % (files.size(name) || 1);
+      if (harm === "missing") files.remove(name);
+      else if (harm === "cut") files.truncate(name, at);
+      else files.write(name, at, new Uint8Array(files.size(name) - at));
+    }
+    if (stateProblems(files).length > 0) return;
+    for (const found of [salvaged(files, undefined), salvaged(files, "quiet")])
+      if (!found.isDamaged) expect(found.records, `${harm} ${prefixes}`).toEqual(records);
+  };
+  // One file, or all of one stem, such as a segment with its index and delta.
+  const prefixes = [...new Set(whole.list().flatMap((name) => [name, name.split(".")[0]]))];
+  for (const prefix of prefixes) for (const more of [[], ["meta"]]) check([prefix, ...more]);
+  fc.assert(
+    fc.property(
+      fc.subarray(prefixes, { minLength: 1, maxLength: 3 }),
+      fc.constantFrom("missing", "cut", "zeros"),
+      fc.nat(1 << 17),
+      check,
+    ),
+  );
 });

@@ -7,6 +7,7 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   readSync,
   renameSync,
   rmSync,
@@ -90,9 +91,7 @@ export class NodeFiles implements Files {
   map(name: string): Uint8Array | undefined {
     const size = this.size(name) ?? 0;
     if (size === 0 || !this.#isReadable(name, size)) return undefined;
-    return attempt(`map ${name}`, () =>
-      withDescriptor(() => Bun.mmap(this.#path(name), { shared: true })),
-    );
+    return attempt(`map ${name}`, () => withDescriptor(() => mapOrRead(this.#path(name))));
   }
 
   /**
@@ -360,4 +359,15 @@ function freeName(folder: string, name: string): string {
     "exists",
     `Cannot quarantine ${name}: ${folder} is full of its earlier copies`,
   );
+}
+
+/** `Bun.mmap` opens a file for writing, which a read-only copy of a directory does not allow. */
+function mapOrRead(path: string): Uint8Array {
+  try {
+    return Bun.mmap(path, { shared: true });
+  } catch (error) {
+    const { code = "" } = error as { readonly code?: string };
+    if (!["EACCES", "EPERM", "EROFS"].includes(code)) throw error;
+    return new Uint8Array(readFileSync(path));
+  }
 }

@@ -63,6 +63,20 @@ export function lockDirectory(directory: string, load = platform.locks): Directo
   }
 }
 
+/** Whether another process is known to hold the lock. Writes nothing, but holds a free lock for a moment. */
+export function isLocked(directory: string): boolean {
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(join(directory, LOCK_NAME), "r");
+    take(directory, descriptor, platform.locks);
+    return false;
+  } catch (error) {
+    return error instanceof FatalError && error.code === "data_locked";
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
 /** Writes the id of this process into the lock file. The kernel's lock does not need it, so a full disk is not an error here. */
 function note(descriptor: number): void {
   try {

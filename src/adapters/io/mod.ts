@@ -10,6 +10,6 @@ export { loadCrc32c } from "./ffi-crc32c.ts";
 export { attempt } from "./file-errors.ts";
 export { LOCK_NAME, NodeFiles, volumeBytes, writeFully } from "./files.ts";
 export { Listener } from "./listener.ts";
-export { lockDirectory } from "./lock.ts";
+export { isLocked, lockDirectory } from "./lock.ts";
 export { platform } from "./platform.ts";
 export { reportStarted } from "./service-manager.ts";

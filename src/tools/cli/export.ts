@@ -2,6 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { resolve } from "node:path";
+import { isLocked } from "../../adapters/io/mod.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { headerMembersOf } from "../../base/model/header-list.ts";
@@ -14,7 +15,7 @@ import {
   startProblems,
 } from "../../engine/log/mod.ts";
 import { needed } from "./client/plan.ts";
-import { confirmed, dataDirectory } from "./data-directory.ts";
+import { dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
 import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
@@ -56,11 +57,7 @@ export function stateProblems(files: Files): readonly string[] {
 }
 
 /** Prints every undamaged record of a data directory. Returns the exit status: 3 when records may be missing. */
-async function printDirectory(
-  directory: string,
-  { values }: Given<"export">,
-  voice: Voice,
-): Promise<number> {
+function printDirectory(directory: string, { values }: Given<"export">, voice: Voice): number {
   const files = dataDirectory(directory, "export");
   const salvage = new Salvage(files, { topic: values.topic || undefined });
   const isWanted = ({ topic, topicId }: Pick<SalvagedRecords, "topic" | "topicId">): boolean =>
@@ -83,7 +80,12 @@ async function printDirectory(
     }
   }
   flush();
-  const { problems } = await confirmed(() => ({ problems: stateProblems(files) }));
+  const found = stateProblems(files);
+  // A running node has passed these checks, and its writes make them fail.
+  const isInUse = found.length > 0 && isLocked(directory);
+  const problems = isInUse ? [] : found;
+  if (isInUse && !values.json)
+    voice.complain("Another process uses the directory, so the export may be incomplete");
   const damagedPlaces = salvage.damagedPlaces || problems.length;
   const missing = salvage.missing.filter(isWanted);
   const packed = salvage.packed.filter(isWanted);

@@ -5,11 +5,13 @@ import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import {
   type ArchiveReport,
   type DirectoryReport,
+  FileError,
+  type Files,
   inspectLog,
   type SegmentReport,
   type TopicReport,
 } from "../../engine/log/mod.ts";
-import { confirmed, dataDirectory } from "./data-directory.ts";
+import { dataDirectory } from "./data-directory.ts";
 import { reportFailure } from "./failure.ts";
 import { packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
@@ -37,6 +39,12 @@ const ARCHIVE_HEAD = [
   "checksums",
 ];
 const TOPIC_HEAD = ["topic", "id", "mode", "partitions", "records", "ever written"];
+/**
+ * Maximum number of attempts to inspect a data directory, whose files a running node may change meanwhile.
+ * Damage or a missing file is reported only if every attempt finds it.
+ */
+const LOOKS_MAX = 4;
+const LOOK_PAUSE_MS = 150;
 
 /**
  * Runs `ayder inspect` on a data directory. Returns the exit status: 3 when durable data is damaged.
@@ -48,7 +56,7 @@ export async function inspect(
 ): Promise<number> {
   const { print, style } = voice;
   const files = dataDirectory(directory, "inspect");
-  const report = await confirmed(() => inspectLog(files));
+  const report = await lookAt(files);
   if (values.json && report.isDamaged) {
     const failure = new FatalError("log_corrupt", report.problems.join("; "));
     return reportFailure(failure, true, voice, inSnakeCase(report));
@@ -69,6 +77,20 @@ export async function inspect(
     print(`reclaimable: ${report.deadBytes} of ${report.liveBytes + report.deadBytes} bytes`);
   }
   return report.isDamaged ? EXIT_CODES.log_corrupt : EXIT_CODES.ok;
+}
+
+async function lookAt(files: Files): Promise<DirectoryReport> {
+  for (let look = 1; ; look++) {
+    try {
+      const report = inspectLog(files);
+      if (!report.isDamaged || look === LOOKS_MAX) return report;
+    } catch (error) {
+      // A file is missing if a running node deleted it after the data directory was listed.
+      const isGone = error instanceof FileError && error.kind === "not_found";
+      if (!isGone || look === LOOKS_MAX) throw error;
+    }
+    await Bun.sleep(LOOK_PAUSE_MS);
+  }
 }
 
 function compressedLine({ compressed }: DirectoryReport): string {

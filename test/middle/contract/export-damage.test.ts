@@ -3,13 +3,14 @@
 import { afterAll, expect, test } from "bun:test";
 import { truncateSync } from "node:fs";
 import { join } from "node:path";
+import { lockDirectory } from "../../../src/adapters/io/mod.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { runCommand, startNode } from "../../support/process/node.ts";
 
 const directory = temporaryDirectory();
 afterAll(() => directory.clean());
 
-test("an emptied segment is named, with status 3", async () => {
+test("an emptied segment is named, with status 3 unless a process uses the directory", async () => {
   const dataDir = join(directory.path, "data");
   const node = await startNode({ dataDir });
   await node.kill("SIGKILL");
@@ -20,4 +21,8 @@ test("an emptied segment is named, with status 3", async () => {
   const { code, err } = await runCommand(words);
   expect(code).toBe(3);
   expect(JSON.parse(err).problems).toEqual([expect.stringContaining("000000000001.log")]);
+
+  const lock = lockDirectory(dataDir);
+  const inUse = await runCommand(["export", "--data", dataDir]).finally(lock.release);
+  expect(inUse).toMatchObject({ code: 0, err: expect.stringContaining("may be incomplete") });
 });

@@ -76,7 +76,7 @@ function headOf(files: Files): BackupHead {
   if (meta === undefined || state === undefined || meta.clusterId === "")
     throw unusable(`Cannot back the directory up: ${META_FILE} or ${STATE_FILE} cannot be used`);
   const manifest = readManifest(files);
-  const [missing] = missingFiles(files, manifest);
+  const [missing] = missingFiles(files, manifest, meta.clusterId);
   if (missing !== undefined) throw corrupt(`Cannot find ${missing}, which the manifest lists`);
 
   const segments: OfferedSegment[] = [];

@@ -52,10 +52,14 @@ export function checkSizes(files: Files, open: UnsealedSegments["open"]): void {
       throw corrupt(`Cannot find all of ${file.name}: it was created with ${file.fileBytes} bytes`);
 }
 
-/** Describes the listed unsealed segments that are gone or blank. The manifest lists one only once its header is durable. */
+/**
+ * Describes the listed unsealed segments that are gone, blank or replaced by another file. The manifest lists one only once
+ * its header is durable.
+ */
 export const missingFiles = (
   files: ReadableFiles,
   { open, openFrom }: Manifest,
+  clusterId?: string,
 ): readonly string[] =>
   open
     .filter((sequence) => sequence >= openFrom)
@@ -63,6 +67,10 @@ export const missingFiles = (
       const name = fileName(sequence, "log");
       const size = files.size(name);
       if (size === undefined) return name;
-      const hasHeader = typeof readSegmentHeader(files, name) !== "string";
-      return !hasHeader && isZeroFrom(files, name, 0, size) ? `the content of ${name}` : [];
+      const header = readSegmentHeader(files, name);
+      const isLost =
+        typeof header === "string"
+          ? isZeroFrom(files, name, 0, size)
+          : header.sequence !== sequence || header.clusterId !== (clusterId ?? header.clusterId);
+      return isLost ? `the content of ${name}` : [];
     });

@@ -106,7 +106,7 @@ export function inspectLog(directory: Files): DirectoryReport {
     .filter((name) => files.size(name) === undefined);
   for (const name of manifest === undefined
     ? []
-    : [...absent, ...missingFiles(withFiller(files), manifest)])
+    : [...absent, ...missingFiles(withFiller(files), manifest, meta?.clusterId)])
     problems.push(`${name} is missing, although the manifest lists it`);
   if (manifest !== undefined) problems.push(...damagedTables(files, manifest));
   if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);

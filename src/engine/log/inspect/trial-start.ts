@@ -3,6 +3,8 @@
 import { FatalError } from "../../../base/lib/fatal.ts";
 import type { Files } from "../disk.ts";
 import { withoutAdvice } from "../format/damage.ts";
+import { manifestOf } from "../format/manifest.ts";
+import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import { readMeta, readPromises, refuseOrphans } from "../recovery/identity.ts";
 import { checkRecovery } from "../recovery/recovery.ts";
 
@@ -30,6 +32,8 @@ export function startProblems(files: Files): readonly string[] {
         if (event === "log_damaged") problems.push(String(what));
       },
     });
+    // A member starts on a segment that is cut off, and gets the rest from its peers.
+    checkSizes(files, findUnsealed(files, manifestOf(files), meta.clusterId).open);
   } catch (error) {
     if (!(error instanceof FatalError)) throw error;
     problems.push(withoutAdvice(error));

@@ -196,13 +196,12 @@ class Recovery {
   } {
     this.#loadBase();
     this.#removeIncoming();
-    const missing = missingFiles(this.#files, this.#manifest);
+    const missing = missingFiles(this.#files, this.#manifest, this.#meta.clusterId);
     const { open, empty, foreign } = findUnsealed(
       this.#files,
       this.#manifest,
       this.#meta.clusterId,
     );
-    for (const name of foreign) this.#files.quarantine(name);
     this.#unneeded.push(...empty);
     if (this.#decidesAlone) checkSizes(this.#files, open);
     else this.#findCommitted(open);
@@ -215,6 +214,7 @@ class Recovery {
       throw unusable(
         `Cannot trust ${STATE_FILE}: the log ends in term ${this.#chain.term}, and the newest readable slot says ${this.#hardState.term}`,
       );
+    for (const name of foreign) this.#files.quarantine(name);
     return { tail, missing, isDamaged };
   }
 

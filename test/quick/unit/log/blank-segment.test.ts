@@ -29,3 +29,13 @@ test.each([0, 8192])("an unlisted segment of %d zeros is an unfinished prealloca
   expect(inspectLog(disk.files).problems).toEqual([]);
   expect(SimNode.ready(disk).texts(topic)).toEqual(["acknowledged"]);
 });
+
+test("another segment in the place of a listed one stops the start, which moves nothing", () => {
+  const { disk } = withBlank("000000000001.log", 0);
+  const spare = new Uint8Array(disk.files.size("000000000002.log"));
+  disk.files.read("000000000002.log", 0, spare);
+  disk.files.write("000000000001.log", 0, spare);
+
+  expect(() => SimNode.ready(disk)).toThrow("the content of 000000000001.log");
+  expect(disk.files.list()).toContain("000000000001.log");
+});

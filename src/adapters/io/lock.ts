@@ -71,7 +71,7 @@ export function isLocked(directory: string): boolean {
     take(directory, descriptor, platform.locks);
     return false;
   } catch (error) {
-    return error instanceof FatalError && error.code === "data_locked";
+    return error instanceof FatalError && error.reason === "data_locked";
   } finally {
     if (descriptor !== undefined) closeSync(descriptor);
   }

@@ -228,3 +228,18 @@ describe("ayder inspect", () => {
     },
   );
 });
+
+test.if(canBeNobody)("a read-only directory is no failure of export or inspect", async () => {
+  const [dataDir, backup, copy] = ["data", "backup", "copy"].map((one) =>
+    join(directory.path, one),
+  );
+  await (await startNode({ dataDir })).kill("SIGTERM");
+  await runCommand(["backup", dataDir, backup]);
+  await runCommand(["restore", backup, copy]);
+  expect(readdirSync(copy).join()).toContain(".index");
+  for (const name of readdirSync(copy)) chmodSync(join(copy, name), 0o444);
+  for (const path of [directory.path, copy]) chmodSync(path, 0o755);
+
+  for (const words of [["export", "--data"], ["inspect"]])
+    expect(await runCommand([...words, copy], { wrapper: AS_NOBODY })).toMatchObject({ code: 0 });
+});

@@ -172,8 +172,11 @@ export class Survey {
   #takeOpen(): void {
     const { manifest, meta } = this.#metadata;
     const files = this.#readable;
+    const listed = manifest.open.filter((sequence) => sequence >= manifest.openFrom);
+    const isReplaced = ({ name, sequence }: SegmentFile): boolean =>
+      listed.includes(sequence) && (headerOf(files, name)?.sequence ?? sequence) !== sequence;
     const open = segmentFiles(this.#files, manifest).open.filter(
-      ({ name }) => !isForeign(files, name, meta.clusterId),
+      (file) => !isForeign(files, file.name, meta.clusterId) && !isReplaced(file),
     );
     for (const { name } of open) {
       const [salt, end] = [saltOf(files, name), files.size(name) ?? 0];
@@ -181,7 +184,6 @@ export class Survey {
       const { syncedIndex } = findMarks(files, { name, salt, from: SEGMENT_DATA_START, end });
       this.durableIndex = Math.max(this.durableIndex, syncedIndex);
     }
-    const listed = manifest.open.filter((sequence) => sequence >= manifest.openFrom);
     let isInDoubt = false;
     for (const sequence of [...new Set([...listed, ...open.map((one) => one.sequence)])].sort(
       (left, right) => left - right,

@@ -551,3 +551,20 @@ test("a partition whose addition is the lost entry skips offsets too", () => {
 
   expect(node.restarted().produce(topic, "new", { partition: 1 })).toBe(1e9);
 });
+
+test("a listed segment that another has replaced cuts the log, so that no offset is used twice", () => {
+  const node = SimNode.ready(simDisk(1, { writesOnce: false }), {
+    limits: { segmentBytes: 1 << 17, slabBytes: 1 << 15 },
+  });
+  const topic = node.topic("t");
+  for (let i = 0; i < 9; i++) node.produce(topic, "x".repeat(20_000));
+  node.rest();
+  const { files } = node.disk;
+  const [active, spare] = readManifest(files).open.map((sequence) => fileName(sequence, "log"));
+  const bytes = new Uint8Array(files.size(spare));
+  files.read(spare, 0, bytes);
+  files.write(active, 0, bytes);
+
+  plan(node).apply();
+  expect(node.restarted().produce(topic, "next")).toBeGreaterThanOrEqual(SKIPPED);
+});

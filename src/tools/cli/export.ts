@@ -107,8 +107,15 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
             ...problems,
           ].join("\n"),
     );
-  else if (values.json && packed.length > 0)
-    voice.complain(JSON.stringify({ ok: true, records: count, ...packedFacts(packed) }));
+  else if (values.json && (packed.length > 0 || isInUse))
+    voice.complain(
+      JSON.stringify({
+        ok: true,
+        records: count,
+        ...(isInUse && { in_use: true }),
+        ...packedFacts(packed),
+      }),
+    );
   else if (count === 0 && packed.length === 0 && values.topic !== "")
     voice.complain(
       values.json

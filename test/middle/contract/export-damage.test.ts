@@ -23,6 +23,6 @@ test("an emptied segment is named, with status 3 unless a process uses the direc
   expect(JSON.parse(err).problems).toEqual([expect.stringContaining("000000000001.log")]);
 
   const lock = lockDirectory(dataDir);
-  const inUse = await runCommand(["export", "--data", dataDir]).finally(lock.release);
-  expect(inUse).toMatchObject({ code: 0, err: expect.stringContaining("may be incomplete") });
+  const inUse = await runCommand(words).finally(lock.release);
+  expect(inUse).toMatchObject({ code: 0, err: expect.stringContaining('"in_use":true') });
 });

@@ -172,11 +172,8 @@ export class Survey {
   #takeOpen(): void {
     const { manifest, meta } = this.#metadata;
     const files = this.#readable;
-    const listed = manifest.open.filter((sequence) => sequence >= manifest.openFrom);
-    const isReplaced = ({ name, sequence }: SegmentFile): boolean =>
-      listed.includes(sequence) && (headerOf(files, name)?.sequence ?? sequence) !== sequence;
     const open = segmentFiles(this.#files, manifest).open.filter(
-      (file) => !isForeign(files, file.name, meta.clusterId) && !isReplaced(file),
+      ({ name }) => !isForeign(files, name, meta.clusterId),
     );
     for (const { name } of open) {
       const [salt, end] = [saltOf(files, name), files.size(name) ?? 0];
@@ -184,6 +181,8 @@ export class Survey {
       const { syncedIndex } = findMarks(files, { name, salt, from: SEGMENT_DATA_START, end });
       this.durableIndex = Math.max(this.durableIndex, syncedIndex);
     }
+    const listed = manifest.open.filter((sequence) => sequence >= manifest.openFrom);
+    for (const sequence of listed) this.#refuseReplaced(sequence);
     let isInDoubt = false;
     for (const sequence of [...new Set([...listed, ...open.map((one) => one.sequence)])].sort(
       (left, right) => left - right,
@@ -232,6 +231,17 @@ export class Survey {
     }
     const isUnused = written > 0 && written <= SEGMENT_DATA_START && end > SEGMENT_DATA_START;
     return missingBytes > 0 || (salt === undefined && !isUnused);
+  }
+
+  /** Only the operator knows whose entries such a file has. */
+  #refuseReplaced(sequence: number): void {
+    const name = fileName(sequence, "log");
+    const header = this.#files.size(name) ? headerOf(this.#readable, name) : undefined;
+    if (header === undefined) return;
+    if (header.sequence !== sequence || header.clusterId !== this.#metadata.meta.clusterId)
+      throw cannotRepair(
+        `${name} has the header of another segment. Put the right file back, or move this one away and repair again`,
+      );
   }
 
   #refuseGuesses(): void {

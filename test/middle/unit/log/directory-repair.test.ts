@@ -552,7 +552,7 @@ test("a partition whose addition is the lost entry skips offsets too", () => {
   expect(node.restarted().produce(topic, "new", { partition: 1 })).toBe(1e9);
 });
 
-test("a listed segment that another has replaced cuts the log, so that no offset is used twice", () => {
+test("a listed segment that another has replaced is refused until it is moved away", () => {
   const node = SimNode.ready(simDisk(1, { writesOnce: false }), {
     limits: { segmentBytes: 1 << 17, slabBytes: 1 << 15 },
   });
@@ -565,6 +565,8 @@ test("a listed segment that another has replaced cuts the log, so that no offset
   files.read(spare, 0, bytes);
   files.write(active, 0, bytes);
 
+  expect(() => plan(node)).toThrow(`${active} has the header of another segment`);
+  files.remove(active);
   plan(node).apply();
   expect(node.restarted().produce(topic, "next")).toBeGreaterThanOrEqual(SKIPPED);
 });

@@ -8,6 +8,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { hurt } from "../../support/log/hurts.ts";
 import { bucketPlace } from "../../support/process/bucket-place.ts";
 import { makeCluster } from "../../support/process/cluster.ts";
+import { liveManifest } from "../../support/process/data-directory.ts";
 import { hasMinio, startMinio } from "../../support/process/minio.ts";
 import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import {
@@ -214,12 +215,15 @@ test.skipIf(!release?.isBuilt)(
     await using old = await startNode({ dataDir, env: SMALL_SEGMENTS, program: release?.program });
     const records = await fill(old.url);
     await produce(old.url, { topic: "orders", partition: 0 }, "in the lost entry");
+    // The segment of the middle record has only orders. An earlier one has the deletion of a topic.
+    const index = Number(records[records.length / 2].batchId);
+    const fromMiddle = () =>
+      liveManifest(dataDir).segments.filter((one) => one.isDerived && one.lastIndex >= index);
+    await waitUntil("two indexed segments", () => fromMiddle().length >= 2);
     await old.kill("SIGTERM");
-    const { segments } = JSON.parse(
-      readFileSync(`${dataDir}/manifest`, "utf8").split("\n")[0] ?? "",
-    );
+    const [{ sequence }] = fromMiddle();
     for (const kind of ["log", "index"])
-      rmSync(`${dataDir}/${`${segments.at(-2).sequence}`.padStart(12, "0")}.${kind}`);
+      rmSync(`${dataDir}/${`${sequence}`.padStart(12, "0")}.${kind}`);
     loseEntry(dataDir, "in the lost entry");
     const { code, lost } = await repair(dataDir, release);
     expect([code, lost.length]).toEqual([0, 2]);

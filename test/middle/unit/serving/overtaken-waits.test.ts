@@ -52,6 +52,9 @@ async function startScene() {
 
 type Scene = Awaited<ReturnType<typeof startScene>>;
 
+/** Outlasts a change on a busy machine: a poll that wakes in the middle of one, with its time over, rightly gets nothing. */
+const WAIT_MS = 2000;
+
 const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
   "a re-sync": ({ serving }) => {
     serving.broker = WAITING_BROKER;
@@ -150,7 +153,13 @@ const inTopic = (partition: object) => ({
 const kafkaFetch = (offset: number, minBytes = 1): Ask =>
   kafka(
     FETCH,
-    { sessionId: 0, waitMs: 2000, minBytes, maxBytes: 999, ...inTopic({ offset, maxBytes: 999 }) },
+    {
+      sessionId: 0,
+      waitMs: WAIT_MS,
+      minBytes,
+      maxBytes: 999,
+      ...inTopic({ offset, maxBytes: 999 }),
+    },
     ({ records = new Uint8Array(0) }) =>
       decodeBatches(records).length === 0 ? "" : valuesIn(Buffer.from(records).toString()),
   );
@@ -166,7 +175,7 @@ const leaseAgain: Ask = async (scene) => {
   // The first lease takes all messages without a long poll's wait, so that the second one has to wait.
   const request = { topic: "t", group: "q", limit: 2, leaseMs: 600_000, isWaiting: false };
   await scene.broker.queues.lease(request).leased;
-  return lease({ wait_ms: 50 })(scene);
+  return lease({ wait_ms: WAIT_MS })(scene);
 };
 
 /** What each request is answered, in the order of `CHANGES`. */
@@ -219,7 +228,14 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
     "",
     "not_leader",
   ],
-  ["a long poll", ["poll"], http(`${CONSUME}?offset=2&wait_ms=50`, values), "not_ready", NEW, ""],
+  [
+    "a long poll",
+    ["poll"],
+    http(`${CONSUME}?offset=2&wait_ms=${WAIT_MS}`, values),
+    "not_ready",
+    NEW,
+    "",
+  ],
   ["a tail", ["turn", "disk"], tail("offset=0"), "not_ready", "topic_deleted", OLD],
   ["a tail since a time", ["turn"], tail("since_ms=1"), "not_ready", NEW, OLD],
   ["a lease", ["disk"], lease(), "", "", OLD],

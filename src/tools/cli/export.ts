@@ -83,7 +83,12 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
   const found = stateProblems(files);
   // A running node has passed these checks, and its writes make them fail.
   const isInUse = found.length > 0 && isLocked(directory);
-  const problems = isInUse ? [] : found;
+  const problems = [
+    ...salvage.foreign.map(
+      (name) => `Left out ${name}: it belongs to another cluster than meta.json`,
+    ),
+    ...(isInUse ? [] : found),
+  ];
   if (isInUse && !values.json)
     voice.complain("Another process uses the directory, so the export may be incomplete");
   const damagedPlaces = salvage.damagedPlaces || problems.length;

@@ -19,6 +19,13 @@ export interface UnsealedSegments {
   readonly foreign: string[];
 }
 
+/** Whether a header is that of the segment with this number, in this cluster if one is given. */
+export const isHeaderOf = (
+  header: SegmentHeader,
+  sequence: number,
+  clusterId = header.clusterId,
+): boolean => header.sequence === sequence && header.clusterId === clusterId;
+
 /** Classifies the unsealed segment files by their headers, as open, empty or foreign. Throws `FatalError` if a header is damaged. */
 export function findUnsealed(
   files: Files,
@@ -38,8 +45,7 @@ export function findUnsealed(
       if (!isZeroFrom(files, name, 0, files.size(name) ?? 0))
         throw corrupt(`Cannot read ${name}: ${header}`);
       found.empty.push(name);
-    } else if (header.clusterId === clusterId && header.sequence === sequence)
-      found.open.push({ ...header, name });
+    } else if (isHeaderOf(header, sequence, clusterId)) found.open.push({ ...header, name });
     else found.foreign.push(name);
   }
   return found;
@@ -71,6 +77,6 @@ export const missingFiles = (
       const isLost =
         typeof header === "string"
           ? isZeroFrom(files, name, 0, size)
-          : header.sequence !== sequence || header.clusterId !== (clusterId ?? header.clusterId);
+          : !isHeaderOf(header, sequence, clusterId);
       return isLost ? `the content of ${name}` : [];
     });

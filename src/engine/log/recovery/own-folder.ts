@@ -1,9 +1,10 @@
-// Chooses the place in `quarantine/` for what a member sets aside. The folder that is named after a cluster has only files of which
+// Tells which cluster a file belongs to. In `quarantine/`, the folder that is named after a cluster has only files of which
 // that cluster has a copy, so a member may drop it for room. Whatever might be the only copy stays outside.
 
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
+import { corrupt } from "../format/damage.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import { META_FILE, type Meta } from "../format/metadata.ts";
 import { readChecked } from "../format/small-files.ts";
@@ -16,7 +17,7 @@ export function ownFolders(
   files: ReadableFiles,
   names: readonly string[],
 ): (name: string) => string | undefined {
-  const clusterId = (readChecked(files, META_FILE) as Meta | undefined)?.clusterId ?? "";
+  const clusterId = metaCluster(files);
   if (!/^[0-9a-f]{32}$/.test(clusterId)) return () => undefined;
   const foreign = new Set(names.filter((name) => isForeign(files, name, clusterId)));
   return (name) => (foreign.has(name) ? undefined : clusterId);
@@ -25,6 +26,24 @@ export function ownFolders(
 /** Whether the intact header of a file names another cluster. */
 export const isForeign = (files: ReadableFiles, name: string, clusterId: string): boolean =>
   (clusterOf(files, name) ?? clusterId) !== clusterId;
+
+/**
+ * The files to leave out so that the rest is of one cluster. `meta.json` decides only if their headers disagree, because it can
+ * be the wrong file itself. Throws `FatalError` if it cannot decide.
+ */
+export function foreignFiles(files: ReadableFiles, names: readonly string[]): readonly string[] {
+  const clusters = Map.groupBy(names, (name) => clusterOf(files, name));
+  clusters.delete(undefined);
+  if (clusters.size < 2) return [];
+  if (clusters.delete(metaCluster(files))) return [...clusters.values()].flat();
+  const lists = Array.from(clusters, ([id, group]) => `${id} has ${group.join(", ")}`);
+  throw corrupt(
+    `Cannot tell which cluster's files to read, because ${META_FILE} names none of them. Move away all but one's: ${lists.join("; ")}`,
+  );
+}
+
+const metaCluster = (files: ReadableFiles): string =>
+  (readChecked(files, META_FILE) as Meta | undefined)?.clusterId ?? "";
 
 /** The cluster that a file's header names, if that is intact. An index goes with its segment or archive. */
 function clusterOf(files: ReadableFiles, name: string): string | undefined {

@@ -22,6 +22,7 @@ import { partitionKey } from "../format/offset-index.ts";
 import { ENTRY_HEADER_BYTES, ENTRY_KIND, SEGMENT_DATA_START } from "../format/segment.ts";
 import { SECTOR_BYTES } from "../read/walk.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
+import { foreignFiles } from "../recovery/own-folder.ts";
 import { intactBase, StateFileReader } from "../state/state-file.ts";
 import {
   type FoundEntry,
@@ -88,6 +89,8 @@ export class Salvage {
   damagedPlaces = 0;
   /** The offset ranges whose records could not be salvaged. Complete once `records` has finished. */
   readonly missing: MissingRecords[] = [];
+  /** The files of other clusters. They are not read, because their topic ids mean other topics. */
+  readonly foreign: readonly string[];
   readonly #packed = new PackedTally();
   readonly #transactions = new TransactionTally((topicId) => this.#isDeleted(topicId));
   readonly #files: SalvageableFiles;
@@ -108,9 +111,12 @@ export class Salvage {
   readonly #lastIndex: number;
   readonly #onCommand: (command: CommandCursor, index: number) => void;
 
+  /** Throws `FatalError` for an unknown format, and if the files are of several clusters, none of which is known as the owner. */
   constructor(files: SalvageableFiles, options: SalvageOptions = {}) {
-    this.#files = files;
-    this.#readable = withFiller(files);
+    refuseUnknownFormat(files);
+    this.foreign = foreignFiles(files, files.list().sort());
+    this.#files = without(files, new Set(this.foreign));
+    this.#readable = withFiller(this.#files);
     this.#topic = options.topic;
     this.#lastIndex = options.lastIndex ?? Number.POSITIVE_INFINITY;
     this.#onCommand = options.onCommand ?? (() => undefined);
@@ -118,11 +124,10 @@ export class Salvage {
 
   /**
    * Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet.
-   * Throws `FatalError` for an unknown format or feature level.
+   * Throws `FatalError` for an unknown feature level.
    */
   look(): void {
     if (this.#logFiles !== undefined) return;
-    refuseUnknownFormat(this.#files);
     const commands = new CommandCursor();
     this.#readStateFiles(commands);
     this.#logFiles = this.#look(commands, this.#indexedFiles());
@@ -328,6 +333,13 @@ export class Salvage {
     }
   }
 }
+
+/** A view of files in which some are missing. */
+const without = (files: SalvageableFiles, names: ReadonlySet<string>): SalvageableFiles => ({
+  list: () => files.list().filter((name) => !names.has(name)),
+  size: (name) => (names.has(name) ? undefined : files.size(name)),
+  read: (name, position, into) => (names.has(name) ? 0 : files.read(name, position, into)),
+});
 
 /** A view of files that reads with `readAround`. */
 export const withFiller = (files: ReadableFiles): ReadableFiles => ({

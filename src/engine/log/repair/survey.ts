@@ -16,6 +16,7 @@ import {
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
 import { type EntryVisitor, findMarks, scanSegment } from "../format/segment-scan.ts";
+import { isHeaderOf } from "../format/unsealed.ts";
 import { foldFile, withoutGap } from "../recovery/files.ts";
 import { isForeign } from "../recovery/own-folder.ts";
 import { intactBase, isWhole } from "../state/state-file.ts";
@@ -237,8 +238,7 @@ export class Survey {
   #refuseReplaced(sequence: number): void {
     const name = fileName(sequence, "log");
     const header = this.#files.size(name) ? headerOf(this.#readable, name) : undefined;
-    if (header === undefined) return;
-    if (header.sequence !== sequence || header.clusterId !== this.#metadata.meta.clusterId)
+    if (header && !isHeaderOf(header, sequence, this.#metadata.meta.clusterId))
       throw cannotRepair(
         `${name} has the header of another segment. Put the right file back, or move this one away and repair again`,
       );

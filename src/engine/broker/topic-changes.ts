@@ -125,7 +125,8 @@ export class TopicChanges {
       if (!Number.isInteger(partitions) || partitions < 1 || partitions > PARTITIONS_PER_TOPIC_MAX)
         return invalid(`partitions is an integer from 1 to ${PARTITIONS_PER_TOPIC_MAX}`);
       if (known !== undefined) return this.#existing(known, request);
-      if (request.expects === "smaller") return fail(noSuchTopic(request.name));
+      if (request.expects === "existing" || request.expects === "smaller")
+        return fail(noSuchTopic(request.name));
       return this.#new(request, topicId, partitions);
     });
   }

@@ -28,8 +28,8 @@ export interface TopicRequest {
   readonly defaults?: TopicDefaults;
   /** Whether the request to create a topic is refused when the topic exists with other settings. */
   readonly isStrict?: boolean;
-  /** Refuses the request unless the topic is `missing`, or exists and is `smaller` than the request asks for. */
-  readonly expects?: "missing" | "smaller";
+  /** Refuses the request unless the topic is `missing`, is `existing`, or exists and is `smaller` than the request asks for. */
+  readonly expects?: "missing" | "existing" | "smaller";
 }
 
 /** The result of a request to create a topic. */

@@ -122,6 +122,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
           settings: body.settings && changesOf(body.settings),
           defaults: newTopicDefaults(services),
           isStrict: query.value.strict ?? false,
+          ...(query.value.existing === true && { expects: "existing" }),
         }),
       );
       if (!created.ok) return created;

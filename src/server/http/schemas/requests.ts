@@ -296,6 +296,7 @@ export const CreateTopicQuery = v.object({
   strict: flag(
     "`1` refuses the request when the topic exists with other settings, or the body has an unknown member.",
   ),
+  existing: flag("`1` only adds partitions: a missing topic is not created."),
 });
 
 /** Body of a request that creates a topic. */

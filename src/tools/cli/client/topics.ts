@@ -188,12 +188,12 @@ function set(topic: string, path: string, values: Values): Plan {
   const growth = {
     act: `add partitions to the topic ${topic}, whose other changes are made,`,
     method: "POST",
-    path: "/broker/topics",
+    path: "/broker/topics?existing=1",
     body: { name: topic, partitions },
   } as const;
   return {
     request,
-    sequel: partitions === undefined ? undefined : { note: "If it exists:", request: growth },
+    sequel: partitions === undefined ? undefined : { note: "Then:", request: growth },
     run: async (session) => {
       if (needsLook) checkFixed((await sendForJson(session, look)) as Topic, values);
       let reply = (await sendForJson(session, request)) as Topic;

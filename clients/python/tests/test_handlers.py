@@ -24,7 +24,7 @@ def test_a_worker_stores_each_job_s_transaction_once_and_gives_up_bad_jobs(ayder
 
     assert ayder.keys.get(f"{name}/sum").json() == 20100
     letters = ayder.tail(f"{name}.dead", start="earliest")
-    reasons = {next(letters).headers["reason"].splitlines()[0] for _ in range(2)}
+    reasons = {next(letters).headers["reason"] for _ in range(2)}
     assert reasons == {"no number", "StopIteration: bad"}
     assert ayder.queues.redrive(name, "q").count == 2
 

@@ -22,7 +22,7 @@ def test_a_dead_job_has_its_stack_trace_and_comes_back(ayder, name):
 
     [dead] = ayder.queues.jobs(name, "q", state="dead", key="k")
     assert (dead.key, dead.text(), dead.attempts, dead.headers) == ("k", "bad", 1, {"task": "mail"})
-    assert dead.reason.startswith("ValueError: xxx") and ", in fail\n" in dead.reason
+    assert dead.reason == "ValueError: ".ljust(1000, "x") and ", in fail\n" in dead.stack_trace
     assert [(one.group, one.dead_kept) for one in ayder.queues.list(name)] == [("q", 1)]
     assert ayder.queues.job(name, "q", place.partition, place.offset).state == "dead"
     assert ayder.queues.redrive(name, "q").count == 1
@@ -325,7 +325,8 @@ def test_an_old_node_s_missing_features_are_named(monkeypatch):
 
         assert queues.get("t", "q").settings["order"] == "none"
         assert [(job.key, job.attempts) for job in queues.jobs("t", "q")] == [("k", 0)]
-        queue = {"dead_letter": "dead"}
-        ayder.work("t", "q", lambda job, _: job.reject(), queue=queue, until_empty=True).wait()
+        queue = {"dead_letter": "dead", "max_attempts": 1}
+        ayder.work("t", "q", lambda *_: {}["k"], queue=queue, until_empty=True).wait()
+        assert [job.reason for job in queues.jobs("t", "q", state="dead")] == ["KeyError: 'k'"]
         assert queues.redrive("t", "q").count == 1
         assert follow_up(ayder, "mails") == [1]

@@ -1,24 +1,30 @@
 // The keyed value of a dead job that its queue keeps, because it has no dead-letter topic. Needs `FEATURE.queueVerbs`.
 //
-//   key: queue id u32 | offset u64        value: time u64 | attempts u16 | reason as UTF-8
+//   key: queue id u32 | offset u64        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
 import { KEYED_TABLE, type KeyedCommand, type KeyedPlace } from "./keyed-commands.ts";
+import type { JobFailure } from "./queue.ts";
 
 /** A job that was given up. Its record is still in its topic. */
-export interface DeadJob {
+export interface DeadJob extends JobFailure {
   readonly partition: number;
   readonly offset: number;
   readonly timeMs: number;
   readonly attempts: number;
-  readonly reason: string;
 }
 
 type QueueIds = { readonly id: number; readonly topicId: number };
 type Place = Pick<DeadJob, "partition" | "offset">;
 
-/** The most that a command about a dead job takes besides its reason. */
-export const DEAD_JOB_BYTES = 48;
+/** The most that a command about a dead job takes besides its texts. */
+export const DEAD_JOB_BYTES = 49;
+/** No UTF-8 has this byte. */
+const SEPARATOR = 0xff;
+
+/** The characters that a dead job keeps. */
+export const charsOf = ({ reason, stackTrace = "" }: JobFailure): number =>
+  reason.length + stackTrace.length;
 
 const placeOf = ({ id, topicId }: QueueIds, { partition, offset }: Place): KeyedPlace => ({
   table: KEYED_TABLE.deadJob,
@@ -28,11 +34,11 @@ const placeOf = ({ id, topicId }: QueueIds, { partition, offset }: Place): Keyed
 });
 
 /** The command that keeps a dead job. */
-export const deadJobKept = (queue: QueueIds, job: DeadJob): KeyedCommand => ({
-  kind: "keyedSet",
-  ...placeOf(queue, job),
-  value: new ByteWriter(64).u64(job.timeMs).u16(job.attempts).raw(encodeText(job.reason)).written(),
-});
+export function deadJobKept(queue: QueueIds, job: DeadJob): KeyedCommand {
+  const value = new ByteWriter(64).u64(job.timeMs).u16(job.attempts).raw(encodeText(job.reason));
+  if (job.stackTrace) value.u8(SEPARATOR).raw(encodeText(job.stackTrace));
+  return { kind: "keyedSet", ...placeOf(queue, job), value: value.written() };
+}
 
 /** The command that removes a dead job. */
 export const deadJobRemoved = (queue: QueueIds, place: Place): KeyedCommand => ({
@@ -47,10 +53,14 @@ export const queueOfDeadJob = ({ key }: KeyedPlace): number => viewOf(key).getUi
 export const offsetOfDeadJob = ({ key }: KeyedPlace): number => getU64(viewOf(key), 4);
 
 /** Decodes a dead job. */
-export const decodeDeadJob = (place: KeyedPlace, value: Uint8Array): DeadJob => ({
-  partition: place.partition,
-  offset: offsetOfDeadJob(place),
-  timeMs: getU64(viewOf(value), 0),
-  attempts: viewOf(value).getUint16(8, true),
-  reason: decodeText(value.subarray(10)),
-});
+export function decodeDeadJob(place: KeyedPlace, value: Uint8Array): DeadJob {
+  const at = value.indexOf(SEPARATOR, 10);
+  return {
+    partition: place.partition,
+    offset: offsetOfDeadJob(place),
+    timeMs: getU64(viewOf(value), 0),
+    attempts: viewOf(value).getUint16(8, true),
+    reason: decodeText(value.subarray(10, at < 0 ? undefined : at)),
+    stackTrace: at < 0 ? undefined : decodeText(value.subarray(at + 1)),
+  };
+}

@@ -124,8 +124,16 @@ export function parseQueue(text: string): StoredQueue | undefined {
 export const DELAY_HEADER = "delay-ms";
 export const NOT_BEFORE_HEADER = "not-before-ms";
 
-/** Maximum length of the failure reason of a dead job. Longer reasons are truncated. */
+/** Maximum length of a dead job's reason, and of its stack trace. Longer ones are truncated. */
 export const REASON_CHARS_MAX = 4000;
+/** The same below feature level 6, so a letter that fitted its topic then still does. */
+export const BRIEF_REASON_CHARS_MAX = 1000;
+
+/** Why an attempt has failed. Programs compare the reason, so the stack trace stays apart. */
+export interface JobFailure {
+  readonly reason: string;
+  readonly stackTrace?: string | undefined;
+}
 
 /** A work queue message that is leased to a worker. */
 export interface LeasedMessage {
@@ -148,16 +156,15 @@ export type Settlement =
   /** Acknowledgement: the worker has processed the queue message. */
   | { readonly kind: "ack"; readonly lease: string }
   /** The worker failed to process the queue message. Without an explicit delay, the next attempt follows the queue's backoff settings. */
-  | {
+  | (JobFailure & {
       readonly kind: "retry";
       readonly lease: string;
       readonly delayMs: number | undefined;
-      readonly reason: string;
-    }
+    })
   /** The worker releases the queue message, so that another worker gets it now, or after a delay. This does not count as a delivery attempt. */
   | { readonly kind: "release"; readonly lease: string; readonly delayMs?: number | undefined }
   /** The worker rejects the queue message, because it can never be processed. */
-  | { readonly kind: "reject"; readonly lease: string; readonly reason: string }
+  | (JobFailure & { readonly kind: "reject"; readonly lease: string })
   /** The worker extends its lease on the queue message. The new duration counts from now. */
   | { readonly kind: "extend"; readonly lease: string; readonly leaseMs: number | undefined };
 

@@ -17,16 +17,23 @@ export interface WireJob extends WireMessage {
   readonly group?: string;
 }
 
+interface RetryOptions {
+  readonly delayMs?: number;
+  readonly reason?: unknown;
+  /** By default that of `reason`, if that is an error. */
+  readonly stackTrace?: string | undefined;
+}
+
 /** How a job is settled. */
 export interface Verdict {
   readonly kind: "ack" | "retry" | "release" | "reject";
   readonly reason?: string | undefined;
-  /** What the node gets in the place of `reason`: the same with its stack trace. */
+  /** The reason at length, with its stack trace. */
   readonly trace?: string | undefined;
   readonly delayMs?: number | undefined;
 }
 
-/** The node keeps no more of a reason, and takes no longer delay. */
+/** The node keeps no more of a stack trace, and takes no longer delay. */
 const REASON_CHARS_MAX = 4000;
 const DELAY_MS_MAX = 2_592_000_000;
 /** The text of an error leaves room for its stack trace. */
@@ -124,8 +131,12 @@ export class Job extends Message {
   }
 
   /** Fails this attempt. The next one comes after `delayMs` (30 days at most), or after the backoff of the queue. */
-  retry({ delayMs, reason }: { readonly delayMs?: number; readonly reason?: unknown } = {}): void {
-    this.#hold.decide({ kind: "retry", ...explained(reason), delayMs: delayOf(delayMs) });
+  retry({ delayMs, reason, stackTrace }: RetryOptions = {}): void {
+    this.#hold.decide({
+      kind: "retry",
+      ...explained(reason, stackTrace),
+      delayMs: delayOf(delayMs),
+    });
   }
 
   /** Gives the job up without further attempts. The queue keeps it as dead, or moves it to its dead-letter topic. */
@@ -145,9 +156,9 @@ function delayOf(delayMs: number | undefined): number | undefined {
   return Math.max(0, Math.min(Math.ceil(delayMs), DELAY_MS_MAX));
 }
 
-const explained = (reason: unknown): Pick<Verdict, "reason" | "trace"> => ({
+const explained = (reason: unknown, stackTrace?: string): Pick<Verdict, "reason" | "trace"> => ({
   reason: reasonOf(reason),
-  trace: traceOf(reason),
+  trace: stackTrace ? cut(String(stackTrace), REASON_CHARS_MAX) : traceOf(reason),
 });
 
 /** `instanceof` alone would miss an error of another realm, as under Jest. */

@@ -29,6 +29,7 @@ interface WireListedJob {
   readonly headers?: Readonly<Record<string, string>>;
   readonly attempts?: number;
   readonly reason?: string;
+  readonly stack_trace?: string;
   readonly until_ms?: number;
   readonly followers?: number;
   readonly letter?: { readonly partition: number; readonly offset: number };
@@ -50,6 +51,8 @@ export class ListedJob extends Content {
   readonly attempts: number;
   /** Why it was given up, or why it is delayed: `delay`, `backoff` or `key`. */
   readonly reason: string | undefined;
+  /** Of a dead job, if its worker sent one. */
+  readonly stackTrace: string | undefined;
   /** When its lease, delay or backoff ends. */
   readonly untilMs: number | undefined;
   /** Later jobs of its key that wait too, and are not listed. */
@@ -70,6 +73,7 @@ export class ListedJob extends Content {
     this.headers = wire.headers ?? {};
     this.attempts = wire.attempts ?? 0;
     this.reason = wire.reason;
+    this.stackTrace = wire.stack_trace;
     this.untilMs = wire.until_ms;
     this.followers = wire.followers ?? 0;
     this.letter = wire.letter;

@@ -1,7 +1,7 @@
 // The calls that a worker makes to its work queue.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
-import { needing, tooOld, unless } from "./errors.ts";
+import { AyderError, needing, tooOld, unless } from "./errors.ts";
 import type { Hold, Verdict } from "./job.ts";
 import { bytesOf, fromBase64 } from "./messages.ts";
 import { groupPathOf } from "./paths.ts";
@@ -166,12 +166,14 @@ export class Queue {
     due: readonly Hold[],
     leaseMs: number,
     signal: AbortSignal,
+    hasTraces = true,
   ): Promise<readonly Result[]> {
     const of = (kind: Verdict["kind"]) => ended.filter(({ verdict }) => verdict?.kind === kind);
     const named = ({ job }: Hold) => job.lease;
     const explained = ({ job: { lease }, verdict }: Hold) => ({
       lease,
-      reason: verdict?.trace ?? verdict?.reason,
+      reason: verdict?.reason,
+      stack_trace: hasTraces ? verdict?.trace : undefined,
       delay_ms: verdict?.delayMs,
     });
     const isPostponed = ({ verdict }: Hold): boolean =>
@@ -191,8 +193,15 @@ export class Queue {
       },
       { signal },
     );
-    if (!ended.some(isPostponed)) return (await reply).results;
-    return (await reply.catch(needing("release with delayMs", /release.* must be a text/))).results;
+    try {
+      return (await reply).results;
+    } catch (error) {
+      // Nodes before 0.6.0 refuse the field.
+      if (hasTraces && error instanceof AyderError && error.message.includes("stack_trace"))
+        return this.settle(ended, due, leaseMs, signal, false);
+      if (!ended.some(isPostponed)) throw error;
+      return needing("release with delayMs", /release.* must be a text/)(error);
+    }
   }
 
   #post<T>(route: string, body: object, options = {}): Promise<T> {

@@ -537,7 +537,7 @@ const isAgain = ({ job }: Hold): boolean => job.attempt > 1;
 function countThatFits(holds: readonly Hold[]): number {
   let chars = 0;
   const count = holds.findIndex(({ verdict }, at) => {
-    chars += (verdict?.trace ?? verdict?.reason)?.length ?? 0;
+    chars += (verdict?.reason?.length ?? 0) + (verdict?.trace?.length ?? 0);
     return at === OTHERS_MAX || chars > REASONS_CHARS_MAX;
   });
   return count < 0 ? holds.length : count;

@@ -2,7 +2,12 @@
 
 import { encodeText } from "../../base/lib/bytes.ts";
 import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import { type DeadJob, decodeDeadJob, offsetOfDeadJob } from "../../base/model/dead-job.ts";
+import {
+  charsOf,
+  type DeadJob,
+  decodeDeadJob,
+  offsetOfDeadJob,
+} from "../../base/model/dead-job.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
 import { OffsetBuckets } from "./offset-buckets.ts";
 
@@ -17,7 +22,7 @@ export const newestFirst = (
 export class DeadJobs {
   readonly sum = new PrintSum();
   size = 0;
-  /** Number of characters in all reasons. */
+  /** Number of characters in all reasons and stack traces. */
   chars = 0;
   readonly #queueId: number;
   readonly #jobs: Map<number, DeadJob>[] = [];
@@ -60,11 +65,17 @@ export class DeadJobs {
     }
     this.offsetsOf(partition).count(offset, by);
     this.size += by;
-    this.chars += by * job.reason.length;
+    this.chars += by * charsOf(job);
   }
 
   #print(job: DeadJob): Fingerprint {
-    const fields = [job.partition, job.offset, job.timeMs, job.attempts, job.reason];
+    const fields = [
+      job.partition,
+      job.offset,
+      job.timeMs,
+      job.attempts,
+      job.reason + (job.stackTrace ?? ""),
+    ];
     return this.sum.print().number(this.#queueId).bytes(encodeText(fields.join()));
   }
 }

@@ -113,6 +113,25 @@ test("topics set changes only what it names, and nothing if a part cannot change
   expect((await call(node.url, "/broker/topics/typo")).status).toBe(404);
 }, 300_000);
 
+test("topics set does not bring back a topic that is deleted between its requests", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  await shell(node.url, "ayder topics create t --partitions 1");
+  await using proxy = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: async (request) => {
+      const { pathname, search } = new URL(request.url);
+      if (pathname === "/broker/topics") await shell(node.url, "ayder topics delete t");
+      return fetch(new Request(node.url + pathname + search, request));
+    },
+  });
+
+  const set = await shell(proxy.url.origin, "ayder topics set t --partitions 2");
+
+  expect(set).toMatchObject({ code: 1, complaints: expect.stringContaining("topic_not_found") });
+  expect((await call(node.url, "/broker/topics/t")).status).toBe(404);
+}, 300_000);
+
 test("keys are written, read, listed, watched and deleted", async () => {
   await using node = await startNode({ dataDir: join(testDirectory(), "data") });
   const run = async (script: string) => (await shell(node.url, script)).out;
@@ -272,7 +291,12 @@ test("a queue's dead jobs are listed, retried and discarded, and the queue is em
     { coalesce: true, max_leased: 2 },
   ]);
   await queue("work", "--until-empty -- sh -c 'echo one >&2; echo two >&2; exit 3'");
-  const dead = { state: "dead", attempts: 1, reason: "exit status 3: two\none\ntwo" };
+  const dead = {
+    state: "dead",
+    attempts: 1,
+    reason: "exit status 3: two",
+    stack_trace: "exit status 3: two\none\ntwo",
+  };
   expect(await queue("jobs", "--dead")).toMatchObject([dead, dead, dead]);
   expect(await queue("jobs", "--job 0:1")).toMatchObject([{ ...dead, value: "2" }]);
   const { complaints } = await shell(node.url, "ayder queue redrive t q");

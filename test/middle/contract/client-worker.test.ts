@@ -136,10 +136,7 @@ test("a handler fails, rejects, delays or releases its job", async () => {
   await ayder.work("ends.dead", "w", ({ headers }) => reasons.push(headers["reason"]), {
     untilEmpty: true,
   }).done;
-  expect(reasons.sort()).toEqual([
-    expect.stringMatching(/^Error: no such address\n +at .*client-worker\.test\.ts:\d+/),
-    "x".repeat(4000),
-  ]);
+  expect(reasons.sort()).toEqual(["Error: no such address", "x".repeat(1000)]);
 });
 
 test("a job is acknowledged in a transaction, of the worker or of the handler", async () => {

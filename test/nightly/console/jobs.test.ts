@@ -108,14 +108,14 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
     for (const task of ["sweep", "dust"])
       await ayder.produce("chores", "{}", { headers: { task } });
     const [{ lease }] = (await api("lease", { ...queue, limit: 1 })).messages;
-    const reason = "Error: <b>no broom</b>\n    at sweep (chores.js:3:9)";
-    await api("settle", { ...queue, reject: [{ lease, reason }] });
+    const trace = "Error: <b>no broom</b>\n    at sweep (chores.js:3:9)";
+    await api("settle", { ...queue, reject: [{ lease, reason: "no", stack_trace: trace }] });
     await open("queues/chores/tasks", async (page) => {
       await row(page, "Jobs", "0:1 dust").waitFor();
       await page.getByText("begins with its header task").waitFor();
       await link(page, "Dead 1").click();
       await link(row(page, "Jobs", "0:0 sweep"), "0:0").click();
-      expect(await page.locator("pre", { hasText: "broom" }).textContent()).toBe(reason);
+      expect(await page.locator("pre", { hasText: "broom" }).textContent()).toBe(trace);
       await page.screenshot({ path: artefact("console-task.png") });
       await link(page, "Settings").click();
       expect(await page.getByLabel("Merge by header").inputValue()).toBe("task");

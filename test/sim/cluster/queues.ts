@@ -224,7 +224,7 @@ export class QueueCalls {
     ] as const);
     const settlement: Settlement =
       kind === "retry"
-        ? { kind, lease, delayMs: undefined, reason: "retry" }
+        ? { kind, lease, delayMs: undefined, reason: "retry", stackTrace: "at é" }
         : kind === "extend"
           ? { kind, lease, leaseMs: undefined }
           : { kind, lease, reason: "reject", delayMs: this.#pick([undefined, 300]) };

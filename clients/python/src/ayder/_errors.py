@@ -79,7 +79,13 @@ def reason_of(reason: object) -> str:
         return "An error that has no text"
 
 
-def trace_of(reason: object) -> str:
+def failure_of(reason: object) -> dict[str, Any]:
+    """The fields by which a settlement says why an attempt has failed."""
+    head, trace = reason_of(reason), _trace_of(reason)
+    return {"reason": head} if trace == head else {"reason": head, "stack_trace": trace}
+
+
+def _trace_of(reason: object) -> str:
     """The short text, and for a raised exception then its stack trace, or the end of that."""
     head = reason_of(reason)
     if not isinstance(reason, BaseException):

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from time import monotonic
 from typing import Literal, TypeAlias, TypedDict
 
-from ._errors import trace_of
+from ._errors import failure_of
 from ._queues import QueueSettings
 from ._records import Duration, Message, Wire, given, ms_of
 from ._service import Attempt
@@ -43,11 +43,11 @@ class Job(Message):
 
     def retry(self, reason: object = "", *, delay: Duration | None = None) -> None:
         """Fails this attempt. The next one comes after `delay`, or after the queue's backoff."""
-        self._verdict = ("retry", given(reason=trace_of(reason), delay_ms=delay_ms_of(delay)))
+        self._verdict = ("retry", failure_of(reason) | given(delay_ms=delay_ms_of(delay)))
 
     def reject(self, reason: object = "") -> None:
         """Gives the job up at once: it is dead."""
-        self._verdict = ("reject", {"reason": trace_of(reason)})
+        self._verdict = ("reject", failure_of(reason))
 
     def release(self, *, delay: Duration | None = None) -> None:
         """Gives the job back, for now or for after `delay`. This does not count as an attempt."""

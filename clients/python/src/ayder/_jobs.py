@@ -37,6 +37,7 @@ class JobInfo(Content):
         self.attempts: int = wire.get("attempts", 0)
         self.reason: str | None = wire.get("reason")
         """Why it is dead, or delayed: `delay`, `backoff` or `key`."""
+        self.stack_trace: str | None = wire.get("stack_trace")
         self.timestamp = None if wire.get("timestamp_ms") is None else time_of(wire["timestamp_ms"])
         self.until = time_of(wire["until_ms"]) if "until_ms" in wire else None
         """When its lease, delay or backoff ends."""

@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _django, _keys
 from ._cluster import optional_keys
-from ._errors import AyderError, reason_of, trace_of
+from ._errors import AyderError, failure_of, reason_of
 from ._job import Job
 from ._log import log
 from ._records import Wire
@@ -131,7 +131,7 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
             outcome = json.loads(value) if isinstance(value, bytes) else unavailable(value)
             return Inline(place, status_of(outcome, attempt), progress, _changed(run.txn))
         if kind == "reject" or (kind == "retry" and attempt == task.attempts):
-            reason = fields.get("reason", "")
+            reason = fields.get("stack_trace") or fields["reason"]
             break
         attempt += kind == "retry"
     txn = Transaction(space.tracing, space.cluster.encoder)
@@ -165,7 +165,7 @@ async def _attempt(task: Definition, run: TaskRun, args: Wire, call: Caller) -> 
         return await call(task.function, **args)
     except Exception as error:
         log.error("%r has failed in attempt %d", run.job, run.job.attempt, exc_info=error)
-        run.job._verdict = run.job._verdict or ("retry", {"reason": trace_of(error)})
+        run.job._verdict = run.job._verdict or ("retry", failure_of(error))
         return None
     finally:
         current.reset(token)

@@ -185,7 +185,7 @@ class _Tasks(_Serving):
             return await self._run_hook(hold, txn)
         verdict, is_stored = await self._run_task(hold, txn)
         if verdict is not None and verdict[0] == "reject":
-            await self._store_error(hold, verdict[1].get("reason", ""))
+            await self._store_error(hold, verdict[1].get("stack_trace") or verdict[1]["reason"])
         return verdict, is_stored
 
     async def _store_error(self, hold: Hold, reason: str) -> None:
@@ -212,7 +212,8 @@ class _Tasks(_Serving):
             return self._postpone(job), False
         if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
             return None, False
-        info = DeadTask(reason, number_of(job, "attempts") or 0, id)
+        trace = job.headers.get("origin_stack_trace", reason)
+        info = DeadTask(trace, number_of(job, "attempts") or 0, id)
         handler = self._on_loop if inspect.iscoroutinefunction(task.on_dead) else self._handler
         call = _Call(task.on_dead, (args, info, txn), {})
         failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
@@ -259,7 +260,8 @@ class _Tasks(_Serving):
         self._outcomes.pop(hold, None)
         if verdict is not None and verdict[0] == "retry":
             if job.attempt >= task.attempts:
-                return ("reject", {"reason": verdict[1].get("reason", "")}), False
+                verdict[1].pop("delay_ms", None)
+                return ("reject", verdict[1]), False
             verdict[1].setdefault("delay_ms", delay_ms_of(task.pause_after(job.attempt)))
         return verdict, is_stored
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from . import _django
 from ._cluster import Call, Cluster
-from ._errors import AyderError, is_transient, trace_of, unsupported
+from ._errors import AyderError, failure_of, is_transient, unsupported
 from ._job import RELEASE, Hold, Job, QueueTopics, Verdict, WorkOptions, weights_of
 from ._log import log
 from ._queues import describe, has_ready, is_old, open_queue, wire_settings
@@ -397,7 +397,7 @@ class Working(Service):
                 if isinstance(stored := await self._store(hold, txn), bool):
                     return None, stored
                 # Another attempt would repeat the handler's effects, and end the same way.
-                verdict, failure = ("reject", {"reason": trace_of(stored)}), stored
+                verdict, failure = ("reject", failure_of(stored)), stored
             except (AyderError, TypeError) as error:
                 failure = error
         elif verdict is not None and verdict[0] == "reject" and txn._parts():
@@ -411,7 +411,7 @@ class Working(Service):
             log.error("%r has failed in attempt %d%s", job, job.attempt, last, exc_info=failure)
         if isinstance(failure, Unusable):
             return RELEASE, False
-        return verdict or ("retry", {"reason": trace_of(failure)}), False
+        return verdict or ("retry", failure_of(failure)), False
 
     async def _outwait(self, job: Job, attempt: Attempt) -> None:
         """A handler keeps its place beyond its time, but one that hangs must not stop all work."""
@@ -449,7 +449,8 @@ class Working(Service):
         due = sorted(due, key=lambda hold: hold.renewed)[: BATCH_MAX - OTHERS_MAX]
         count = chars = 0
         while count < min(OTHERS_MAX, len(self._others)) and chars < REASONS_CHARS_MAX:
-            chars += len((self._others[count].verdict or RELEASE)[1].get("reason", ""))
+            _, fields = self._others[count].verdict or RELEASE
+            chars += len(fields.get("reason", "")) + len(fields.get("stack_trace", ""))
             count += 1
         ended, self._others = self._others[:count], self._others[count:]
         count = BATCH_MAX - len(ended) - len(due)
@@ -474,6 +475,11 @@ class Working(Service):
         try:
             reply = await self._post("settle", topic=topic, **lists)
         except AyderError as error:
+            # Nodes before 0.6.0 refuse the field.
+            if "stack_trace" in error.message:
+                traces = [(hold.verdict or RELEASE)[1].pop("stack_trace", "") for hold in ended]
+                if any(traces):
+                    return await self._settle(topic, ended, due)
             postponed = [hold for hold in ended if hold.is_postponed]
             if postponed and error.code in ("invalid_parameter", "upgrade_pending"):
                 self._fail(unsupported("release with a delay") if error.status == 400 else error)

@@ -120,14 +120,18 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   async #runHook(letter: Job, txn: Transaction): Promise<void> {
-    const { reason = "", attempts } = letter.headers;
+    const { reason = "", origin_stack_trace: trace = reason, attempts } = letter.headers;
     const task = taskIn(letter);
     if (typeof task === "string") return;
     const definition = this.#definitionOf(letter);
     // Another worker may have its `onDead`.
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
-    await definition?.onDead?.(task.args, { reason, attempts: Number(attempts), id: task.id }, txn);
+    await definition?.onDead?.(
+      task.args,
+      { reason: trace, attempts: Number(attempts), id: task.id },
+      txn,
+    );
   }
 
   /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */

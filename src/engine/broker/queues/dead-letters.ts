@@ -4,7 +4,13 @@
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { editedRecord } from "../../../base/model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
-import { type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
+import {
+  BRIEF_REASON_CHARS_MAX,
+  type HeldMessage,
+  hasMark,
+  type JobFailure,
+  MARK,
+} from "../../../base/model/queue.ts";
 import {
   MESSAGE_SETTLED_BYTES,
   QUEUE_ADVANCED_BYTES,
@@ -66,7 +72,7 @@ export class DeadLetters {
   }
 
   /** Dead-letters a message, unless its state changes while its record is read. Resolves when the copy is in the log entry being built. */
-  giveUp(queue: Queue, message: HeldMessage, reason: string): Promise<GivenUp> {
+  giveUp(queue: Queue, message: HeldMessage, failure: JobFailure): Promise<GivenUp> {
     const { partition, offset } = message;
     const name = `${queue.id} ${partition} ${offset}`;
     if (this.#reading.has(name)) return Promise.resolve("changed");
@@ -78,7 +84,7 @@ export class DeadLetters {
       return outcome;
     };
     return readRecord(this.#read, queue.topicId, partition, offset).then(
-      (record) => end(this.#write(queue, message, record, reason)),
+      (record) => end(this.#write(queue, message, record, failure)),
       (error: unknown) =>
         end(
           error instanceof ColdFailure && error.isRepairing
@@ -92,7 +98,7 @@ export class DeadLetters {
     queue: Queue,
     message: HeldMessage,
     record: TimedRecord | undefined,
-    reason: string,
+    failure: JobFailure,
   ): GivenUp {
     const replica = this.#replica;
     const { partition, offset, tag, attempts } = message;
@@ -112,21 +118,26 @@ export class DeadLetters {
       return "done";
     }
     if (deadLetter === "") {
-      this.#kept.keep(queue, message, reason);
+      this.#kept.keep(queue, message, failure);
       return "done";
     }
     const topic = replica.state.byName(deadLetter);
     if (topic === undefined || topic.isBeingDeleted || topic.mode !== "sealed")
       return "dead_letter_topic_missing";
     if (replica.gate.diskRefusal !== undefined) return "disk_full";
-    const letter = editedRecord(record, letterHeaders(queue, message, record, reason));
-    const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
-    const refusal =
-      settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
-    if (refusal !== undefined) return "dead_letter_refused";
-    const write = (): void => this.#changes.settle(queue, message, SETTLED.dead);
-    copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
-    return "done";
+    // The brief form is for a letter that is too large, and while an older leader could pass the trace on in a redrive.
+    const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
+    for (const form of this.#changes.hasVerbs ? [failure, brief] : [brief]) {
+      const letter = editedRecord(record, letterHeaders(queue, message, record, form));
+      const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
+      const refusal =
+        settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
+      if (refusal !== undefined) continue;
+      const write = (): void => this.#changes.settle(queue, message, SETTLED.dead);
+      copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
+      return "done";
+    }
+    return "dead_letter_refused";
   }
 }
 

@@ -21,6 +21,7 @@ interface JobFacts extends PartitionOffset {
   readonly attempts: number;
   /** Of a delayed job: `delay`, `backoff` or `key`. Of a dead one: what its letter says. */
   readonly reason?: string;
+  readonly stackTrace?: string | undefined;
   /** When its lease or its wait ends. */
   readonly untilMs?: number;
   /** Number of later jobs of its key that the queue does not hold one by one. */

@@ -3,13 +3,14 @@
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";
 import {
+  charsOf,
   DEAD_JOB_BYTES,
   type DeadJob,
   deadJobKept,
   deadJobRemoved,
 } from "../../../base/model/dead-job.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { type HeldMessage, REASON_CHARS_MAX } from "../../../base/model/queue.ts";
+import { type HeldMessage, type JobFailure, REASON_CHARS_MAX } from "../../../base/model/queue.ts";
 import {
   MESSAGE_HELD_BYTES,
   MESSAGE_SETTLED_BYTES,
@@ -79,28 +80,35 @@ export class KeptJobs {
    * Settles a message as dead, and keeps it in the same entry. A queue keeps as many as remain free for the others. Beyond that it
    * forgets the partition's oldest.
    */
-  keep(queue: Queue, message: HeldMessage, whole: string): void {
+  keep(queue: Queue, message: HeldMessage, whole: JobFailure): void {
     const { replica, changes, shares } = this.#parts;
     const { state, writes, batcher } = replica;
     const { deadReasonCharsMax, deadReasonCharsMin } = this.#tuning;
     const isShort = state.queues.dead.chars + this.#addedChars.weight >= deadReasonCharsMax;
-    // The reason must also fit into an entry.
-    const charsMax = Math.min(REASON_CHARS_MAX, replica.log.writeBytesMax >> 3);
-    const reason = whole.slice(0, Math.min(charsMax, isShort ? deadReasonCharsMin : Infinity));
+    // The texts must also fit into an entry.
+    const charsMax = Math.min(
+      replica.log.writeBytesMax >> 3,
+      isShort ? deadReasonCharsMin : Infinity,
+    );
+    const reason = whole.reason.slice(0, Math.min(REASON_CHARS_MAX, charsMax));
+    const stackTrace = whole.stackTrace?.slice(
+      0,
+      Math.min(REASON_CHARS_MAX, charsMax - reason.length),
+    );
+    const chars = charsOf({ reason, stackTrace });
     const hasRoom =
       this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size + this.#added.weight;
     const oldest = hasRoom ? undefined : this.#oldest(queue, message.partition);
-    const bytes =
-      MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * reason.length;
+    const bytes = MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * chars;
     writes.together(bytes, () => {
       changes.settle(queue, message, SETTLED.dead);
       if (!hasRoom || !changes.hasVerbs) changes.totals.of(queue).forgotten += 1;
       if (!changes.hasVerbs || (!hasRoom && oldest === undefined)) return;
       if (oldest !== undefined) this.#remove(queue, oldest);
-      const job = { ...message, timeMs: batcher.timestampMs, reason };
+      const job = { ...message, timeMs: batcher.timestampMs, reason, stackTrace };
       batcher.addCommand((writer) => putCommand(writer, deadJobKept(queue, job)));
       this.#added.set("", true, writes.openIndex, hasRoom ? 1 : 0);
-      this.#addedChars.set("", true, writes.openIndex, reason.length);
+      this.#addedChars.set("", true, writes.openIndex, chars);
     });
   }
 

@@ -10,6 +10,7 @@ import {
 import {
   DELAY_HEADER,
   type HeldMessage,
+  type JobFailure,
   NOT_BEFORE_HEADER,
   REASON_CHARS_MAX,
 } from "../../../base/model/queue.ts";
@@ -27,6 +28,7 @@ export interface Origin {
 
 /** `partition/offset/timestamp` of the record that a job was first stored as. A copy keeps it, so that its webhook keeps its id. */
 const FIRST_RECORD = "origin_record";
+const STACK_TRACE = "origin_stack_trace";
 /** The headers that a dead letter gets in addition to those of its job. */
 const ORIGIN = [
   "origin_topic",
@@ -36,6 +38,7 @@ const ORIGIN = [
   "attempts",
   "reason",
   FIRST_RECORD,
+  STACK_TRACE,
 ];
 /** The prefix under which a dead letter keeps those headers of its job that would mean something else in the letter. */
 const KEPT = "origin_header_";
@@ -57,7 +60,7 @@ export function letterHeaders(
   queue: Queue,
   { partition, offset, attempts }: HeldMessage,
   { headers, timestampMs }: TimedRecord,
-  reason: string,
+  { reason, stackTrace }: JobFailure,
 ): HeaderEdit {
   const [to, at, from] = headerTexts(headers, [COPY_TO, COPY_OFFSET, COPY_FROM]);
   const isCopy = at === `${offset}` && to === placeOf(queue, partition) + queue.group;
@@ -69,19 +72,25 @@ export function letterHeaders(
     attempts,
     reason.slice(0, REASON_CHARS_MAX),
     (isCopy && from) || `${partition}/${offset}/${timestampMs}`,
+    ...(stackTrace ? [stackTrace.slice(0, REASON_CHARS_MAX)] : []),
   ];
   return {
     rename: (name) => (isCopyHeader(name) ? undefined : isTaken(name) ? KEPT + name : name),
-    added: ORIGIN.map((name, i) => [name, `${origin[i]}`]),
+    added: ORIGIN.slice(0, origin.length).map((name, i) => [name, `${origin[i]}`]),
   };
 }
 
 /** How often the job of a dead letter was tried, and why it was given up. */
-export function failureOf(headers: PackedHeaders): { attempts: number; reason: string } {
-  const [attempts = "", reason = ""] = headerTexts(headers, ["attempts", "reason"]);
+export function failureOf(headers: PackedHeaders): JobFailure & { attempts: number } {
+  const [attempts = "", reason = "", trace] = headerTexts(headers, [
+    "attempts",
+    "reason",
+    STACK_TRACE,
+  ]);
   return {
     attempts: /^\d{1,9}$/.test(attempts) ? Number(attempts) : 0,
     reason: reason.slice(0, REASON_CHARS_MAX),
+    stackTrace: trace?.slice(0, REASON_CHARS_MAX),
   };
 }
 

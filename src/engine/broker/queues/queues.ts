@@ -172,7 +172,7 @@ export class Queues {
     this.#deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
     const gathering = new Gathering(replica, changes, read, tuning);
     const giveUp = (queue: Queue, message: HeldMessage): void => {
-      this.#deadLetters.giveUp(queue, message, "attempts").catch(rethrow);
+      this.#deadLetters.giveUp(queue, message, { reason: "attempts" }).catch(rethrow);
     };
     const merging = new Merging({ replica, changes, gathering, read }, tuning);
     const parts = { replica, changes, unseen: this.#unseen, gathering, merging, giveUp };

@@ -200,8 +200,8 @@ export class Settling {
         if (outcome !== "later") return outcome;
         const message = this.#heldUnchanged(queue, id);
         if (message === undefined) return "expired";
-        const reason = "reason" in settlement ? settlement.reason : "";
-        return this.#deadLetters.giveUp(queue, message, reason).then((given) => {
+        const failure = "reason" in settlement ? settlement : { reason: "" };
+        return this.#deadLetters.giveUp(queue, message, failure).then((given) => {
           if (given === "changed") return "expired";
           // A message that cannot be dead-lettered now stays leased. The queue tries again when the lease expires.
           return given === "done" ? OUTCOMES[settlement.kind] : "retried";

@@ -204,20 +204,22 @@ async function settle({ broker, deadlines }: HttpServices, request: Settle): Pro
 
 const settlementsOf = (body: InferOutput<typeof SettleBody>): readonly Settlement[] => [
   ...(body.ack ?? []).map((name) => ({ kind: "ack" as const, lease: name })),
-  ...(body.retry ?? []).map(({ lease: name, delay_ms: delayMs, reason = "" }) => ({
+  ...(body.retry ?? []).map(({ lease: name, delay_ms: delayMs, reason = "", stack_trace }) => ({
     kind: "retry" as const,
     lease: name,
     delayMs,
     reason,
+    stackTrace: stack_trace,
   })),
   ...(body.release ?? []).map((one) => ({
     kind: "release" as const,
     ...(typeof one === "string" ? { lease: one } : { lease: one.lease, delayMs: one.delay_ms }),
   })),
-  ...(body.reject ?? []).map(({ lease: name, reason = "" }) => ({
+  ...(body.reject ?? []).map(({ lease: name, reason = "", stack_trace }) => ({
     kind: "reject" as const,
     lease: name,
     reason,
+    stackTrace: stack_trace,
   })),
   ...(body.extend ?? []).map(({ lease: name, lease_ms: leaseMs }) => ({
     kind: "extend" as const,

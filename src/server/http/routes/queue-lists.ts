@@ -248,6 +248,7 @@ function shownJob({ record, ...job }: Job, isBase64: boolean): object {
     headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
     attempts: job.attempts,
     reason: job.reason,
+    stack_trace: job.stackTrace,
     until_ms: job.untilMs,
     followers: job.followers,
     letter: job.letter,

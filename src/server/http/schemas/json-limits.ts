@@ -37,7 +37,7 @@ const QUERY: JsonLimits = {
 const BY_SCHEMA = new Map<GenericSchema, JsonLimits>([
   // Clients copy whole consumed messages into a commit.
   [CommitParts, { ...USUAL, bytes: Infinity, items: 50_000, containers: 50_000 }],
-  // A reason can be a whole stack trace.
+  // Each failure can have a whole stack trace.
   [SettleBody, { ...USUAL, bytes: Infinity, items: 20_000 }],
   // The values of records and keys do not count: `transaction-reader.ts` reads them one by one.
   [TransactionBody, { ...USUAL, bytes: Infinity, items: 50_000 }],

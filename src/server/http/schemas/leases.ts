@@ -85,6 +85,8 @@ export const LeaseQuery = v.object({
   encoding: word(["text", "b64"], "The same as `encoding` in the body."),
 });
 
+const stackTrace = v.optional(textInBody("Where it failed. A dead job keeps 4000 characters."));
+
 /** Body of a request that settles leased messages (ack, retry, release, reject or extend). */
 export const SettleBody = v.object({
   ...place,
@@ -101,6 +103,7 @@ export const SettleBody = v.object({
           ),
         ),
         reason: v.optional(textInBody("Why the attempt failed. A dead job keeps 4000 characters.")),
+        stack_trace: stackTrace,
       }),
     ),
   ),
@@ -132,6 +135,7 @@ export const SettleBody = v.object({
         reason: v.optional(
           textInBody("Why it can never be processed. A dead job keeps 4000 characters."),
         ),
+        stack_trace: stackTrace,
       }),
     ),
   ),

@@ -386,6 +386,7 @@ const job = {
       "Why a job is delayed: `delay`, `backoff` or `key`. Why a dead job was given up.",
     ),
   ),
+  stack_trace: v.optional(described(v.string(), "Of a dead job, if its worker sent one.")),
   until_ms: v.optional(described(count, "When its lease, delay or backoff ends.")),
   followers: v.optional(
     described(count, "Later jobs of its key that wait too, and are not listed."),

@@ -7,7 +7,7 @@ import type { Job } from "../../../client/client/mod.ts";
 
 /** The time between SIGTERM and SIGKILL for a command that must end. */
 export const GRACE_MS = 5000;
-/** What a node keeps of a reason, and the most of its first line. */
+/** What a node keeps of a stack trace, and the most of its first line. */
 const REASON_CHARS_MAX = 4000;
 const SUMMARY_CHARS_MAX = 200;
 /** How much of the end of standard error is kept: enough for a reason in any script. */
@@ -101,7 +101,7 @@ export class JobCommands implements Disposable {
   }
 }
 
-/** Lists show only the first line, so that is a summary. The last whole lines of `text` that fit follow it. */
+/** The first line is a summary, and becomes the reason. The last whole lines of `text` that fit follow it. */
 function reasonOf(summary: string, text: string): string {
   const first = summary.slice(0, SUMMARY_CHARS_MAX).toWellFormed();
   if (first === summary && !text.includes("\n")) return first;

@@ -126,9 +126,11 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
     run: async (session) => {
       const job: Fields = { partition, offset, ...(await sendForJson(session, request)) };
       printJobs(session, [job]);
-      const lines = String(job["reason"] ?? "").split(/\r?\n/);
-      if (!session.isJson && lines.length > 1)
-        for (const line of ["", ...lines]) session.voice.print(line.replaceAll("\t", "    "));
+      const reason = String(job["reason"]);
+      for (const text of [reason.includes("\n") && reason, job["stack_trace"]])
+        if (!session.isJson && text)
+          for (const line of `\n${text}`.split(/\r?\n/))
+            session.voice.print(line.replaceAll("\t", "    "));
     },
   });
 }

@@ -39,12 +39,14 @@ export async function runWorker(session: Session, work: Work): Promise<void> {
   const counts = { done: 0, failed: 0 };
   let endedBy: NodeJS.Signals | undefined;
   const perform = async (job: Job): Promise<void> => {
-    const reason = await performer.run(job, worker).catch((error: unknown) => {
+    const failure = await performer.run(job, worker).catch((error: unknown) => {
       if (error instanceof FatalError || endedBy !== undefined) job.release();
       throw error;
     });
-    if (reason === undefined) return;
-    if (endedBy === undefined) job.retry({ reason });
+    if (failure === undefined) return;
+    const [reason] = failure.split("\n", 1);
+    const stackTrace = reason === failure ? undefined : failure;
+    if (endedBy === undefined) job.retry({ reason, stackTrace });
     else job.release();
   };
   const worker: Worker = connection.ayder.work(topic, group, perform, {
@@ -94,9 +96,7 @@ function report(
   counts[outcome] += 1;
   if (isJson) voice.print(JSON.stringify({ outcome, partition, offset, attempt, reason }));
   else {
-    // The further lines are the command's standard error, which has been passed on.
-    if (reason !== undefined)
-      voice.complain(`Message ${partition}/${offset}: ${reason.split("\n", 1)[0]}`);
+    if (reason !== undefined) voice.complain(`Message ${partition}/${offset}: ${reason}`);
     voice.progress(`${counts.done} done, ${counts.failed} failed`);
   }
 }

@@ -7,8 +7,8 @@ import { startHttpNode } from "../../../support/sim/http-node.ts";
 
 const DRAIN = { untilEmpty: true, onError: () => undefined };
 
-async function started(options: AyderOptions = {}, settings = {}) {
-  const node = await startHttpNode(settings);
+async function started(options: AyderOptions = {}, settings = {}, featureLevelMax?: number) {
+  const node = await startHttpNode(settings, undefined, undefined, { featureLevelMax });
   const ayder = new Ayder({ nodes: [node.url], silenceMs: 60_000, ...options });
   const fill = (topic: string, count: number) =>
     Promise.all(Array.from({ length: count }, (_, i) => ayder.produce(topic, i, { partition: 0 })));
@@ -47,7 +47,8 @@ test("a dead job is listed with its stack trace and causes, and is redriven by i
     ["0", 1],
     ["1", 1],
   ]);
-  expect(dead[0]?.reason).toMatch(
+  expect(dead[0]?.reason).toBe("Error: no mail");
+  expect(dead[0]?.stackTrace).toMatch(
     /^Error: no mail\n +at sendMail .*Caused by: RangeError: no port/s,
   );
   expect(told).toEqual(["Error: no mail", "Error: no mail"]);
@@ -60,6 +61,36 @@ test("a dead job is listed with its stack trace and causes, and is redriven by i
   expect((await queues.job("in", "w", 0, 0)).state).toBe("dead");
   expect(await queues.empty("in", "w", { state: "dead" })).toMatchObject({ discarded: 1 });
   expect((await queues.job("in", "w", 0, 0)).state).toBe("settled");
+});
+
+const withoutStackTraces: AyderOptions["fetch"] = async (url, init) => {
+  if (!String(init.body).includes('"stack_trace"')) return fetch(url, init);
+  const message = "Parameter retry.0.stack_trace is x: it is not known";
+  return Response.json({ ok: false, error: "invalid_parameter", message }, { status: 400 });
+};
+
+test.each([
+  ["with its stack trace apart", { kept: 4000 }],
+  ["without a stack trace that its topic has no room for", { bytesMax: 2000 }],
+  ["without a stack trace below level 6", { level: 5 }],
+  ["on a node that refuses stack traces", { options: { fetch: withoutStackTraces } }],
+])("a dead letter is written %s, and its job comes back as it was", async (_, day) => {
+  await using world = await started(day.options, {}, day.level);
+  const { ayder, queues } = world;
+  const body = { name: "dead", settings: { "max.message.bytes": day.bytesMax } };
+  await ayder.cluster.json({ path: "/broker/topics", body });
+  await ayder.produce("in", 1, { headers: { origin_stack_trace: "own" } });
+  const fail = (job: Job) => job.retry({ reason: "two\nlines", stackTrace: "é".repeat(5000) });
+  await ayder.work("in", "w", fail, { ...DRAIN, queue: { maxAttempts: 1, deadLetter: "dead" } })
+    .done;
+
+  const [dead] = await Array.fromAsync(queues.jobs("in", "w", { state: "dead" }));
+  expect([dead.reason, dead.stackTrace?.length]).toEqual(["two\nlines", day.kept]);
+  await queues.redrive("in", "w");
+  const again: unknown[] = [];
+  await ayder.work("in", "w", ({ headers }) => again.push(headers["origin_stack_trace"]), DRAIN)
+    .done;
+  expect(again).toEqual(["own"]);
 });
 
 test("queues and jobs are listed beyond one page, and by a key of any bytes", async () => {

@@ -97,10 +97,10 @@ function Detail({
   const keyBytes = bytesOf(job.key_b64 ?? null);
   const key = keyBytes?.length === job.key_bytes ? textOf(keyBytes as Uint8Array) : undefined;
   const reason = reasonOf(job, state);
-  const isTrace = reason?.includes("\n") === true;
+  const isLong = reason?.includes("\n") === true;
   const facts: Readonly<Record<string, ComponentChildren>> = {
     Task: taskOf(job),
-    Reason: !isTrace && reason,
+    Reason: !isLong && reason,
     Key: key ? (
       <a href={href(["queues", queue.topic, queue.group], { state, key })}>{key}</a>
     ) : (
@@ -122,11 +122,14 @@ function Detail({
       <div>
         <Shown of={loaded}>{() => record && <ValueView bytes={value} />}</Shown>
       </div>
-      {isTrace && (
-        <div class="area value">
-          <span class="quiet">Reason</span>
-          <pre class="wrapped">{reason}</pre>
-        </div>
+      {Object.entries({ Reason: isLong && reason, "Stack trace": job.stack_trace }).map(
+        ([name, text]) =>
+          text && (
+            <div key={name} class="area value">
+              <span class="quiet">{name}</span>
+              <pre class="wrapped">{text}</pre>
+            </div>
+          ),
       )}
       <div class="area">
         <Discard

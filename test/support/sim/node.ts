@@ -46,6 +46,8 @@ export interface SimNodeOptions {
   readonly rocket?: RocketLimits;
   /** Highest feature level of the log that the node supports. Default: the newest one. */
   readonly featureLevelMax?: number;
+  /** Every id that the node draws, such as its cluster's. */
+  readonly randomId?: string;
   readonly brokerLimits?: Partial<typeof BROKER_LIMITS & { shares: Shares }>;
   readonly keyMemoryBytesMax?: number;
   readonly tuning?: NodeTuning;
@@ -127,7 +129,7 @@ export class SimNode {
       limits: { ...LIMITS, ...options.limits },
       ...(options.featureLevelMax !== undefined && { featureLevelMax: options.featureLevelMax }),
       settings: options.settings ?? { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
-      randomId: () => "0123456789abcdef".repeat(2),
+      randomId: () => options.randomId ?? "0123456789abcdef".repeat(2),
       randomSalt: () => ++salt,
       ...(options.tuning && { tuning: options.tuning }),
       ...(options.keyMemoryBytesMax !== undefined && {

@@ -6,6 +6,7 @@ import { crc32 } from "../../../base/lib/checksum.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
 import { corrupt } from "../format/damage.ts";
 import { fileName, parseFileName } from "../format/files.ts";
+import type { Manifest } from "../format/manifest.ts";
 import { META_FILE, type Meta } from "../format/metadata.ts";
 import { readChecked } from "../format/small-files.ts";
 
@@ -40,6 +41,30 @@ export function foreignFiles(files: ReadableFiles, names: readonly string[]): re
   throw corrupt(
     `Cannot tell which cluster's files to read, because ${META_FILE} names none of them. Move away all but one's: ${lists.join("; ")}`,
   );
+}
+
+/** Throws `FatalError` if a state file that the manifest lists is of another cluster. Only the operator knows which one is meant. */
+export function refuseForeignState(
+  files: ReadableFiles,
+  { base, segments }: Manifest,
+  clusterId: string,
+): void {
+  const name = [
+    ...(base === null ? [] : [fileName(base.sequence, "base"), fileName(base.sequence, "copy")]),
+    ...segments.map(({ sequence }) => fileName(sequence, "delta")),
+  ].find((one) => isForeign(files, one, clusterId));
+  if (name !== undefined)
+    throw corrupt(`${name} and ${META_FILE} are of different clusters. Move the wrong one away`);
+}
+
+/** Whether the files name a cluster, but none of them this one. */
+export function isAllForeign(
+  files: ReadableFiles,
+  names: readonly string[],
+  clusterId: string,
+): boolean {
+  const clusters = names.flatMap((name) => clusterOf(files, name) ?? []);
+  return clusters.length > 0 && !clusters.includes(clusterId);
 }
 
 const metaCluster = (files: ReadableFiles): string =>

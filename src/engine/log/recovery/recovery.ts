@@ -60,6 +60,7 @@ import {
   writeAgain,
 } from "./files.ts";
 import { type Identity, removeLeftovers } from "./identity.ts";
+import { refuseForeignState } from "./own-folder.ts";
 
 /** The settings and callbacks for recovering the log at startup. */
 export interface RecoveryOptions {
@@ -178,6 +179,7 @@ class Recovery {
     this.#hardState = hardState;
     this.#stateCounter = stateCounter;
     const found = readManifest(files);
+    refuseForeignState(files, found, meta.clusterId);
     this.#manifest = withoutGap(files, found);
     this.#compacted = this.#manifest.compacted ?? CHAIN_START;
     if (this.#manifest !== found)

@@ -165,7 +165,8 @@ def test_one_async_client_serves_several_loops_in_order(node, name):
 
 def test_a_consumer_counts_each_record_once_and_buries_a_bad_one(ayder, name, until):
     ayder.topics.create(name, partitions=2)
-    ayder.produce_many(name, [*range(1, 21), Record("bad", headers={"reason": "own"}), 1000])
+    own = {"reason": "own", "origin_stack_trace": "earlier"}
+    ayder.produce_many(name, [*range(1, 21), Record("bad", headers=own), 1000])
 
     def count(page, txn):
         txn.add(f"{name}/sum", sum(message.json() for message in page))
@@ -175,6 +176,7 @@ def test_a_consumer_counts_each_record_once_and_buries_a_bad_one(ayder, name, un
         letter = next(ayder.tail(f"{name}.dead", start="earliest"))
 
     assert (letter.text(), letter.headers["origin_header_reason"]) == ("bad", "own")
+    assert letter.headers["origin_header_origin_stack_trace"] == "earlier"
     assert ayder.keys.get(f"{name}/sum").json() == 1210
 
 

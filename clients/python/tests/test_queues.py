@@ -330,3 +330,15 @@ def test_an_old_node_s_missing_features_are_named(monkeypatch):
         assert [job.reason for job in queues.jobs("t", "q", state="dead")] == ["KeyError: 'k'"]
         assert queues.redrive("t", "q").count == 1
         assert follow_up(ayder, "mails") == [1]
+
+
+def test_stack_traces_yield_to_a_small_limit_on_requests():
+    def fail(job, _):
+        raise ValueError("行" * 600)
+
+    with start_node({"RF_BODY_BYTES_MAX": 4096, "RF_RECORD_BYTES_MAX": 4096}) as node:
+        node.client.produce("t", 1)
+        node.client.work("t", "q", fail, queue={"max_attempts": 1}, until_empty=True).wait()
+
+        [dead] = node.client.queues.jobs("t", "q", state="dead")
+        assert (dead.reason, dead.stack_trace) == ("ValueError: " + "行" * 600, None)

@@ -161,9 +161,10 @@ export class Member {
       attempts: `${attempts}`,
       reason: reasonOf(error) ?? "Failed",
     };
+    const taken = [...Object.keys(added), "origin_stack_trace"];
     const headerList = [
       ...message.headerList.map(({ name, value }) => ({
-        name: Object.hasOwn(added, name) ? `origin_header_${name}` : name,
+        name: taken.includes(name) ? `origin_header_${name}` : name,
         value,
       })),
       ...Object.entries(added).map(([name, value]) => ({ name, value })),

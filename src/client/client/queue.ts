@@ -196,8 +196,10 @@ export class Queue {
     try {
       return (await reply).results;
     } catch (error) {
-      // Nodes before 0.6.0 refuse the field.
-      if (hasTraces && error instanceof AyderError && error.message.includes("stack_trace"))
+      // A trace must not cost a settlement: nodes before 0.6.0 refuse the field, and others may refuse its size.
+      const isRefused =
+        error instanceof AyderError && (error.status === 400 || error.status === 413);
+      if (isRefused && hasTraces && ended.some(({ verdict }) => verdict?.trace))
         return this.settle(ended, due, leaseMs, signal, false);
       if (!ended.some(isPostponed)) throw error;
       return needing("release with delayMs", /release.* must be a text/)(error);

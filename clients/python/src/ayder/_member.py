@@ -104,7 +104,8 @@ class Member:
             "attempts": str(attempts),
             "reason": reason_of(error),
         }
-        own = [(f"origin_header_{n}" if n in added else n, it) for n, it in message.header_list]
+        taken = {*added, "origin_stack_trace"}
+        own = [(f"origin_header_{n}" if n in taken else n, it) for n, it in message.header_list]
         txn = Transaction().produce(
             topic,
             message.value,

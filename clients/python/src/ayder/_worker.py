@@ -475,8 +475,8 @@ class Working(Service):
         try:
             reply = await self._post("settle", topic=topic, **lists)
         except AyderError as error:
-            # Nodes before 0.6.0 refuse the field.
-            if "stack_trace" in error.message:
+            # Nodes before 0.6.0 refuse a stack trace, and others may refuse its size.
+            if error.status in (400, 413):
                 traces = [(hold.verdict or RELEASE)[1].pop("stack_trace", "") for hold in ended]
                 if any(traces):
                     return await self._settle(topic, ended, due)

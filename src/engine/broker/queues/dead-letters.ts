@@ -9,6 +9,7 @@ import {
   type HeldMessage,
   hasMark,
   type JobFailure,
+  LETTER_HEADERS_BYTES_MAX,
   MARK,
 } from "../../../base/model/queue.ts";
 import {
@@ -129,6 +130,7 @@ export class DeadLetters {
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
     for (const form of this.#changes.hasVerbs ? [failure, brief] : [brief]) {
       const letter = editedRecord(record, letterHeaders(queue, message, record, form));
+      if (form !== brief && (letter.headers?.length ?? 0) > LETTER_HEADERS_BYTES_MAX) continue;
       const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
       const refusal =
         settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);

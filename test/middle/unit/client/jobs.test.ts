@@ -73,13 +73,18 @@ test.each([
   ["with its stack trace apart", { kept: 4000 }],
   ["without a stack trace that its topic has no room for", { bytesMax: 2000 }],
   ["without a stack trace below level 6", { level: 5 }],
+  ["without a stack trace beside large headers", { headers: { wide: "x".repeat(9000) } }],
+  [
+    "on a node that takes only small requests",
+    { settings: { RF_BODY_BYTES_MAX: "4096", RF_RECORD_BYTES_MAX: "4096" } },
+  ],
   ["on a node that refuses stack traces", { options: { fetch: withoutStackTraces } }],
 ])("a dead letter is written %s, and its job comes back as it was", async (_, day) => {
-  await using world = await started(day.options, {}, day.level);
+  await using world = await started(day.options, day.settings, day.level);
   const { ayder, queues } = world;
   const body = { name: "dead", settings: { "max.message.bytes": day.bytesMax } };
   await ayder.cluster.json({ path: "/broker/topics", body });
-  await ayder.produce("in", 1, { headers: { origin_stack_trace: "own" } });
+  await ayder.produce("in", 1, { headers: { origin_stack_trace: "own", ...day.headers } });
   const fail = (job: Job) => job.retry({ reason: "two\nlines", stackTrace: "é".repeat(5000) });
   await ayder.work("in", "w", fail, { ...DRAIN, queue: { maxAttempts: 1, deadLetter: "dead" } })
     .done;

@@ -128,7 +128,7 @@ test.each([
   await world.ayder.produce("in", "not json", {
     partition: 2,
     key: "k",
-    headers: { reason: "mine" },
+    headers: { reason: "mine", origin_stack_trace: "earlier" },
   });
   await world.fill(2, [1]);
 
@@ -145,6 +145,7 @@ test.each([
     expect([letter.text(), letter.key]).toEqual(["not json", "k"]);
     expect(letter.headers).toEqual({
       origin_header_reason: "mine",
+      origin_header_origin_stack_trace: "earlier",
       origin_topic: "in",
       origin_partition: "2",
       origin_offset: "0",

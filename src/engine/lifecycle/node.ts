@@ -5,7 +5,7 @@ import { FatalError } from "../../base/lib/fatal.ts";
 import { isAlone } from "../../base/model/cluster.ts";
 import { FEATURE_LEVEL } from "../../base/model/features.ts";
 import { Broker, type BrokerTuning } from "../broker/mod.ts";
-import { type Identity, openIdentity, PlainFiles, setAside } from "../log/mod.ts";
+import { type Identity, openIdentity, PlainFiles, setAside, withoutAdvice } from "../log/mod.ts";
 import {
   ALONE,
   type ClusterOptions,
@@ -109,7 +109,7 @@ export class Node {
         return;
       } catch (error) {
         if (!isDataLoss(error) || !this.#hasPeers(identity)) throw error;
-        logger.error("data_quarantined", { message: error.message, to: "quarantine" });
+        logger.error("data_quarantined", { message: withoutAdvice(error), to: "quarantine" });
         setAside(files);
       }
     }

@@ -36,7 +36,7 @@ export {
 export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";
 export { plainName } from "./format/compressed.ts";
-export { withDamage } from "./format/damage.ts";
+export { withDamage, withoutAdvice } from "./format/damage.ts";
 export { dataFormat, SORTED_FORMAT } from "./format/files.ts";
 export { checkLevel } from "./format/level.ts";
 export { type HardState, META_FILE, RESTORE_FOLDER } from "./format/metadata.ts";

@@ -18,6 +18,7 @@ import {
 } from "../format/unsealed.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
+import { refuseMixed } from "../recovery/own-folder.ts";
 import { readAround } from "../repair/salvage.ts";
 import { cutAfter, type LeftOut } from "./cut.ts";
 import {
@@ -76,6 +77,7 @@ function headOf(files: Files): BackupHead {
   if (meta === undefined || state === undefined || meta.clusterId === "")
     throw unusable(`Cannot back the directory up: ${META_FILE} or ${STATE_FILE} cannot be used`);
   const manifest = readManifest(files);
+  refuseMixed(files, manifest);
   const [missing] = missingFiles(files, manifest, meta.clusterId);
   if (missing !== undefined) throw corrupt(`Cannot find ${missing}, which the manifest lists`);
 

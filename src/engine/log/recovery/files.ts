@@ -59,12 +59,7 @@ export function prepareSegment(files: Files, header: SegmentHeader): void {
 }
 
 /** Opens a sealed segment during recovery. Its offset index is not loaded yet. */
-export function openSealed(
-  files: Files,
-  segment: SealedSegment,
-  meta: Meta,
-  previous: ChainEnd,
-): LiveSegment {
+export function openSealed(files: Files, segment: SealedSegment, previous: ChainEnd): LiveSegment {
   const name = fileName(segment.sequence, "log");
   const size = files.size(name);
   if (size === undefined || size < segment.validBytes) {
@@ -74,8 +69,6 @@ export function openSealed(
   }
   const header = readSegmentHeader(files, name);
   if (typeof header === "string") throw corrupt(`Cannot read ${name}: ${header}`);
-  if (header.clusterId !== meta.clusterId)
-    throw corrupt(`Cannot use ${name}: it belongs to cluster ${header.clusterId}`);
   return {
     kind: "log",
     sequence: segment.sequence,

@@ -12,6 +12,7 @@ import { readChecked } from "../format/small-files.ts";
 
 const LOG_HEADER = { idAt: 32, checksumAt: 52 };
 const STATE_HEADER = { idAt: 24, checksumAt: 92 };
+const NAMES_SHOWN = 10;
 
 /** Returns the folder of each file: its cluster's id, or undefined if that is unknown or the file is foreign. Call it before any file moves. */
 export function ownFolders(
@@ -33,38 +34,51 @@ export const isForeign = (files: ReadableFiles, name: string, clusterId: string)
  * be the wrong file itself. Throws `FatalError` if it cannot decide.
  */
 export function foreignFiles(files: ReadableFiles, names: readonly string[]): readonly string[] {
-  const clusters = Map.groupBy(names, (name) => clusterOf(files, name));
-  clusters.delete(undefined);
-  if (clusters.size < 2) return [];
-  if (clusters.delete(metaCluster(files))) return [...clusters.values()].flat();
-  const lists = Array.from(clusters, ([id, group]) => `${id} has ${group.join(", ")}`);
-  throw corrupt(
-    `Cannot tell which cluster's files to read, because ${META_FILE} names none of them. Move away all but one's: ${lists.join("; ")}`,
+  const clusters = byCluster(
+    files,
+    names.filter((name) => name !== META_FILE),
   );
+  if (clusters.size < 2) return [];
+  if (!clusters.delete(metaCluster(files))) throw mixed(clusters);
+  return [...clusters.values()].flat();
 }
 
-/** Throws `FatalError` if a state file that the manifest lists is of another cluster. Only the operator knows which one is meant. */
-export function refuseForeignState(
+/** Throws `FatalError` unless `meta.json` and all files that the manifest lists are of one cluster. */
+export function refuseMixed(
   files: ReadableFiles,
-  { base, segments }: Manifest,
-  clusterId: string,
+  { base, segments, archives, open }: Manifest,
 ): void {
-  const name = [
+  onlyCluster(files, [
+    META_FILE,
     ...(base === null ? [] : [fileName(base.sequence, "base"), fileName(base.sequence, "copy")]),
-    ...segments.map(({ sequence }) => fileName(sequence, "delta")),
-  ].find((one) => isForeign(files, one, clusterId));
-  if (name !== undefined)
-    throw corrupt(`${name} and ${META_FILE} are of different clusters. Move the wrong one away`);
+    ...archives.map(({ sequence }) => fileName(sequence, "archive")),
+    ...segments.flatMap(({ sequence }) => [fileName(sequence, "log"), fileName(sequence, "delta")]),
+    ...open.map((sequence) => fileName(sequence, "log")),
+  ]);
 }
 
-/** Whether the files name a cluster, but none of them this one. */
-export function isAllForeign(
-  files: ReadableFiles,
-  names: readonly string[],
-  clusterId: string,
-): boolean {
-  const clusters = names.flatMap((name) => clusterOf(files, name) ?? []);
-  return clusters.length > 0 && !clusters.includes(clusterId);
+/** The cluster of these files; undefined if none names one. Throws `FatalError` if they name several. */
+export function onlyCluster(files: ReadableFiles, names: readonly string[]): string | undefined {
+  const clusters = byCluster(files, names);
+  if (clusters.size > 1) throw mixed(clusters);
+  return clusters.keys().next().value;
+}
+
+function byCluster(files: ReadableFiles, names: readonly string[]): Map<string, string[]> {
+  const clusters = Map.groupBy(new Set(names), (name) =>
+    name === META_FILE ? metaCluster(files) : (clusterOf(files, name) ?? ""),
+  );
+  clusters.delete("");
+  return clusters;
+}
+
+/** It blames no file: only the operator knows which cluster is meant. */
+function mixed(clusters: ReadonlyMap<string, readonly string[]>): Error {
+  const lists = Array.from(clusters, ([id, names]) => {
+    const more = names.length - NAMES_SHOWN;
+    return `${id} has ${names.slice(0, NAMES_SHOWN).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
+  });
+  return corrupt(`Cannot use the files of several clusters together: ${lists.join("; ")}`);
 }
 
 const metaCluster = (files: ReadableFiles): string =>

@@ -60,7 +60,7 @@ import {
   writeAgain,
 } from "./files.ts";
 import { type Identity, removeLeftovers } from "./identity.ts";
-import { refuseForeignState } from "./own-folder.ts";
+import { refuseMixed } from "./own-folder.ts";
 
 /** The settings and callbacks for recovering the log at startup. */
 export interface RecoveryOptions {
@@ -179,7 +179,7 @@ class Recovery {
     this.#hardState = hardState;
     this.#stateCounter = stateCounter;
     const found = readManifest(files);
-    refuseForeignState(files, found, meta.clusterId);
+    refuseMixed(files, found);
     this.#manifest = withoutGap(files, found);
     this.#compacted = this.#manifest.compacted ?? CHAIN_START;
     if (this.#manifest !== found)
@@ -332,7 +332,7 @@ class Recovery {
     const { report, fold } = this.#options;
     const { sequence } = segment;
     const before = chainBefore(segment, this.#previous);
-    const live = openSealed(files, segment, this.#meta, before);
+    const live = openSealed(files, segment, before);
     const isFolded = segment.lastIndex <= baseIndex;
     const deltaName = fileName(sequence, "delta");
     const hasTables =

@@ -5,12 +5,12 @@ import { FatalError } from "../../../base/lib/fatal.ts";
 import { isAlone } from "../../../base/model/cluster.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";
 import { unusable } from "../format/damage.ts";
-import { headerOf } from "../format/damaged-segment.ts";
 import { COMPRESSED_FORMAT, FORMAT_VERSION, parseFileName } from "../format/files.ts";
 import { EMPTY_MANIFEST, type Manifest, manifestOf } from "../format/manifest.ts";
 import { type HardState, type Meta, STATE_FILE } from "../format/metadata.ts";
 import { damagedSmallFiles } from "../format/small-files.ts";
 import { readMeta, readPromises, refuseUnknownFormat } from "../recovery/identity.ts";
+import { onlyCluster } from "../recovery/own-folder.ts";
 
 /** The contents of the metadata files (`meta.json`, `manifest`, `state`), as a repair has read or rebuilt them. */
 export interface Metadata {
@@ -62,9 +62,7 @@ export function readMetadata(files: PlainFiles): Metadata {
 /** Rebuilds `meta.json` from the headers of segments and from the membership. */
 function metaOf(files: PlainFiles, nodeId: string, { membership }: HardState): Meta | undefined {
   const logs = files.list().filter((name) => parseFileName(name)?.kind === "log");
-  const clusterId = logs
-    .map((name) => headerOf(files, name)?.clusterId)
-    .find((id) => id !== undefined);
+  const clusterId = onlyCluster(files, logs);
   const member = membership.members.find((known) => known.nodeId === nodeId);
   if (clusterId === undefined || member === undefined) return undefined;
   // The repair raises the format to that of the log's feature level.

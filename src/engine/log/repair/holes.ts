@@ -92,7 +92,6 @@ export class Holes {
     const { name, segment, validBytes } = file;
     const [files, clusterId, chunk] = [this.#files, this.#clusterId, new ChunkCursor()];
     if (files.size(name) === undefined) return `${name} is missing`;
-    if (isForeign(withFiller(files), name, clusterId)) return `${name} belongs to another cluster`;
     if (this.#placeheld(file).length > 0) return `${name} stands for the loss of an earlier repair`;
     const visit: EntryVisitor = (bytes, view, at, header) => {
       for (chunk.open(bytes, view, at, header); chunk.next(); ) {

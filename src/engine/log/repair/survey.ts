@@ -18,7 +18,7 @@ import {
 import { type EntryVisitor, findMarks, scanSegment } from "../format/segment-scan.ts";
 import { isHeaderOf } from "../format/unsealed.ts";
 import { foldFile, withoutGap } from "../recovery/files.ts";
-import { isAllForeign, isForeign, refuseForeignState } from "../recovery/own-folder.ts";
+import { isForeign, refuseMixed } from "../recovery/own-folder.ts";
 import { intactBase, isWhole } from "../state/state-file.ts";
 import { cannotRepair, type Metadata } from "./damaged-metadata.ts";
 import { intactEntries } from "./intact-entries.ts";
@@ -101,12 +101,8 @@ export class Survey {
     this.#metadata = metadata;
     this.#sink = sink;
     this.durableIndex = knownDurable(metadata.hardState, metadata.manifest);
-    const { manifest, meta } = metadata;
-    if (isAllForeign(files, files.list(), meta.clusterId))
-      throw cannotRepair(
-        "meta.json is of another cluster than all files of the log. Put the right files back. If meta.json is the wrong one and has a copy, move it away",
-      );
-    refuseForeignState(files, manifest, meta.clusterId);
+    const { manifest } = metadata;
+    refuseMixed(files, manifest);
     this.#takeBase();
     if (this.base?.endsWith(".base")) metadata.manifest = withoutGap(files, manifest);
     for (const segment of manifest.segments) this.#takeSealed(segment);

@@ -594,6 +594,7 @@ test.each([".delta", "meta.json"])(
 
     expect(() => plan(node)).toThrow(name);
     expect(startProblems(files)).toEqual([expect.stringContaining(name)]);
+    expect(() => [...backupOf(files, {})]).toThrow(name);
     files.remove(name);
     files.syncDirectory();
     const restarted = node.restarted();

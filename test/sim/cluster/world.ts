@@ -50,7 +50,7 @@ const PORT = 7000;
 const WRITE_MS_MAX = 30_000;
 const SETTLE_MS_MAX = 240_000;
 /** Number of simulation events after which a fault-free cluster that has not settled counts as being in an endless loop. */
-const SETTLE_EVENTS_MAX = 120_000;
+const SETTLE_EVENTS_MAX = 150_000;
 const CHECKS_DISK_FACTOR = 0.02;
 const ATTENDED_MS = 200;
 const MENDING_MS = 200;

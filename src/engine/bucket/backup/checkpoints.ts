@@ -163,7 +163,7 @@ export class Checkpoints {
       // Damage on a single node fails every attempt, and no horizon would ever pass their parts.
       const damage = stream.damage();
       if (damage !== undefined) {
-        while (parts > 0) await this.#guard.delete(keyOf(--parts));
+        await this.#guard.deleteAll(Array.from({ length: parts }, (_, number) => keyOf(number)));
         lead.parts.status.failures.set("checkpoint", { message: damage.message, code: "" });
         await lead.sleep(stream.repairsDamage ? 0 : rhythmOf(lead.parts).sweepMs);
       }

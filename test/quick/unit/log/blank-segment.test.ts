@@ -1,7 +1,8 @@
 // The manifest lists a segment only once its header is durable. A listed file that is blank has lost its content.
 
 import { expect, test } from "bun:test";
-import { inspectLog } from "../../../../src/engine/log/mod.ts";
+import { inspectLog, startProblems } from "../../../../src/engine/log/mod.ts";
+import { SimCluster } from "../../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 function withBlank(name, bytes) {
@@ -38,4 +39,14 @@ test("another segment in the place of a listed one stops the start, which moves 
 
   expect(() => SimNode.ready(disk)).toThrow("the content of 000000000001.log");
   expect(disk.files.list()).toContain("000000000001.log");
+});
+
+test("a trial start names a member's segment that is cut off, although its peers could refill it", () => {
+  const cluster = SimCluster.ready();
+  cluster.produce(cluster.topic("t"), new Uint8Array(10_000));
+  const { files } = cluster.leader().disk.reopened();
+  expect(startProblems(files)).toEqual([]);
+  files.truncate("000000000001.log", 8192);
+
+  expect(startProblems(files).join()).toContain("Cannot find all of 000000000001.log");
 });

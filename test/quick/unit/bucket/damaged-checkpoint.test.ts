@@ -1,0 +1,25 @@
+// A checkpoint that meets a damaged segment has already uploaded parts, which nothing else would delete.
+
+import { expect, test } from "bun:test";
+import { Prng } from "../../../../src/base/lib/prng.ts";
+import { startBucket } from "../../../support/sim/bucket-node.ts";
+import { SimNode, simDisk } from "../../../support/sim/node.ts";
+
+test("the parts of a damaged checkpoint are deleted, without a listing for each", () => {
+  const node = SimNode.ready(simDisk());
+  const topic = node.topic("t");
+  const prng = new Prng(1);
+  const value = () => Uint8Array.from({ length: 100_000 }, () => prng.below(256));
+  for (let i = 0; i < 25; i++) node.produce(topic, value());
+  node.rest();
+  node.disk.files.write("000000000002.log", 50_000, new Uint8Array(64));
+  const { counts, objects } = startBucket(node, {}, { checkpointPartBytes: 8192 });
+  const parts = () => [...objects.keys()].filter((key) => key.includes("/checkpoint/")).length;
+
+  node.until(() => counts.delete > 0);
+  const listings = counts.list;
+  node.until(() => parts() === 0);
+
+  expect(counts.delete).toBeGreaterThan(100);
+  expect(counts.list - listings).toBeLessThan(counts.delete / 4);
+});

@@ -128,7 +128,7 @@ export const NOT_BEFORE_HEADER = "not-before-ms";
 export const REASON_CHARS_MAX = 4000;
 /** The same below feature level 6, so a letter that fitted its topic then still does. */
 export const BRIEF_REASON_CHARS_MAX = 1000;
-/** A letter with more headers is written in brief, so that a program can still pass them on as 16 KiB of JSON. */
+/** A letter with more headers is written in brief, so that a program can still pass them on in a URL of 16 KiB. */
 export const LETTER_HEADERS_BYTES_MAX = 12_288;
 
 /** Why an attempt has failed. Programs compare the reason, so the stack trace stays apart. */

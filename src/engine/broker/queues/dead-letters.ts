@@ -1,6 +1,7 @@
 // Dead-letters messages of a work queue: copies the record to the dead-letter topic and removes the message from the queue in the
 // same log entry. If the copy cannot be written, the message stays, and the queue's status says why.
 
+import { decodeText } from "../../../base/lib/bytes.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { editedRecord } from "../../../base/model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
@@ -130,7 +131,7 @@ export class DeadLetters {
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
     for (const form of this.#changes.hasVerbs ? [failure, brief] : [brief]) {
       const letter = editedRecord(record, letterHeaders(queue, message, record, form));
-      if (form !== brief && (letter.headers?.length ?? 0) > LETTER_HEADERS_BYTES_MAX) continue;
+      if (form !== brief && !fitInUrl(letter.headers)) continue;
       const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
       const refusal =
         settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
@@ -142,6 +143,11 @@ export class DeadLetters {
     return "dead_letter_refused";
   }
 }
+
+/** Measures headers as URL-encoded JSON, the largest form in which a program passes them on. */
+const fitInUrl = (headers: Uint8Array = new Uint8Array(0)): boolean =>
+  headers.length <= LETTER_HEADERS_BYTES_MAX &&
+  encodeURIComponent(JSON.stringify(decodeText(headers))).length <= LETTER_HEADERS_BYTES_MAX;
 
 /** Commands that must share a log entry with another change. `write` adds at most `bytes`. */
 export interface Companion {

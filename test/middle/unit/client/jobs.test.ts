@@ -72,6 +72,7 @@ const withoutStackTraces: AyderOptions["fetch"] = async (url, init) => {
 test.each([
   ["with its stack trace apart", { kept: 4000 }],
   ["without a stack trace that its topic has no room for", { bytesMax: 2000 }],
+  ["without a stack trace that no URL could pass on", { line: "ошибка\n" }],
   ["without a stack trace below level 6", { level: 5 }],
   ["without a stack trace beside large headers", { headers: { wide: "x".repeat(9000) } }],
   [
@@ -85,7 +86,8 @@ test.each([
   const body = { name: "dead", settings: { "max.message.bytes": day.bytesMax } };
   await ayder.cluster.json({ path: "/broker/topics", body });
   await ayder.produce("in", 1, { headers: { origin_stack_trace: "own", ...day.headers } });
-  const fail = (job: Job) => job.retry({ reason: "two\nlines", stackTrace: "é".repeat(5000) });
+  const stackTrace = (day.line ?? "at café.ts").repeat(500);
+  const fail = (job: Job) => job.retry({ reason: "two\nlines", stackTrace });
   await ayder.work("in", "w", fail, { ...DRAIN, queue: { maxAttempts: 1, deadLetter: "dead" } })
     .done;
 

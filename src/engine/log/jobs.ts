@@ -234,7 +234,7 @@ export type DiskJob =
   /** Reads a whole archive, and fails if it is damaged. */
   | (Omit<DeriveArchiveJob, "kind"> & { readonly kind: "verify_archive" })
   /** Reads a whole state snapshot file, and fails if it is damaged. */
-  | { readonly kind: "verify_base"; readonly name: string }
+  | { readonly kind: "verify_base"; readonly name: string; readonly clusterId: string }
   /** Removes files that the manifest no longer lists. */
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
   /** Deletes a folder in `quarantine/`. */

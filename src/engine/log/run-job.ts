@@ -59,7 +59,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return {};
     }
     case "verify_base": {
-      verifyBase(files, job.name);
+      verifyBase(files, job.name, job.clusterId);
       return {};
     }
     case "remove_files": {

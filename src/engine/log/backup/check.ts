@@ -26,7 +26,8 @@ export class BackupCheck {
       if (names.has(nameOf(live)))
         this.#unchecked.set(nameOf(live), { job: jobOf(live, head), live });
     const name = fileName(head.offer.base?.sequence ?? 0, "base");
-    if (names.has(name)) this.#unchecked.set(name, { job: { kind: "verify_base", name } });
+    if (names.has(name))
+      this.#unchecked.set(name, { job: { kind: "verify_base", name, clusterId: head.clusterId } });
     // The backup reads a file that the log removes meanwhile through its open descriptor, but a job needs the name.
     log.jobs.pin(this.#unchecked);
   }

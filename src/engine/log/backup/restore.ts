@@ -348,7 +348,9 @@ export class Restore implements BackupVisitor {
     if (kind === "base") {
       const own = this.#renamedState(piece);
       if (own === undefined)
-        throw damaged(`the header of ${name} has a checksum that does not match`);
+        throw damaged(
+          `the header of ${name} has a checksum that does not match, or is of another cluster`,
+        );
       return own;
     }
     if (piece.length < SEGMENT_DATA_START) throw damaged(`${name} is shorter than its header`);
@@ -362,14 +364,16 @@ export class Restore implements BackupVisitor {
     return own;
   }
 
-  /** Returns the first bytes of a restored state snapshot (full or incremental), with the new cluster id; undefined if its header is damaged. */
+  /** Returns the first bytes of a restored state snapshot (full or incremental), with the new cluster id; undefined if its header is damaged or foreign. */
   #renamedState(bytes: Uint8Array): Uint8Array | undefined {
     if (bytes.length < STATE_CHECKSUM_AT + 4) return undefined;
     const own = bytes.slice();
     const view = viewOf(own);
     const checksum = (): number => crc32(own.subarray(0, STATE_CHECKSUM_AT));
     if (view.getUint32(STATE_CHECKSUM_AT, true) !== checksum()) return undefined;
-    own.set(Uint8Array.fromHex(this.#clusterId), STATE_CLUSTER_AT);
+    const id = own.subarray(STATE_CLUSTER_AT, STATE_CLUSTER_AT + 16);
+    if (id.toHex() !== this.#known.clusterId) return undefined;
+    id.setFromHex(this.#clusterId);
     view.setUint32(STATE_CHECKSUM_AT, checksum(), true);
     return own;
   }

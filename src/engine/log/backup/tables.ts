@@ -39,5 +39,5 @@ export function doWithout(
   if (bytes === undefined || IndexFile.open(bytes, file.sequence, clusterId) === undefined)
     throw damage;
   if (file.kind === "log" && file.lastIndex > (offer.base?.lastIndex ?? 0))
-    verifyBase(files, fileName(file.sequence, "delta"));
+    verifyBase(files, fileName(file.sequence, "delta"), clusterId);
 }

@@ -154,7 +154,8 @@ function verifyParts(files: ReadableFiles, head: BackupHead, packed: PackedTally
   for (const archive of archives)
     look(archive, "archive", () => scanArchive(files, { ...archive, clusterId }, () => undefined));
   const baseName = fileName(base?.sequence ?? 0, "base");
-  if (files.size(baseName) !== undefined) verifyBase(files, baseName, (item) => packed.take(item));
+  if (files.size(baseName) !== undefined)
+    verifyBase(files, baseName, clusterId, (item) => packed.take(item));
 
   end = endOfOffer(offer);
   for (const { sequence, salt, bytes } of open) {

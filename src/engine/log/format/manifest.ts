@@ -81,6 +81,8 @@ export interface Manifest {
   readonly base: BaseFile | null;
   /** Sequence numbers of files that are incomplete or no longer needed. Recovery deletes them. */
   readonly incoming: readonly number[];
+  /** The cluster of the node that wrote it. Earlier releases leave it out. */
+  readonly clusterId?: string;
   /** Description of corruption that was found in the log. A node does not start while its manifest has this field set. */
   readonly damage: string | null;
   /** Absent until compaction by key has handled a tombstone. */

@@ -70,6 +70,8 @@ export interface HardState {
   readonly positions?: readonly number[] | undefined;
   /** `nextSequence` of the newest durable manifest when this Raft state was saved. A manifest with a lower value is stale. */
   readonly manifestSequence?: number | undefined;
+  /** The cluster of the node that saved it. Earlier releases leave it out. */
+  readonly clusterId?: string | undefined;
 }
 
 const STATE_MAGIC = 0x54_41_54_53; // "STAT": the magic number of each slot in the Raft state file.
@@ -81,14 +83,21 @@ const STATE_TEXT_START = 40;
  * Encodes a slot of the Raft state file.
  *
  *  0 magic u32 | 4 checksum u32 of the rest | 8 counter u64 | 16 term u64 | 24 commit index u64 | 32 text length u32 | 36 version u32
- * 40 JSON text: vote, configuration index, membership, positions of its members
+ * 40 JSON text: vote, configuration index, membership, positions of its members, cluster id
  */
 export function encodeStateSlot(counter: number, state: HardState): Uint8Array {
   const bytes = new Uint8Array(STATE_SLOT_BYTES);
   const view = viewOf(bytes);
-  const { vote, configurationIndex, membership, positions, manifestSequence } = state;
+  const { vote, configurationIndex, membership, positions, manifestSequence, clusterId } = state;
   const textOf = (value: unknown): Uint8Array => encodeText(JSON.stringify(value));
-  let text = textOf({ vote, configurationIndex, manifestSequence, membership, positions });
+  let text = textOf({
+    vote,
+    configurationIndex,
+    manifestSequence,
+    membership,
+    positions,
+    clusterId,
+  });
   if (STATE_TEXT_START + text.length > STATE_SLOT_BYTES)
     text = textOf({ vote, configurationIndex, membership });
   assert(
@@ -143,6 +152,7 @@ function decodeSlot(
       membership,
       ...(Array.isArray(text.positions) && { positions: text.positions.map(Number) }),
       ...(text.manifestSequence > 0 && { manifestSequence: Number(text.manifestSequence) }),
+      ...(text.clusterId && { clusterId: String(text.clusterId) }),
     },
   };
 }

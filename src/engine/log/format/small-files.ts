@@ -75,6 +75,14 @@ export const readChecked = (files: ReadableFiles, name: string): unknown =>
 export const readNewestState = (files: ReadableFiles): ReturnType<typeof readState> =>
   versionsOf(files, STATE_FILE).newest?.value as ReturnType<typeof readState>;
 
+/** The cluster that a small file or a copy names, if it is intact and counts. */
+export function clusterOfSmall(files: ReadableFiles, name: string): string | undefined {
+  const pair = SMALL_FILES.find((small) => name === copyOf(small)) ?? name;
+  const value = versionsOf(files, pair)[pair === name ? "first" : "copy"]?.value;
+  const content = pair === STATE_FILE ? (value as ReturnType<typeof readState>)?.state : value;
+  return (content as Partial<Meta> | undefined)?.clusterId || undefined;
+}
+
 const keepsCopies = (files: ReadableFiles): boolean =>
   ((readChecked(files, META_FILE) as Meta | undefined)?.format ?? 0) >= SORTED_FORMAT;
 

@@ -169,7 +169,8 @@ export class IncomingFiles {
     if (archive !== undefined)
       return { kind: "derive_archive", ...own, validBytes: archive.validBytes };
     const [segment, previous] = [segments[file], segments[file - 1]];
-    if (segment === undefined) return { kind: "verify_base", name: this.nameOf(file) };
+    if (segment === undefined)
+      return { kind: "verify_base", name: this.nameOf(file), clusterId: this.#clusterId };
     const { salt, validBytes, lastIndex } = segment;
     const chain = beforeIn(
       this.offer,

@@ -1,16 +1,23 @@
 // Reports the contents of a data directory, for `ayder inspect`: reads everything, changes nothing, and continues after
 // damage.
 
-import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
+import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";
 import { recordsIn } from "../../../base/model/holes.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
 import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { scanArchive } from "../format/archive.ts";
 import { ChunkCursor } from "../format/chunks.ts";
+import { withoutAdvice } from "../format/damage.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
-import { endOf, knownDurable, type Manifest, manifestOf } from "../format/manifest.ts";
+import {
+  EMPTY_MANIFEST,
+  endOf,
+  knownDurable,
+  type Manifest,
+  manifestOf,
+} from "../format/manifest.ts";
 import { MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
 import {
@@ -30,6 +37,7 @@ import { missingFiles } from "../format/unsealed.ts";
 import { chainBefore, openArchive } from "../live-segment.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
+import { refuseMixed } from "../recovery/own-folder.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
 import { withFiller } from "../repair/salvage.ts";
 import { verifyBase } from "../state/state-file.ts";
@@ -129,7 +137,7 @@ export function inspectLog(directory: Files): DirectoryReport {
   return {
     nodeId: meta?.nodeId,
     clusterId: meta?.clusterId,
-    problems,
+    problems: mixture(files, manifest) ?? problems,
     segments,
     archives,
     compressed,
@@ -139,6 +147,17 @@ export function inspectLog(directory: Files): DirectoryReport {
     ...sharesOf(files, manifest, meta?.clusterId ?? "", floorOf),
     isDamaged: problems.length > 0,
   };
+}
+
+/** The only problem of a directory with files of several clusters: the other checks would blame intact files. */
+function mixture(files: Files, manifest = EMPTY_MANIFEST): readonly string[] | undefined {
+  try {
+    refuseMixed(files, manifest);
+    return undefined;
+  } catch (error) {
+    if (!(error instanceof FatalError)) throw error;
+    return [withoutAdvice(error)];
+  }
 }
 
 /** Describes those of the files that are compressed, and adds damage outside their entries to `problems`. */

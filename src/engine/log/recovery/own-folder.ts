@@ -3,12 +3,12 @@
 
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
-import { isUnreadable, type ReadableFiles } from "../disk.ts";
+import { type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { corrupt } from "../format/damage.ts";
 import { fileName, parseFileName } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { META_FILE, type Meta } from "../format/metadata.ts";
-import { readChecked } from "../format/small-files.ts";
+import { clusterOfSmall, isSmallFile, readChecked } from "../format/small-files.ts";
 
 const LOG_HEADER = { idAt: 32, checksumAt: 52 };
 const STATE_HEADER = { idAt: 24, checksumAt: 92 };
@@ -36,20 +36,17 @@ export const isForeign = (files: ReadableFiles, name: string, clusterId: string)
 export function foreignFiles(files: ReadableFiles, names: readonly string[]): readonly string[] {
   const clusters = byCluster(
     files,
-    names.filter((name) => name !== META_FILE),
+    names.filter((name) => !isSmallFile(name)),
   );
   if (clusters.size < 2) return [];
   if (!clusters.delete(metaCluster(files))) throw mixed(clusters);
   return [...clusters.values()].flat();
 }
 
-/** Throws `FatalError` unless `meta.json` and all files that the manifest lists are of one cluster. */
-export function refuseMixed(
-  files: ReadableFiles,
-  { base, segments, archives, open }: Manifest,
-): void {
+/** Throws `FatalError` unless the small files and all files that the manifest lists are of one cluster. */
+export function refuseMixed(files: Files, { base, segments, archives, open }: Manifest): void {
   onlyCluster(files, [
-    META_FILE,
+    ...files.list().filter(isSmallFile).sort(),
     ...(base === null ? [] : [fileName(base.sequence, "base"), fileName(base.sequence, "copy")]),
     ...archives.map(({ sequence }) => fileName(sequence, "archive")),
     ...segments.flatMap(({ sequence }) => [fileName(sequence, "log"), fileName(sequence, "delta")]),
@@ -65,9 +62,7 @@ export function onlyCluster(files: ReadableFiles, names: readonly string[]): str
 }
 
 function byCluster(files: ReadableFiles, names: readonly string[]): Map<string, string[]> {
-  const clusters = Map.groupBy(new Set(names), (name) =>
-    name === META_FILE ? metaCluster(files) : (clusterOf(files, name) ?? ""),
-  );
+  const clusters = Map.groupBy(new Set(names), (name) => clusterOf(files, name) ?? "");
   clusters.delete("");
   return clusters;
 }
@@ -86,6 +81,7 @@ const metaCluster = (files: ReadableFiles): string =>
 
 /** The cluster that a file's header names, if that is intact. An index goes with its segment or archive. */
 function clusterOf(files: ReadableFiles, name: string): string | undefined {
+  if (isSmallFile(name)) return clusterOfSmall(files, name);
   const { sequence = 0, kind } = parseFileName(name) ?? {};
   if (kind === undefined || files.size(name) === undefined) return undefined;
   if (kind === "index")

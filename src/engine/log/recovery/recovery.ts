@@ -135,6 +135,8 @@ interface Tail {
   syncedIndex: number;
 }
 
+const lastOf = ({ fault, live }: Tail): LiveSegment | undefined => fault?.segment ?? live.at(-1);
+
 /** Recovers the log at startup. The methods run once each, in the order of `run`. */
 class Recovery {
   readonly #files: Files;
@@ -178,7 +180,7 @@ class Recovery {
     this.#meta = meta;
     this.#hardState = hardState;
     this.#stateCounter = stateCounter;
-    const found = readManifest(files);
+    const found = { ...readManifest(files), clusterId: meta.clusterId };
     refuseMixed(files, found);
     this.#manifest = withoutGap(files, found);
     this.#compacted = this.#manifest.compacted ?? CHAIN_START;
@@ -190,14 +192,13 @@ class Recovery {
       throw unusable(`Cannot use ${MANIFEST_FILE}: it is an old copy`);
   }
 
-  /** Reads the log, and throws if the node must not start on it. */
+  /** Reads the log, and throws if the node must not start on it. It changes no file before the last check. */
   check(): {
     readonly tail: Tail;
     readonly missing: readonly string[];
     readonly isDamaged: boolean;
   } {
     this.#loadBase();
-    this.#removeIncoming();
     const missing = missingFiles(this.#files, this.#manifest, this.#meta.clusterId);
     const { open, empty, foreign } = findUnsealed(
       this.#files,
@@ -210,12 +211,14 @@ class Recovery {
     this.#recoverSealed();
     const tail = this.#scanTail(open);
     const isDamaged = this.#chain.index < tail.syncedIndex || missing.length > 0;
-    if (isDamaged) this.#acceptLoss(tail, missing);
+    if (isDamaged && this.#decidesAlone) throw corrupt(this.#describeLoss(tail, missing));
     // If the log has a higher term than the saved Raft state, the newer of the `state` file's two slots was lost, so later votes are unknown.
     if (this.#chain.term > this.#hardState.term)
       throw unusable(
         `Cannot trust ${STATE_FILE}: the log ends in term ${this.#chain.term}, and the newest readable slot says ${this.#hardState.term}`,
       );
+    this.#removeIncoming();
+    if (isDamaged) this.#acceptLoss(tail, this.#describeLoss(tail, missing));
     for (const name of foreign) this.#files.quarantine(name);
     return { tail, missing, isDamaged };
   }
@@ -433,22 +436,24 @@ class Recovery {
     return fileBytes >= this.#options.segmentBytes;
   }
 
-  /**
-   * Handles the loss of acknowledged log entries. A single-node cluster refuses to start. A cluster member gives its data
-   * directory a new id: it has no vote until its peers have given the entries back, and its earlier acknowledgements no
-   * longer count.
-   */
-  #acceptLoss(tail: Tail, missing: readonly string[]): void {
-    const last = tail.fault?.segment ?? tail.live.at(-1);
+  #describeLoss(tail: Tail, missing: readonly string[]): string {
+    const last = lastOf(tail);
     const { index } = this.#chain;
     const where =
       last === undefined ? "The log" : `${fileName(last.sequence, "log")} at ${last.position}`;
     const how = `${tail.fault?.text ?? "the log ends"} after index ${index}`;
-    const what =
-      missing.length > 0
-        ? `Cannot find ${missing.join(", ")}, which the manifest lists: ${how}`
-        : `${where}: ${how}, but index ${tail.syncedIndex} was durable`;
-    if (this.#decidesAlone) throw corrupt(what);
+    return missing.length > 0
+      ? `Cannot find ${missing.join(", ")}, which the manifest lists: ${how}`
+      : `${where}: ${how}, but index ${tail.syncedIndex} was durable`;
+  }
+
+  /**
+   * Handles a member's loss of acknowledged log entries. It gives its data directory a new id: it has no vote until its peers
+   * have given the entries back, and its earlier acknowledgements no longer count.
+   */
+  #acceptLoss(tail: Tail, what: string): void {
+    const last = lastOf(tail);
+    const { index } = this.#chain;
     this.#mend();
     this.#meta = { ...this.#meta, incarnation: this.#options.randomId() };
     replaceFile(this.#files, META_FILE, encodeChecked(this.#meta));

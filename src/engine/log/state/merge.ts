@@ -25,7 +25,13 @@ import { fileName } from "../format/files.ts";
 import type { CleanOffsets } from "../format/manifest.ts";
 import { partitionKey } from "../format/offset-index.ts";
 import type { MergeJob } from "../jobs.ts";
-import { compareItems, replaces, StateFileReader, StateFileWriter } from "./state-file.ts";
+import {
+  compareItems,
+  openState,
+  replaces,
+  type StateFileReader,
+  StateFileWriter,
+} from "./state-file.ts";
 
 /** The floor of a removed namespace during a merge: nothing of it is kept. */
 const REMOVED = Number.POSITIVE_INFINITY;
@@ -40,7 +46,7 @@ export function mergeBase(
   const sources = [
     ...(job.baseSequence === undefined ? [] : [fileName(job.baseSequence, "base")]),
     ...job.deltaSequences.map((sequence) => fileName(sequence, "delta")),
-  ].map((source) => new StateFileReader(files, source));
+  ].map((source) => openState(files, source, job.clusterId));
   const writer = new StateFileWriter(files, name);
   mergeKeyed(sources, writer, job.clean ?? {});
   writer.beginWindow();

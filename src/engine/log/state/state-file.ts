@@ -213,12 +213,21 @@ export class StateFileReader {
 export function verifyBase(
   files: ReadableFiles,
   name: string,
+  clusterId?: string,
   visit?: (item: CommandCursor) => void,
 ): void {
-  const reader = new StateFileReader(files, name);
+  const reader = openState(files, name, clusterId);
   while (reader.next()) visit?.(reader.item);
   reader.beginWindow();
   while (reader.next());
+}
+
+/** Opens a state file. If a cluster is given, another's file counts as damaged, as its segments and archives do. */
+export function openState(files: ReadableFiles, name: string, clusterId?: string): StateFileReader {
+  const reader = new StateFileReader(files, name);
+  if (clusterId !== undefined && reader.header.clusterId !== clusterId)
+    throw damaged(`Cannot use ${name}: it belongs to cluster ${reader.header.clusterId}`);
+  return reader;
 }
 
 /** Whether all items of a state file have valid checksums. */

@@ -9,6 +9,7 @@ import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import type { BaseFile } from "../format/manifest.ts";
+import type { DiskJob } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { Report } from "../recovery/files.ts";
 import type { SegmentSet } from "../segment-set.ts";
@@ -211,15 +212,19 @@ export class Bases {
     manifest.condemn(message);
   }
 
+  #verify(name: string): DiskJob {
+    return { kind: "verify_base", name, clusterId: this.#options.clusterId };
+  }
+
   *#addCopy(base: BaseFile): Task {
-    yield { kind: "verify_base", name: nameOf(base) };
+    yield this.#verify(nameOf(base));
     if ((yield* this.#duplicate(nameOf(base), copyOf(base), base)) === "whole")
       this.#copy = "whole";
   }
 
   *#checkCopy(base: BaseFile): Task {
     try {
-      yield { kind: "verify_base", name: copyOf(base) };
+      yield this.#verify(copyOf(base));
       this.#copy = "whole";
     } catch (error) {
       if (!isUnreadable(error)) throw error;
@@ -229,7 +234,7 @@ export class Bases {
 
   *#dropCopy(base: BaseFile): Task {
     // The copy must not go if it is the only intact one.
-    yield { kind: "verify_base", name: nameOf(base) };
+    yield this.#verify(nameOf(base));
     this.#copy = "absent";
     yield { kind: "remove_files", names: [copyOf(base)] };
     this.#options.space.room(DiskBytes.NONE).end();
@@ -256,7 +261,7 @@ export class Bases {
         room.use(new DiskBytes(position + content.bytes));
       }
       yield { kind: "sync_file", name };
-      yield { kind: "verify_base", name };
+      yield this.#verify(name);
       return "whole";
     } catch (error) {
       if (!(error instanceof FileError) || !isSurvived(error)) throw error;

@@ -56,8 +56,12 @@ export class SavedState {
     this.#unsaved = undefined;
     this.#counter += 1;
     const counter = this.#counter;
-    const { savedSequence } = this.#manifest;
-    const bytes = encodeStateSlot(counter, { ...state, manifestSequence: savedSequence });
+    const { savedSequence, current } = this.#manifest;
+    const bytes = encodeStateSlot(counter, {
+      ...state,
+      manifestSequence: savedSequence,
+      clusterId: current.clusterId,
+    });
     const position = stateSlotPosition(counter);
     this.#jobs.run({ kind: "write_slot", name: STATE_FILE, position, bytes }, (error) => {
       if (error?.kind === "no_space") {

@@ -82,7 +82,7 @@ export class Scrubber {
     this.#isBusy = true;
     const job =
       segment === undefined
-        ? { kind: "verify_base" as const, name }
+        ? { kind: "verify_base" as const, name, clusterId: this.#clusterId }
         : verifyJobOf(segment, this.#clusterId);
     this.#jobs.run(job, (error) => {
       this.#isBusy = false;

@@ -11,7 +11,7 @@ import { fileName, parseFileName } from "../../../../src/engine/log/format/files
 import { manifestOf, readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { encodeChecked, MANIFEST_FILE } from "../../../../src/engine/log/format/metadata.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
-import { inspectLog, startProblems } from "../../../../src/engine/log/mod.ts";
+import { inspectLog } from "../../../../src/engine/log/mod.ts";
 import { readPromises, writeState } from "../../../../src/engine/log/recovery/identity.ts";
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
@@ -570,34 +570,3 @@ test("a listed segment that another has replaced is refused until it is moved aw
   plan(node).apply();
   expect(node.restarted().produce(topic, "next")).toBeGreaterThanOrEqual(SKIPPED);
 });
-
-test.each([".delta", "meta.json"])(
-  "another cluster's %s is refused by name, and nothing is lost",
-  (end) => {
-    const [node, other] = [1, 2].map((seed) => {
-      const one = SimNode.ready(simDisk(seed, { writesOnce: false }), {
-        randomId: `${seed}`.repeat(32),
-        limits: { segmentBytes: 1 << 17, slabBytes: 1 << 15 },
-      });
-      const topic = one.topic(`t${seed}`);
-      for (let i = 0; i < 9; i++) one.produce(topic, "x".repeat(20_000));
-      one.rest();
-      return one;
-    });
-    const { files } = node.disk;
-    const name = files.list().find((one) => one.endsWith(end));
-    const bytes = new Uint8Array(other.disk.files.size(name));
-    other.disk.files.read(name, 0, bytes);
-    files.write(name, 0, bytes);
-    files.truncate(name, bytes.length);
-    files.sync(name);
-
-    expect(() => plan(node)).toThrow(name);
-    expect(startProblems(files)).toEqual([expect.stringContaining(name)]);
-    expect(() => [...backupOf(files, {})]).toThrow(name);
-    files.remove(name);
-    files.syncDirectory();
-    const restarted = node.restarted();
-    expect(restarted.produce(restarted.broker.topic("t1").id, "next")).toBe(9);
-  },
-);

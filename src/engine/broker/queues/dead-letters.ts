@@ -129,7 +129,7 @@ export class DeadLetters {
     if (replica.gate.diskRefusal !== undefined) return "disk_full";
     // The brief form is for a letter that is too large, and while an older leader could pass the trace on in a redrive.
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
-    for (const form of this.#changes.hasVerbs ? [failure, brief] : [brief]) {
+    for (const form of this.#changes.hasVerbs ? [failure, shortened(failure), brief] : [brief]) {
       const letter = editedRecord(record, letterHeaders(queue, message, record, form));
       if (form !== brief && !fitInUrl(letter.headers)) continue;
       const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
@@ -142,6 +142,16 @@ export class DeadLetters {
     }
     return "dead_letter_refused";
   }
+}
+
+/** Keeps both ends of the stack trace: languages differ in which has the cause. */
+function shortened({ reason, stackTrace }: JobFailure): JobFailure {
+  const half = BRIEF_REASON_CHARS_MAX / 2;
+  const isLong = stackTrace !== undefined && stackTrace.length > BRIEF_REASON_CHARS_MAX;
+  return {
+    reason: reason.slice(0, BRIEF_REASON_CHARS_MAX),
+    stackTrace: isLong ? `${stackTrace.slice(0, half)}…${stackTrace.slice(1 - half)}` : stackTrace,
+  };
 }
 
 /** Measures headers as URL-encoded JSON, the largest form in which a program passes them on. */

@@ -71,10 +71,14 @@ const withoutStackTraces: AyderOptions["fetch"] = async (url, init) => {
 
 test.each([
   ["with its stack trace apart", { kept: 4000 }],
-  ["without a stack trace that its topic has no room for", { bytesMax: 2000 }],
-  ["without a stack trace that no URL could pass on", { line: "ошибка\n" }],
+  ["without a stack trace that its topic has no room for", { bytesMax: 1000 }],
+  ["with the ends of a stack trace that no URL could pass on", { line: "ошибка\n", kept: 1000 }],
   ["without a stack trace below level 6", { level: 5 }],
-  ["without a stack trace beside large headers", { headers: { wide: "x".repeat(9000) } }],
+  [
+    "with a short stack trace beside large headers",
+    { headers: { wide: "x".repeat(9000) }, kept: 1000 },
+  ],
+  ["without a stack trace beside larger headers", { headers: { wide: "x".repeat(12_000) } }],
   [
     "on a node that takes only small requests",
     { settings: { RF_BODY_BYTES_MAX: "4096", RF_RECORD_BYTES_MAX: "4096" } },

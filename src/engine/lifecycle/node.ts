@@ -119,7 +119,9 @@ export class Node {
   #hasPeers(identity: Identity | undefined): boolean {
     const { cluster } = this.#options;
     if (cluster === undefined) return false;
-    if (identity === undefined) return cluster.founders.length > 1;
+    const stateCluster = identity?.hardState.clusterId ?? identity?.meta.clusterId;
+    if (identity === undefined || stateCluster !== identity.meta.clusterId)
+      return cluster.founders.length > 1;
     return !isAlone(identity.hardState.membership, identity.meta.nodeId);
   }
 

@@ -2,6 +2,7 @@
 // files are the business of `log/repair/`; this decides which commands tell the state about the loss (ADR 28).
 
 import { ByteWriter, decodeText, viewOf } from "../../base/lib/bytes.ts";
+import { FatalError } from "../../base/lib/fatal.ts";
 import { putChunk } from "../../base/model/chunk-codec.ts";
 import {
   CHUNK_COMMAND_BYTES,
@@ -121,8 +122,20 @@ const CLAIMS = {
 type Span = readonly [from: number, to: number];
 
 /** Reads the whole directory of a stopped node. Throws `FatalError` if its state cannot be had exactly, and `FileError`. */
-export const planRepair = (files: Files, options: RepairOptions): RepairPlan =>
-  withDamage(() => plan(PlainFiles.of(files), options));
+export function planRepair(directory: Files, options: RepairOptions): RepairPlan {
+  const files = PlainFiles.of(directory);
+  const planned = withDamage(() => plan(files, options));
+  const apply = (): void => {
+    planned.apply();
+    const [problem] = startProblems(files);
+    if (problem !== undefined)
+      throw new FatalError(
+        "log_corrupt",
+        `The node cannot start after the repair: ${problem}. The old files are in quarantine/${planned.folder}. Restore a backup with ayder restore`,
+      );
+  };
+  return { ...planned, apply };
+}
 
 function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   const metadata = readMetadata(files);

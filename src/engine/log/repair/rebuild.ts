@@ -70,7 +70,8 @@ export class Rebuild {
   run({ level, parts, save, report }: Additions): void {
     const [files, survey] = [this.#files, this.#survey];
     const { manifest: old, meta, isManifestLost } = this.#metadata;
-    for (const name of namesOf(files, old.incoming)) files.remove(name);
+    // The manifest itself may be the wrong file, so nothing is deleted on its word.
+    for (const name of namesOf(files, old.incoming)) files.quarantine(name, this.folder);
     const saved = save();
     const count = survey.files.filter(({ problem }) => problem !== undefined).length;
     const replayed = survey.files.filter(({ source }) => source === "entries").length;
@@ -122,7 +123,9 @@ export class Rebuild {
   /** The preallocated segments of this log. */
   #emptySegments(aside: readonly number[]): number[] {
     const { open, openFrom } = this.#metadata.manifest;
-    return open.filter((sequence) => sequence >= openFrom && !aside.includes(sequence));
+    return open
+      .filter((sequence) => sequence >= openFrom && !aside.includes(sequence))
+      .filter((sequence) => this.#files.size(fileName(sequence, "log")) !== undefined);
   }
 
   /** Merges the whole state, so that any segment may become an archive. */

@@ -292,7 +292,11 @@ test.each(
       repairOf(files).apply();
     }
     expect(repairOf(files).problems, `${acts}`).toEqual([]);
-    expect(keptIn(files).sort(), `${acts}`).toEqual(aside);
+    // What the interrupted repair had begun to write is quarantined too.
+    const kept = keptIn(files).filter(
+      (name) => !manifest.incoming.includes(parseFileName(name)?.sequence),
+    );
+    expect(kept.sort(), `${acts}`).toEqual(aside);
     expect(shownBy(started(files)), `${acts}`).toEqual(shown);
   }
 });

@@ -1,6 +1,6 @@
 // A file that was copied from another cluster is never used, and costs no record.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { backupOf } from "../../../../src/engine/log/backup/directory-backup.ts";
 import { readParts } from "../../../../src/engine/log/backup/reader.ts";
 import { Restore } from "../../../../src/engine/log/backup/restore.ts";
@@ -10,6 +10,7 @@ import { encodeChecked, readWhole } from "../../../../src/engine/log/format/meta
 import { inspectLog } from "../../../../src/engine/log/mod.ts";
 import { mergeBase } from "../../../../src/engine/log/state/merge.ts";
 import { repairOf } from "../../../support/log/repair.ts";
+import { SimCluster } from "../../../support/sim/cluster.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 
@@ -72,6 +73,35 @@ test("a start that refuses a manifest deletes none of the files that it calls un
 
   expect(() => SimNode.ready(disk)).toThrow("Nothing was changed");
   expect(contentsOf(disk.files)).toEqual(before);
+});
+
+test("a repair quarantines the files that a wrong manifest calls unused", () => {
+  const { files } = twins("manifest");
+  const wrong = { ...manifestOf(files), open: [], incoming: [2], damage: "any", revision: 1000 };
+  put(files, "manifest", encodeChecked(wrong));
+  const quarantine = spyOn(files, "quarantine");
+  repairOf(files).apply();
+
+  expect(quarantine).toHaveBeenCalledWith("000000000002.log", expect.stringContaining("repair-"));
+});
+
+test("a repair fails if a start would refuse its result", () => {
+  const { files } = twins("manifest");
+  put(files, "manifest", encodeChecked({ ...manifestOf(files), damage: "any", revision: 1000 }));
+  const { apply } = repairOf(files);
+  files.remove("000000000001.log");
+
+  expect(apply).toThrow("cannot start after the repair");
+});
+
+test("a cluster of one takes no peers from another cluster's state, and keeps its data in place", () => {
+  const { files: foreign } = SimCluster.ready({}, 2).leader().disk;
+  const node = SimCluster.ready({ voters: 1 }).leader();
+  node.kill();
+  for (const name of ["state", "state.copy"])
+    put(node.disk.files, name, readWhole(foreign, "state"));
+
+  expect(() => node.start()).toThrow("several clusters");
 });
 
 test("a backup with another cluster's base is neither verified nor restored", () => {

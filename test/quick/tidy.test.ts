@@ -232,7 +232,7 @@ describe("files", () => {
       "src/engine/broker/kv/key-values.ts",
       "src/engine/broker/produce-batch.ts",
       "src/engine/broker/produce.ts",
-      "src/engine/broker/queues/hand-out.ts",
+      "src/engine/broker/queues/lease-entry.ts",
       "src/engine/replica/writes.ts",
     ]);
   });

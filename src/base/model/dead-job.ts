@@ -1,8 +1,9 @@
 // The keyed value of a dead job that its queue keeps, because it has no dead-letter topic. Needs `FEATURE.queueVerbs`.
 //
-//   key: queue id u32 | offset u64        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
+//   key: see `job-key.ts`        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
+import { type JobPlace, jobKeyOf, offsetOfJobKey, type QueueIds } from "./job-key.ts";
 import { KEYED_TABLE, type KeyedCommand, type KeyedPlace } from "./keyed-commands.ts";
 import type { JobFailure } from "./queue.ts";
 
@@ -14,9 +15,6 @@ export interface DeadJob extends JobFailure {
   readonly attempts: number;
 }
 
-type QueueIds = { readonly id: number; readonly topicId: number };
-type Place = Pick<DeadJob, "partition" | "offset">;
-
 /** The most that a command about a dead job takes besides its texts. */
 export const DEAD_JOB_BYTES = 49;
 /** No UTF-8 has this byte. */
@@ -26,38 +24,25 @@ const SEPARATOR = 0xff;
 export const charsOf = ({ reason, stackTrace = "" }: JobFailure): number =>
   reason.length + stackTrace.length;
 
-const placeOf = ({ id, topicId }: QueueIds, { partition, offset }: Place): KeyedPlace => ({
-  table: KEYED_TABLE.deadJob,
-  topicId,
-  partition,
-  key: new ByteWriter(12).u32(id).u64(offset).written(),
-});
-
 /** The command that keeps a dead job. */
 export function deadJobKept(queue: QueueIds, job: DeadJob): KeyedCommand {
   const value = new ByteWriter(64).u64(job.timeMs).u16(job.attempts).raw(encodeText(job.reason));
   if (job.stackTrace) value.u8(SEPARATOR).raw(encodeText(job.stackTrace));
-  return { kind: "keyedSet", ...placeOf(queue, job), value: value.written() };
+  return { kind: "keyedSet", ...jobKeyOf(KEYED_TABLE.deadJob, queue, job), value: value.written() };
 }
 
 /** The command that removes a dead job. */
-export const deadJobRemoved = (queue: QueueIds, place: Place): KeyedCommand => ({
+export const deadJobRemoved = (queue: QueueIds, place: JobPlace): KeyedCommand => ({
   kind: "keyedRemoved",
-  ...placeOf(queue, place),
+  ...jobKeyOf(KEYED_TABLE.deadJob, queue, place),
 });
-
-/** The id of the queue in the key of a dead job. */
-export const queueOfDeadJob = ({ key }: KeyedPlace): number => viewOf(key).getUint32(0, true);
-
-/** The offset in the key of a dead job. */
-export const offsetOfDeadJob = ({ key }: KeyedPlace): number => getU64(viewOf(key), 4);
 
 /** Decodes a dead job. */
 export function decodeDeadJob(place: KeyedPlace, value: Uint8Array): DeadJob {
   const at = value.indexOf(SEPARATOR, 10);
   return {
     partition: place.partition,
-    offset: offsetOfDeadJob(place),
+    offset: offsetOfJobKey(place),
     timeMs: getU64(viewOf(value), 0),
     attempts: viewOf(value).getUint16(8, true),
     reason: decodeText(value.subarray(10, at < 0 ? undefined : at)),

@@ -16,7 +16,7 @@ export const FEATURE = {
   /** Feature: a record can have a null value, an event time and headers with null values (record flags 8, 16 and 32). */
   exactRecords: 3,
   /**
-   * Feature: a work queue can hold a message that it has passed (for a redrive, and for the gathered messages of a key), settle
+   * Feature: a work queue can track a job that it has passed (for a redrive, and for the backlog of a key), settle
    * the messages of a key in any order, count lost messages, and keep its messages from retention.
    */
   queueReturns: 3,
@@ -100,7 +100,9 @@ export const FEATURE = {
   idClaims: 6,
   /** Feature: work queues keep dead jobs (`dead-job.ts`), merge and cancel jobs, limit their leases, and mark messages. */
   queueVerbs: 6,
+  /** Feature: a job that its queue does not track can be cancelled by a mark (`cancel-mark.ts`). */
+  cancelMarks: 7,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
-export const FEATURE_LEVEL = 6;
+export const FEATURE_LEVEL = 7;

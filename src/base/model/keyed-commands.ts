@@ -47,6 +47,8 @@ export const KEYED_TABLE = {
   repaired: 20,
   /** A dead job that its queue keeps (`dead-job.ts`). */
   deadJob: 21,
+  /** A cancelled job that its queue does not track (`cancel-mark.ts`). */
+  cancelMark: 22,
 } as const;
 
 /** The time lead of every partition for which the log states none. */

@@ -45,7 +45,7 @@ import { KeyValues } from "./kv/key-values.ts";
 import { membershipOf } from "./membership-view.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
-import { jobsKeptMs } from "./queues/jobs-kept.ts";
+import { jobsKeptMs } from "./queues/job-retention.ts";
 import { type QueueApi, Queues } from "./queues/queues.ts";
 import { whyNotReady } from "./readiness.ts";
 import type { RecordBatch, RecordSet } from "./record-batch.ts";

@@ -25,7 +25,7 @@ export { NodeProbe } from "./probe.ts";
 export type { Job, JobState, KeptMark, Letters } from "./queues/job-search.ts";
 export type { NamedQueueStatus, QueueStatus } from "./queues/queues.ts";
 export type { Stall } from "./queues/stalls.ts";
-export type { Portion, QueueName } from "./queues/worker-lines.ts";
+export type { Portion, QueueName } from "./queues/waiting-workers.ts";
 export type { RecordBatch, RecordSet } from "./record-batch.ts";
 export type { ColdRead, ColdRecords, RecordRead } from "./record-reads.ts";
 export { hashState } from "./state-hash.ts";

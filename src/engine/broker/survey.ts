@@ -199,15 +199,15 @@ export class Survey {
     const kept = letters === undefined ? 0 : recordTotalOf(letters);
     const dead = queue.total("deadCount");
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
-    const position = 2 * passed - queue.messages.size;
+    const position = 2 * passed - queue.tracked.size;
     const status = shown?.ok ? shown.value.status : undefined;
-    const seen = status && this.broker.stalls.look(queue, topic, status, position);
+    const seen = status && this.broker.stalls.check(queue, topic, status, position);
     const unredriven = dead - queue.total("redrivenCount");
     // An open transaction in the dead-letter topic can hide letters.
     const mayHaveLetters =
       unredriven > 0 && (kept + queue.dead.size > 0 || (letters?.ranges.size ?? 0) > 0);
     const hasJobs =
-      queue.messages.size > 0 ||
+      queue.tracked.size > 0 ||
       topic.nextOffset.some((end, at) => queue.nextOf(at) < end) ||
       (status !== undefined && status.ready + status.leased > 0);
     return {
@@ -223,7 +223,7 @@ export class Survey {
       free: seen?.free ?? 0,
       stall: seen?.stall,
       isEmpty: !hasJobs && !mayHaveLetters,
-      looks: 10 + topic.partitions + (seen?.looks ?? 0),
+      looks: 10 + topic.partitions + (seen?.cost ?? 0),
     };
   }
 

@@ -33,7 +33,7 @@ import {
 } from "./idempotency.ts";
 import { casMismatch, type KeyValues, type KvStep } from "./kv/key-values.ts";
 import { nextPartition } from "./produce.ts";
-import type { HeldInQueue, Queues } from "./queues/queues.ts";
+import type { JobInQueue, Queues } from "./queues/queues.ts";
 import type { RecordRules } from "./record-rules.ts";
 import { type Decided, entryBytesOf, type Schedules } from "./schedules/schedules.ts";
 
@@ -51,7 +51,7 @@ interface Placed {
 /** What the checks of a transaction have found. */
 interface Checked {
   readonly placed: readonly Placed[];
-  readonly acked: readonly HeldInQueue[];
+  readonly acked: readonly JobInQueue[];
   readonly scheduled: readonly Decided[];
   /** The log time at which the expiry of keys was judged. */
   readonly nowMs: number;
@@ -129,12 +129,12 @@ export class Transactions {
       if (refusal !== undefined) return this.#refuse(waiter, refusal, "commit", commit.part ?? i);
     }
     // A message that is named twice is acknowledged once: a node of version 0.2.0 stops at an entry that settles it twice.
-    const acked = new Map<string, HeldInQueue>();
+    const acked = new Map<string, JobInQueue>();
     for (const [i, ack] of transaction.settle.entries()) {
-      const held = this.#parts.queues.held(ack);
+      const held = this.#parts.queues.leasedJob(ack);
       if (!held.ok) return this.#refuse(waiter, held.error, "settle", i);
-      const { queue, message } = held.value;
-      acked.set(`${queue.id} ${message.partition} ${message.offset}`, held.value);
+      const { queue, job } = held.value;
+      acked.set(`${queue.id} ${job.partition} ${job.offset}`, held.value);
     }
     const steps = this.#steps(kv, nowMs);
     if (!steps.ok) return this.#refuse(waiter, steps.error.refusal, "kv", steps.error.at);
@@ -199,7 +199,7 @@ export class Transactions {
       const { id } = replica.state.byName(topic) ?? { id: 0 };
       groupCommits.add(id, partition, encodeText(group), offset);
     }
-    for (const message of acked) queues.settleHeld(message);
+    for (const message of acked) queues.acknowledge(message);
     for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
     const cas = kv.map((step) => {
       const { current, isExpired } = keyValues.look(step.namespace, step.key, nowMs);

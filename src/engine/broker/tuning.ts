@@ -113,14 +113,21 @@ export interface BrokerTuning {
 
   // -- limits of work queues
   readonly queuesMax: number;
-  /** Maximum number of leased or deferred messages in all work queues together. */
+  /** Maximum number of tracked jobs in all work queues together, and of their cancel marks. */
   readonly queueMessagesMax: number;
-  /** Approximate limit of the messages that a work queue examines for one lease request. At least 1. */
-  readonly queueLooksMax: number;
+  readonly cancelMarksMax: number;
+  /** Most discards that run at one time, and most redrives. */
+  readonly queueRunsMax: number;
+  /** Most jobs that a work queue handles in one step, besides those that it leases. At least 1, like the next two. */
+  readonly queueStepJobsMax: number;
+  /** Most jobs that one step tracks ahead for a merge or a discard. */
+  readonly queueTrackedAheadMax: number;
+  /** Most unread records that one step skips without a command for each. */
+  readonly queueSkippedMax: number;
   /** Maximum number of records that a work queue reads ahead from one partition, and their maximum bytes. At least 1. */
   readonly queueReadAheadMax: number;
   readonly queueReadAheadBytes: number;
-  /** Number of waiting messages of one key that a work queue holds one by one. It gathers the later ones. At least 1. */
+  /** Number of waiting jobs of one key that a work queue tracks. It only counts the later ones. At least 1. */
   readonly queueChainMax: number;
   /** Number of keys whose waiting messages the leader counts, to find those with a long backlog. */
   readonly queueBlockedKeysMax: number;
@@ -129,10 +136,10 @@ export interface BrokerTuning {
   /** Number of records, messages and partitions that the leader examines per tick to keep the counts of work queues. At least 1. */
   readonly queueCountedPerStep: number;
   /** Maximum number of delayed or keyed records ahead of all work queues that the leader remembers for their counts. */
-  readonly queueForeseenMax: number;
+  readonly queueIndexedMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet, or waits for something outside itself. */
-  readonly queuePostponedMs: number;
-  /** Number of offsets, over all partitions, that a queue looks ahead for newer jobs of a key. It holds them. At least 1. */
+  readonly queueRetryMs: number;
+  /** Number of offsets, over all partitions, that a queue looks ahead for newer jobs of a key. It tracks them. At least 1. */
   readonly queueMergeWindow: number;
   /** Number of entries with running leases whose time the leader remembers, for the metrics. */
   readonly queueStartsMax: number;
@@ -145,7 +152,7 @@ export interface BrokerTuning {
   readonly stallMarkMs: number;
   readonly stallMarksMax: number;
   /** Number of leases, and of offsets, that one look for a queue's stuck job examines. */
-  readonly stallLooksMax: number;
+  readonly stallStepJobsMax: number;
   /** Attempts from which a job counts as failing: more than a queue allows by default. */
   readonly stallAttemptsMin: number;
   /** Milliseconds after which the key of a job that does not move is read, and the most bytes of it that are kept. */
@@ -309,15 +316,19 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   groupNotesBytesMax: 64 << 20,
   queuesMax: 1000,
   queueMessagesMax: 2_000_000,
-  queueLooksMax: 250,
+  cancelMarksMax: 500_000,
+  queueRunsMax: 10_000,
+  queueStepJobsMax: 250,
+  queueTrackedAheadMax: 1000,
+  queueSkippedMax: 8000,
   queueReadAheadMax: 1000,
   queueReadAheadBytes: 256 << 10,
   queueChainMax: 1000,
   queueBlockedKeysMax: 10_000,
   queueReadsMax: 16,
   queueCountedPerStep: 4000,
-  queueForeseenMax: 1_000_000,
-  queuePostponedMs: 1000,
+  queueIndexedMax: 1_000_000,
+  queueRetryMs: 1000,
   queueMergeWindow: 50_000,
   queueStartsMax: 20_000,
   deadJobsMax: 100_000,
@@ -325,7 +336,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   deadReasonCharsMin: 200,
   stallMarkMs: 5000,
   stallMarksMax: 720,
-  stallLooksMax: 1000,
+  stallStepJobsMax: 1000,
   stallAttemptsMin: 6,
   stallNamedMs: 60_000,
   stallKeyBytesMax: 100,

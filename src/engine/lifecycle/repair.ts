@@ -3,6 +3,7 @@
 
 import { ByteWriter, decodeText, viewOf } from "../../base/lib/bytes.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
+import { cancelMarkRemoved } from "../../base/model/cancel-mark.ts";
 import { putChunk } from "../../base/model/chunk-codec.ts";
 import {
   CHUNK_COMMAND_BYTES,
@@ -18,7 +19,6 @@ import {
   NO_KEY,
   topicConfigured,
 } from "../../base/model/keyed-commands.ts";
-import { GATHERS } from "../../base/model/queue.ts";
 import { putMessageSettled, SETTLED } from "../../base/model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
 import { bytesLost, logMarked } from "../../base/model/repair-commands.ts";
@@ -347,22 +347,26 @@ class Changes {
     }
   }
 
-  /** Counts the lost jobs that a queue holds, or has not seen yet. */
+  /** Counts the lost jobs that a queue tracks, or has not read yet. */
   #countLost(topic: Topic, partition: number, lost: readonly Span[]): void {
     for (const queue of this.#state.queues.all(topic.id)) {
       const [position, looks] = [queue.positionOf(partition), { left: Infinity }];
-      const offsets = queue.messages.offsetsOf(partition);
+      const offsets = queue.tracked.offsetsOf(partition);
       let { lostCount } = position;
       for (const [from, to] of lost) {
         lostCount += Math.max(0, to - Math.max(from, position.nextOffset));
+        for (const offset of queue.cancelMarks.unreadIn(partition, from, to)) {
+          this.#add(cancelMarkRemoved(queue, { partition, offset }));
+          lostCount -= 1;
+        }
         for (
           let at = offsets.seek(from, to, looks);
           at < to;
           at = offsets.seek(at + 1, to, looks)
         ) {
-          const message = queue.messages.find(partition, at);
+          const message = queue.tracked.find(partition, at);
           // It also stands for later records of its key, which the leader must still find.
-          if (message === undefined || message.attempts === GATHERS) continue;
+          if (message === undefined || message.followers !== undefined) continue;
           const writer = new ByteWriter(64);
           putMessageSettled(writer, queue.id, message, SETTLED.lost);
           this.parts.push({ command: writer.written() });

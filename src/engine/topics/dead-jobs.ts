@@ -2,12 +2,8 @@
 
 import { encodeText } from "../../base/lib/bytes.ts";
 import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import {
-  charsOf,
-  type DeadJob,
-  decodeDeadJob,
-  offsetOfDeadJob,
-} from "../../base/model/dead-job.ts";
+import { charsOf, type DeadJob, decodeDeadJob } from "../../base/model/dead-job.ts";
+import { offsetOfJobKey } from "../../base/model/job-key.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
 import { OffsetBuckets } from "./offset-buckets.ts";
 
@@ -48,7 +44,7 @@ export class DeadJobs {
 
   /** Applies a command of the table `deadJob`. */
   apply(command: KeyedCommand): void {
-    const known = this.find(command.partition, offsetOfDeadJob(command));
+    const known = this.find(command.partition, offsetOfJobKey(command));
     if (known !== undefined) this.#count(known, -1);
     if (command.kind === "keyedSet") this.#count(decodeDeadJob(command, command.value), 1);
   }

@@ -7,8 +7,8 @@ export { newestFirst } from "./dead-jobs.ts";
 export { noteBytesOf } from "./group-notes.ts";
 export { type EventPlace, eventKept, HOOK_KEY_FIXED_BYTES } from "./hook-events.ts";
 export type { IdRing } from "./id-table.ts";
+export { JobTable } from "./job-table.ts";
 export { type KeyCursor, KeyWindow } from "./key-window.ts";
-export { MessageTable } from "./message-table.ts";
 export {
   choosePartition,
   isKafkaGroupName,
@@ -20,9 +20,8 @@ export {
   PARTITIONERS,
   type Partitioner,
 } from "./names.ts";
-export type { Looks } from "./offset-buckets.ts";
+export type { Budget } from "./offset-buckets.ts";
 export { type ProducerSearch, ProducerTable } from "./producers.ts";
-export { QueueMessages } from "./queue-messages.ts";
 export type { Queue } from "./queues.ts";
 export type { Ranges } from "./ranges.ts";
 export { NO_RULE, type RetentionRule } from "./retention.ts";
@@ -52,6 +51,7 @@ export {
   type TopicRequest,
   topicExists,
 } from "./topic-request.ts";
+export { TrackedJobs } from "./tracked-jobs.ts";
 export {
   abortedCountOf,
   nameOfPlace,

@@ -1,22 +1,22 @@
-// Counts the held messages of a work queue by ranges of offsets, so that the queue finds its oldest messages without keeping
+// Counts the tracked jobs of a work queue by ranges of offsets, so that the queue finds its oldest jobs without keeping
 // them sorted.
 
 const BUCKET_OFFSETS = 1024;
 
 /** The work that a search may still do, in lookups. */
-export interface Looks {
+export interface Budget {
   left: number;
 }
 
-/** Where the held messages of one partition of a work queue are. */
+/** Where the tracked jobs of one partition of a work queue are. */
 export class OffsetBuckets {
   readonly #counts = new Map<number, number>();
-  readonly #isHeld: (offset: number) => boolean;
-  /** No message is held below this offset. */
+  readonly #hasJob: (offset: number) => boolean;
+  /** There is no job below this offset. */
   #floor = Number.POSITIVE_INFINITY;
 
-  constructor(isHeld: (offset: number) => boolean) {
-    this.#isHeld = isHeld;
+  constructor(hasJob: (offset: number) => boolean) {
+    this.#hasJob = hasJob;
   }
 
   count(offset: number, by: 1 | -1): void {
@@ -28,19 +28,19 @@ export class OffsetBuckets {
     else if (this.#counts.size === 0) this.#floor = Number.POSITIVE_INFINITY;
   }
 
-  /** The offset of the oldest message, or a lower one if the search runs out of looks; infinite if there is none. The next search continues. */
-  oldest(looks: Looks): number {
-    this.#floor = this.seek(this.#floor, Number.POSITIVE_INFINITY, looks);
+  /** The offset of the oldest job, or a lower one if the search runs out of budget; infinite if there is none. The next search continues. */
+  oldest(budget: Budget): number {
+    this.#floor = this.seek(this.#floor, Number.POSITIVE_INFINITY, budget);
     return this.#floor;
   }
 
-  /** The first offset from `from` on that has a message, or at which the search runs out of looks, or one at or above `until`. */
-  seek(from: number, until: number, looks: Looks): number {
+  /** The first offset from `from` on that has a job, or at which the search runs out of budget, or one at or above `until`. */
+  seek(from: number, until: number, budget: Budget): number {
     let offset = from;
-    for (; offset < until && looks.left > 0; looks.left--) {
+    for (; offset < until && budget.left > 0; budget.left--) {
       const bucket = Math.floor(offset / BUCKET_OFFSETS);
       if (!this.#counts.has(bucket)) offset = (bucket + 1) * BUCKET_OFFSETS;
-      else if (this.#isHeld(offset)) break;
+      else if (this.#hasJob(offset)) break;
       else offset += 1;
     }
     return offset;

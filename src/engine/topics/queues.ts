@@ -1,6 +1,6 @@
-// Work queues, as the log defines them: settings, positions and messages. A queue is a consumer group that delivers
-// messages one by one. Each message below a queue's next offset (`nextOf`) is held (leased or deferred) or settled; the
-// queue has not seen the later ones. So a settled message takes no memory, however many there are.
+// Work queues, as the log defines them: settings, positions and jobs. A queue is a consumer group that delivers
+// jobs one by one. Each job below a queue's position (`nextOf`) is tracked, counted in its key's backlog, or settled; the
+// later ones are unread. So a settled job takes no memory, however many there are.
 
 import { assert } from "../../base/lib/assert.ts";
 import type { PrintSum } from "../../base/lib/checksum.ts";
@@ -9,8 +9,8 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../base/model/command-codec.ts";
-import { queueOfDeadJob } from "../../base/model/dead-job.ts";
-import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
+import { queueOfJobKey } from "../../base/model/job-key.ts";
+import { KEYED_TABLE, type KeyedCommand } from "../../base/model/keyed-commands.ts";
 import {
   FIRST_POSITION,
   type QueuePosition,
@@ -20,51 +20,52 @@ import {
 import {
   HELD,
   heldHowOf,
-  heldMessageOf,
   messageOffsetOf,
   settledHowOf,
   settledTagOf,
+  trackedJobOf,
 } from "../../base/model/queue-codec.ts";
+import { CancelMarks } from "./cancel-marks.ts";
 import { DeadJobs } from "./dead-jobs.ts";
-import { MessageTable } from "./message-table.ts";
-import { QueueMessages } from "./queue-messages.ts";
+import { JobTable } from "./job-table.ts";
+import { TrackedJobs } from "./tracked-jobs.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 /** Memory of a dead job besides its reason. */
 const DEAD_OVERHEAD_BYTES = 160;
+/** Memory of a cancel mark. */
+const MARK_OVERHEAD_BYTES = 120;
 
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
 
-/** The state of one work queue: its settings, its position in each partition, and its unsettled messages. */
+/** The state of one work queue: its settings, its position in each partition, and its unsettled jobs. */
 export class Queue {
   readonly id: number;
   readonly topicId: number;
   readonly topicName: string;
   readonly group: string;
   settings: QueueSettings;
-  readonly messages: QueueMessages;
+  readonly tracked: TrackedJobs;
   readonly dead: DeadJobs;
+  readonly cancelMarks: CancelMarks;
   readonly #positions: QueuePosition[] = [];
 
-  constructor(
-    { queueId, topicId, group, settings }: QueueSet,
-    topicName: string,
-    table: MessageTable,
-  ) {
+  constructor({ queueId, topicId, group, settings }: QueueSet, topicName: string, table: JobTable) {
     this.id = queueId;
     this.topicId = topicId;
     this.topicName = topicName;
     this.group = group;
     this.settings = settings;
-    this.messages = new QueueMessages(table, queueId);
+    this.tracked = new TrackedJobs(table, queueId);
     this.dead = new DeadJobs(queueId);
+    this.cancelMarks = new CancelMarks(queueId);
   }
 
   positionOf(partition: number): QueuePosition {
     return this.#positions[partition] ?? FIRST_POSITION;
   }
 
-  /** The first offset of a partition that the work queue has not seen yet. */
+  /** The first offset of a partition that the work queue has not read yet. */
   nextOf(partition: number): number {
     return this.positionOf(partition).nextOffset;
   }
@@ -77,6 +78,7 @@ export class Queue {
   advance(partition: number, position: QueuePosition): void {
     assert(position.nextOffset >= this.nextOf(partition), "A queue's offset must not decrease");
     this.#positions[partition] = position;
+    this.cancelMarks.pass(partition, position.nextOffset);
   }
 
   /** Adds the whole state of this work queue to the hash by which nodes compare their state. */
@@ -88,8 +90,9 @@ export class Queue {
     if (this.total("redrivenCount") + this.total("lostCount") > 0)
       state.push(all("redrivenCount"), all("lostCount"));
     sum.add(sum.print().bytes(Buffer.from(JSON.stringify(state))));
-    sum.addAll(this.messages.sum);
+    sum.addAll(this.tracked.sum);
     sum.addAll(this.dead.sum);
+    sum.addAll(this.cancelMarks.sum);
   }
 }
 
@@ -97,11 +100,12 @@ export class Queue {
 export class QueueTable {
   /** The dead jobs that all queues keep, and the characters of their reasons. */
   readonly dead = { size: 0, chars: 0 };
-  readonly #messages: MessageTable;
+  cancelMarkCount = 0;
+  readonly #table: JobTable;
   readonly #byId = new Map<number, Queue>();
   /** The work queues, by topic id and group name. */
   readonly #byName = new Map<number, Map<string, Queue>>();
-  /** Messages of deleted work queues, whose memory is freed in small steps. */
+  /** Jobs of deleted work queues, whose memory is freed in small steps. */
   readonly #forgotten: Iterator<void>[] = [];
   readonly #settlements: Settlements;
   /** Called when a command has changed or deleted a queue, in the middle of its entry. */
@@ -110,7 +114,7 @@ export class QueueTable {
   onRecords: (topicId: number) => void = () => undefined;
 
   constructor(tuning: TopicsTuning) {
-    this.#messages = new MessageTable(tuning);
+    this.#table = new JobTable(tuning);
     this.#settlements = new Settlements(tuning.settlementsKept);
   }
 
@@ -118,16 +122,16 @@ export class QueueTable {
     return this.#byId.size;
   }
 
-  /** Number of unsettled (leased or deferred) messages in all queues. */
-  get heldCount(): number {
-    return this.#messages.size;
+  /** Number of tracked jobs in all queues. */
+  get trackedCount(): number {
+    return this.#table.size;
   }
 
-  /** Bytes of memory that the unsettled messages of all work queues take. */
+  /** Bytes of memory that the unsettled jobs of all work queues take. */
   get memoryBytes(): number {
-    let bytes = this.#messages.memoryBytes + DEAD_OVERHEAD_BYTES * this.dead.size + this.dead.chars;
-    for (const { messages } of this.#byId.values()) bytes += messages.heapBytes;
-    return bytes;
+    let bytes = this.#table.memoryBytes + DEAD_OVERHEAD_BYTES * this.dead.size + this.dead.chars;
+    for (const { tracked } of this.#byId.values()) bytes += tracked.heapBytes;
+    return bytes + MARK_OVERHEAD_BYTES * this.cancelMarkCount;
   }
 
   byName(topicId: number, group: string): Queue | undefined {
@@ -149,35 +153,37 @@ export class QueueTable {
     return this.#byId.values();
   }
 
-  /** Under which lease and how a message was last settled; undefined if this node no longer knows. */
+  /** Under which lease and how a job was last settled; undefined if this node no longer knows. */
   settlementOf(queue: Queue, partition: number, offset: number): Settled | undefined {
     return this.#settlements.find(queue.id, partition, offset);
   }
 
-  /** Applies a command about a dead job, unless its queue was deleted. */
-  applyDead(command: KeyedCommand): void {
-    const queue = this.#byId.get(queueOfDeadJob(command));
+  /** Applies a command about a dead job or a cancel mark, unless its queue was deleted. */
+  applyKeyed(command: KeyedCommand): void {
+    const queue = this.#byId.get(queueOfJobKey(command));
     if (queue === undefined) return;
-    this.#countDead(queue, -1);
-    queue.dead.apply(command);
-    this.#countDead(queue, 1);
+    this.#countKeyed(queue, -1);
+    if (command.table === KEYED_TABLE.deadJob) queue.dead.apply(command);
+    else queue.cancelMarks.apply(command, queue.nextOf(command.partition));
+    this.#countKeyed(queue, 1);
     this.onChange(queue);
   }
 
-  #countDead({ dead }: Queue, by: 1 | -1): void {
+  #countKeyed({ dead, cancelMarks }: Queue, by: 1 | -1): void {
+    this.cancelMarkCount += by * cancelMarks.size;
     this.dead.size += by * dead.size;
     this.dead.chars += by * dead.chars;
   }
 
   /**
-   * Applies a command about a queue message, or loads it from saved state. Skips messages of a queue that was deleted before.
-   * @param isSaved Whether the command comes from saved state, which has only the last change of each message.
+   * Applies a command about a job, or loads it from saved state. Skips jobs of a queue that was deleted before.
+   * @param isSaved Whether the command comes from saved state, which has only the last change of each job.
    */
   apply(command: CommandCursor, isSaved: boolean): void {
-    // In commands about queue messages, the `topicId` field holds the id of the queue.
+    // In commands about jobs, the `topicId` field holds the id of the queue.
     const queue = this.#byId.get(command.topicId);
     if (queue === undefined) return;
-    if (command.kind === COMMAND.messageHeld) this.#hold(queue, command, isSaved);
+    if (command.kind === COMMAND.messageHeld) this.#track(queue, command, isSaved);
     else this.#settle(queue, command, isSaved);
     this.onChange(queue);
   }
@@ -190,9 +196,9 @@ export class QueueTable {
     this.onChange(queue);
   }
 
-  #hold(queue: Queue, command: CommandCursor, isSaved: boolean): void {
-    const message = heldMessageOf(command);
-    const { partition, offset } = message;
+  #track(queue: Queue, command: CommandCursor, isSaved: boolean): void {
+    const job = trackedJobOf(command);
+    const { partition, offset } = job;
     if (!isSaved) {
       const how = heldHowOf(command);
       const isNew = offset >= queue.nextOf(partition);
@@ -201,21 +207,21 @@ export class QueueTable {
         `Message ${offset} of ${queue.group} must be held only once`,
       );
       assert(
-        isNew || (queue.messages.find(partition, offset) === undefined) === (how === HELD.back),
+        isNew || (queue.tracked.find(partition, offset) === undefined) === (how === HELD.back),
         `Message ${offset} of ${queue.group} must be held unless it comes back`,
       );
     }
-    queue.messages.put(message);
+    queue.tracked.put(job);
   }
 
   #settle(queue: Queue, command: CommandCursor, isSaved: boolean): void {
     const offset = messageOffsetOf(command);
     const { partition } = command;
     const tag = settledTagOf(command);
-    const wasHeld = queue.messages.remove(partition, offset);
+    const wasTracked = queue.tracked.remove(partition, offset);
     // Version 0.2.0 logs a settlement twice if a transaction names its lease twice.
     assert(
-      wasHeld ||
+      wasTracked ||
         isSaved ||
         (offset < queue.nextOf(partition) &&
           (this.settlementOf(queue, partition, offset)?.tag ?? tag) === tag),
@@ -236,11 +242,11 @@ export class QueueTable {
     if (known !== undefined) {
       known.settings = settings;
       // A key may have been resumed.
-      known.messages.endPostponements();
+      known.tracked.unhideAll();
       this.onChange(known);
       return;
     }
-    const queue = new Queue(command, topicName, this.#messages);
+    const queue = new Queue(command, topicName, this.#table);
     const ofTopic = this.#byName.get(topicId) ?? new Map<string, Queue>();
     assert(!ofTopic.has(group), `Queue ${group} must be created only once`);
     this.#byId.set(queueId, queue);
@@ -252,13 +258,13 @@ export class QueueTable {
   delete(queueId: number): void {
     const queue = this.#byId.get(queueId);
     if (queue === undefined) return;
-    const { id, topicId, group, messages } = queue;
+    const { id, topicId, group, tracked } = queue;
     this.#byId.delete(id);
     const ofTopic = this.#byName.get(topicId);
     ofTopic?.delete(group);
     if (ofTopic?.size === 0) this.#byName.delete(topicId);
-    this.#countDead(queue, -1);
-    this.#forgotten.push(messages.drain());
+    this.#countKeyed(queue, -1);
+    this.#forgotten.push(tracked.drain());
     this.onChange(queue);
   }
 
@@ -267,12 +273,12 @@ export class QueueTable {
     for (const { id } of [...(this.#byName.get(topicId)?.values() ?? [])]) this.delete(id);
   }
 
-  /** Frees the memory of at most `max` messages of deleted queues. */
+  /** Frees the memory of at most `max` jobs of deleted queues. */
   sweep(max: number): void {
     for (let left = max; left > 0; left--) {
-      const [messages] = this.#forgotten;
-      if (messages === undefined) return;
-      if (messages.next().done === true) this.#forgotten.shift();
+      const [tracked] = this.#forgotten;
+      if (tracked === undefined) return;
+      if (tracked.next().done === true) this.#forgotten.shift();
     }
   }
 
@@ -282,14 +288,14 @@ export class QueueTable {
   }
 }
 
-/** The lease under which a message was settled, and one of `SETTLED`. */
+/** The lease under which a job was settled, and one of `SETTLED`. */
 interface Settled {
   readonly tag: number;
   readonly how: number;
 }
 
 /**
- * Remembers under which leases queue messages were settled, so that a repeated acknowledgement gets the same answer as the
+ * Remembers under which leases jobs were settled, so that a repeated acknowledgement gets the same answer as the
  * first. This cache is not replicated state: it has room for a fixed number of settlements, and a restart clears it.
  */
 class Settlements {

@@ -19,6 +19,7 @@ import {
 import { decodeMarks } from "../../base/model/compaction-marks.ts";
 import { FEATURE_LEVEL } from "../../base/model/features.ts";
 import { isOfGroup, noteOf } from "../../base/model/group-commands.ts";
+import { isJobTable } from "../../base/model/job-key.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
@@ -397,7 +398,7 @@ export class TopicsState {
     const { table } = command;
     if (table === KEYED_TABLE.transactionState) return void this.ids.apply(command);
     if (table === KEYED_TABLE.hookEvent) return void this.#setHookEvent(command);
-    if (table === KEYED_TABLE.deadJob) return void this.queues.applyDead(command);
+    if (isJobTable(table)) return void this.queues.applyKeyed(command);
     if (table === KEYED_TABLE.groupRow) return void this.groupRows.apply(command);
     if (table === KEYED_TABLE.schedule) return void this.schedules.apply(command);
     if (table === KEYED_TABLE.transactionRange)

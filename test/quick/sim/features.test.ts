@@ -42,6 +42,7 @@ const DRAWS: Record<string, number> = {
   idClaims: cluster.txn,
   userIds: listeners.teams,
   queueSteering: cluster.steering,
+  cancelMarks: cluster.steering,
   queueVerbs: cluster.steering,
   bucketClaims: cluster.bucket,
   uploadReports: cluster.bucket,

@@ -116,7 +116,7 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     groups: state.groups.size,
     "bytes of groups' notes": state.groups.notes.bytes,
     queues: state.queues.size,
-    "messages of queues": state.queues.heldCount,
+    "messages of queues": state.queues.trackedCount,
     "bytes of schedules": state.schedules.bytes,
     "events of webhooks": broker.hooks.usage.events,
     keys: kv.liveCount,

@@ -1,14 +1,14 @@
 // Planted bugs in the readers of a log with transactions. Each reader has its own way to the records, so each can fail alone.
 
 import { AbortedRuns } from "../../../src/base/model/holes.ts";
-import { UnseenRecords } from "../../../src/engine/broker/queues/unseen.ts";
+import { ReadAhead } from "../../../src/engine/broker/queues/read-ahead.ts";
 import { RecordReads } from "../../../src/engine/broker/record-reads.ts";
 import { SegmentReader } from "../../../src/engine/log/read/segment-reader.ts";
 import { TransactionTally } from "../../../src/engine/log/repair/transaction-tally.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { read, readSet } = RecordReads.prototype;
-const { at } = UnseenRecords.prototype;
+const { at } = ReadAhead.prototype;
 
 /** The bugs by name. */
 export const READER_BUGS = {
@@ -44,7 +44,7 @@ export const READER_BUGS = {
   /** A work queue assumes that every offset has a record. */
   queue_leases_holes: {
     plant: () => [
-      replace(UnseenRecords.prototype, {
+      replace(ReadAhead.prototype, {
         at(...place) {
           const found = at.apply(this, place);
           return "holeEnd" in found ? { keyHash: 0, notBeforeMs: 0 } : found;

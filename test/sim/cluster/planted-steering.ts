@@ -3,19 +3,19 @@
 import { Merging } from "../../../src/engine/broker/queues/merging.ts";
 import { QueueChanges } from "../../../src/engine/broker/queues/queue-changes.ts";
 import { Rates } from "../../../src/engine/broker/queues/rates.ts";
-import { MessageTable } from "../../../src/engine/topics/message-table.ts";
+import { JobTable } from "../../../src/engine/topics/job-table.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { allowed } = Rates.prototype;
 const { choose } = Merging.prototype;
-const { write } = MessageTable.prototype;
+const { write } = JobTable.prototype;
 
 /** The bugs by name. */
 export const STEERING_BUGS = {
   /** The start of an attempt is not stored, so each extension begins the time limit again. */
   steering_start_forgotten: {
     plant: () => [
-      replace(MessageTable.prototype, {
+      replace(JobTable.prototype, {
         write(address, queueId, message) {
           write.call(this, address, queueId, { ...message, spanMs: 0 });
         },
@@ -40,8 +40,8 @@ export const STEERING_BUGS = {
   steering_leases_undercounted: {
     plant: () => [
       replace(QueueChanges.prototype, {
-        leasesLeft: ({ settings, messages }) =>
-          Math.max(0, (settings.leasedMax ?? Infinity) - messages.leases(0, 1000).length),
+        leasesLeft: ({ settings, tracked }) =>
+          Math.max(0, (settings.leasedMax ?? Infinity) - tracked.leases(0, 1000).length),
       }),
     ],
   },
@@ -50,7 +50,7 @@ export const STEERING_BUGS = {
     plant: () => [
       replace(Merging.prototype, {
         choose(queue, topic, first, turn) {
-          for (const { offset } of queue.messages.ofKey(first.partition, first.keyHash, 1000))
+          for (const { offset } of queue.tracked.ofKey(first.partition, first.keyHash, 1000))
             turn.keys.set(`${first.partition} ${offset}`, "=");
           return choose.call(this, queue, topic, first, turn);
         },

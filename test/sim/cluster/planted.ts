@@ -74,8 +74,8 @@ export function plantedDisk(bug: ClusterBug | undefined): Partial<SimDiskOptions
 const isWhole = Intake.prototype.isWhole;
 const getPending = Pending.prototype.get;
 const metPeer = PeerPositions.prototype.met;
-const { hold, settle } = QueueChanges.prototype;
-const { held } = Settling.prototype;
+const { track, settle } = QueueChanges.prototype;
+const { leasedJob } = Settling.prototype;
 const applyProducer = ProducerTable.prototype.apply;
 const { check } = Sequences.prototype;
 const { deletePacks } = Sweeper.prototype;
@@ -89,12 +89,12 @@ export function plantEverywhere(bug: ClusterBug | undefined): void {
   removals = isStall(bug) ? STALLS[bug].plant() : [];
   Intake.prototype.isWhole = bug === "ack_with_corrupt_entry" ? () => true : isWhole;
   PeerPositions.prototype.met = bug === "old_copy_unnoticed" ? () => undefined : metPeer;
-  QueueChanges.prototype.hold = bug === "lease_not_logged" ? holdNew : hold;
+  QueueChanges.prototype.track = bug === "lease_not_logged" ? holdNew : track;
   QueueChanges.prototype.settle = bug === "dead_letter_copied_again" ? settleLiving : settle;
-  Settling.prototype.held =
+  Settling.prototype.leasedJob =
     bug === "late_worker_counts"
-      ? (queue, { partition, offset }) => queue.messages.find(partition, offset)
-      : held;
+      ? (queue, { partition, offset }) => queue.tracked.find(partition, offset)
+      : leasedJob;
   Pending.prototype.get = bug === "pending_state_ignored" ? () => undefined : getPending;
   ProducerTable.prototype.apply =
     bug === "producer_state_not_applied" ? () => undefined : applyProducer;
@@ -119,9 +119,9 @@ function checkEarly(this: Sequences, ...args: Parameters<typeof check>): ReturnT
 }
 
 /** Planted bug: only the first lease of each message is written to the log. */
-function holdNew(this: QueueChanges, ...args: Parameters<typeof hold>): void {
+function holdNew(this: QueueChanges, ...args: Parameters<typeof track>): void {
   const [, , how] = args;
-  if (how !== HELD.again) hold.apply(this, args);
+  if (how !== HELD.again) track.apply(this, args);
 }
 
 /** Planted bug: a message is copied to the dead-letter topic, but also stays in its queue. */

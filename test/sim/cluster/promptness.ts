@@ -47,7 +47,7 @@ export class Promptness {
 function* dueOn({ broker }: ClusterNode, replica: Replica): Iterable<Due> {
   if (broker === undefined) return;
   const { state, kv, gate, elections } = replica;
-  const { queuePostponedMs, queueMessagesMax, firingAgainMs, expiryIntervalMs } = broker.tuning;
+  const { queueRetryMs, queueMessagesMax, firingAgainMs, expiryIntervalMs } = broker.tuning;
   const nowMs = replica.time.now();
   for (const queue of state.queues.all()) {
     const topic = state.byId(queue.topicId);
@@ -61,8 +61,8 @@ function* dueOn({ broker }: ClusterNode, replica: Replica): Iterable<Due> {
       queueMessagesMax < BROKER_TUNING.queueMessagesMax ||
       topic.packedEnd.some((end) => end > 0) ||
       elections > 1;
-    const progress = `${queue.messages.size} ${topic.nextOffset.map((_, at) => queue.nextOf(at))}`;
-    const allowedMs = (isRetried ? SLOW * queuePostponedMs : 0) + (queue.settings.rate?.perMs ?? 0);
+    const progress = `${queue.tracked.size} ${topic.nextOffset.map((_, at) => queue.nextOf(at))}`;
+    const allowedMs = (isRetried ? SLOW * queueRetryMs : 0) + (queue.settings.rate?.perMs ?? 0);
     // A wait under a rate does not count once the rate is lifted.
     yield [
       `Job ${job} of queue ${queue.id} (${progress} ${leasesOf(queue)} ${allowedMs})`,
@@ -86,23 +86,23 @@ function* dueOn({ broker }: ClusterNode, replica: Replica): Iterable<Due> {
 }
 
 /** The entries that have last leased the queue's messages. */
-const leasesOf = ({ messages }: Queue): number =>
-  messages.list(true, -1).reduce((sum, { tag }) => sum + tag, 0);
+const leasesOf = ({ tracked }: Queue): number =>
+  tracked.list(true, -1).reduce((sum, { tag }) => sum + tag, 0);
 
 /** A job that a worker could get now, or a record that the queue must look at. */
 function freeJobOf(queue: Queue, topic: Topic, nowMs: number): string | undefined {
-  const { messages, settings } = queue;
+  const { tracked, settings } = queue;
   if (settings.isPaused === true) return undefined;
-  if (messages.counts(nowMs).leased >= (settings.leasedMax ?? Infinity)) return undefined;
+  if (tracked.counts(nowMs).leased >= (settings.leasedMax ?? Infinity)) return undefined;
   const isLocal = (partition: number, offset: number): boolean =>
     offset >= (topic.packedEnd[partition] ?? 0);
-  const held = messages
+  const held = tracked
     .list(false, nowMs)
     .find(
       (one) =>
         one.readyMs <= nowMs &&
         one.attempts < settings.attemptsMax &&
-        !messages.waitsForKey(one) &&
+        !tracked.waitsForKey(one) &&
         !isKeyPaused(queue, one.keyHash),
     );
   if (held !== undefined) return `${held.partition}/${held.offset}`;

@@ -8,12 +8,12 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../../src/base/model/command-codec.ts";
-import { GATHERS, type HeldMessage, hasMark, MARK } from "../../../src/base/model/queue.ts";
+import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import {
-  heldMessageOf,
   messageOffsetOf,
   SETTLED,
   settledTagOf,
+  trackedJobOf,
 } from "../../../src/base/model/queue-codec.ts";
 import type { EntryHeader } from "../../../src/engine/log/mod.ts";
 import { claim } from "../shadow.ts";
@@ -35,7 +35,7 @@ export interface LedgerQueue {
   /** By partition: the first offset that the work queue has not seen yet. */
   readonly next: number[];
   /** The work queue's messages that are not settled yet (for example, by an acknowledgement), keyed by `partition/offset`. */
-  readonly held: Map<string, HeldMessage>;
+  readonly held: Map<string, TrackedJob>;
   /** How each message of the work queue was settled (for example, acknowledged), keyed by `partition/offset`. */
   readonly settled: Map<string, { readonly how: number; readonly tag: number }>;
   /** The messages that a redrive has brought back at some time. */
@@ -75,7 +75,7 @@ export class QueueLedger {
   /** Dead letters in the current log entry whose original messages the entry has not settled yet. */
   readonly #copies = new Set<string>();
   readonly #letters: Letter[] = [];
-  /** How often redrives have held a record again or appended a copy, and how many records were found for a gatherer. */
+  /** How often redrives have held a record again or appended a copy, and how many records were found in a key's backlog. */
   readonly counts = { held: 0, copied: 0, gathered: 0, discarded: 0, cutShort: 0 };
   /** What operators have asked to discard: topic, group, and a key in base64, `partition/offset`, or `*`. */
   readonly unwanted = new Set<string>();
@@ -183,7 +183,7 @@ export class QueueLedger {
       this.counts.gathered += 1;
     claim(!queue.settled.has(name), `${what} changes at ${header.index} after it was settled`);
     if (command.kind === COMMAND.messageHeld) {
-      const after = heldMessageOf(command);
+      const after = trackedJobOf(command);
       this.#held(queue, what, before, after, header);
       this.#checkTimeLimit(
         queue,
@@ -201,7 +201,7 @@ export class QueueLedger {
     const isLive = before.leasedUntilMs > header.timestampMs && before.tag === tag;
     const isExhausted = queue.settings.some(({ attemptsMax }) => before.attempts >= attemptsMax);
     const { floor } = queue.topic.partitions[command.partition] ?? { floor: 0 };
-    const isCancelled = hasMark(before, MARK.cancelled);
+    const isCancelled = before.isCancelled;
     if (isCancelled)
       claim(how === SETTLED.discarded || before.offset < floor, `${what} is cancelled, and counts`);
     else if (how === SETTLED.merged) this.verbs.merged(queue, before, header.timestampMs);
@@ -240,8 +240,8 @@ export class QueueLedger {
   #held(
     queue: LedgerQueue,
     what: string,
-    before: HeldMessage | undefined,
-    after: HeldMessage,
+    before: TrackedJob | undefined,
+    after: TrackedJob,
     { index, timestampMs }: EntryHeader,
   ): void {
     const isLive = (before?.leasedUntilMs ?? 0) > timestampMs;
@@ -261,7 +261,7 @@ export class QueueLedger {
       this.#leases.add(`${queue.id} ${partition}.${offset}.${attempts}.${tag.toString(16)}`);
       return;
     }
-    const isFree = before === undefined || before.attempts === GATHERS;
+    const isFree = before === undefined || before.followers !== undefined;
     claim(isFree || (isLive && isSame), `${what} changes without its worker`);
   }
 
@@ -306,7 +306,7 @@ export class QueueLedger {
   #checkDelay(
     { topic }: LedgerQueue,
     what: string,
-    { partition, offset }: HeldMessage,
+    { partition, offset }: TrackedJob,
     nowMs: number,
   ): void {
     const produce = topic.partitions[partition]?.records[offset]?.produce;
@@ -318,7 +318,7 @@ export class QueueLedger {
   #checkOrder(
     queue: LedgerQueue,
     what: string,
-    { partition, offset }: HeldMessage,
+    { partition, offset }: TrackedJob,
     nowMs: number,
   ): void {
     if (queue.settings[0]?.isOrderedByKey !== true) return;

@@ -1,15 +1,15 @@
 // Judges what work queues do beyond leasing and settling: they keep dead jobs, merge and cancel jobs, and limit their leases.
 
-import { offsetOfDeadJob, queueOfDeadJob } from "../../../src/base/model/dead-job.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
+import { offsetOfJobKey, queueOfJobKey } from "../../../src/base/model/job-key.ts";
 import type { KeyedCommand } from "../../../src/base/model/keyed-commands.ts";
-import { type HeldMessage, hasMark, MARK } from "../../../src/base/model/queue.ts";
+import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerQueue, QueueLedger } from "./queue-ledger.ts";
 
 const UNAPPLIED_MAX = 8;
 
-const keyOf = ({ topic }: LedgerQueue, { partition, offset }: HeldMessage): string | undefined =>
+const keyOf = ({ topic }: LedgerQueue, { partition, offset }: TrackedJob): string | undefined =>
   topic.partitions[partition]?.records[offset]?.produce.key?.toBase64();
 
 /** A part of `QueueLedger`. */
@@ -28,7 +28,7 @@ export class VerbLedger {
   /** What the current entry has begun, and must finish. */
   readonly #dying = new Set<string>();
   readonly #removed = new Map<string, boolean>();
-  #merged: { readonly queue: LedgerQueue; readonly job: HeldMessage }[] = [];
+  #merged: { readonly queue: LedgerQueue; readonly job: TrackedJob }[] = [];
 
   constructor(ledger: QueueLedger) {
     this.#ledger = ledger;
@@ -50,9 +50,9 @@ export class VerbLedger {
   /** Checks a command that keeps or removes a dead job. */
   dead(command: KeyedCommand, level: number): void {
     claim(level >= FEATURE.queueVerbs, "A dead job is kept too early");
-    const queue = this.#ledger.byId(queueOfDeadJob(command));
+    const queue = this.#ledger.byId(queueOfJobKey(command));
     if (queue?.topic.isAlive !== true) return;
-    const [partition, offset] = [command.partition, offsetOfDeadJob(command)];
+    const [partition, offset] = [command.partition, offsetOfJobKey(command)];
     const name = `${queue.id} ${partition}/${offset}`;
     if (command.kind === "keyedSet") {
       claim(this.#dying.delete(name), `Job ${name} is kept, and has not died`);
@@ -75,7 +75,7 @@ export class VerbLedger {
     return true;
   }
 
-  merged(queue: LedgerQueue, job: HeldMessage, nowMs: number): void {
+  merged(queue: LedgerQueue, job: TrackedJob, nowMs: number): void {
     const name = `${queue.id} ${job.partition}/${job.offset}`;
     const record = queue.topic.partitions[job.partition]?.records[job.offset];
     const isAllowed =
@@ -91,21 +91,16 @@ export class VerbLedger {
   }
 
   /** Checks the new state of a job, which its queue has already. */
-  held(
-    queue: LedgerQueue,
-    before: HeldMessage | undefined,
-    after: HeldMessage,
-    nowMs: number,
-  ): void {
+  held(queue: LedgerQueue, before: TrackedJob | undefined, after: TrackedJob, nowMs: number): void {
     const what = `Job ${queue.id} ${after.partition}/${after.offset}`;
-    claim(!before || !hasMark(before, MARK.cancelled), `${what} goes on after its cancellation`);
-    if (hasMark(after, MARK.cancelled)) {
+    claim(!before?.isCancelled, `${what} goes on after its cancellation`);
+    if (after.isCancelled) {
       claim(this.#ledger.isUnwanted(queue, after), `${what} is cancelled, and nobody asked for it`);
       this.counts.cancelled += 1;
     }
     const isLease = after.leasedUntilMs > 0 && after.attempts > (before?.attempts ?? 0);
     if (!isLease) return;
-    const isReplaced = ({ queue: its, job }: { queue: LedgerQueue; job: HeldMessage }): boolean =>
+    const isReplaced = ({ queue: its, job }: { queue: LedgerQueue; job: TrackedJob }): boolean =>
       its === queue &&
       job.partition === after.partition &&
       job.offset < after.offset &&

@@ -121,12 +121,12 @@ function plantEndlessRedrive(): (() => void)[] {
 
 function plantRepeatedSettlement(): (() => void)[] {
   const { transact } = Transactions.prototype;
-  const { held, settleHeld } = Queues.prototype;
+  const { leasedJob, acknowledge } = Queues.prototype;
   const { settlementOf } = QueueTable.prototype;
   let named: string[] = [];
   let hasRepeated = false;
-  const nameOf = ({ queue, message }: Parameters<typeof settleHeld>[0]): string =>
-    `${queue.id} ${message.partition} ${message.offset}`;
+  const nameOf = ({ queue, job }: Parameters<typeof acknowledge>[0]): string =>
+    `${queue.id} ${job.partition} ${job.offset}`;
   return [
     replace(Transactions.prototype, {
       transact(...all) {
@@ -135,14 +135,14 @@ function plantRepeatedSettlement(): (() => void)[] {
       },
     }),
     replace(Queues.prototype, {
-      held(ack) {
-        const found = held.call(this, ack);
+      leasedJob(ack) {
+        const found = leasedJob.call(this, ack);
         if (found.ok) named.push(nameOf(found.value));
         return found;
       },
-      settleHeld(one) {
+      acknowledge(one) {
         hasRepeated ||= named.filter((name) => name === nameOf(one)).length > 1;
-        for (const name of named) if (name === nameOf(one)) settleHeld.call(this, one);
+        for (const name of named) if (name === nameOf(one)) acknowledge.call(this, one);
       },
     }),
     // Without this, a node accepts the second settlement, because logs of version 0.2.0 can contain one.

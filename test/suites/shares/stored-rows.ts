@@ -202,7 +202,7 @@ export const STORED_ROWS: readonly Row[] = [
   },
   {
     tables: ["foreseen_messages"],
-    tuning: { broker: { queueForeseenMax: 96 } },
+    tuning: { broker: { queueIndexedMax: 96 } },
     fills: {
       http: async (scene) => {
         await queueWithJobs(scene, "b", "b.q", 96, 600_000);

@@ -1,5 +1,5 @@
-// Dead-letters messages of a work queue: copies the record to the dead-letter topic and removes the message from the queue in the
-// same log entry. If the copy cannot be written, the message stays, and the queue's status says why.
+// Dead-letters jobs of a work queue: copies the record to the dead-letter topic and removes the job from the queue in the
+// same log entry. If the copy cannot be written, the job stays, and the queue's status says why.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
@@ -7,11 +7,9 @@ import { editedRecord } from "../../../base/model/packed-headers.ts";
 import { type PlainRecord, requestFor } from "../../../base/model/produce.ts";
 import {
   BRIEF_REASON_CHARS_MAX,
-  type HeldMessage,
-  hasMark,
   type JobFailure,
   LETTER_HEADERS_BYTES_MAX,
-  MARK,
+  type TrackedJob,
 } from "../../../base/model/queue.ts";
 import {
   MESSAGE_SETTLED_BYTES,
@@ -21,16 +19,15 @@ import {
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
-import { readRecord, type TimedRecord } from "./batch-records.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
-import type { ReadRecords } from "./unseen.ts";
+import { type ReadRecords, readRecord, type TimedRecord } from "./record-range.ts";
 
-/** Bytes that dead-lettering a message takes in a log entry, besides the copy of its record. */
+/** Bytes that dead-lettering a job takes in a log entry, besides the copy of its record. */
 const GIVEN_UP = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES;
 
-/** Why a work queue cannot dead-letter messages, as a machine-readable code. */
+/** Why a work queue cannot dead-letter jobs, as a machine-readable code. */
 export type DeadLetterTrouble =
   | "dead_letter_topic_missing"
   | "dead_letter_refused"
@@ -38,7 +35,7 @@ export type DeadLetterTrouble =
   | "records_damaged"
   | "bucket_unavailable";
 
-/** Outcome of dead-lettering a message. `changed`: nothing was done, because the message's state changed meanwhile. */
+/** Outcome of dead-lettering a job. `changed`: nothing was done, because the job's state changed meanwhile. */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
 interface Parts {
@@ -49,14 +46,14 @@ interface Parts {
   readonly kept: KeptJobs;
 }
 
-/** Copies failed messages to the dead-letter topic of their work queue. */
+/** Copies failed jobs to the dead-letter topic of their work queue. */
 export class DeadLetters {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
   readonly #read: ReadRecords;
   readonly #rules: RecordRules;
   readonly #kept: KeptJobs;
-  /** Messages whose records are being read, to be copied to the dead-letter topic. */
+  /** Jobs whose records are being read, to be copied to the dead-letter topic. */
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
@@ -68,14 +65,14 @@ export class DeadLetters {
     this.#read = read;
   }
 
-  /** Why the queue's last attempt to dead-letter a message failed; undefined if it succeeded. */
+  /** Why the queue's last attempt to dead-letter a job failed; undefined if it succeeded. */
   troubleOf(queue: Queue): DeadLetterTrouble | undefined {
     return this.#troubles.get(queue.id);
   }
 
-  /** Dead-letters a message, unless its state changes while its record is read. Resolves when the copy is in the log entry being built. */
-  giveUp(queue: Queue, message: HeldMessage, failure: JobFailure): Promise<GivenUp> {
-    const { partition, offset } = message;
+  /** Dead-letters a job, unless its state changes while its record is read. Resolves when the copy is in the log entry being built. */
+  giveUp(queue: Queue, job: TrackedJob, failure: JobFailure): Promise<GivenUp> {
+    const { partition, offset } = job;
     const name = `${queue.id} ${partition} ${offset}`;
     if (this.#reading.has(name)) return Promise.resolve("changed");
     this.#reading.add(name);
@@ -86,7 +83,7 @@ export class DeadLetters {
       return outcome;
     };
     return readRecord(this.#read, queue.topicId, partition, offset).then(
-      (record) => end(this.#write(queue, message, record, failure)),
+      (record) => end(this.#write(queue, job, record, failure)),
       (error: unknown) =>
         end(
           error instanceof ColdFailure && error.isRepairing
@@ -98,29 +95,29 @@ export class DeadLetters {
 
   #write(
     queue: Queue,
-    message: HeldMessage,
+    job: TrackedJob,
     record: TimedRecord | undefined,
     failure: JobFailure,
   ): GivenUp {
     const replica = this.#replica;
-    const { partition, offset, tag, attempts } = message;
-    const present = queue.messages.find(partition, offset);
+    const { partition, offset, tag, attempts } = job;
+    const present = queue.tracked.find(partition, offset);
     const { settings } = queue;
     const isOver =
       present?.tag !== tag ||
       present.attempts !== attempts ||
-      hasMark(present, MARK.cancelled) ||
-      // A worker may reject a message only while it holds the lease, which may have expired while the message's record was read.
+      present.isCancelled ||
+      // A worker may reject a job only while it holds the lease, which may have expired while the job's record was read.
       (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
-    if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, message))
+    if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, job))
       return "changed";
     const { deadLetter } = settings;
     if (record === undefined) {
-      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, message, SETTLED.lost));
+      replica.writes.together(GIVEN_UP, () => this.#changes.settle(queue, job, SETTLED.lost));
       return "done";
     }
     if (deadLetter === "") {
-      this.#kept.keep(queue, message, failure);
+      this.#kept.keep(queue, job, failure);
       return "done";
     }
     const topic = replica.state.byName(deadLetter);
@@ -130,13 +127,13 @@ export class DeadLetters {
     // The brief form is for a letter that is too large, and while an older leader could pass the trace on in a redrive.
     const brief = { reason: failure.reason.slice(0, BRIEF_REASON_CHARS_MAX) };
     for (const form of this.#changes.hasVerbs ? [failure, shortened(failure), brief] : [brief]) {
-      const letter = editedRecord(record, letterHeaders(queue, message, record, form));
+      const letter = editedRecord(record, letterHeaders(queue, job, record, form));
       if (form !== brief && !fitInUrl(letter.headers)) continue;
       const bytes = Batcher.dataBytes(requestFor(topic.id, 0, letter));
       const refusal =
         settingsRefusal(topic, letter.key, contentBytes(letter)) ?? replica.gate.sizeRefusal(bytes);
       if (refusal !== undefined) continue;
-      const write = (): void => this.#changes.settle(queue, message, SETTLED.dead);
+      const write = (): void => this.#changes.settle(queue, job, SETTLED.dead);
       copyRecord(replica, this.#rules, topic, letter, { bytes: GIVEN_UP, write });
       return "done";
     }

@@ -1,32 +1,30 @@
-// Discards the waiting jobs of a work queue, and cancels leased ones: all, or those with a key or a place. It finds them in the topic. Only a held message can be
-// settled, so the queue first holds the jobs up to them, and opens their gatherer.
+// Discards the waiting jobs of a work queue, and cancels leased ones: all, or those with a key or a place. It reads their records
+// and compares whole keys. Each step decides by the queue's state at that moment, so any number of discards can interleave.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
-import {
-  HELD,
-  MESSAGE_HELD_BYTES,
-  MESSAGE_SETTLED_BYTES,
-  SETTLED,
-} from "../../../base/model/queue-codec.ts";
+import type { JobPlace } from "../../../base/model/job-key.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
+import { HELD, MESSAGE_HELD_BYTES, SETTLED } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica, Term } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
-import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { RecordBatch } from "../record-batch.ts";
+import { TOO_MANY } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { type Stretch, stretchOf } from "./batch-records.ts";
+import type { Cancellations } from "./cancellations.ts";
 import type { HandOut } from "./hand-out.ts";
-import type { Gathering } from "./key-backlog.ts";
+import type { KeyBacklogs } from "./key-backlog.ts";
 import type { QueueChanges } from "./queue-changes.ts";
-import { keyHashOf, type ReadRecords } from "./unseen.ts";
-import { noSuchQueue } from "./worker-lines.ts";
+import type { QueueCounts } from "./queue-counts.ts";
+import { type ReadRecords, type RecordRange, rangeOf } from "./record-range.ts";
+import { describe, keyHashOf } from "./unread-record.ts";
+import { noSuchQueue } from "./waiting-workers.ts";
 
 /** Which jobs to discard: those that have the key and the place, as far as these are given. */
 export interface Unwanted {
   readonly key: Uint8Array | undefined;
-  readonly place: PartitionOffset | undefined;
+  readonly place: JobPlace | undefined;
   readonly max: number;
 }
 
@@ -48,7 +46,9 @@ interface Parts {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly handOut: HandOut;
-  readonly gathering: Gathering;
+  readonly backlogs: KeyBacklogs;
+  readonly cancellations: Cancellations;
+  readonly counts: QueueCounts;
   readonly read: ReadRecords;
 }
 
@@ -61,46 +61,56 @@ interface Run extends Unwanted {
   readonly state: Unsettled;
 }
 
-/** The offset at which a partition's search goes on. */
-type Step = Promise<Result<number, Refusal>>;
+/** The record of an unwanted job. */
+interface Match extends JobPlace {
+  readonly keyHash: number;
+}
 
-/** Runs one discard of a queue at a time. */
+/** Resolves when the search can come back to a job, or with the refusal that ends it. */
+type Wait = Promise<Refusal | undefined>;
+
+/** Runs the discards of all queues. */
 export class Discard {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
-  readonly #running = new Set<Queue>();
+  #running = 0;
 
   constructor(parts: Parts, tuning: BrokerTuning) {
     this.#parts = parts;
     this.#tuning = tuning;
   }
 
-  /** If it fails, the earlier jobs stay discarded. */
+  /** Takes no job that is written after the call. If it fails, the earlier jobs stay discarded. */
   run(
     queue: Queue,
     topic: Topic,
     unwanted: Unwanted,
     state: Unsettled,
   ): Promise<Result<Discarded, Refusal>> {
-    if (this.#running.has(queue)) return Promise.resolve(fail(BUSY));
-    this.#running.add(queue);
+    if (this.#running >= this.#tuning.queueRunsMax) return Promise.resolve(fail(TOO_MANY));
+    this.#running += 1;
     const term = this.#parts.replica.leadership.term();
     const result = { discarded: 0, leased: 0, cancelled: 0, more: false };
     const task = this.#run({ ...unwanted, queue, topic, term, result, state });
-    return term.outcomeOf(task).finally(() => this.#running.delete(queue));
+    return term.outcomeOf(task).finally(() => {
+      this.#running -= 1;
+    });
   }
 
   async #run(run: Run): Promise<Result<Discarded, Refusal>> {
-    const { term, topic, place, result } = run;
-    await term.settled();
-    // Jobs that are written from now on stay.
+    const { term, queue, topic, place, result } = run;
     const ends = Array.from(topic.nextOffset, (end, at) =>
-      run.state === "leased" ? run.queue.nextOf(at) : end,
+      run.state === "leased" ? queue.nextOf(at) : end,
     );
+    await term.settled();
     for (const [partition, written] of ends.entries()) {
       if ((place?.partition ?? partition) !== partition) continue;
       const end = Math.min(written, (place?.offset ?? Infinity) + 1);
       for (let offset = place?.offset ?? 0; offset < end && !result.more; ) {
+        const refusal = this.#refusal(run);
+        if (refusal !== undefined) return fail(refusal);
+        offset = this.#nextCandidate(run, partition, offset);
+        if (offset >= end) break;
         const step = await term.after(this.#step(run, partition, offset, end));
         await term.settled();
         if (!step.ok) return step;
@@ -116,49 +126,72 @@ export class Discard {
     return gate.refusal ?? (isGone ? noSuchQueue(topic.name, queue.group) : undefined);
   }
 
-  /** Handles the records of one read. */
-  async #step(run: Run, partition: number, from: number, end: number): Step {
+  /** The first offset from `from` on that may have an unwanted job, as far as the leader knows without reading. */
+  #nextCandidate(run: Run, partition: number, from: number): number {
+    const { queue, topic, key, place } = run;
+    const start = topic.startOffset[partition] ?? 0;
+    const offset = Math.max(from, start);
+    const next = queue.nextOf(partition);
+    if (place !== undefined) return offset;
+    const keyHash = keyHashOf(queue, key);
+    if (keyHash !== 0) return this.#nextOfHash(run, partition, keyHash, offset);
+    if (offset >= next) return offset;
+    // The followers of a backlog are skipped: their head comes first, and opening it tracks them.
+    const budget = { left: this.#tuning.queueCountedPerStep };
+    const tracked = queue.tracked.offsetsOf(partition);
+    return Math.min(next, tracked.seek(Math.max(offset, tracked.oldest(budget)), next, budget));
+  }
+
+  #nextOfHash(
+    { queue, topic, state }: Run,
+    partition: number,
+    keyHash: number,
+    from: number,
+  ): number {
+    const head = state === "leased" ? undefined : queue.tracked.backlogHeadOf(partition, keyHash);
+    // The head may belong to another key with this hash, and only the records tell its followers.
+    if (head !== undefined && head.offset < from && from < queue.nextOf(partition)) return from;
+    let first = this.#parts.counts.indexOf(queue).nextOfKey(topic, partition, keyHash, from);
+    for (const offset of queue.tracked.offsetsOfKey(partition, keyHash))
+      if (offset >= from) first = Math.min(first, offset);
+    return first;
+  }
+
+  /** Handles the records of one read. Returns the offset at which the search goes on. */
+  async #step(
+    run: Run,
+    partition: number,
+    from: number,
+    end: number,
+  ): Promise<Result<number, Refusal>> {
+    const { term } = run;
+    const { records, to } = await term.after(this.#read(run, partition, from, end));
     const refusal = this.#refusal(run);
     if (refusal !== undefined) return fail(refusal);
-    const first = this.#firstUnsettled(run, partition, from);
-    if (first >= end) return succeed(end);
-    const { term } = run;
-    const { offsets, records, to } = await term.after(this.#read(run, partition, first, end));
-    const late = this.#refusal(run);
-    if (late !== undefined) return fail(late);
-    const last = offsets[records.findLastIndex((keyHash) => keyHash !== undefined)] ?? 0;
-    for (const [i, keyHash] of records.entries()) {
-      const job = { partition, offset: offsets[i] ?? 0 };
-      const wait = keyHash === undefined ? undefined : this.#discard(run, job, keyHash, last);
+    const matches = records.filter((match) => match !== undefined);
+    const matchesEnd = (matches.at(-1)?.offset ?? 0) + 1;
+    for (const match of matches) {
+      const wait = this.#take(run, match, matchesEnd);
       if (wait !== undefined)
-        return wait.then((refused) => (refused ? fail(refused) : succeed(job.offset)));
+        return wait.then((refused) => (refused ? fail(refused) : succeed(match.offset)));
+      if (run.result.more) break;
     }
     return succeed(to);
   }
 
-  /** Skips what is settled or deleted. Gathered records are skipped too: their gatherer comes first, and holds them again. */
-  #firstUnsettled({ queue, topic, place }: Run, partition: number, from: number): number {
-    const offset = Math.max(from, topic.startOffset[partition] ?? 0);
-    const next = queue.nextOf(partition);
-    if (place !== undefined || offset >= next) return offset;
-    const looks = { left: this.#tuning.queueCountedPerStep };
-    const held = queue.messages.offsetsOf(partition);
-    return Math.min(next, held.seek(Math.max(offset, held.oldest(looks)), next, looks));
-  }
-
-  /** The hash of the key of each unwanted record, and undefined for the others. */
   #read(
     { queue, key }: Run,
     partition: number,
     offset: number,
     end: number,
-  ): Promise<Stretch<number | undefined>> {
-    const judge = ({ bytes, keyStart, keyEnd }: RecordCursor): number | undefined => {
-      const own = keyStart < 0 ? undefined : bytes.subarray(keyStart, keyEnd);
-      const isUnwanted = key === undefined || (own !== undefined && Buffer.compare(key, own) === 0);
-      return isUnwanted ? keyHashOf(queue, own) : undefined;
+  ): Promise<RecordRange<Match | undefined>> {
+    const matchOf = (cursor: RecordCursor): Match | undefined => {
+      if (key !== undefined && !hasKey(cursor, key)) return undefined;
+      const { keyHash, isForeign } = describe(cursor, queue, partition);
+      return isForeign ? undefined : { partition, offset: cursor.offset, keyHash };
     };
-    const take = (batch: RecordBatch) => stretchOf(batch, offset, end, judge);
+    const take = (batch: RecordBatch): RecordRange<Match | undefined> =>
+      rangeOf(batch, offset, end, matchOf);
     const maxRecords = Math.min(this.#tuning.queueReadAheadMax, end - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#parts.read({
@@ -171,62 +204,81 @@ export class Discard {
     return batch instanceof Promise ? batch.then(take) : Promise.resolve(take(batch));
   }
 
-  /**
-   * Discards a job if it waits. Returns a promise if the search must come back to it.
-   * @param last The last unwanted job of the same read.
-   */
-  #discard(
-    run: Run,
-    job: PartitionOffset,
-    keyHash: number,
-    last: number,
-  ): Promise<Refusal | undefined> | undefined {
-    const { changes, gathering, handOut, replica } = this.#parts;
-    const { queue, topic, result } = run;
-    const { partition, offset } = job;
-    const again = (work?: Promise<void>) => Promise.resolve(work).then(() => undefined);
-    const ahead = offset - changes.positionOf(queue, partition).nextOffset;
-    if (
-      ahead >= 0 &&
-      changes.roomFor(queue) <= Math.min(ahead, offset - (topic.startOffset[partition] ?? 0))
-    )
-      return Promise.resolve(TOO_FAR);
-    if (ahead >= 0) return again(handOut.pass(queue, topic, partition, last + 1));
-    if (offset >= queue.nextOf(partition) || changes.isBusy(queue, job)) return again();
-    const message = queue.messages.find(partition, offset);
-    const isLeased = (message?.leasedUntilMs ?? 0) > replica.writes.entryMs;
-    if (run.state === "leased" && !isLeased) return undefined;
-    const gatherer = changes.gathererOf(queue, partition, keyHash);
-    if (gatherer?.offset === offset) return again(gathering.open(queue, gatherer));
-    if (gatherer !== undefined && gatherer.offset < offset && message === undefined)
+  /** Takes a job, unless it is settled or something else must happen first. */
+  #take(run: Run, match: Match, matchesEnd: number): Wait | undefined {
+    const { changes, backlogs } = this.#parts;
+    const { queue, topic } = run;
+    const { partition, offset, keyHash } = match;
+    // Retention may have deleted the record during the read.
+    if (offset < (topic.startOffset[partition] ?? 0) || changes.isMarked(queue, partition, offset))
+      return undefined;
+    if (offset >= changes.positionOf(queue, partition).nextOffset)
+      return this.#mark(run, match) ? undefined : this.#trackUpTo(run, match, matchesEnd);
+    const head =
+      run.state === "leased" ? undefined : changes.backlogHeadOf(queue, partition, keyHash);
+    if (head?.offset === offset) return after(backlogs.open(queue, head));
+    // An unapplied entry changes the job.
+    if (offset >= queue.nextOf(partition) || changes.isBusy(queue, match)) return after(undefined);
+    const job = queue.tracked.find(partition, offset);
+    if (job !== undefined) this.#takeTracked(run, job);
+    else if (head !== undefined && head.offset < offset && !this.#mark(run, match))
       return changes.roomFor(queue) > 0
-        ? again(gathering.open(queue, gatherer))
+        ? after(backlogs.open(queue, head))
         : Promise.resolve(TOO_FAR);
-    if (message === undefined) return undefined;
-    if (isLeased && run.state === "waiting") result.leased += 1;
-    else if (hasMark(message, MARK.cancelled)) return undefined;
-    else if (result.discarded + result.cancelled === run.max) result.more = true;
-    else if (isLeased) this.#cancel(run, message);
-    else {
-      // Without its tag, a worker whose lease has expired is not told that its acknowledgement counted.
-      replica.writes.together(MESSAGE_SETTLED_BYTES, () =>
-        changes.settle(queue, { ...job, tag: 0 }, SETTLED.discarded),
-      );
-      result.discarded += 1;
-    }
-    return result.more ? again() : undefined;
+    return undefined;
   }
 
-  #cancel({ queue, result }: Run, message: HeldMessage): void {
+  /** Cancels an untracked job by a mark. Returns false if it must be tracked instead, as when all jobs before it go too. */
+  #mark(run: Run, match: Match): boolean {
+    const { cancellations } = this.#parts;
+    if ((run.key ?? run.place) === undefined || !cancellations.mayMark(run.queue)) return false;
+    if (count(run, "discarded")) cancellations.mark(run.queue, match, match.keyHash);
+    return true;
+  }
+
+  #trackUpTo({ queue, topic }: Run, { partition, offset }: Match, end: number): Wait {
+    const { changes, handOut } = this.#parts;
+    const fits = changes.roomFor(queue) > offset - changes.unreadOffset(queue, topic, partition);
+    return fits
+      ? after(handOut.trackAhead(queue, topic, partition, end))
+      : Promise.resolve(TOO_FAR);
+  }
+
+  #takeTracked(run: Run, job: TrackedJob): void {
     const { replica, changes } = this.#parts;
-    const marks = (message.marks ?? 0) | MARK.cancelled;
-    const cancelled = { ...message, marks, readyMs: message.leasedUntilMs };
-    replica.writes.together(MESSAGE_HELD_BYTES, () => changes.hold(queue, cancelled, HELD.again));
-    result.cancelled += 1;
+    const isLeased = job.leasedUntilMs > replica.writes.entryMs;
+    if (isLeased && run.state === "waiting") run.result.leased += 1;
+    const isWanted = !job.isCancelled && run.state !== (isLeased ? "waiting" : "leased");
+    if (!isWanted || !count(run, isLeased ? "cancelled" : "discarded")) return;
+    replica.writes.together(MESSAGE_HELD_BYTES, () => {
+      if (isLeased)
+        changes.track(
+          run.queue,
+          { ...job, isCancelled: true, readyMs: job.leasedUntilMs },
+          HELD.again,
+        );
+      // Without its tag, a worker whose lease has expired is not told that its acknowledgement counted.
+      else changes.settle(run.queue, { ...job, tag: 0 }, SETTLED.discarded);
+    });
   }
 }
 
-const BUSY = refuse("change_in_progress", "Jobs of this queue are already being discarded");
+/** Counts a job in a run's result. Returns false if the run has reached its limit. */
+function count({ result, max }: Run, outcome: "discarded" | "cancelled"): boolean {
+  result.more = result.discarded + result.cancelled === max;
+  if (!result.more) result[outcome] += 1;
+  return !result.more;
+}
+
+function hasKey({ bytes, keyStart, keyEnd }: RecordCursor, key: Uint8Array): boolean {
+  if (keyStart < 0 || keyEnd - keyStart !== key.length) return false;
+  for (let i = key.length - 1; i >= 0; i--) if (bytes[keyStart + i] !== key[i]) return false;
+  return true;
+}
+
+const after = (work: Promise<void> | undefined): Wait =>
+  Promise.resolve(work).then(() => undefined);
+
 const TOO_FAR = refuse(
   "limit_exceeded",
   "More jobs wait before the next such job than the queue can hold: repeat the request when workers have settled some",

@@ -4,14 +4,15 @@ import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { DeadJob } from "../../../base/model/dead-job.ts";
-import { GATHERS, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import { REDRIVE_GROUP, REDRIVEN_QUEUE, type TrackedJob } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { newestFirst, type Queue, type QueueMessages, type Topic } from "../../topics/mod.ts";
+import { newestFirst, type Queue, type Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { copiesOf, type Stretch, type TimedRecord } from "./batch-records.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
-import { describeAll, type ReadRecords } from "./unseen.ts";
+import { copiesOf, type ReadRecords, type RecordRange, type TimedRecord } from "./record-range.ts";
+import type { UnreadIndex } from "./unread-index.ts";
+import { describeAll } from "./unread-record.ts";
 
 /** The states of a job, as the counts of its queue name them. */
 export type JobState = "ready" | "leased" | "delayed" | "dead";
@@ -24,9 +25,9 @@ interface JobFacts extends PartitionOffset {
   readonly stackTrace?: string | undefined;
   /** When its lease or its wait ends. */
   readonly untilMs?: number;
-  /** Number of later jobs of its key that the queue does not hold one by one. */
+  /** Number of later jobs of its key that the queue does not track. */
   readonly followers?: number;
-  /** Of a settled job: the next one of its key that the queue holds, such as the one into which it was merged. */
+  /** Of a settled job: the next one of its key that the queue tracks, such as the one into which it was merged. */
   readonly successor?:
     | { readonly offset: number; readonly state: JobState; readonly attempts: number }
     | undefined;
@@ -93,29 +94,31 @@ export class JobSearch {
     this.#tuning = tuning;
   }
 
-  /** Finds the next job that is not settled. @param foreseen What the leader knows of the records ahead of the queue. */
+  /** Finds the next job that is not settled. */
   unsettled(
     queue: Queue,
     topic: Topic,
-    foreseen: QueueMessages,
+    index: UnreadIndex,
     { state, from }: JobRequest,
   ): Promise<FoundJobs> {
-    const looks = { left: this.#tuning.queueCountedPerStep };
+    const budget = { left: this.#tuning.queueCountedPerStep };
     const nowMs = this.#replica.writes.entryMs;
     for (let { partition, offset } = from; partition < topic.partitions; partition++, offset = 0) {
       const startOffset = topic.startOffset[partition] ?? 0;
       const position = Math.max(queue.nextOf(partition), startOffset);
       const end = state === "leased" ? position : (topic.nextOffset[partition] ?? 0);
-      const held = queue.messages.offsetsOf(partition);
-      offset = Math.max(offset, startOffset, Math.min(held.oldest(looks), position));
-      for (; ; offset++, looks.left--) {
-        if (offset < position) offset = Math.min(held.seek(offset, position, looks), position);
+      const tracked = queue.tracked.offsetsOf(partition);
+      offset = Math.max(offset, startOffset, Math.min(tracked.oldest(budget), position));
+      for (; ; offset++, budget.left--) {
+        if (offset < position) offset = Math.min(tracked.seek(offset, position, budget), position);
         if (offset >= position && state === "delayed")
-          offset = foreseen.offsetsOf(partition).seek(offset, end, looks);
+          offset = index.seek(partition, offset, end, budget);
         if (offset >= end) break;
         const place = { partition, offset };
-        const isAhead = offset >= position;
-        const job = describe(isAhead ? foreseen : queue.messages, place, isAhead, nowMs);
+        const job =
+          offset < position
+            ? describe(queue.tracked.find(partition, offset), queue.tracked, nowMs)
+            : describe(index.jobAt(partition, offset), index, nowMs);
         const next = { partition, offset: offset + 1 };
         if (job?.state === state)
           return this.#records(topic, place, 1).then(({ records: [record], to }) =>
@@ -123,7 +126,7 @@ export class JobSearch {
               ? { jobs: [], next: { partition, offset: to } }
               : { jobs: [{ ...job, record }], next },
           );
-        if (looks.left <= 0) return Promise.resolve({ jobs: [], next });
+        if (budget.left <= 0) return Promise.resolve({ jobs: [], next });
       }
     }
     return Promise.resolve({ jobs: [], next: undefined });
@@ -150,7 +153,7 @@ export class JobSearch {
   async at(
     queue: Queue,
     topic: Topic,
-    foreseen: QueueMessages,
+    index: UnreadIndex,
     place: PartitionOffset,
   ): Promise<Job & { readonly state: JobState | "settled" }> {
     const { partition, offset } = place;
@@ -159,26 +162,29 @@ export class JobSearch {
     const found = batch instanceof Promise ? await batch : batch;
     const [facts] = found ? describeAll(queue, partition, offset, found).records : [];
     const nowMs = this.#replica.writes.entryMs;
-    const held = describe(queue.messages, place, false, nowMs);
+    const tracked = describe(queue.tracked.find(partition, offset), queue.tracked, nowMs);
     const dead = record && queue.dead.find(partition, offset);
-    if (held !== undefined) return { ...held, record };
+    if (tracked !== undefined) return { ...tracked, record };
     if (dead !== undefined) return { ...dead, state: "dead", record };
     const job = { ...place, attempts: 0, record };
     const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
-    const isGathered = offset > (queue.messages.gathererOf(partition, keyHash)?.offset ?? offset);
-    const isSettled = isForeign || (offset < queue.nextOf(partition) && !isGathered);
+    const isFollower = offset > (queue.tracked.backlogHeadOf(partition, keyHash)?.offset ?? offset);
+    const isSettled =
+      isForeign ||
+      queue.cancelMarks.has(partition, offset) ||
+      (offset < queue.nextOf(partition) && !isFollower);
     if (isSettled)
       return { ...job, state: "settled", successor: this.#successor(queue, place, keyHash, nowMs) };
     if (
-      queue.messages.hasKey(partition, keyHash) ||
-      describe(foreseen, place, true, nowMs)?.reason === "key"
+      queue.tracked.hasKey(partition, keyHash) ||
+      describe(index.jobAt(partition, offset), index, nowMs)?.reason === "key"
     )
       return { ...job, state: "delayed", reason: "key" };
     if (notBeforeMs <= nowMs) return { ...job, state: "ready" };
     return { ...job, state: "delayed", reason: "delay", untilMs: notBeforeMs };
   }
 
-  /** Goes by the hash of the key, because the queue holds no keys. */
+  /** Goes by the hash of the key, because the queue stores no keys. */
   #successor(
     queue: Queue,
     { partition, offset }: PartitionOffset,
@@ -186,10 +192,9 @@ export class JobSearch {
     nowMs: number,
   ): Job["successor"] {
     const chain =
-      keyHash === 0 ? [] : queue.messages.ofKey(partition, keyHash, this.#tuning.queueChainMax + 1);
+      keyHash === 0 ? [] : queue.tracked.ofKey(partition, keyHash, this.#tuning.queueChainMax + 1);
     const later = chain.find((one) => one.offset > offset);
-    const job =
-      later && describe(queue.messages, { partition, offset: later.offset }, false, nowMs);
+    const job = describe(later, queue.tracked, nowMs);
     return job && { offset: job.offset, state: job.state, attempts: job.attempts };
   }
 
@@ -222,14 +227,14 @@ export class JobSearch {
   ): Job | undefined {
     const origin = originOf(record.headers);
     if (origin?.topic !== queue.topicName || origin.group !== queue.group) return undefined;
-    const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.messages;
+    const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
     if (marks?.find(letter.partition, letter.offset) !== undefined) return undefined;
     return { ...origin, ...failureOf(record.headers), letter, record };
   }
 
   #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
     const { partition } = from;
-    return this.#records(topic, from, this.#tuning.queueLooksMax).then(
+    return this.#records(topic, from, this.#tuning.queueStepJobsMax).then(
       ({ offsets, records, to }) => {
         const jobs = records.flatMap(
           (record, i) =>
@@ -245,7 +250,7 @@ export class JobSearch {
     topic: Topic,
     place: PartitionOffset,
     maxRecords: number,
-  ): Promise<Stretch<TimedRecord>> {
+  ): Promise<RecordRange<TimedRecord>> {
     const { offset } = place;
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#read({ topicId: topic.id, ...place, maxRecords, maxBytes });
@@ -259,23 +264,17 @@ export class JobSearch {
   }
 }
 
-/** The job at a place; undefined if the record there is settled, or is a copy for another queue. */
+/** The state of a tracked or indexed job. */
 function describe(
-  messages: QueueMessages,
-  place: PartitionOffset,
-  isAhead: boolean,
+  found: TrackedJob | undefined,
+  keys: { waitsForKey(job: TrackedJob): boolean },
   nowMs: number,
 ): (JobFacts & { readonly state: JobState }) | undefined {
-  const message = messages.find(place.partition, place.offset);
-  if (message === undefined) return isAhead ? { ...place, attempts: 0, state: "ready" } : undefined;
-  const { attempts, leasedUntilMs, readyMs, tag } = message;
-  const job = {
-    ...place,
-    ...(attempts === GATHERS ? { attempts: 0, followers: tag } : { attempts }),
-  };
-  if (leasedUntilMs > nowMs)
-    return isAhead ? undefined : { ...job, state: "leased", untilMs: leasedUntilMs };
-  if (messages.waitsForKey(message)) return { ...job, state: "delayed", reason: "key" };
+  if (found === undefined) return undefined;
+  const { partition, offset, attempts, followers, leasedUntilMs, readyMs } = found;
+  const job = { partition, offset, attempts, ...(followers !== undefined && { followers }) };
+  if (leasedUntilMs > nowMs) return { ...job, state: "leased", untilMs: leasedUntilMs };
+  if (keys.waitsForKey(found)) return { ...job, state: "delayed", reason: "key" };
   if (readyMs <= nowMs) return { ...job, state: "ready" };
   const reason = job.attempts === 0 ? "delay" : "backoff";
   return { ...job, state: "delayed", reason, untilMs: readyMs };

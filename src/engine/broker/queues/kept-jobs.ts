@@ -10,7 +10,7 @@ import {
   deadJobRemoved,
 } from "../../../base/model/dead-job.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { type HeldMessage, type JobFailure, REASON_CHARS_MAX } from "../../../base/model/queue.ts";
+import { type JobFailure, REASON_CHARS_MAX, type TrackedJob } from "../../../base/model/queue.ts";
 import {
   MESSAGE_HELD_BYTES,
   MESSAGE_SETTLED_BYTES,
@@ -19,15 +19,15 @@ import {
 } from "../../../base/model/queue-codec.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
-import { type Looks, newestFirst, type Queue } from "../../topics/mod.ts";
+import { type Budget, newestFirst, type Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { readRecord } from "./batch-records.ts";
 import type { Unwanted } from "./discard.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
-import { keyHashOf, type ReadRecords } from "./unseen.ts";
-import { noSuchQueue } from "./worker-lines.ts";
+import { type ReadRecords, readRecord } from "./record-range.ts";
+import { keyHashOf } from "./unread-record.ts";
+import { noSuchQueue } from "./waiting-workers.ts";
 
 interface Parts {
   readonly replica: Replica;
@@ -77,10 +77,10 @@ export class KeptJobs {
   }
 
   /**
-   * Settles a message as dead, and keeps it in the same entry. A queue keeps as many as remain free for the others. Beyond that it
+   * Settles a job as dead, and keeps it in the same entry. A queue keeps as many as remain free for the others. Beyond that it
    * forgets the partition's oldest.
    */
-  keep(queue: Queue, message: HeldMessage, whole: JobFailure): void {
+  keep(queue: Queue, job: TrackedJob, whole: JobFailure): void {
     const { replica, changes, shares } = this.#parts;
     const { state, writes, batcher } = replica;
     const { deadReasonCharsMax, deadReasonCharsMin } = this.#tuning;
@@ -98,31 +98,31 @@ export class KeptJobs {
     const chars = charsOf({ reason, stackTrace });
     const hasRoom =
       this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size + this.#added.weight;
-    const oldest = hasRoom ? undefined : this.#oldest(queue, message.partition);
+    const oldest = hasRoom ? undefined : this.#oldest(queue, job.partition);
     const bytes = MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * chars;
     writes.together(bytes, () => {
-      changes.settle(queue, message, SETTLED.dead);
+      changes.settle(queue, job, SETTLED.dead);
       if (!hasRoom || !changes.hasVerbs) changes.totals.of(queue).forgotten += 1;
       if (!changes.hasVerbs || (!hasRoom && oldest === undefined)) return;
       if (oldest !== undefined) this.#remove(queue, oldest);
-      const job = { ...message, timeMs: batcher.timestampMs, reason, stackTrace };
-      batcher.addCommand((writer) => putCommand(writer, deadJobKept(queue, job)));
+      const dead = { ...job, timeMs: batcher.timestampMs, reason, stackTrace };
+      batcher.addCommand((writer) => putCommand(writer, deadJobKept(queue, dead)));
       this.#added.set("", true, writes.openIndex, hasRoom ? 1 : 0);
       this.#addedChars.set("", true, writes.openIndex, chars);
     });
   }
 
   #oldest(queue: Queue, partition: number): DeadJob | undefined {
-    const [offsets, looks] = [queue.dead.offsetsOf(partition), this.#looks];
-    for (let at = offsets.oldest(looks); at < Infinity && looks.left-- > 0; ) {
+    const [offsets, budget] = [queue.dead.offsetsOf(partition), this.#budget];
+    for (let at = offsets.oldest(budget); at < Infinity && budget.left-- > 0; ) {
       const job = this.#find(queue, { partition, offset: at });
       if (job !== undefined) return job;
-      at = offsets.seek(at + 1, queue.nextOf(partition), looks);
+      at = offsets.seek(at + 1, queue.nextOf(partition), budget);
     }
     return undefined;
   }
 
-  get #looks(): Looks {
+  get #budget(): Budget {
     return { left: this.#tuning.queueCountedPerStep };
   }
 
@@ -144,13 +144,13 @@ export class KeptJobs {
   }
 
   /** Removes the jobs of a partition whose records are deleted, and with them their reasons. Returns whether none is left. */
-  sweep(queue: Queue, partition: number, floor: number, looks: Looks): boolean {
+  sweep(queue: Queue, partition: number, floor: number, budget: Budget): boolean {
     if (queue.dead.size === 0) return true;
     const offsets = queue.dead.offsetsOf(partition);
-    const oldest = offsets.oldest(looks);
-    for (let at = oldest; at < floor && looks.left > 0; at = offsets.seek(at + 1, floor, looks)) {
+    const oldest = offsets.oldest(budget);
+    for (let at = oldest; at < floor && budget.left > 0; at = offsets.seek(at + 1, floor, budget)) {
       const job = this.#find(queue, { partition, offset: at });
-      looks.left -= 8;
+      budget.left -= 8;
       if (job === undefined) continue;
       this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
       this.#parts.changes.totals.of(queue).forgotten += 1;
@@ -187,7 +187,7 @@ export class KeptJobs {
     const needsKey = key !== undefined || (isReviving && queue.settings.isOrderedByKey);
     for (const [i, job] of [...first, ...jobs].entries()) {
       const { partition, offset } = job;
-      if (i % this.#tuning.queueLooksMax === 0) await term.settled();
+      if (i % this.#tuning.queueStepJobsMax === 0) await term.settled();
       const record = needsKey
         ? await term.after(readRecord(read, queue.topicId, partition, offset))
         : { key: undefined };

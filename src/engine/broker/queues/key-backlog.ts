@@ -1,32 +1,33 @@
-// Keeps a stuck key from filling a work queue that is ordered by key. Once many messages of a key wait, the queue stops holding
-// them one by one: a gatherer (`GATHERS`) counts the later ones. When the gatherer's turn comes, the leader finds them in the
-// topic again.
+// Keeps a stuck key from filling a work queue that is ordered by key. Once many jobs of a key wait, the queue stops tracking
+// them: the last tracked one, the *head* of the backlog, counts the later ones as its followers. When the head's turn comes,
+// the leader *opens* the backlog: it finds the next followers in the topic, and tracks them.
 
-import { GATHERS, type HeldMessage } from "../../../base/model/queue.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { QueueChanges } from "./queue-changes.ts";
-import { describeAll, type ReadRecords } from "./unseen.ts";
+import type { ReadRecords } from "./record-range.ts";
+import { describeAll, jobOf } from "./unread-record.ts";
 
-/** The search for the records for which a gatherer stands. */
+/** The search for the followers of a head. */
 interface Search {
   readonly queue: Queue;
-  readonly gatherer: HeldMessage;
+  readonly head: TrackedJob;
   /** The next offset to look at. */
   offset: number;
-  readonly found: HeldMessage[];
+  readonly found: TrackedJob[];
 }
 
-/** Decides which keys get a gatherer, and turns gathered records into held messages again. */
-export class Gathering {
+/** Decides which keys get a backlog, and opens backlogs. */
+export class KeyBacklogs {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
   readonly #read: ReadRecords;
   readonly #tuning: BrokerTuning;
-  /** About how many messages of each key this leader has set aside since the key was last free. */
+  /** About how many jobs of each key this leader has tracked since the key was last free. */
   readonly #blocked = new Map<string, number>();
   readonly #searches = new Map<string, Promise<void>>();
 
@@ -37,8 +38,8 @@ export class Gathering {
     this.#tuning = tuning;
   }
 
-  /** Counts a message that must wait for its key. Returns whether it should become the key's gatherer. */
-  isOneTooMany(queue: Queue, partition: number, keyHash: number): boolean {
+  /** Counts a job that must wait for its key. Returns whether it should become the head of the key's backlog. */
+  noteWaiting(queue: Queue, partition: number, keyHash: number): boolean {
     const { queueChainMax, queueBlockedKeysMax } = this.#tuning;
     const name = nameOf(queue, partition, keyHash);
     const count = (this.#blocked.get(name) ?? 0) + 1;
@@ -47,7 +48,7 @@ export class Gathering {
       return true;
     }
     this.#blocked.set(name, count);
-    // Misra-Gries: lowering every count makes room, and keeps the keys with many messages.
+    // Misra-Gries: lowering every count makes room, and keeps the keys with many jobs.
     if (this.#blocked.size > queueBlockedKeysMax)
       for (const [other, its] of this.#blocked)
         if (its > 1) this.#blocked.set(other, its - 1);
@@ -55,20 +56,20 @@ export class Gathering {
     return false;
   }
 
-  /** Notes that no message of a key waits. */
-  isFree(queue: Queue, partition: number, keyHash: number): void {
+  /** Notes that no job of a key waits. */
+  noteFree(queue: Queue, partition: number, keyHash: number): void {
     if (this.#blocked.size > 0) this.#blocked.delete(nameOf(queue, partition, keyHash));
   }
 
   /**
-   * Makes a gatherer an ordinary message, and holds the next records for which it stood. If more remain, the last of them is the
-   * new gatherer. Resolves when that is applied or was given up. Rejects when a record is damaged.
+   * Makes a head an ordinary job, and tracks its next followers. If more remain, the last of them is the
+   * new head. Resolves when that is applied or was given up. Rejects when a record is damaged.
    */
-  open(queue: Queue, gatherer: HeldMessage): Promise<void> {
-    const name = nameOf(queue, gatherer.partition, gatherer.keyHash);
+  open(queue: Queue, head: TrackedJob): Promise<void> {
+    const name = nameOf(queue, head.partition, head.keyHash);
     const running =
       this.#searches.get(name) ??
-      Promise.resolve({ queue, gatherer, offset: gatherer.offset + 1, found: [] })
+      Promise.resolve({ queue, head, offset: head.offset + 1, found: [] })
         .then((search) => this.#continue(search))
         .finally(() => this.#searches.delete(name));
     this.#searches.set(name, running);
@@ -77,18 +78,18 @@ export class Gathering {
 
   #continue(search: Search): Promise<void> {
     const { queue, found } = search;
-    const { partition, keyHash, offset } = search.gatherer;
+    const { partition, keyHash, offset } = search.head;
     const { state, gate } = this.#replica;
     const topic = state.byId(queue.topicId);
     if (gate.refusal !== undefined || topic === undefined || state.queues.byId(queue.id) !== queue)
       return Promise.resolve();
-    const gatherer = this.#changes.gathererOf(queue, partition, keyHash);
-    if (gatherer?.offset !== offset) return this.#applied();
+    const head = this.#changes.backlogHeadOf(queue, partition, keyHash);
+    if (head?.offset !== offset) return this.#applied();
     search.offset = Math.max(search.offset, topic.startOffset[partition] ?? 0);
     const endOffset = this.#changes.positionOf(queue, partition).nextOffset;
-    const isOver = search.offset >= endOffset || found.length >= gatherer.tag;
+    const isOver = search.offset >= endOffset || found.length >= (head.followers ?? 0);
     if (isOver || found.length > 0) {
-      this.#write(queue, gatherer, found, isOver);
+      this.#write(queue, head, found, isOver);
       return this.#applied();
     }
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
@@ -103,39 +104,35 @@ export class Gathering {
   }
 
   #take(search: Search, batch: RecordBatch, endOffset: number): void {
-    const { queue, gatherer, found } = search;
+    const { queue, head, found } = search;
     const { queueChainMax } = this.#tuning;
     const room = this.#changes.roomFor(queue);
-    // The gatherer makes room for one more message when it is settled.
+    // The head makes room for one more job when it is settled.
     const foundMax = Math.max(1, Math.min(queueChainMax, room >> 1));
-    const { offsets, records, to } = describeAll(queue, gatherer.partition, search.offset, batch);
+    const { offsets, records, to } = describeAll(queue, head.partition, search.offset, batch);
     for (const [i, record] of records.entries()) {
       const offset = offsets[i] ?? 0;
       search.offset = offset;
       if (offset >= endOffset || found.length >= foundMax) return;
-      if (record.keyHash === gatherer.keyHash)
-        found.push({ ...gatherer, offset, attempts: 0, tag: 0, readyMs: record.notBeforeMs });
+      if (record.keyHash === head.keyHash && !this.#changes.isMarked(queue, head.partition, offset))
+        found.push(jobOf(head.partition, offset, record, this.#replica.writes.entryMs));
     }
     search.offset = to;
   }
 
-  /** @param isOver Whether no further record of the key was passed. Those that the gatherer counts beyond `found` are then deleted. */
-  #write(queue: Queue, gatherer: HeldMessage, found: HeldMessage[], isOver: boolean): void {
+  /** @param isOver Whether the topic has no further follower. Any that the head counts beyond `found` were deleted, and are lost. */
+  #write(queue: Queue, head: TrackedJob, found: TrackedJob[], isOver: boolean): void {
     const changes = this.#changes;
-    const left = gatherer.tag - found.length;
+    const left = (head.followers ?? 0) - found.length;
     const bytes = (found.length + 1) * MESSAGE_HELD_BYTES + QUEUE_ADVANCED_BYTES;
     this.#replica.writes.together(bytes, () => {
-      changes.hold(queue, { ...gatherer, attempts: 0, tag: 0 }, HELD.again);
-      for (const message of found) {
-        const gathers = !isOver && message === found.at(-1);
-        changes.hold(
-          queue,
-          gathers ? { ...message, attempts: GATHERS, tag: left } : message,
-          HELD.back,
-        );
+      changes.track(queue, { ...head, followers: undefined }, HELD.again);
+      for (const job of found) {
+        const isHead = !isOver && job === found.at(-1);
+        changes.track(queue, isHead ? { ...job, followers: left } : job, HELD.back);
       }
       changes.added(found.length);
-      if (isOver) changes.count(queue, gatherer.partition, "lostCount", left);
+      if (isOver) changes.count(queue, head.partition, "lostCount", left);
     });
   }
 

@@ -1,17 +1,17 @@
-// The id of a lease on a work queue message: partition, offset, attempt and a hexadecimal tag, as in `3.41.1.9f2c`.
+// The id of a lease on a job: partition, offset, attempt and a hexadecimal tag, as in `3.41.1.9f2c`.
 
-import type { HeldMessage } from "../../../base/model/queue.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 
 /** The fields of a work queue's lease id, after parsing. */
-export type LeaseId = Pick<HeldMessage, "partition" | "offset" | "attempts" | "tag">;
+export type LeaseId = Pick<TrackedJob, "partition" | "offset" | "attempts" | "tag">;
 
-/** Formats the lease id of a work queue message, as in `3.41.1.9f2c`. */
+/** Formats the lease id of a job, as in `3.41.1.9f2c`. */
 export const leaseText = ({ partition, offset, attempts, tag }: LeaseId): string =>
   `${partition}.${offset}.${attempts}.${tag.toString(16)}`;
 
 const LEASE = /^(\d{1,3})\.(\d{1,16})\.(\d{1,5})\.([0-9a-f]{1,8})$/;
 
-/** Parses the lease id of a work queue message; undefined when the text is malformed. */
+/** Parses the lease id of a job; undefined when the text is malformed. */
 export function parseLease(text: string): LeaseId | undefined {
   const [, partition, offset, attempts, tag] = LEASE.exec(text) ?? [];
   if (tag === undefined) return undefined;

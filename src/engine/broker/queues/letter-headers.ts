@@ -9,14 +9,14 @@ import {
 } from "../../../base/model/packed-headers.ts";
 import {
   DELAY_HEADER,
-  type HeldMessage,
   type JobFailure,
   NOT_BEFORE_HEADER,
   REASON_CHARS_MAX,
+  type TrackedJob,
 } from "../../../base/model/queue.ts";
 import { numberHeader, type RecordCursor } from "../../../base/model/record.ts";
 import type { Queue } from "../../topics/mod.ts";
-import type { TimedRecord } from "./batch-records.ts";
+import type { TimedRecord } from "./record-range.ts";
 
 /** Where a dead letter says that it came from. Any writer of the dead-letter topic can say so. */
 export interface Origin {
@@ -58,7 +58,7 @@ const isTaken = (name: string): boolean =>
 /** How the headers of a job become those of its dead letter. */
 export function letterHeaders(
   queue: Queue,
-  { partition, offset, attempts }: HeldMessage,
+  { partition, offset, attempts }: TrackedJob,
   { headers, timestampMs }: TimedRecord,
   { reason, stackTrace }: JobFailure,
 ): HeaderEdit {

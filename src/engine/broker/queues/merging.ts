@@ -1,23 +1,22 @@
-// Decides for a queue with `coalesce` which job of a key runs, and which it replaces. Only held jobs can be merged, so the queue
-// first holds those that were written before the key's turn came. It knows only hashes, so the keys are then read and compared.
+// Decides for a queue with `coalesce` which job of a key runs, and which it replaces. Only tracked jobs can be merged, so the queue
+// first tracks those that were written before the key's turn came. It knows only hashes, so the keys are then read and compared.
 
 import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { headerTexts, packedHeadersOf } from "../../../base/model/packed-headers.ts";
-import { GATHERS, type HeldMessage, hasMark, MARK } from "../../../base/model/queue.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 import { MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { stretchOf } from "./batch-records.ts";
-import type { Gathering } from "./key-backlog.ts";
+import type { KeyBacklogs } from "./key-backlog.ts";
 import { groupOfCopy } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
-import type { ReadRecords } from "./unseen.ts";
+import { type ReadRecords, rangeOf } from "./record-range.ts";
 
 /** What one request has found out while it waits for a merge. */
-export interface Turn {
+export interface MergeSearch {
   /** The ends of the partitions when it began. Later jobs are not waited for, or a busy topic would never get a lease. */
   readonly ends: number[];
   /** By partition and offset, the key of each job that was read; empty if the job must not be merged. */
@@ -25,17 +24,24 @@ export interface Turn {
 }
 
 /** The job that runs and those that it replaces, or what must happen before that is known. */
-export type Choice =
-  | { readonly survivor: HeldMessage; readonly merged: readonly HeldMessage[] }
-  | { readonly heldBelow: number }
+type MergeStep =
+  | { readonly survivor: TrackedJob; readonly merged: readonly TrackedJob[] }
+  | { readonly trackBelow: number }
   | { readonly reading: Promise<void> };
 
 interface Parts {
   readonly replica: Replica;
   readonly changes: QueueChanges;
-  readonly gathering: Gathering;
+  readonly backlogs: KeyBacklogs;
   readonly read: ReadRecords;
 }
+
+const windowOf = ({ partitions }: Topic, tuning: BrokerTuning): number =>
+  Math.ceil(tuning.queueMergeWindow / partitions);
+
+/** Up to where a queue tracks jobs for the merge of one at `offset`: a little beyond its window, so that the next jobs need not wait again. */
+export const mergeWindowEnd = (topic: Topic, offset: number, tuning: BrokerTuning): number =>
+  offset + Math.floor(1.25 * windowOf(topic, tuning));
 
 const nameOf = (partition: number, offset: number): string => `${partition} ${offset}`;
 
@@ -56,62 +62,67 @@ export class Merging {
   }
 
   /** @param first The due job whose key has its turn. */
-  choose(queue: Queue, topic: Topic, first: HeldMessage, turn: Turn): Choice {
-    const { replica, changes, gathering } = this.#parts;
-    const { queueMergeWindow, queueChainMax, queueLooksMax } = this.#tuning;
+  choose(queue: Queue, topic: Topic, first: TrackedJob, search: MergeSearch): MergeStep {
+    const { replica, changes, backlogs } = this.#parts;
+    const { queueChainMax, queueStepJobsMax } = this.#tuning;
     const { partition, offset, keyHash } = first;
     const alone = { survivor: first, merged: [] };
-    if (hasMark(first, MARK.redriven)) return alone;
-    const window = Math.ceil(queueMergeWindow / topic.partitions);
-    const end = turn.ends[partition] ?? 0;
+    if (first.isRedriven) return alone;
+    const window = windowOf(topic, this.#tuning);
+    const end = search.ends[partition] ?? 0;
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
-    // It goes a little further, so that the next jobs need not wait again.
-    if (isBehind && changes.roomFor(queue) > queueLooksMax)
-      return { heldBelow: Math.min(end, offset + window + (window >> 2)) };
+    if (isBehind && changes.roomFor(queue) > queueStepJobsMax)
+      return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };
     // One entry must take them all.
     const max = Math.min(queueChainMax, replica.log.writeBytesMax / (8 * MESSAGE_HELD_BYTES));
-    const chain = queue.messages.ofKey(partition, keyHash, Math.max(2, max));
-    const gatherer = chain.find(({ attempts }) => attempts === GATHERS);
-    if (gatherer && gatherer.offset < end && chain.length < max)
-      return { reading: gathering.open(queue, gatherer) };
+    const chain = queue.tracked.ofKey(partition, keyHash, Math.max(2, max));
+    const head = chain.find(({ followers }) => followers !== undefined);
+    if (head && head.offset < end && chain.length < max)
+      return { reading: backlogs.open(queue, head) };
     const due = chain.filter(
       (one) =>
         one.readyMs <= replica.writes.entryMs &&
         one.attempts < queue.settings.attemptsMax &&
         one.offset >= (topic.startOffset[partition] ?? 0) &&
-        !hasMark(one, MARK.redriven | MARK.cancelled) &&
+        one.followers === undefined &&
+        !one.isRedriven &&
+        !one.isCancelled &&
         !changes.isBusy(queue, one),
     );
     if (due.length < 2) return alone;
-    const keyOf = (one: HeldMessage) => turn.keys.get(nameOf(partition, one.offset));
-    const unread = due.filter((one) => keyOf(one) === undefined).map((one) => one.offset);
-    if (unread.length > 0) return { reading: this.#readKeys(queue, partition, unread, turn) };
+    const keyOf = (one: TrackedJob) => search.keys.get(nameOf(partition, one.offset));
+    const unknown = due.filter((one) => keyOf(one) === undefined).map((one) => one.offset);
+    if (unknown.length > 0) return { reading: this.#readKeys(queue, partition, unknown, search) };
     const same = keyOf(first) ? due.filter((one) => keyOf(one) === keyOf(first)) : [];
     const [survivor = first, ...merged] = same.sort((one, other) => other.offset - one.offset);
     return { survivor, merged };
   }
 
   /** Reads the first of some offsets, and the near ones of all jobs that share a hash. A job that cannot be read is not merged. */
-  async #readKeys(queue: Queue, partition: number, unread: number[], turn: Turn): Promise<void> {
+  async #readKeys(
+    queue: Queue,
+    partition: number,
+    unknown: number[],
+    search: MergeSearch,
+  ): Promise<void> {
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
-    const offset = Math.min(...unread);
+    const offset = Math.min(...unknown);
     const note = (cursor: RecordCursor): void => {
       const { bytes, keyStart, keyEnd, offset: at } = cursor;
-      const message = queue.messages.find(partition, at);
-      if (message === undefined || queue.messages.ofKey(partition, message.keyHash, 2).length < 2)
-        return;
+      const job = queue.tracked.find(partition, at);
+      if (job === undefined || queue.tracked.ofKey(partition, job.keyHash, 2).length < 2) return;
       const key = bytes.subarray(keyStart, keyEnd);
       const mayMerge =
         groupOfCopy(cursor, queue, partition, at) === undefined && fitsHeader(queue, cursor, key);
-      turn.keys.set(nameOf(partition, at), mayMerge ? `=${decodeLatin1(key)}` : "");
+      search.keys.set(nameOf(partition, at), mayMerge ? `=${decodeLatin1(key)}` : "");
     };
     const request = { topicId: queue.topicId, partition, offset, maxRecords, maxBytes };
     const batch = this.#parts.read(request);
     try {
-      stretchOf(batch instanceof Promise ? await batch : batch, offset, Infinity, note);
+      rangeOf(batch instanceof Promise ? await batch : batch, offset, Infinity, note);
     } catch (error) {
       if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
     }
-    turn.keys.getOrInsert(nameOf(partition, offset), "");
+    search.keys.getOrInsert(nameOf(partition, offset), "");
   }
 }

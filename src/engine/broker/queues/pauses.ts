@@ -1,11 +1,11 @@
-// Which keys of a work queue are paused. The settings have the keys themselves, and messages only their hashes.
+// Which keys of a work queue are paused. The settings have the keys themselves, and jobs only their hashes.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
 import type { Queue } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { keyHashOf } from "./unseen.ts";
+import { keyHashOf } from "./unread-record.ts";
 
 const hashes = new WeakMap<readonly string[], ReadonlySet<number>>();
 const NONE: ReadonlySet<number> = new Set();

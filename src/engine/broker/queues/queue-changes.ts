@@ -1,11 +1,12 @@
-// Logs changes to work queues on the leader, and tracks them until they are applied. A message that an unapplied log entry
+// Logs changes to work queues on the leader, and remembers them until they are applied. A job that an unapplied log entry
 // changes must not be changed again before that entry is applied, except that a transaction may acknowledge it after an
 // extension of its lease. The read positions of queues include unapplied entries.
 
+import { cancelMarkSet } from "../../../base/model/cancel-mark.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { FEATURE } from "../../../base/model/features.ts";
-import { GATHERS, type HeldMessage, MARK, type QueuePosition } from "../../../base/model/queue.ts";
+import { newJob, type QueuePosition, type TrackedJob } from "../../../base/model/queue.ts";
 import {
   HELD,
   putMessageHeld,
@@ -20,68 +21,74 @@ import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { JobTotals } from "./job-totals.ts";
 
-/** The refusal of a redrive when the queues cannot hold more messages. */
+/** The refusal of a redrive when the queues cannot track more jobs. */
 export const QUEUES_FULL = refuse(
   "limit_exceeded",
   "The work queues hold too many messages: repeat the redrive when workers have settled some",
 );
 
-/** Writes changes of queue messages and read positions to the log, and tracks them until they are applied. */
+/** Writes changes of jobs and read positions to the log, and remembers them until they are applied. */
 export class QueueChanges {
   readonly totals: JobTotals;
   readonly #replica: Replica;
-  /** Work queue messages as their last unapplied change leaves them. New messages are not listed: no request can change them before they are applied. */
-  readonly #messages: Pending<HeldMessage | "settled">;
-  /** Counts the messages that unapplied log entries add to work queues. */
+  /** Work jobs as their last unapplied change leaves them. New jobs are not listed: no request can change them before they are applied. */
+  readonly #jobs: Pending<TrackedJob | "settled">;
+  /** Counts the jobs that unapplied log entries add to work queues. */
   readonly #added: Pending<true>;
-  /** Record keys of the messages that unapplied log entries add to work queues that are ordered by key. */
+  /** Record keys of the jobs that unapplied log entries add to work queues that are ordered by key. */
   readonly #keys: Pending<true>;
   readonly #positions: Pending<QueuePosition>;
-  /** The gatherers of keys, as unapplied log entries leave them; `none` if a key no longer has one. */
-  readonly #gatherers: Pending<HeldMessage | "none">;
+  /** The heads of the keys' backlogs, as unapplied log entries leave them; `none` if a key no longer has one. */
+  readonly #heads: Pending<TrackedJob | "none">;
   /** The queues in which an unapplied entry makes a job ready. */
   readonly #freeing: Pending<true>;
+  /** The partitions in which such an entry tracks jobs that could run. */
+  readonly #trackingAhead: Pending<true>;
+  /** The cancel marks that unapplied entries set. */
+  readonly #marks: Pending<{ readonly queue: Queue } & PartitionOffset>;
   readonly #shares: Shares;
-  readonly #held: SharedLimit;
-  /** When each queue last had a message done, by the monotonic clock. */
+  readonly #limit: SharedLimit;
+  /** When each queue last had a job done, by the monotonic clock. */
   readonly #doneMs = new WeakMap<Queue, number>();
-  /** For queues with `leasedMax`: where unapplied log entries leave the end of each changed message's lease. */
+  /** For queues with `leasedMax`: where unapplied log entries leave the end of each changed job's lease. */
   readonly #leases: Pending<{ readonly queue: Queue; readonly untilMs: number } & PartitionOffset>;
 
   constructor(replica: Replica, shares: Shares, tuning: BrokerTuning) {
     this.totals = new JobTotals(tuning.queueStartsMax);
     this.#leases = replica.leadership.pending();
     this.#replica = replica;
-    this.#messages = replica.leadership.pending();
+    this.#jobs = replica.leadership.pending();
     this.#added = replica.leadership.pending();
     this.#keys = replica.leadership.pending();
     this.#positions = replica.leadership.pending();
-    this.#gatherers = replica.leadership.pending();
+    this.#heads = replica.leadership.pending();
     this.#freeing = replica.leadership.pending();
+    this.#trackingAhead = replica.leadership.pending();
+    this.#marks = replica.leadership.pending();
     this.#shares = shares;
     const { state } = replica;
-    this.#held = shares.limit({
+    this.#limit = shares.limit({
       name: "queue_messages",
       max: tuning.queueMessagesMax,
-      total: () => state.queues.heldCount + this.#added.weight,
+      total: () => state.queues.trackedCount + this.#added.weight,
       parts: partsByName(
         shares,
         () => replica.appliedIndex,
         () =>
           Array.from(state.queues.all(), (one) => [
             state.byId(one.topicId)?.name,
-            one.messages.size,
+            one.tracked.size,
           ]),
       ),
     });
   }
 
-  /** Whether every node understands messages that come back, gatherers, and the counts of lost and redriven messages. */
+  /** Whether every node understands jobs that come back, backlogs of keys, and the counts of lost and redriven jobs. */
   get mayReturn(): boolean {
     return this.#replica.state.featureLevel >= FEATURE.queueReturns;
   }
 
-  /** Whether every node understands kept dead jobs, marks and merges. */
+  /** Whether every node understands kept dead jobs, the flags of jobs, and merges. */
   get hasVerbs(): boolean {
     return this.#replica.state.featureLevel >= FEATURE.queueVerbs;
   }
@@ -91,11 +98,11 @@ export class QueueChanges {
     const { leasedMax } = queue.settings;
     if (leasedMax === undefined) return Infinity;
     const nowMs = this.#replica.writes.entryMs;
-    let leased = queue.messages.counts(nowMs).leased;
+    let leased = queue.tracked.counts(nowMs).leased;
     for (const name of [...this.#leases.keys()]) {
       const change = this.#leases.get(name);
       if (change?.queue !== queue) continue;
-      const beforeMs = queue.messages.find(change.partition, change.offset)?.leasedUntilMs ?? 0;
+      const beforeMs = queue.tracked.find(change.partition, change.offset)?.leasedUntilMs ?? 0;
       leased += Number(change.untilMs > nowMs) - Number(beforeMs > nowMs);
     }
     return Math.max(0, leasedMax - leased);
@@ -108,12 +115,12 @@ export class QueueChanges {
   }
 
   /**
-   * Number of additional unsettled messages that a work queue can hold. It may hold at most as many as remain free for its
-   * scope, so that other queues can always hold some. Settlements in flight do not count yet.
+   * Number of further jobs that a work queue can track. It may track at most as many as remain free for its
+   * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
-  roomFor({ messages, topicId }: Queue): number {
+  roomFor({ tracked, topicId }: Queue): number {
     const owner = this.#shares.ownerOfName(this.#replica.state.byId(topicId)?.name ?? "");
-    return Math.max(0, Math.ceil((this.#held.room(owner) - messages.size) / 2));
+    return Math.max(0, Math.ceil((this.#limit.room(owner) - tracked.size) / 2));
   }
 
   /** Whether an unapplied entry makes a job of a queue ready, which jobs of later queues must not overtake. */
@@ -126,37 +133,66 @@ export class QueueChanges {
     this.#freeing.set(`${queue.id}`, true, this.#replica.writes.openIndex);
   }
 
-  /** Whether an unapplied log entry changes this message of a work queue. */
-  isBusy(queue: Queue, { partition, offset }: Pick<HeldMessage, "partition" | "offset">): boolean {
-    return this.#messages.get(nameOf(queue, partition, offset)) !== undefined;
+  /** Whether an unapplied entry tracks jobs of a partition that could run, which its unread jobs must not overtake. */
+  isTrackingAhead(queue: Queue, partition: number): boolean {
+    return (
+      this.#trackingAhead.size > 0 && this.#trackingAhead.get(`${queue.id} ${partition}`) === true
+    );
   }
 
-  /** A message of a work queue as unapplied log entries leave it; undefined if they settle it, or the queue does not hold it. */
+  /** Notes that the entry being built does so. */
+  tracksAhead(queue: Queue, partition: number): void {
+    this.#trackingAhead.set(`${queue.id} ${partition}`, true, this.#replica.writes.openIndex);
+    this.frees(queue);
+  }
+
+  get unappliedMarkCount(): number {
+    return this.#marks.size;
+  }
+
+  /** Whether a job has a cancel mark, counting unapplied log entries too. */
+  isMarked(queue: Queue, partition: number, offset: number): boolean {
+    if (queue.cancelMarks.has(partition, offset)) return true;
+    return this.#marks.size > 0 && this.#marks.get(nameOf(queue, partition, offset)) !== undefined;
+  }
+
+  /** Adds a cancel mark to the log entry being built. */
+  mark(queue: Queue, place: PartitionOffset, keyHash: number): void {
+    const { batcher, openIndex } = this.#replica.writes;
+    batcher.addCommand((writer) => putCommand(writer, cancelMarkSet(queue, place, keyHash)));
+    this.#marks.set(nameOf(queue, place.partition, place.offset), { queue, ...place }, openIndex);
+    this.totals.of(queue).discarded += 1;
+  }
+
+  /** Whether an unapplied log entry changes this job of a work queue. */
+  isBusy(queue: Queue, { partition, offset }: Pick<TrackedJob, "partition" | "offset">): boolean {
+    return this.#jobs.get(nameOf(queue, partition, offset)) !== undefined;
+  }
+
+  /** A job of a work queue as unapplied log entries leave it; undefined if they settle it, or the queue does not track it. */
   latest(
     queue: Queue,
-    { partition, offset }: Pick<HeldMessage, "partition" | "offset">,
-  ): HeldMessage | undefined {
-    const pending = this.#messages.get(nameOf(queue, partition, offset));
-    if (pending === undefined) return queue.messages.find(partition, offset);
+    { partition, offset }: Pick<TrackedJob, "partition" | "offset">,
+  ): TrackedJob | undefined {
+    const pending = this.#jobs.get(nameOf(queue, partition, offset));
+    if (pending === undefined) return queue.tracked.find(partition, offset);
     return pending === "settled" ? undefined : pending;
   }
 
-  /** Whether the work queue has an earlier, unsettled message with the same record key. */
-  isKeyHeld(queue: Queue, partition: number, keyHash: number): boolean {
+  /** Whether the work queue has an earlier, unsettled job with the same record key. */
+  isKeyTracked(queue: Queue, partition: number, keyHash: number): boolean {
     if (keyHash === 0) return false;
     return (
-      queue.messages.hasKey(partition, keyHash) ||
+      queue.tracked.hasKey(partition, keyHash) ||
       this.#keys.get(nameOf(queue, partition, keyHash)) !== undefined
     );
   }
 
-  /** The message that stands for the later records of a key, counting unapplied log entries too. */
-  gathererOf(queue: Queue, partition: number, keyHash: number): HeldMessage | undefined {
+  /** The head of a key's backlog, counting unapplied log entries too. */
+  backlogHeadOf(queue: Queue, partition: number, keyHash: number): TrackedJob | undefined {
     const pending =
-      this.#gatherers.size === 0
-        ? undefined
-        : this.#gatherers.get(nameOf(queue, partition, keyHash));
-    if (pending === undefined) return queue.messages.gathererOf(partition, keyHash);
+      this.#heads.size === 0 ? undefined : this.#heads.get(nameOf(queue, partition, keyHash));
+    if (pending === undefined) return queue.tracked.backlogHeadOf(partition, keyHash);
     return pending === "none" ? undefined : pending;
   }
 
@@ -164,55 +200,55 @@ export class QueueChanges {
     return this.#positions.get(`${queue.id} ${partition}`) ?? queue.positionOf(partition);
   }
 
-  /** Adds the new state of a work queue message to the log entry being built, which must have space for it. @param how One of `HELD`. */
-  hold(queue: Queue, message: HeldMessage, how: number): void {
+  /** The first unread record of a partition that is not deleted. */
+  unreadOffset(queue: Queue, topic: Topic, partition: number): number {
+    return Math.max(
+      this.positionOf(queue, partition).nextOffset,
+      topic.startOffset[partition] ?? 0,
+    );
+  }
+
+  /** Adds the new state of a job to the log entry being built, which must have space for it. @param how One of `HELD`. */
+  track(queue: Queue, job: TrackedJob, how: number): void {
     const { batcher, openIndex } = this.#replica.writes;
-    const { partition, offset, keyHash, attempts } = message;
-    batcher.addCommand((writer) => putMessageHeld(writer, queue.id, message, how));
-    if (how !== HELD.first)
-      this.#messages.set(nameOf(queue, partition, offset), message, openIndex);
-    if (how !== HELD.first || message.leasedUntilMs > 0)
-      this.#noteLease(queue, message, message.leasedUntilMs);
+    const { partition, offset, keyHash, followers } = job;
+    batcher.addCommand((writer) => putMessageHeld(writer, queue.id, job, how));
+    if (how !== HELD.first) this.#jobs.set(nameOf(queue, partition, offset), job, openIndex);
+    if (how !== HELD.first || job.leasedUntilMs > 0) this.#noteLease(queue, job, job.leasedUntilMs);
     if (keyHash === 0) return;
     const key = nameOf(queue, partition, keyHash);
     if (how !== HELD.again) this.#keys.set(key, true, openIndex);
-    if (attempts === GATHERS) this.#gatherers.set(key, message, openIndex);
-    else if (this.gathererOf(queue, partition, keyHash)?.offset === offset)
-      this.#gatherers.set(key, "none", openIndex);
+    if (followers !== undefined) this.#heads.set(key, job, openIndex);
+    else if (this.backlogHeadOf(queue, partition, keyHash)?.offset === offset)
+      this.#heads.set(key, "none", openIndex);
   }
 
-  /** Holds a dead job again, as due and without attempts. */
+  /** Tracks a dead job again, as due and without attempts. */
   revive(queue: Queue, { partition, offset }: PartitionOffset, keyHash: number): void {
-    const due = { attempts: 0, readyMs: this.#replica.writes.entryMs, leasedUntilMs: 0, tag: 0 };
-    const marks = this.hasVerbs ? MARK.redriven : 0;
-    this.hold(queue, { partition, offset, keyHash, marks, ...due }, HELD.back);
+    const job = newJob(partition, offset, keyHash, this.#replica.writes.entryMs);
+    this.track(queue, { ...job, isRedriven: this.hasVerbs }, HELD.back);
     this.added(1);
   }
 
-  /** Counts messages that the log entry being built adds to a queue, towards the limit of unsettled messages. */
+  /** Counts jobs that the log entry being built adds to a queue, towards the limit of unsettled jobs. */
   added(count: number): void {
     this.#added.set("", true, this.#replica.writes.openIndex, count);
   }
 
-  /** Settles a work queue message in the log entry being built. Unless it is done, the position of the queue counts it. @param how One of `SETTLED`. */
-  settle(
-    queue: Queue,
-    message: Pick<HeldMessage, "partition" | "offset" | "tag">,
-    how: number,
-  ): void {
+  /** Settles a job in the log entry being built. Unless it is done, the position of the queue counts it. @param how One of `SETTLED`. */
+  settle(queue: Queue, job: Pick<TrackedJob, "partition" | "offset" | "tag">, how: number): void {
     const { batcher, openIndex } = this.#replica.writes;
-    const { partition, offset } = message;
-    batcher.addCommand((writer) => putMessageSettled(writer, queue.id, message, how));
-    this.#messages.set(nameOf(queue, partition, offset), "settled", openIndex);
-    this.#noteLease(queue, message, 0);
-    const keyHash =
-      queue.settings.isOrderedByKey && queue.messages.find(partition, offset)?.keyHash;
-    const isFollowed = keyHash && queue.messages.ofKey(partition, keyHash, 2).length > 1;
+    const { partition, offset } = job;
+    batcher.addCommand((writer) => putMessageSettled(writer, queue.id, job, how));
+    this.#jobs.set(nameOf(queue, partition, offset), "settled", openIndex);
+    this.#noteLease(queue, job, 0);
+    const keyHash = queue.settings.isOrderedByKey && queue.tracked.find(partition, offset)?.keyHash;
+    const isFollowed = keyHash && queue.tracked.ofKey(partition, keyHash, 2).length > 1;
     if (isFollowed && how !== SETTLED.merged) this.frees(queue);
     if (how === SETTLED.done) {
       this.#doneMs.set(queue, this.#replica.clock.monotonicMs());
       this.totals.of(queue).done += 1;
-      this.totals.ended(queue, message.tag, batcher.timestampMs);
+      this.totals.ended(queue, job.tag, batcher.timestampMs);
     }
     if (how === SETTLED.merged) this.totals.of(queue).merged += 1;
     if (how === SETTLED.discarded) this.totals.of(queue).discarded += 1;
@@ -220,7 +256,7 @@ export class QueueChanges {
     if (how === SETTLED.lost) this.count(queue, partition, "lostCount", 1);
   }
 
-  /** How long ago this node last settled a message of a queue as done; undefined if it never has. */
+  /** How long ago this node last settled a job of a queue as done; undefined if it never has. */
   doneAgoMs(queue: Queue): number | undefined {
     const doneMs = this.#doneMs.get(queue);
     return doneMs === undefined
@@ -244,9 +280,22 @@ export class QueueChanges {
   advance(queue: Queue, partition: number, nextOffset: number, topic: Topic): void {
     const before = this.positionOf(queue, partition);
     const start = topic.startOffset[partition] ?? 0;
-    const aborted = abortedCountOf(topic, partition, before.nextOffset, start);
-    const lost = this.mayReturn ? Math.max(0, start - before.nextOffset) - aborted : 0;
+    const isLoss = this.mayReturn && start > before.nextOffset;
+    const lost = isLoss
+      ? this.#unreadJobCount(queue, topic, partition, before.nextOffset, start)
+      : 0;
     this.#put(queue, partition, { ...before, nextOffset, lostCount: before.lostCount + lost });
+  }
+
+  /** Number of the unread offsets in `[from, to)` that are neither aborted nor cancelled. */
+  #unreadJobCount(queue: Queue, topic: Topic, partition: number, from: number, to: number): number {
+    let cancelled = queue.cancelMarks.unreadIn(partition, from, to).length;
+    for (const name of [...this.#marks.keys()]) {
+      const mark = this.#marks.get(name);
+      if (mark?.queue === queue && mark.partition === partition)
+        cancelled += Number(mark.offset >= from && mark.offset < to);
+    }
+    return Math.max(0, to - from - abortedCountOf(topic, partition, from, to) - cancelled);
   }
 
   #put(queue: Queue, partition: number, position: QueuePosition): void {

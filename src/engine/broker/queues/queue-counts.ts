@@ -1,33 +1,27 @@
-// Keeps the message counts of work queues up to date on the leader, in small steps, so that a status or a scrape of the metrics
+// Keeps the job counts of work queues up to date on the leader, in small steps, so that a status or a scrape of the metrics
 // only reads them.
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
-import { type HeldMessage, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import { REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Replica } from "../../replica/mod.ts";
-import {
-  type Looks,
-  MessageTable,
-  type Queue,
-  type QueueMessages,
-  type Topic,
-} from "../../topics/mod.ts";
+import { type Budget, JobTable, type Queue, type Topic } from "../../topics/mod.ts";
 import { partsByName } from "../owned.ts";
 import type { RecordBatch, RecordSet } from "../record-batch.ts";
 import type { RecordRead, RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { Foreseen } from "./foreseen.ts";
-import { describeAll } from "./unseen.ts";
+import { UnreadIndex } from "./unread-index.ts";
+import { describeAll } from "./unread-record.ts";
 import type { Wakeups } from "./wakeups.ts";
 
-/** The unsettled messages of a work queue by state. */
-export interface MessageCounts {
-  /** Number of messages that a worker can lease now. */
+/** The unsettled jobs of a work queue by state. */
+export interface JobCounts {
+  /** Number of jobs that a worker can lease now. */
   readonly ready: number;
   readonly leased: number;
-  /** Number of messages that wait for their delivery time, for a retry, or for an earlier message with the same key. */
+  /** Number of jobs that wait for their delivery time, for a retry, or for an earlier job with the same key. */
   readonly delayed: number;
-  /** How many of the `ready` messages the leader has not read yet. Some of them may turn out to be delayed. */
+  /** How many of the `ready` jobs the leader has not indexed yet. Some of them may turn out to be delayed. */
   readonly uncounted: number;
 }
 
@@ -38,7 +32,7 @@ interface Parts {
   readonly shares: Shares;
 }
 
-/** Counts the messages of all work queues. */
+/** Counts the jobs of all work queues. */
 export class QueueCounts {
   readonly #replica: Replica;
   readonly #wakeups: Wakeups;
@@ -46,9 +40,9 @@ export class QueueCounts {
   readonly #tuning: BrokerTuning;
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
-  #table: MessageTable;
-  readonly #foreseen = new Map<number, Foreseen>();
-  /** The foreseen records of deleted queues, whose memory is freed in small steps. */
+  #table: JobTable;
+  readonly #indexes = new Map<number, UnreadIndex>();
+  /** The indexed records of deleted queues, whose memory is freed in small steps. */
   #forgotten: Iterator<void>[] = [];
   /** The queues whose counts may be out of date, in the order of their turns. */
   readonly #noted = new Set<Queue>();
@@ -60,59 +54,51 @@ export class QueueCounts {
     this.#wakeups = wakeups;
     this.#records = records;
     this.#tuning = tuning;
-    this.#table = new MessageTable(replica.state.tuning);
+    this.#table = new JobTable(replica.state.tuning);
     this.#shares = shares;
     const total = (): number => this.#table.size;
     this.#limit = shares.limit({
       name: "foreseen_messages",
-      max: tuning.queueForeseenMax,
+      max: tuning.queueIndexedMax,
       isRolling: true,
       total,
       parts: partsByName(shares, total, () =>
-        Array.from(this.#foreseen.values(), ({ queue, messages }) => [
+        Array.from(this.#indexes.values(), ({ queue, jobs }) => [
           replica.state.byId(queue.topicId)?.name,
-          messages.size,
+          jobs.size,
         ]),
       ),
     });
     replica.leadership.onEnd(() => this.#drop());
   }
 
-  /** Bytes of memory that the foreseen records take. */
+  /** Bytes of memory that the indexed records take. */
   get memoryBytes(): number {
     let bytes = this.#table.memoryBytes;
-    for (const { messages } of this.#foreseen.values()) bytes += messages.heapBytes;
+    for (const { jobs } of this.#indexes.values()) bytes += jobs.heapBytes;
     return bytes;
   }
 
-  of(queue: Queue, topic: Topic): MessageCounts {
+  of(queue: Queue, topic: Topic): JobCounts {
     const nowMs = this.#replica.writes.entryMs;
-    const foreseen = this.#foreseenOf(queue);
-    foreseen.forgetPassed(topic, this.#tuning.queueLooksMax);
-    const ahead = foreseen.counts(topic, nowMs);
-    const { leased, due } = queue.messages.counts(nowMs);
+    const index = this.indexOf(queue);
+    index.forgetPassed(topic, this.#tuning.queueStepJobsMax);
+    const unread = index.counts(topic, nowMs);
+    const { leased, ready, hidden } = queue.tracked.counts(nowMs);
+    const delayed = queue.tracked.size + queue.tracked.followerCount - leased - ready - hidden;
     return {
-      ready: due + ahead.all - ahead.waiting,
+      ready: ready + hidden + unread.ready,
       leased,
-      delayed: queue.messages.size + queue.messages.gathered - due - leased + ahead.waiting,
-      uncounted: ahead.unread,
+      delayed: delayed + unread.delayed,
+      uncounted: unread.uncounted,
     };
   }
 
-  /** The records ahead of a queue that wait, or may have to wait for their key. */
-  ahead(queue: Queue, topic: Topic): Iterable<HeldMessage> {
-    return this.#foreseenOf(queue).list(topic, this.#replica.writes.entryMs);
-  }
-
-  /** The records ahead of a queue that have a key or a delay. */
-  foreseenMessages(queue: Queue): QueueMessages {
-    return this.#foreseenOf(queue).messages;
-  }
-
-  #foreseenOf(queue: Queue): Foreseen {
-    const foreseen = this.#foreseen.get(queue.id) ?? new Foreseen(queue, this.#table);
-    this.#foreseen.set(queue.id, foreseen);
-    return foreseen;
+  /** What the leader knows of a queue's unread jobs. */
+  indexOf(queue: Queue): UnreadIndex {
+    const index = this.#indexes.get(queue.id) ?? new UnreadIndex(queue, this.#table);
+    this.#indexes.set(queue.id, index);
+    return index;
   }
 
   /** Brings a queue's counts up to date in the next ticks. */
@@ -122,9 +108,9 @@ export class QueueCounts {
 
   /** Frees the memory of a deleted queue in the next ticks. */
   forget(queue: Queue): void {
-    const foreseen = this.#foreseen.get(queue.id);
-    if (foreseen !== undefined) this.#forgotten.push(foreseen.drain());
-    this.#foreseen.delete(queue.id);
+    const index = this.#indexes.get(queue.id);
+    if (index !== undefined) this.#forgotten.push(index.drain());
+    this.#indexes.delete(queue.id);
     this.#noted.delete(queue);
   }
 
@@ -140,7 +126,7 @@ export class QueueCounts {
     this.#work(budget);
   }
 
-  #work(budget: Looks): void {
+  #work(budget: Budget): void {
     for (const queue of this.#noted) {
       if (budget.left <= 0 || this.#reading !== undefined) return;
       this.#noted.delete(queue);
@@ -154,67 +140,67 @@ export class QueueCounts {
   /** Works on the counts of one queue. Returns whether more is to do, or a promise if that depends on a disk read. */
   step(
     queue: Queue,
-    budget: Looks = { left: this.#tuning.queueCountedPerStep },
+    budget: Budget = { left: this.#tuning.queueCountedPerStep },
   ): boolean | Promise<void> {
     const { state, writes, isLeading } = this.#replica;
     const topic = state.byId(queue.topicId);
     if (!isLeading || topic === undefined || state.queues.byId(queue.id) !== queue) return false;
-    const foreseen = this.#foreseenOf(queue);
+    const index = this.indexOf(queue);
     const max = budget.left;
     const nowMs = writes.entryMs;
     const done = Math.max(
-      queue.messages.advance(nowMs, max),
-      foreseen.messages.advance(nowMs, max),
-      foreseen.forgetPassed(topic, max),
+      queue.tracked.advance(nowMs, max),
+      index.jobs.advance(nowMs, max),
+      index.forgetPassed(topic, max),
     );
     budget.left -= done + 1;
     budget.left -= topic.partitions >> 3;
-    const nextMoveMs = Math.min(queue.messages.nextMoveMs, foreseen.messages.nextMoveMs);
+    const nextMoveMs = Math.min(queue.tracked.nextMoveMs, index.jobs.nextMoveMs);
     this.#wakeups.wakeAt(queue, nextMoveMs);
-    if (nowMs < foreseen.restsUntilMs) {
-      this.#wakeups.wakeAt(queue, foreseen.restsUntilMs);
+    if (nowMs < index.pausedUntilMs) {
+      this.#wakeups.wakeAt(queue, index.pausedUntilMs);
       return done >= max;
     }
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
     const requests: RecordRead[] = [];
     for (let partition = 0; partition < topic.partitions; partition++) {
-      const offset = foreseen.unreadOffset(topic, partition);
+      const offset = index.endOffset(topic, partition);
       if (offset < (topic.nextOffset[partition] ?? 0))
         requests.push({ topicId: topic.id, partition, offset, maxRecords, maxBytes });
     }
     if (requests.length === 0) return done >= max;
     if (this.#limit.fits(this.#shares.ownerOfName(topic.name)))
-      return this.#reading ?? this.#readAhead(foreseen, requests, budget) ?? true;
+      return this.#reading ?? this.#readAhead(index, requests, budget) ?? true;
     this.#wakeups.retryLater(queue);
     return done >= max;
   }
 
   #readAhead(
-    foreseen: Foreseen,
+    index: UnreadIndex,
     requests: readonly RecordRead[],
-    budget: Looks,
+    budget: Budget,
   ): Promise<void> | undefined {
-    const { queue } = foreseen;
-    const { queueReadAheadMax, queuePostponedMs } = this.#tuning;
-    const rest = (): void => {
-      foreseen.restsUntilMs = this.#replica.writes.entryMs + queuePostponedMs;
+    const { queue } = index;
+    const { queueReadAheadMax, queueRetryMs } = this.#tuning;
+    const pause = (): void => {
+      index.pausedUntilMs = this.#replica.writes.entryMs + queueRetryMs;
       this.#wakeups.wake(queue);
     };
     const take = (batches: RecordSet["batches"]): void => {
       // The queue was deleted, or this node has lost the lead, during the read.
-      if (this.#foreseen.get(queue.id) !== foreseen) return;
+      if (this.#indexes.get(queue.id) !== index) return;
       let [records, hasMoved] = [0, false];
       for (const [i, { partition, offset }] of requests.entries()) {
         const batch = batches[i];
         // A worker that reaches damaged records gets the error. Until then they are only not counted.
         if (batch === undefined || batch instanceof DamagedRecords) continue;
-        const stretch = orDamage(() => describeAll(queue, partition, offset, batch));
-        if (stretch instanceof DamagedRecords) continue;
-        foreseen.add(partition, stretch, this.#replica.writes.entryMs);
-        records += stretch.records.length;
-        hasMoved ||= stretch.to > offset;
+        const range = orDamage(() => describeAll(queue, partition, offset, batch));
+        if (range instanceof DamagedRecords) continue;
+        index.add(partition, range, this.#replica.writes.entryMs);
+        records += range.records.length;
+        hasMoved ||= range.to > offset;
       }
-      if (!hasMoved) rest();
+      if (!hasMoved) pause();
       budget.left -= Math.max(records, queueReadAheadMax >> 1);
     };
     const first = requests[0] as RecordRead;
@@ -222,18 +208,18 @@ export class QueueCounts {
       const batch = this.#records.read(first);
       if (!(batch instanceof Promise)) return void take([batch]);
       // A wait for the bucket pauses the counts of this queue only.
-      foreseen.restsUntilMs = Infinity;
+      index.pausedUntilMs = Infinity;
       const resume = (found: RecordBatch): void => {
-        foreseen.restsUntilMs = 0;
+        index.pausedUntilMs = 0;
         take([found]);
         this.#wakeups.wake(queue);
       };
-      return void batch.then(resume, rest);
+      return void batch.then(resume, pause);
     }
     const set = this.#records.readSet(requests, first);
     if (!(set instanceof Promise)) return void take(set.batches);
     this.#reading = set
-      .then(({ batches }) => take(batches), rest)
+      .then(({ batches }) => take(batches), pause)
       .finally(() => {
         this.#reading = undefined;
       });
@@ -241,14 +227,14 @@ export class QueueCounts {
   }
 
   #renewTable(): void {
-    this.#table = new MessageTable(this.#replica.state.tuning);
-    for (const foreseen of this.#foreseen.values()) foreseen.moveTo(this.#table);
+    this.#table = new JobTable(this.#replica.state.tuning);
+    for (const index of this.#indexes.values()) index.moveTo(this.#table);
   }
 
   /** This node is no longer the leader. */
   #drop(): void {
-    for (const foreseen of this.#foreseen.values()) foreseen.drain();
-    this.#foreseen.clear();
+    for (const index of this.#indexes.values()) index.drain();
+    this.#indexes.clear();
     this.#forgotten = [];
     this.#noted.clear();
     this.#renewTable();

@@ -112,7 +112,7 @@ export class QueueSetup {
       const { topic, known, settings } = planned.value;
       const queueId = known?.id ?? state.topicIdMax + 1;
       const set = { kind: "queueSet", queueId, topicId: topic.id, group, settings } as const;
-      // Records that were deleted before a queue existed are not among its lost messages.
+      // Records that were deleted before a queue existed are not among its lost jobs.
       const firsts = from === "latest" ? topic.nextOffset : topic.startOffset;
       const positions = Array.from(known === undefined ? firsts : [], (nextOffset, partition) => ({
         kind: "queueAdvanced" as const,

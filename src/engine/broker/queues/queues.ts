@@ -1,16 +1,13 @@
-// Work queues, on the leader: creates and shows them, and connects the parts that lease their messages to workers, settle them
+// Work queues, on the leader: creates and shows them, and connects the parts that lease their jobs to workers, settle them
 // (acknowledge, retry, release or reject), count them, and bring dead letters back.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import {
-  GATHERS,
-  type HeldMessage,
-  hasMark,
-  MARK,
-  type QueueSettings,
-  type Settlement,
-  type SettlementOutcome,
+import type {
+  QueueSettings,
+  Settlement,
+  SettlementOutcome,
+  TrackedJob,
 } from "../../../base/model/queue.ts";
 import { SETTLED } from "../../../base/model/queue-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
@@ -32,6 +29,7 @@ import type { RecordReads } from "../record-reads.ts";
 import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { Cancellations } from "./cancellations.ts";
 import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
@@ -47,40 +45,41 @@ import {
 } from "./job-search.ts";
 import type { Totals } from "./job-totals.ts";
 import { KeptJobs } from "./kept-jobs.ts";
-import { Gathering } from "./key-backlog.ts";
+import { KeyBacklogs } from "./key-backlog.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
-import { LostMessages } from "./lost-messages.ts";
 import { Merging } from "./merging.ts";
 import { QueueChanges } from "./queue-changes.ts";
-import { type MessageCounts, QueueCounts } from "./queue-counts.ts";
+import { type JobCounts, QueueCounts } from "./queue-counts.ts";
 import { type QueueRequest, QueueSetup } from "./queue-setup.ts";
+import { ReadAhead } from "./read-ahead.ts";
+import type { ReadRecords } from "./record-range.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
 import { Steering } from "./steering.ts";
-import { type ReadRecords, UnseenRecords } from "./unseen.ts";
-import { Wakeups } from "./wakeups.ts";
+import { QueueSweeper } from "./sweeper.ts";
 import {
   type Leased,
   type LeaseRequest,
   noSuchQueue,
   type QueueName,
-  WorkerLines,
-} from "./worker-lines.ts";
+  WaitingWorkers,
+} from "./waiting-workers.ts";
+import { Wakeups } from "./wakeups.ts";
 
-/** The message counts of a work queue by state, as the leader knows them. */
-export interface QueueStatus extends MessageCounts, Readonly<Totals> {
-  /** Number of messages that were given up and not brought back by a redrive, and of all that were ever given up. */
+/** The job counts of a work queue by state, as the leader knows them. */
+export interface QueueStatus extends JobCounts, Readonly<Totals> {
+  /** Number of jobs that were given up and not brought back by a redrive, and of all that were ever given up. */
   readonly dead: number;
   readonly deadTotal: number;
-  /** Number of messages whose records were deleted before they were settled. */
+  /** Number of jobs whose records were deleted before they were settled. */
   readonly lost: number;
   /** How many of the dead ones the queue keeps itself. */
   readonly deadKept: number;
   readonly waitingWorkers: number;
   /** How long ago a worker last finished a job; undefined if this node has seen none as the leader. */
   readonly doneAgoMs?: number | undefined;
-  /** Why the work queue cannot deliver or dead-letter messages; undefined when it can. */
+  /** Why the work queue cannot deliver or dead-letter jobs; undefined when it can. */
   readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
 }
 
@@ -92,10 +91,10 @@ export interface NamedQueueStatus extends QueueStatus {
   readonly stalledMs: number;
 }
 
-/** An unsettled message, and the work queue that it belongs to. */
-export interface HeldInQueue {
+/** An unsettled job, and the work queue that it belongs to. */
+export interface JobInQueue {
   readonly queue: Queue;
-  readonly message: HeldMessage;
+  readonly job: TrackedJob;
 }
 
 /** The work queue methods that the HTTP API calls. */
@@ -132,7 +131,7 @@ interface QueueParts {
   readonly shares: Shares;
 }
 
-/** Manages work queues on the leader: leases their messages to workers, and settles the messages. */
+/** Manages work queues on the leader: leases their jobs to workers, and settles the jobs. */
 export class Queues {
   readonly steering: Steering;
   readonly stalls: Stalls;
@@ -141,11 +140,11 @@ export class Queues {
   readonly #tuning: BrokerTuning;
   readonly #wakeups: Wakeups;
   readonly #changes: QueueChanges;
-  readonly #unseen: UnseenRecords;
+  readonly #readAhead: ReadAhead;
   readonly #counts: QueueCounts;
   readonly #deadLetters: DeadLetters;
-  readonly #lines: WorkerLines;
-  readonly #lost: LostMessages;
+  readonly #workers: WaitingWorkers;
+  readonly #sweeper: QueueSweeper;
   readonly #settling: Settling;
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
@@ -162,7 +161,7 @@ export class Queues {
     this.#setup = new QueueSetup({ replica, controls, members, shares }, tuning);
     this.#changes = new QueueChanges(replica, shares, tuning);
     const read: ReadRecords = (request) => records.read(request);
-    this.#unseen = new UnseenRecords(records, tuning);
+    this.#readAhead = new ReadAhead(records, this.#changes, tuning);
     const wakeups = new Wakeups(replica, tuning);
     this.#wakeups = wakeups;
     this.#counts = new QueueCounts({ replica, wakeups, records, shares }, tuning);
@@ -170,21 +169,36 @@ export class Queues {
     const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
     this.#kept = kept;
     this.#deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
-    const gathering = new Gathering(replica, changes, read, tuning);
-    const giveUp = (queue: Queue, message: HeldMessage): void => {
-      this.#deadLetters.giveUp(queue, message, { reason: "attempts" }).catch(rethrow);
+    const backlogs = new KeyBacklogs(replica, changes, read, tuning);
+    const giveUp = (queue: Queue, job: TrackedJob): void => {
+      this.#deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
     };
-    const merging = new Merging({ replica, changes, gathering, read }, tuning);
-    const parts = { replica, changes, unseen: this.#unseen, gathering, merging, giveUp };
-    const handOut = new HandOut(parts, tuning);
-    this.#lines = new WorkerLines({ replica, wakeups, handOut, changes }, tuning);
-    this.#lost = new LostMessages({ replica, wakeups, changes, gathering, kept }, tuning);
+    const merging = new Merging({ replica, changes, backlogs, read }, tuning);
+    const parts = {
+      replica,
+      changes,
+      readAhead: this.#readAhead,
+      backlogs,
+      merging,
+      giveUp,
+      tuning,
+    };
+    const handOut = new HandOut(parts);
+    const cancellations = new Cancellations({ replica, changes, shares }, tuning);
+    this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes }, tuning);
+    this.#sweeper = new QueueSweeper(
+      { replica, wakeups, changes, backlogs, cancellations, kept },
+      tuning,
+    );
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
     this.#search = new JobSearch(replica, read, tuning);
-    const watched = { replica, counts: this.#counts, lines: this.#lines, search: this.#search };
+    const watched = { replica, counts: this.#counts, workers: this.#workers, search: this.#search };
     this.stalls = new Stalls(watched, tuning);
     this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
-    const discard = new Discard({ ...parts, handOut, read }, tuning);
+    const discard = new Discard(
+      { ...parts, handOut, cancellations, counts: this.#counts, read },
+      tuning,
+    );
     const find = this.#find.bind(this);
     this.steering = new Steering(
       { replica, controls, discard, redrive: this.#redrive, kept, changes, find },
@@ -204,7 +218,7 @@ export class Queues {
     return planned.ok ? undefined : planned.error;
   }
 
-  /** Deletes a work queue. Its messages stay in the topic. Fails with `not_found` if there is no such queue. */
+  /** Deletes a work queue. Its jobs stay in the topic. Fails with `not_found` if there is no such queue. */
   delete(topicName: string, group: string): Promise<Result<undefined, Refusal>> {
     return this.#controls.submit(() => {
       const found = this.#find(topicName, group);
@@ -245,14 +259,14 @@ export class Queues {
     return settled(this.#replica, () => Promise.resolve(findAll()));
   }
 
-  /** Leases work queue messages to a worker. `leave` cancels the wait: the worker then gets no message, unless one was just leased to it. */
+  /** Leases jobs to a worker. `leave` cancels the wait: the worker then gets no job, unless one was just leased to it. */
   lease(request: LeaseRequest): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     let leave: (() => void) | undefined;
     let hasLeft = false;
     const leased = this.#settledFind(request, request.later).then((found) => {
       if (!found.ok) return found;
       const asked = hasLeft ? { ...request, isWaiting: false } : request;
-      const joined = this.#lines.join(found.value, asked);
+      const joined = this.#workers.join(found.value, asked);
       leave = joined.leave;
       return joined.leased;
     });
@@ -265,7 +279,7 @@ export class Queues {
     };
   }
 
-  /** Applies the results that workers report for leased messages: ack, retry, release, reject or extend. */
+  /** Applies the results that workers report for leased jobs: ack, retry, release, reject or extend. */
   settle(request: {
     readonly topic: string;
     readonly group: string;
@@ -297,39 +311,39 @@ export class Queues {
     for (const queue of this.#replica.state.queues.all(topicId)) {
       if (!queue.settings.isRetaining) continue;
       // A redrive may be bringing any record back.
-      if (this.#redrive.isBusy || this.#kept.reviving > 0) return 0;
-      const looks = { left: this.#tuning.queueCountedPerStep };
-      const oldest = queue.messages.offsetsOf(partition).oldest(looks);
+      if (this.#redrive.running + this.#kept.reviving > 0) return 0;
+      const budget = { left: this.#tuning.queueCountedPerStep };
+      const oldest = queue.tracked.offsetsOf(partition).oldest(budget);
       offset = Math.min(offset, oldest, queue.nextOf(partition));
     }
     return offset;
   }
 
-  /** Finds the leased work queue message that a transaction acknowledges. Errors: `lease_expired`, `not_found`, `invalid_parameter`. */
-  held(ack: TransactionAck): Result<HeldInQueue, Refusal> {
+  /** Finds the leased job that a transaction acknowledges. Errors: `lease_expired`, `not_found`, `invalid_parameter`. */
+  leasedJob(ack: TransactionAck): Result<JobInQueue, Refusal> {
     const found = this.#find(ack.topic, ack.group);
     if (!found.ok) return found;
     const id = parseLease(ack.lease);
     if (id === undefined) return fail(notALease(ack.lease));
     const { queue } = found.value;
-    const message = this.#settling.held(queue, id);
-    if (message !== undefined && hasMark(message, MARK.cancelled))
+    const job = this.#settling.leasedJob(queue, id);
+    if (job?.isCancelled)
       return fail(
         refuse("lease_expired", `Message ${ack.lease} was cancelled`, { cancelled: true }),
       );
-    return message === undefined
+    return job === undefined
       ? fail(
           refuse(
             "lease_expired",
             `Another worker may have message ${ack.lease}: its lease is over`,
           ),
         )
-      : succeed({ queue, message });
+      : succeed({ queue, job });
   }
 
-  /** Settles a work queue message in the log entry being built, which must have space for the settlement. */
-  settleHeld({ queue, message }: HeldInQueue): void {
-    this.#changes.settle(queue, message, SETTLED.done);
+  /** Settles a job in the log entry being built, which must have space for the settlement. */
+  acknowledge({ queue, job }: JobInQueue): void {
+    this.#changes.settle(queue, job, SETTLED.done);
   }
 
   /** Whether a group of a topic is a work queue. */
@@ -343,12 +357,12 @@ export class Queues {
     return found.ok && this.#counts.step(found.value.queue);
   }
 
-  /** Bytes of memory that the messages of all work queues take. */
+  /** Bytes of memory that the jobs of all work queues take. */
   get memoryBytes(): number {
     return this.#replica.state.queues.memoryBytes + this.#counts.memoryBytes;
   }
 
-  /** The settings and message counts of a work queue. Fails with `not_found` or `topic_not_found`. */
+  /** The settings and job counts of a work queue. Fails with `not_found` or `topic_not_found`. */
   show(
     topic: string,
     group: string,
@@ -360,12 +374,12 @@ export class Queues {
     return succeed({ settings: queue.settings, status });
   }
 
-  /** The work queues of a topic, each with its number of unread and unsettled messages. */
+  /** The work queues of a topic, each with its number of unread and unsettled jobs. */
   *backlogs(topicId: number): Iterable<{ readonly group: string; readonly lag: number }> {
     for (const queue of this.#replica.state.queues.all(topicId))
       yield {
         group: queue.group,
-        lag: this.#unseenOf(queue) + queue.messages.size + queue.messages.gathered,
+        lag: this.#unreadCount(queue) + queue.tracked.size + queue.tracked.followerCount,
       };
   }
 
@@ -375,7 +389,7 @@ export class Queues {
       yield { topic: topicName, group };
   }
 
-  /** The message counts of all work queues. Yields nothing unless this node is the leader. */
+  /** The job counts of all work queues. Yields nothing unless this node is the leader. */
   *statuses(): Iterable<NamedQueueStatus> {
     const { state, isLeading } = this.#replica;
     if (!isLeading) return;
@@ -396,38 +410,42 @@ export class Queues {
       lost: queue.total("lostCount"),
       deadKept: queue.dead.size,
       ...this.#changes.totals.of(queue),
-      waitingWorkers: this.#lines.sizeOf(queue),
+      waitingWorkers: this.#workers.sizeOf(queue),
       doneAgoMs: this.#changes.doneAgoMs(queue),
       trouble: this.#deadLetters.troubleOf(queue) ?? (isFull ? "too_many_messages" : undefined),
     };
   }
 
-  /** Number of the topic's records that the work queue has not read yet. */
-  #unseenOf(queue: Queue): number {
+  /** Number of jobs that the work queue has not read yet. */
+  #unreadCount(queue: Queue): number {
     const topic = this.#replica.state.byId(queue.topicId);
-    let unseen = 0;
+    let count = 0;
     for (let partition = 0; topic !== undefined && partition < topic.partitions; partition++)
-      unseen += recordCountOf(topic, partition, queue.nextOf(partition));
-    return unseen;
+      count += recordCountOf(topic, partition, queue.nextOf(partition));
+    return Math.max(0, count - queue.cancelMarks.unreadCount);
   }
 
-  /** Lists up to `max` leased or waiting messages of a work queue, each with its last lease. */
+  /** Lists up to `max` leased or waiting jobs of a work queue, each with its last lease. */
   unsettled(request: {
     readonly topic: string;
     readonly group: string;
     readonly isLeased: boolean;
     readonly max: number;
-  }): Result<readonly { readonly message: HeldMessage; readonly lease: string }[], Refusal> {
+  }): Result<readonly { readonly job: TrackedJob; readonly lease: string }[], Refusal> {
     const found = this.#find(request.topic, request.group);
     if (!found.ok) return found;
     const { queue, topic } = found.value;
     const { isLeased, max } = request;
-    const held = queue.messages.list(isLeased, this.#replica.writes.entryMs);
-    const ahead = Iterator.from(isLeased ? [] : this.#counts.ahead(queue, topic));
-    const messages = held.take(max).toArray();
-    messages.push(...ahead.take(max - messages.length));
-    const shown = messages.map((one) => (one.attempts === GATHERS ? { ...one, attempts: 0 } : one));
-    return succeed(shown.map((message) => ({ message, lease: leaseText(message) })));
+    const nowMs = this.#replica.writes.entryMs;
+    const jobs = queue.tracked.list(isLeased, nowMs).take(max).toArray();
+    if (!isLeased)
+      jobs.push(
+        ...this.#counts
+          .indexOf(queue)
+          .list(topic, nowMs)
+          .take(max - jobs.length),
+      );
+    return succeed(jobs.map((job) => ({ job, lease: leaseText(job) })));
   }
 
   /** Does one step of a search for a queue's jobs. `refusalOf` says why the client may not read a topic. */
@@ -447,7 +465,7 @@ export class Queues {
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
     const step = isDead
       ? this.#search.dead(queue, request.from)
-      : this.#search.unsettled(queue, topic, this.#counts.foreseenMessages(queue), request);
+      : this.#search.unsettled(queue, topic, this.#counts.indexOf(queue), request);
     return step.then(succeed);
   }
 
@@ -467,9 +485,7 @@ export class Queues {
         const message = `Partition ${partition} of ${topic.name} has no readable job at offset ${offset}`;
         return Promise.resolve(fail(refuse("not_found", message)));
       }
-      return this.#search
-        .at(queue, topic, this.#counts.foreseenMessages(queue), place)
-        .then(succeed);
+      return this.#search.at(queue, topic, this.#counts.indexOf(queue), place).then(succeed);
     });
   }
 
@@ -499,34 +515,34 @@ export class Queues {
   }
 
   readonly #work = (queue: Queue): void => {
-    this.#lines.serve(queue);
+    this.#workers.serve(queue);
     if (this.#replica.state.queues.byId(queue.id) !== queue) this.#forget(queue);
     else if (this.#replica.isLeading) {
-      this.#lost.note(queue);
+      this.#sweeper.note(queue);
       this.#counts.note(queue);
     }
   };
 
   #forget(queue: Queue): void {
-    this.#lost.forget(queue);
+    this.#sweeper.forget(queue);
     this.#counts.forget(queue);
     for (let partition = 0; partition < PARTITIONS_PER_TOPIC_MAX; partition++)
-      this.#unseen.forget(queue.id, partition);
+      this.#readAhead.forget(queue.id, partition);
   }
 
   /** Wakes the queues whose time has come, and does a step of the background work that events have left. */
   tick(): void {
     this.#wakeups.tick();
-    this.#lines.refuseIfClosed();
-    this.#lost.tick();
+    this.#workers.refuseIfClosed();
+    this.#sweeper.tick();
     this.#counts.tick();
-    this.#replica.state.queues.sweep(this.#tuning.queueLooksMax);
+    this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);
   }
 
-  /** This node is no longer the leader: the workers that wait for messages must ask the new leader. */
+  /** This node is no longer the leader: the workers that wait for jobs must ask the new leader. */
   #drop(): void {
-    this.#unseen.clear();
-    this.#lines.refuseIfClosed();
+    this.#readAhead.clear();
+    this.#workers.refuseIfClosed();
   }
 }
 

@@ -24,7 +24,7 @@ export class Rates {
     this.#replica = replica;
   }
 
-  /** Number of messages that a queue may lease now. */
+  /** Number of jobs that a queue may lease now. */
   allowed(queue: Queue): number {
     const { rate, isPaused } = queue.settings;
     if (isPaused === true) return 0;

@@ -7,7 +7,12 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { PackedRecord } from "../../../base/model/packed-headers.ts";
-import { type QueueSettings, REDRIVE_GROUP, REDRIVEN_QUEUE } from "../../../base/model/queue.ts";
+import {
+  newJob,
+  type QueueSettings,
+  REDRIVE_GROUP,
+  REDRIVEN_QUEUE,
+} from "../../../base/model/queue.ts";
 import { HELD, MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { Replica, Term } from "../../replica/mod.ts";
 import {
@@ -20,12 +25,12 @@ import {
 import type { Controls } from "../controls.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
 import type { RecordRules } from "../record-rules.ts";
+import { TOO_MANY } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { copiesOf, type Stretch } from "./batch-records.ts";
 import { type Origin, originOf } from "./letter-headers.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
+import { copiesOf, type ReadRecords, type RecordRange } from "./record-range.ts";
 import { Revival, type Revived } from "./revival.ts";
-import type { ReadRecords } from "./unseen.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);
 /** Bytes that the progress past one letter takes in a log entry. */
@@ -102,13 +107,15 @@ interface RedriveParts {
   readonly rules: RecordRules;
 }
 
-/** Runs one redrive request at a time. */
+/** Runs redrives. Those of one dead-letter topic take turns, step by step. */
 export class Redrive {
   readonly #parts: RedriveParts;
   readonly #tuning: BrokerTuning;
   readonly #revival: Revival;
-  /** Whether a redrive is running, or has changes that are not applied yet. */
-  isBusy = false;
+  /** Resolves when the last step that waits for a dead-letter topic has ended. */
+  readonly #lastSteps = new WeakMap<Topic, Promise<unknown>>();
+  /** Number of redrives that are running, or have changes that are not applied yet. */
+  running = 0;
 
   constructor(parts: RedriveParts, tuning: BrokerTuning) {
     this.#parts = parts;
@@ -130,42 +137,58 @@ export class Redrive {
         : undefined) ??
       (from?.settings.mayHaveHoles ? compactedTopic(from.name, "have dead letters") : undefined) ??
       (isFiltered && !changes.mayReturn ? NOT_YET : undefined) ??
-      (this.isBusy ? BUSY : undefined);
+      (this.running >= this.#tuning.queueRunsMax ? TOO_MANY : undefined);
     if (refusal !== undefined || from === undefined)
       return Promise.resolve(fail(refusal ?? noSuchTopic(request.topic)));
-    this.isBusy = true;
+    this.running += 1;
     const result = { redriven: 0, copied: 0, skipped: 0, more: false };
     const place = { partition: -1, offset: 0, endOffset: 0, hasGap: false };
     const term = replica.leadership.term();
     const run: Run = { request, from, term, result, left: request.max, ...place };
     return term.outcomeOf(this.#run(run)).finally(() => {
-      this.isBusy = false;
+      this.running -= 1;
     });
   }
 
-  /** Handles some letters at a time, and the next ones once that is applied. */
   async #run(run: Run): Outcome {
     const { term, from, result } = run;
-    await term.settled();
-    while (from.mode === "sealed" && !result.more && this.#findLetters(run)) {
-      const refusal = await term.after(this.#sendSome(run));
-      await term.settled();
-      if (refusal !== undefined) return fail(refusal);
+    let refusal: Refusal | undefined;
+    while (from.mode === "sealed" && run.partition < from.partitions && !result.more && !refusal) {
+      const step = Promise.resolve(this.#lastSteps.get(from)).then(() => this.#step(run));
+      this.#lastSteps.set(
+        from,
+        step.catch(() => undefined),
+      );
+      refusal = await term.after(step);
     }
-    return succeed(result);
+    await term.settled();
+    return refusal === undefined ? succeed(result) : fail(refusal);
+  }
+
+  /** Handles some letters, once the progress of all earlier steps is applied. */
+  async #step(run: Run): Promise<Refusal | undefined> {
+    const { term } = run;
+    await term.settled();
+    return this.#findLetters(run) ? this.#sendSome(run) : undefined;
+  }
+
+  /** The first letter of a partition that neither a redrive nor retention has passed. */
+  #firstLetter({ id, startOffset }: Topic, partition: number): number {
+    const passed = this.#parts.groupCommits.committed(id, partition, GROUP) + 1;
+    return Math.max(passed, startOffset[partition] ?? 0);
   }
 
   /** Moves on to the next partition that has letters. Returns false after the last. */
   #findLetters(run: Run): boolean {
     const { from } = run;
     const { only = {} } = run.request;
-    run.offset = Math.max(run.offset, from.startOffset[run.partition] ?? 0);
+    if (run.offset < run.endOffset)
+      run.offset = Math.max(run.offset, this.#firstLetter(from, run.partition));
     while (run.offset >= run.endOffset) {
       const partition = ++run.partition;
       if (partition >= from.partitions) return false;
       if ((only.partition ?? partition) !== partition) continue;
-      const passed = this.#parts.groupCommits.committed(from.id, partition, GROUP) + 1;
-      const first = Math.max(passed, from.startOffset[partition] ?? 0);
+      const first = this.#firstLetter(from, partition);
       run.offset = Math.max(first, only.offset ?? 0);
       run.endOffset = Math.min(from.nextOffset[partition] ?? 0, (only.offset ?? Infinity) + 1);
       run.hasGap = run.offset > first;
@@ -174,9 +197,9 @@ export class Redrive {
   }
 
   /** The next letters. None if they are damaged or deleted. */
-  async #read(run: Run): Promise<Stretch<PackedRecord>> {
+  async #read(run: Run): Promise<RecordRange<PackedRecord>> {
     const { from, partition, offset } = run;
-    const maxRecords = Math.min(this.#tuning.queueLooksMax, run.endOffset - offset);
+    const maxRecords = Math.min(this.#tuning.queueStepJobsMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
     const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
     try {
@@ -203,7 +226,7 @@ export class Redrive {
       const origin = originOf(letter.headers);
       const queue = origin && this.#revival.queueOf(origin, run.from);
       const marks = this.#marksOf(run);
-      if (marks?.messages.find(run.partition, run.offset) !== undefined) {
+      if (marks?.tracked.find(run.partition, run.offset) !== undefined) {
         this.#passMarked(run);
         continue;
       }
@@ -270,10 +293,7 @@ export class Redrive {
     const { from, partition, offset } = run;
     const marks = run.hasGap ? this.#marksOf(run) : undefined;
     if (marks === undefined) groupCommits.add(from.id, partition, GROUP, offset);
-    else {
-      const unused = { attempts: 0, readyMs: 0, leasedUntilMs: 0, tag: 0, keyHash: 0 };
-      changes.hold(marks, { partition, offset, ...unused }, HELD.first);
-    }
+    else changes.track(marks, newJob(partition, offset, 0, 0), HELD.first);
   }
 
   /** Passes a letter that an earlier redrive has marked. Unless there is a gap, the group moves past it, which frees the mark. */
@@ -301,7 +321,6 @@ export class Redrive {
   }
 }
 
-const BUSY = refuse("change_in_progress", "Dead letters are already being sent back");
 const NOT_YET = refuse(
   "upgrade_pending",
   "Cannot choose dead letters yet: some nodes of the cluster run an older version that does not support it",

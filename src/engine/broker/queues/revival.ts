@@ -8,14 +8,14 @@ import { MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/qu
 import type { Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import type { RecordRules } from "../record-rules.ts";
-import { readRecord } from "./batch-records.ts";
 import { type Companion, copyRecord } from "./dead-letters.ts";
 import { copyHeaders, isCopyForOther, type Origin } from "./letter-headers.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
-import { keyHashOf, type ReadRecords } from "./unseen.ts";
+import { type ReadRecords, readRecord } from "./record-range.ts";
+import { keyHashOf } from "./unread-record.ts";
 
-/** `held`: the queue holds the original record again. `copied`: a copy was appended. `skipped`: the queue has the job anyway. */
-export type Revived = "held" | "copied" | "skipped";
+/** `tracked`: the queue tracks the original record again. `copied`: a copy was appended. `skipped`: the queue has the job anyway, or has cancelled it. */
+export type Revived = "tracked" | "copied" | "skipped";
 
 /** A dead letter whose queue names its dead-letter topic. */
 interface BelievedLetter {
@@ -91,22 +91,23 @@ export class Revival {
     if (topic === undefined) return succeed("skipped");
     const keyHash = keyHashOf(queue, letter.key);
     const isStored = believed.isStored && offset >= (topic.startOffset[partition] ?? 0);
+    if (isStored && changes.isMarked(queue, partition, offset)) return succeed("skipped");
     if (isStored && this.#isUnsettled(queue, origin, keyHash)) {
       if (queue.group === origin.group) return succeed("skipped");
       // An heir that starts at the earliest record gets the job by itself.
       writes.together(progress.bytes, progress.write);
-      return succeed("held");
+      return succeed("tracked");
     }
     const counted = this.#counted(queue, origin, progress);
-    const isHeld = isStored && changes.mayReturn;
-    if (isHeld) {
+    const isTracked = isStored && changes.mayReturn;
+    if (isTracked) {
       if (!this.hasRoom(queue)) return fail(QUEUES_FULL);
       writes.together(MESSAGE_HELD_BYTES + counted.bytes, () => {
         changes.revive(queue, origin, keyHash);
         counted.write();
       });
     } else this.#copy(believed, topic, counted);
-    return succeed(isHeld ? "held" : "copied");
+    return succeed(isTracked ? "tracked" : "copied");
   }
 
   /** Takes a letter's job out of its queue's count of dead jobs, in one log entry with `progress`. */
@@ -133,16 +134,16 @@ export class Revival {
     changes.count(queue, counted, "redrivenCount", Math.min(1, deadCount - redrivenCount));
   }
 
-  /** Whether a queue holds or keeps a record, has gathered it, or has not reached it yet. */
+  /** Whether a queue tracks a job, keeps it as dead, counts it in a backlog, or has not read it yet. */
   #isUnsettled(queue: Queue, origin: Origin, keyHash: number): boolean {
     const { partition, offset } = origin;
     const changes = this.#changes;
     return (
       offset >= queue.nextOf(partition) ||
-      queue.messages.find(partition, offset) !== undefined ||
+      queue.tracked.find(partition, offset) !== undefined ||
       queue.dead.find(partition, offset) !== undefined ||
       changes.isBusy(queue, origin) ||
-      offset > (changes.gathererOf(queue, partition, keyHash)?.offset ?? offset)
+      offset > (changes.backlogHeadOf(queue, partition, keyHash)?.offset ?? offset)
     );
   }
 

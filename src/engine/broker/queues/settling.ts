@@ -1,26 +1,20 @@
-// Settles messages of work queues: a worker acknowledges, retries, releases or rejects a message, or extends its lease. Only the
+// Settles jobs of work queues: a worker acknowledges, retries, releases or rejects a job, or extends its lease. Only the
 // worker that holds the lease can do this. All settlements of one request are written in one log entry.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { Settlement, SettlementOutcome, TrackedJob } from "../../../base/model/queue.ts";
 import {
-  type HeldMessage,
-  hasMark,
-  MARK,
-  type Settlement,
-  type SettlementOutcome,
-} from "../../../base/model/queue.ts";
-import {
+  BACKOFF_MS_MAX,
   HELD,
   MESSAGE_HELD_BYTES,
-  PAUSE_MS_MAX,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import { settled } from "../settled.ts";
 import type { DeadLetters } from "./dead-letters.ts";
-import { pauseAfter } from "./hand-out.ts";
+import { backoffAfter } from "./lease-entry.ts";
 import { type LeaseId, parseLease } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
@@ -33,13 +27,13 @@ const OUTCOMES = {
   extend: "extended",
 } as const;
 
-/** A worker's report on one message (ack, retry, ...), with its parsed lease id. */
+/** A worker's report on one job (ack, retry, ...), with its parsed lease id. */
 interface Read {
   readonly settlement: Settlement;
   readonly id: LeaseId;
 }
 
-/** Settles work queue messages with the results that workers report: ack, retry, release, reject or extend. */
+/** Settles jobs with the results that workers report: ack, retry, release, reject or extend. */
 export class Settling {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
@@ -51,7 +45,7 @@ export class Settling {
     this.#deadLetters = deadLetters;
   }
 
-  /** Settles messages of a work queue. Returns one outcome per message, in the order of the request. */
+  /** Settles jobs of a work queue. Returns one outcome per job, in the order of the request. */
   settle(
     queue: Queue,
     settlements: readonly Settlement[],
@@ -64,7 +58,7 @@ export class Settling {
     }
     const gate = this.#replica.gate.refusal;
     if (gate !== undefined) return Promise.resolve(fail(gate));
-    // Another request is changing one of the messages to settle. That request may be an earlier attempt of the same settlement.
+    // Another request is changing one of the jobs to settle. That request may be an earlier attempt of the same settlement.
     if (read.some(({ id }) => this.#changes.isBusy(queue, id)))
       return settled(this.#replica, () => this.settle(queue, settlements));
     /** A settle request may name the same lease twice, so remember the outcome for each lease. */
@@ -84,92 +78,91 @@ export class Settling {
   }
 
   /**
-   * Returns the work queue message that a lease is for; undefined when the lease is no longer valid. Unapplied log entries
+   * Returns the job that a lease is for; undefined when the lease is no longer valid. Unapplied log entries
    * count: a worker's transaction can arrive while its last extension is still being written.
    */
-  held(queue: Queue, id: LeaseId): HeldMessage | undefined {
-    const message = this.#changes.latest(queue, id);
-    const isIts = message?.tag === id.tag && message.attempts === id.attempts;
+  leasedJob(queue: Queue, id: LeaseId): TrackedJob | undefined {
+    const job = this.#changes.latest(queue, id);
+    const isIts = job?.tag === id.tag && job.attempts === id.attempts;
     // Check the lease against the current time, not the timestamp of the log entry being built: the settlement may go into a later entry.
-    const isOn = (message?.leasedUntilMs ?? 0) > this.#replica.time.now();
-    return isIts && isOn ? message : undefined;
+    const isOn = (job?.leasedUntilMs ?? 0) > this.#replica.time.now();
+    return isIts && isOn ? job : undefined;
   }
 
-  /** Like `held`, but undefined also while an unapplied log entry changes the message. */
-  #heldUnchanged(queue: Queue, id: LeaseId): HeldMessage | undefined {
-    return this.#changes.isBusy(queue, id) ? undefined : this.held(queue, id);
+  /** Like `leasedJob`, but undefined also while an unapplied log entry changes the job. */
+  #unchangedJob(queue: Queue, id: LeaseId): TrackedJob | undefined {
+    return this.#changes.isBusy(queue, id) ? undefined : this.leasedJob(queue, id);
   }
 
-  /** Adds the settlement of one work queue message to the log entry being built. Returns `later` if the message must be dead-lettered. */
+  /** Adds the settlement of one job to the log entry being built. Returns `later` if the job must be dead-lettered. */
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
-    const message = this.#heldUnchanged(queue, id);
-    if (message === undefined) return this.#repeated(queue, settlement.kind, id);
+    const job = this.#unchangedJob(queue, id);
+    if (job === undefined) return this.#repeated(queue, settlement.kind, id);
     const { batcher, writes } = this.#replica;
     const { kind } = settlement;
     const { totals } = this.#changes;
-    if (hasMark(message, MARK.cancelled)) {
+    if (job.isCancelled) {
       if (kind !== "extend")
         writes.together(MESSAGE_HELD_BYTES, () =>
-          this.#changes.settle(queue, message, SETTLED.discarded),
+          this.#changes.settle(queue, job, SETTLED.discarded),
         );
       return "cancelled";
     }
     if (kind === "retry" || kind === "reject") totals.ended(queue, id.tag, writes.entryMs);
     if (kind === "release") totals.ended(queue, id.tag);
-    const isExhausted = kind === "retry" && message.attempts >= queue.settings.attemptsMax;
+    const isExhausted = kind === "retry" && job.attempts >= queue.settings.attemptsMax;
     if (kind === "reject" || isExhausted) return "later";
     return writes.together(MESSAGE_HELD_BYTES, () => {
       if (kind === "ack") {
-        this.#changes.settle(queue, message, SETTLED.done);
+        this.#changes.settle(queue, job, SETTLED.done);
         return OUTCOMES[kind];
       }
       if (kind === "retry") totals.of(queue).retried += 1;
-      const changed = this.#changed(queue, message, settlement);
-      this.#changes.hold(queue, changed, HELD.again);
+      const changed = this.#changed(queue, job, settlement);
+      this.#changes.track(queue, changed, HELD.again);
       if (changed.readyMs <= batcher.timestampMs) this.#changes.frees(queue);
       // The time limit was lowered during the attempt.
       return changed.leasedUntilMs === batcher.timestampMs ? "expired" : OUTCOMES[kind];
     });
   }
 
-  #changed(queue: Queue, message: HeldMessage, settlement: Settlement): HeldMessage {
+  #changed(queue: Queue, job: TrackedJob, settlement: Settlement): TrackedJob {
     const { settings } = queue;
     const nowMs = this.#replica.batcher.timestampMs;
-    const pauseMs = pauseAfter(settings, message.attempts);
-    const marks = (message.marks ?? 0) & ~MARK.expired;
+    const backoffMs = backoffAfter(settings, job.attempts);
     switch (settlement.kind) {
       case "extend": {
         const { timeoutMs = Infinity } = settings;
         // An attempt that began without a time limit counts from its first extension under one.
-        const startMs = message.spanMs ? message.leasedUntilMs - message.spanMs : nowMs;
+        const startMs = job.spanMs ? job.leasedUntilMs - job.spanMs : nowMs;
         const wantedMs = nowMs + (settlement.leaseMs ?? settings.leaseMs);
         const leasedUntilMs = Math.max(nowMs, Math.min(wantedMs, startMs + timeoutMs));
         const spanMs = timeoutMs === Infinity ? 0 : Math.min(leasedUntilMs - startMs, timeoutMs);
-        return { ...message, leasedUntilMs, spanMs, readyMs: leasedUntilMs + pauseMs };
+        return { ...job, leasedUntilMs, spanMs, readyMs: leasedUntilMs + backoffMs };
       }
       case "retry": {
-        const delayMs = Math.min(settlement.delayMs ?? pauseMs, PAUSE_MS_MAX);
-        return { ...message, marks, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
+        const delayMs = Math.min(settlement.delayMs ?? backoffMs, BACKOFF_MS_MAX);
+        return { ...job, hasExpired: false, leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
       }
       default: {
         const delayMs = (settlement.kind === "release" && settlement.delayMs) || 0;
         const free = { leasedUntilMs: 0, spanMs: 0, readyMs: nowMs + delayMs };
         // A job that is postponed has run, and its worker lives.
         return {
-          ...message,
+          ...job,
           ...free,
-          attempts: message.attempts - 1,
-          ...(delayMs > 0 && { marks }),
+          attempts: job.attempts - 1,
+          hasExpired: job.hasExpired && delayMs === 0,
         };
       }
     }
   }
 
-  /** Answers a worker that settles a message after its lease has ended. Repeating the message's last settlement succeeds; all else is `expired`. */
+  /** Answers a worker that settles a job after its lease has ended. Repeating the job's last settlement succeeds; all else is `expired`. */
   #repeated(queue: Queue, kind: Settlement["kind"], id: LeaseId): SettlementOutcome {
     const { partition, offset, tag } = id;
-    const message = queue.messages.find(partition, offset);
-    if (message === undefined) {
+    const job = queue.tracked.find(partition, offset);
+    if (job === undefined) {
       if (offset >= queue.nextOf(partition)) return "expired";
       const isDead = queue.dead.find(partition, offset) !== undefined || kind === "reject";
       // If this node no longer knows, a repeated request must not get an error for finished work.
@@ -184,11 +177,11 @@ export class Settling {
         kind === "ack" ? how === SETTLED.done : kind === "reject" && how !== SETTLED.done;
       return isRepeat ? OUTCOMES[kind] : "expired";
     }
-    const isSame = message.tag === tag && message.leasedUntilMs === 0;
+    const isSame = job.tag === tag && job.leasedUntilMs === 0;
     return isSame && (kind === "retry" || kind === "release") ? OUTCOMES[kind] : "expired";
   }
 
-  /** Dead-letters the work queue messages that a worker has rejected, or asked to retry after their last allowed attempt. */
+  /** Dead-letters the jobs that a worker has rejected, or asked to retry after their last allowed attempt. */
   #giveUp(
     queue: Queue,
     read: readonly Read[],
@@ -198,12 +191,12 @@ export class Settling {
       outcomes.map((outcome, i): SettlementOutcome | Promise<SettlementOutcome> => {
         const { settlement, id } = read[i] as Read;
         if (outcome !== "later") return outcome;
-        const message = this.#heldUnchanged(queue, id);
-        if (message === undefined) return "expired";
+        const job = this.#unchangedJob(queue, id);
+        if (job === undefined) return "expired";
         const failure = "reason" in settlement ? settlement : { reason: "" };
-        return this.#deadLetters.giveUp(queue, message, failure).then((given) => {
+        return this.#deadLetters.giveUp(queue, job, failure).then((given) => {
           if (given === "changed") return "expired";
-          // A message that cannot be dead-lettered now stays leased. The queue tries again when the lease expires.
+          // A job that cannot be dead-lettered now stays leased. The queue tries again when the lease expires.
           return given === "done" ? OUTCOMES[settlement.kind] : "retried";
         });
       }),

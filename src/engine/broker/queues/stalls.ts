@@ -2,16 +2,16 @@
 // worker takes it. Only the monitor's rounds drive this, and it changes nothing in a queue.
 
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
-import { GATHERS, type HeldMessage } from "../../../base/model/queue.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { JobSearch } from "./job-search.ts";
 import { isKeyPaused, pausedHashesOf } from "./pauses.ts";
-import type { MessageCounts, QueueCounts } from "./queue-counts.ts";
-import { keyHashOf } from "./unseen.ts";
-import type { WorkerLines } from "./worker-lines.ts";
+import type { JobCounts, QueueCounts } from "./queue-counts.ts";
+import { keyHashOf } from "./unread-record.ts";
+import type { WaitingWorkers } from "./waiting-workers.ts";
 
 /** A job that does not move. Its key is cut, and undefined if it has none or was not read yet. */
 export interface StalledJob extends PartitionOffset {
@@ -26,10 +26,10 @@ export interface Stall {
   readonly job: StalledJob | undefined;
 }
 
-/** What the looks at one queue have seen so far. */
+/** What the checks of one queue have seen so far. */
 interface Watch {
   /** The oldest lease, and where the search for an older one continues. */
-  kept?: { readonly message: HeldMessage; readonly sinceMs: number } | undefined;
+  kept?: { readonly job: TrackedJob; readonly sinceMs: number } | undefined;
   leasePlace: number;
   /** By partition, the oldest job, if it was handed out. */
   readonly tried: ({ readonly offset: number; readonly sinceMs: number } | undefined)[];
@@ -44,7 +44,7 @@ interface Watch {
 interface Parts {
   readonly replica: Replica;
   readonly counts: QueueCounts;
-  readonly lines: WorkerLines;
+  readonly workers: WaitingWorkers;
   readonly search: JobSearch;
 }
 
@@ -76,25 +76,25 @@ export class Stalls {
     if (this.#marks.length > this.#tuning.stallMarksMax) this.#marks.shift();
   }
 
-  /** The result of the last look at a queue. */
+  /** The result of the last check of a queue. */
   of(queue: Queue): Stall | undefined {
     return this.#watches.get(queue)?.stall;
   }
 
   /**
-   * Looks at a queue on the leader. `free` counts the ready jobs that neither a pause nor the rate holds.
+   * Checks a queue on the leader. `free` counts the ready jobs that neither a pause nor the rate stops.
    * @param position Changes whenever a job is taken for the first time or is settled.
    */
-  look(
+  check(
     queue: Queue,
     topic: Topic,
-    { ready, leased }: MessageCounts,
+    { ready, leased }: JobCounts,
     position: number,
-  ): { readonly free: number; readonly stall: Stall | undefined; readonly looks: number } {
+  ): { readonly free: number; readonly stall: Stall | undefined; readonly cost: number } {
     const watch = this.#watches.get(queue) ?? { leasePlace: 0, tried: [], isReading: false };
     this.#watches.set(queue, watch);
-    const isHeld = ready === 0 || this.#parts.lines.allowed(queue) === 0;
-    const free = isHeld ? 0 : Math.max(0, ready - this.#pausedCount(queue, topic));
+    const isStopped = ready === 0 || this.#parts.workers.allowed(queue) === 0;
+    const free = isStopped ? 0 : Math.max(0, ready - this.#pausedCount(queue, topic));
     if (free === 0 || leased > 0) watch.idle = undefined;
     else if (watch.idle?.position !== position)
       watch.idle = { position, sinceMs: this.#nowMs, from: START };
@@ -105,11 +105,11 @@ export class Stalls {
       ...(idle ? [this.#stall("untaken", idle.sinceMs, idle.job)] : []),
     ].sort((one, other) => other.ms - one.ms);
     watch.stall = longest && this.#named(queue, topic, watch, longest);
-    const keys = isHeld ? 0 : pausedHashesOf(queue).size * topic.partitions;
+    const keys = isStopped ? 0 : pausedHashesOf(queue).size * topic.partitions;
     return {
       free,
       stall: watch.stall,
-      looks: (Math.min(leased, this.#tuning.stallLooksMax) + keys) >> 2,
+      cost: (Math.min(leased, this.#tuning.stallStepJobsMax) + keys) >> 2,
     };
   }
 
@@ -124,31 +124,33 @@ export class Stalls {
     for (const keyHash of pausedHashesOf(queue))
       for (let partition = 0; partition < partitions; partition++) {
         const first =
-          queue.messages.firstOfKey(partition, keyHash) ??
-          this.#parts.counts.foreseenMessages(queue).firstOfKey(partition, keyHash);
+          queue.tracked.firstOfKey(partition, keyHash) ??
+          this.#parts.counts.indexOf(queue).jobs.firstOfKey(partition, keyHash);
         if (first !== undefined && first.readyMs <= nowMs) count += 1;
       }
     return count;
   }
 
   /** The oldest attempt, once it has outlasted the queue's lease. A time limit ends an attempt by itself. */
-  *#kept({ messages, settings }: Queue, watch: Watch): Iterable<Stall> {
+  *#kept({ tracked, settings }: Queue, watch: Watch): Iterable<Stall> {
     const nowMs = this.#parts.replica.writes.entryMs;
-    const known = watch.kept?.message;
-    const present = known && messages.find(known.partition, known.offset);
+    const known = watch.kept?.job;
+    const present = known && tracked.find(known.partition, known.offset);
     if (present === undefined || present.tag !== known?.tag || present.leasedUntilMs <= nowMs)
       watch.kept = undefined;
-    const some = messages.leases(watch.leasePlace, this.#tuning.stallLooksMax);
+    const some = tracked.leases(watch.leasePlace, this.#tuning.stallStepJobsMax);
     watch.leasePlace =
-      some.length < this.#tuning.stallLooksMax ? 0 : watch.leasePlace + this.#tuning.stallLooksMax;
-    let oldest = watch.kept?.message;
+      some.length < this.#tuning.stallStepJobsMax
+        ? 0
+        : watch.leasePlace + this.#tuning.stallStepJobsMax;
+    let oldest = watch.kept?.job;
     for (const one of some)
       if (one.leasedUntilMs > nowMs && (oldest === undefined || isBefore(one.tag, oldest.tag)))
         oldest = one;
     if (oldest === undefined) return;
-    if (oldest !== watch.kept?.message) {
+    if (oldest !== watch.kept?.job) {
       const mark = this.#marks.find(({ tag }) => !isBefore(tag, oldest.tag));
-      watch.kept = { message: oldest, sinceMs: mark?.atMs ?? this.#nowMs };
+      watch.kept = { job: oldest, sinceMs: mark?.atMs ?? this.#nowMs };
     }
     const stall = this.#stall("kept", watch.kept.sinceMs, oldest);
     if (settings.timeoutMs === undefined && stall.ms > settings.leaseMs) yield stall;
@@ -156,11 +158,11 @@ export class Stalls {
 
   /** The oldest job of each partition, if it has had many attempts. */
   *#failing(queue: Queue, { partitions }: Topic, { tried }: Watch): Iterable<Stall> {
-    const looks = { left: this.#tuning.stallLooksMax };
+    const budget = { left: this.#tuning.stallStepJobsMax };
     for (let partition = 0; partition < partitions; partition++) {
-      const offset = queue.messages.size && queue.messages.offsetsOf(partition).oldest(looks);
-      const job = Number.isFinite(offset) ? queue.messages.find(partition, offset) : undefined;
-      const isTried = job !== undefined && job.attempts > 0 && job.attempts !== GATHERS;
+      const offset = queue.tracked.size && queue.tracked.offsetsOf(partition).oldest(budget);
+      const job = Number.isFinite(offset) ? queue.tracked.find(partition, offset) : undefined;
+      const isTried = job !== undefined && job.attempts > 0;
       if (!isTried || queue.settings.isPaused === true || isKeyPaused(queue, job.keyHash)) {
         tried[partition] = undefined;
         continue;
@@ -172,7 +174,7 @@ export class Stalls {
     }
   }
 
-  /** Adds the job's key if it is known, and otherwise begins to read it for a later look. */
+  /** Adds the job's key if it is known, and otherwise begins to read it for a later check. */
   #named(queue: Queue, topic: Topic, watch: Watch, stall: Stall): Stall {
     const { job } = stall;
     const { named } = watch;
@@ -205,7 +207,7 @@ export class Stalls {
   #findFree(queue: Queue, topic: Topic, { idle }: Watch): Promise<void> {
     const { search, counts } = this.#parts;
     const request = { state: "ready", from: idle?.from ?? START } as const;
-    const step = search.unsettled(queue, topic, counts.foreseenMessages(queue), request);
+    const step = search.unsettled(queue, topic, counts.indexOf(queue), request);
     return step.then(({ jobs: [job], next }) => {
       if (idle === undefined) return;
       idle.from = next ?? START;

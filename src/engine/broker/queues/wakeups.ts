@@ -3,7 +3,7 @@
 // - a new term;
 // - a call of `wake`, for a worker's request or the end of a read;
 // - a time that the queue has asked for, such as the end of a lease.
-// A needless event costs one look, so a doubtful one is given.
+// A needless event is cheap, so callers wake a queue when in doubt.
 
 import { DeadlineHeap } from "../../../base/lib/deadline-heap.ts";
 import type { Replica } from "../../replica/mod.ts";
@@ -54,7 +54,7 @@ export class Wakeups {
 
   /** For work that waits for something outside the queue: the bucket, room on the disk or in a table. */
   retryLater(queue: Queue): void {
-    this.wakeAt(queue, this.#replica.writes.entryMs + this.#tuning.queuePostponedMs);
+    this.wakeAt(queue, this.#replica.writes.entryMs + this.#tuning.queueRetryMs);
   }
 
   /** Wakes the queues whose time has come. */

@@ -10,7 +10,7 @@ import {
   RETENTION_ALL_TOPICS,
 } from "../../../base/model/command-codec.ts";
 import { decodeMarks, forgettableEndOf } from "../../../base/model/compaction-marks.ts";
-import { queueOfDeadJob } from "../../../base/model/dead-job.ts";
+import { isJobTable, queueOfJobKey } from "../../../base/model/job-key.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
@@ -154,8 +154,7 @@ function isKept(
     case COMMAND.kvDeleted:
       return kvCasOf(item) > (floors.get(item.topicId) ?? 0);
     case COMMAND.keyedSet:
-      if (keyedTableOf(item) === KEYED_TABLE.deadJob)
-        return liveQueues.has(queueOfDeadJob(keyedPlaceOf(item)));
+      if (isJobTable(keyedTableOf(item))) return liveQueues.has(queueOfJobKey(keyedPlaceOf(item)));
       return item.topicId === KEYED_NO_TOPIC || liveTopics.has(item.topicId);
     case COMMAND.retentionSet:
       return item.topicId === RETENTION_ALL_TOPICS || liveTopics.has(item.topicId);

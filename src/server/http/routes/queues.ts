@@ -242,13 +242,13 @@ function list(services: HttpServices, call: Call): Outcome {
   const isLeased = state === "leased";
   const found = services.broker.queues.unsettled({ ...path.value, isLeased, max: limit });
   if (!found.ok) return found;
-  const messages = found.value.map(({ message, lease: name }) => ({
-    partition: message.partition,
-    offset: message.offset,
-    attempts: message.attempts,
+  const messages = found.value.map(({ job, lease: name }) => ({
+    partition: job.partition,
+    offset: job.offset,
+    attempts: job.attempts,
     lease: isLeased ? name : null,
-    leased_until_ms: isLeased ? message.leasedUntilMs : null,
-    ready_ms: message.readyMs,
+    leased_until_ms: isLeased ? job.leasedUntilMs : null,
+    ready_ms: job.readyMs,
   }));
   return largeJsonReply(services, call.grant.scope, { ok: true, messages });
 }

@@ -32,12 +32,12 @@ describe("a work queue", () => {
     jobs.put("a");
     jobs.lease();
     const queue = replica.state.queues.byName(jobs.topicId, "g");
-    expect(queue?.messages.find(0, 0)).toBeDefined();
+    expect(queue?.tracked.find(0, 0)).toBeDefined();
 
     jobs.node.good(broker.queues.delete("jobs", "g"));
 
     // The deleted work queue must forget the message, or it could still copy the message to the dead-letter topic.
-    expect(queue?.messages.find(0, 0)).toBeUndefined();
+    expect(queue?.tracked.find(0, 0)).toBeUndefined();
   });
 
   test("returns the same reply to a repeated settlement, and ignores a worker whose lease has expired", () => {
@@ -77,12 +77,12 @@ describe("a work queue", () => {
   test("copies messages without remaining attempts to the dead-letter topic, and can send them back from there", () => {
     const jobs = new Jobs({ deadLetter: "dead", backoffMs: [0] });
     jobs.put("poison", "k");
-    jobs.put("bad");
     for (let attempt = 1; attempt <= 3; attempt++) {
       const [message] = jobs.lease(1);
       expect([message?.offset, message?.attempt]).toEqual([0, attempt]);
       jobs.settle("retry", message?.lease);
     }
+    jobs.put("bad");
     const [bad] = jobs.lease(1);
     expect(jobs.settle("reject", bad?.lease)).toBe("rejected");
     const dead = jobs.node.broker.topic("dead")?.id ?? 0;
@@ -306,7 +306,7 @@ describe("the counts of a work queue", () => {
   test("say how many messages are beyond what the leader remembers", () => {
     const jobs = new Jobs();
     many(jobs, 3_600_000);
-    jobs.node = jobs.node.restarted({ tuning: { broker: { queueForeseenMax: 1000 } } });
+    jobs.node = jobs.node.restarted({ tuning: { broker: { queueIndexedMax: 1000 } } });
     jobs.node.rest();
     const { ready, delayed, uncounted } = jobs.status();
     expect([ready, delayed + uncounted]).toEqual([uncounted, COUNT]);

@@ -5,7 +5,7 @@ import { describe, expect, test } from "bun:test";
 import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
-import { readRecord } from "../../../../src/engine/broker/queues/batch-records.ts";
+import { readRecord } from "../../../../src/engine/broker/queues/record-range.ts";
 import type { RocketLimits } from "../../../../src/engine/broker/rocket/ring.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";

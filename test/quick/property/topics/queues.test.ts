@@ -6,7 +6,7 @@ import fc from "fast-check";
 import { ByteWriter, viewOf } from "../../../../src/base/lib/bytes.ts";
 import { PrintSum } from "../../../../src/base/lib/checksum.ts";
 import { CommandCursor, putCommand } from "../../../../src/base/model/command-codec.ts";
-import type { HeldMessage } from "../../../../src/base/model/queue.ts";
+import type { TrackedJob } from "../../../../src/base/model/queue.ts";
 import {
   HELD,
   putMessageHeld,
@@ -89,8 +89,7 @@ class Leader {
   }
 
   #message(writer: ByteWriter, queue: Queue, { kind, pick, number }: Step): void {
-    const { messages } = queue;
-    const ready = messages.ready(Number.MAX_SAFE_INTEGER, 100);
+    const ready = dueOf(queue);
     const known = ready[pick % Math.max(1, ready.length)];
     if (kind === "settle") {
       if (known !== undefined) putMessageSettled(writer, queue.id, known, SETTLED.done);
@@ -107,7 +106,7 @@ class Leader {
     const partition = pick % 2;
     const offset = queue.nextOf(partition);
     const keyHash = queue.settings.isOrderedByKey ? number : 0;
-    const isBlocked = messages.hasKey(partition, keyHash);
+    const isBlocked = queue.tracked.hasKey(partition, keyHash);
     const attempts = isLeased && !isBlocked ? 1 : 0;
     const state = isBlocked ? { ...times, leasedUntilMs: 0 } : times;
     putMessageHeld(
@@ -136,15 +135,20 @@ function summaryOf(state: TopicsState): unknown {
     next: [queue.nextOf(0), queue.nextOf(1)],
     dead: [queue.total("deadCount"), queue.total("lostCount")],
     counts: [
-      queue.messages.size,
-      queue.messages.list(false, Number.MAX_SAFE_INTEGER).toArray().length,
+      queue.tracked.size,
+      queue.tracked.list(false, Number.MAX_SAFE_INTEGER).toArray().length,
     ],
-    ready: inOrder(queue.messages.ready(Number.MAX_SAFE_INTEGER, 1000)),
+    ready: inOrder(dueOf(queue)),
   }));
-  return { hash: sum.text(), held: state.queues.heldCount, queues };
+  return { hash: sum.text(), held: state.queues.trackedCount, queues };
 }
 
-const inOrder = (messages: readonly HeldMessage[]): readonly HeldMessage[] =>
+function dueOf({ tracked }: Queue) {
+  tracked.advance(Number.MAX_SAFE_INTEGER, 1000);
+  return tracked.due(1000);
+}
+
+const inOrder = (messages: readonly TrackedJob[]): readonly TrackedJob[] =>
   messages.toSorted(
     (left, right) => left.partition - right.partition || left.offset - right.offset,
   );

@@ -17,7 +17,7 @@ test.each(["delay-ms", "not-before-ms"])(
 
     jobs.node = jobs.node.crashed();
     expect(jobs.node.broker.queues.unsettled({ ...QUEUE, isLeased: false, max: 9 })).toMatchObject({
-      value: [{ message: { offset: 0, readyMs: LATEST_MS } }],
+      value: [{ job: { offset: 0, readyMs: LATEST_MS } }],
     });
   },
 );

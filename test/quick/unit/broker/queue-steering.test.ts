@@ -137,7 +137,7 @@ describe("a pause", () => {
   });
 
   test("of more keys than a lease looks at does not hold back another key", () => {
-    const options = { tuning: { broker: { queueLooksMax: 4 } } };
+    const options = { tuning: { broker: { queueStepJobsMax: 4 } } };
     const jobs = new Jobs({ isOrderedByKey: true }, 1, NO_LIMIT, options);
     for (const key of "abcdefghij") pause(jobs, key);
     put(jobs, "abcdefghijz");

@@ -120,7 +120,7 @@ describe("coalesce", () => {
 
   test("finds the newest behind more jobs than one request looks at", () => {
     const others = Array.from({ length: 40 }, (_, i) => `k${i}`);
-    const jobs = filled(tuned(MERGING, { queueLooksMax: 2, queueReadAheadMax: 3 }), [
+    const jobs = filled(tuned(MERGING, { queueStepJobsMax: 2, queueReadAheadMax: 3 }), [
       "a",
       ...others,
       "a",

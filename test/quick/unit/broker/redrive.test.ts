@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { headerListOf, plainOf, textHeader } from "../../../../src/base/model/header-list.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
-import { readRecord } from "../../../../src/engine/broker/queues/batch-records.ts";
+import { readRecord } from "../../../../src/engine/broker/queues/record-range.ts";
 import type { LetterFilter } from "../../../../src/engine/broker/queues/redrive.ts";
 import { Jobs, QUEUE } from "../../../support/sim/jobs.ts";
 
@@ -206,7 +206,7 @@ test("a redrive of one key, letter or queue leaves the others for later, and no 
     [0, 1, 2, 3],
   ]);
   jobs.node.rest();
-  expect(jobs.node.replica.state.queues.heldCount).toBe(0);
+  expect(jobs.node.replica.state.queues.trackedCount).toBe(0);
   expect([...jobs.node.broker.queues.statuses()].map(({ dead }) => dead)).toEqual([0, 0]);
 });
 

@@ -1,5 +1,5 @@
-// The workers that ask a work queue for messages, on the leader. They wait in FIFO order, and only `serve` gives them messages.
-// A worker that names several queues stands in the line of each.
+// The workers that ask a work queue for jobs, on the leader. They wait in FIFO order, and only `serve` gives them jobs.
+// A worker that names several queues waits at each.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure, isColdWait } from "../../../base/model/cold-reads.ts";
@@ -9,7 +9,7 @@ import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
-import type { Turn } from "./merging.ts";
+import type { MergeSearch } from "./merging.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { Rates } from "./rates.ts";
 import type { Wakeups } from "./wakeups.ts";
@@ -20,14 +20,14 @@ export interface QueueName {
   readonly group: string;
 }
 
-/** A worker's request to lease messages from a work queue. */
+/** A worker's request to lease jobs from a work queue. */
 export interface LeaseRequest extends QueueName {
   /** Other queues, which fill the rest of the reply in this order. */
   readonly later?: readonly QueueName[] | undefined;
   readonly limit: number;
   /** Duration of the lease in milliseconds. If undefined, the queue's default applies. */
   readonly leaseMs: number | undefined;
-  /** Whether the lease request waits for a message (long poll) when the work queue has none. */
+  /** Whether the lease request waits for a job (long poll) when the work queue has none. */
   readonly isWaiting: boolean;
 }
 
@@ -42,22 +42,22 @@ export interface Portion {
 /** The result of a lease request, with a portion for each of its queues. */
 export type Leased = Result<Portion & { readonly later: readonly Portion[] }, Refusal>;
 
-/** A worker whose lease request waits for messages. */
+/** A worker whose lease request waits for jobs. */
 interface Worker {
   readonly request: LeaseRequest;
   readonly queues: readonly Queue[];
   readonly resolve: (leased: Leased) => void;
   readonly reject: (error: unknown) => void;
-  /** Number of disk reads for which the request may still wait although it could get some messages at once. */
+  /** Number of disk reads for which the request may still wait although it could get some jobs at once. */
   readsLeft: number;
   /** Whether all its queues were empty when it last asked, so that only their own events concern it. */
   isIdle?: boolean;
   /** Set while it waits for a merge in a queue. */
-  merge?: { readonly queue: Queue; readonly turn: Turn } | undefined;
+  merge?: { readonly queue: Queue; readonly search: MergeSearch } | undefined;
 }
 
 /**
- * Why a queue has no message for a worker. It is `empty`, or `changing` and may have one after that, or `busy` finding one, which
+ * Why a queue has no job for a worker. It is `empty`, or `changing` and may have one after that, or `busy` finding one, which
  * later queues must not overtake. In the last two cases an event follows.
  */
 type Lack = "empty" | "changing" | "busy";
@@ -70,7 +70,7 @@ interface Parts {
 }
 
 /** The waiting workers of all work queues. */
-export class WorkerLines {
+export class WaitingWorkers {
   readonly #replica: Replica;
   readonly #wakeups: Wakeups;
   readonly #handOut: HandOut;
@@ -78,7 +78,7 @@ export class WorkerLines {
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
   /** The workers of each queue that has any, the first to come first. */
-  readonly #lines = new Map<Queue, Set<Worker>>();
+  readonly #workers = new Map<Queue, Set<Worker>>();
 
   constructor({ replica, wakeups, handOut, changes }: Parts, tuning: BrokerTuning) {
     this.#changes = changes;
@@ -89,24 +89,25 @@ export class WorkerLines {
     this.#tuning = tuning;
   }
 
-  /** Number of messages that a queue's rate, pause and limit of leases let it lease now. */
+  /** Number of jobs that a queue's rate, pause and limit of leases let it lease now. */
   allowed(queue: Queue): number {
     return Math.min(this.#rates.allowed(queue), this.#changes.leasesLeft(queue));
   }
 
-  /** Number of workers that wait for messages of a queue. */
+  /** Number of workers that wait for jobs of a queue. */
   sizeOf(queue: Queue): number {
-    return this.#lines.get(queue)?.size ?? 0;
+    return this.#workers.get(queue)?.size ?? 0;
   }
 
-  /** Puts a worker at the end of the line of each of its queues. `leave` ends its wait with no message. */
+  /** Puts a worker behind the others at each of its queues. `leave` ends its wait with no job. */
   join(
     queues: readonly [Queue, ...Queue[]],
     request: LeaseRequest,
   ): { readonly leased: Promise<Leased>; readonly leave: () => void } {
     const { promise: leased, resolve, reject } = Promise.withResolvers<Leased>();
     const worker = { request, queues, resolve, reject, readsLeft: this.#tuning.queueReadsMax };
-    for (const queue of queues) this.#lines.getOrInsertComputed(queue, () => new Set()).add(worker);
+    for (const queue of queues)
+      this.#workers.getOrInsertComputed(queue, () => new Set()).add(worker);
     this.#wakeups.wake(queues[0]);
     const leave = (): void => {
       if (this.#remove(worker)) resolve(this.#reply(worker, []));
@@ -114,13 +115,14 @@ export class WorkerLines {
     return { leased, leave };
   }
 
-  /** Leases messages to a queue's workers, and arranges the event after which the others may get some. */
+  /** Leases jobs to a queue's workers, and arranges the event after which the others may get some. */
   serve(queue: Queue): void {
-    const line = this.#lines.get(queue);
-    if (line === undefined) return;
+    const waiting = this.#workers.get(queue);
+    if (waiting === undefined) return;
     /** A queue that had nothing for one worker is not asked for the next. */
     const lacks = new Map<Queue, Lack>();
-    for (const worker of line) if (!worker.isIdle || !lacks.has(queue)) this.#serve(worker, lacks);
+    for (const worker of waiting)
+      if (!worker.isIdle || !lacks.has(queue)) this.#serve(worker, lacks);
   }
 
   #serve(worker: Worker, lacks: Map<Queue, Lack>): void {
@@ -159,31 +161,32 @@ export class WorkerLines {
     const topic = state.byId(queue.topicId) as Topic;
     const { leaseMs = queue.settings.leaseMs } = worker.request;
     const limit = Math.min(wanted, this.allowed(queue));
-    const known = worker.merge?.queue === queue ? worker.merge.turn : undefined;
+    const known = worker.merge?.queue === queue ? worker.merge.search : undefined;
     if (known !== undefined) worker.merge = undefined;
     if (limit === 0) {
       // The rate goes by the monotonic clock, and the log's clock may run at half its speed.
       const waitMs = this.#rates.allowed(queue) === 0 ? this.#rates.waitMs(queue) / 2 : Infinity;
-      this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.messages.nextMoveMs));
+      this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.tracked.nextMoveMs));
       return "empty";
     }
-    if (known === undefined && this.#readsFirst(queue, topic, worker)) return "busy";
-    const turn =
+    if (known === undefined && this.#prefetch(queue, topic, worker)) return "busy";
+    const merge =
       queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });
-    const handed = this.#handOut.lease(queue, topic, limit, leaseMs, turn);
-    const { messages, reading, isChanged, isBehind, isMerging } = handed;
+    const handed = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
+    const { messages, reading, isChanged, isBehind, isUnfinished } = handed;
     const isReading = reading !== undefined && !isColdWait(reading);
     const isBusy =
-      isReading || isMerging || (isChanged && isBehind) || this.#changes.isFreeing(queue);
+      isReading || isUnfinished || (isChanged && isBehind) || this.#changes.isFreeing(queue);
     if (messages.length > 0) {
       this.#rates.count(queue, messages.length);
       return { messages, isBusy };
     }
-    if (isMerging && turn) worker.merge = { queue, turn };
-    if (!isMerging) this.#wakeups.wakeAt(queue, queue.messages.nextReadyMs);
-    // Holding the jobs ahead need not wait for each entry.
-    else if (isChanged && reading === undefined) this.#wakeups.wake(queue);
-    if (isBehind || isMerging) this.#wakeups.retryLater(queue);
+    if (isUnfinished && merge) worker.merge = { queue, search: merge };
+    if (!isUnfinished || reading === undefined)
+      this.#wakeups.wakeAt(queue, queue.tracked.nextReadyMs);
+    // Tracking the jobs ahead need not wait for each entry.
+    if (isUnfinished && isChanged && reading === undefined) this.#wakeups.wake(queue);
+    if (isBehind || isUnfinished) this.#wakeups.retryLater(queue);
     if (reading !== undefined) this.#await(queue, worker, reading);
     if (isBusy) return "busy";
     return isChanged || reading !== undefined ? "changing" : "empty";
@@ -191,8 +194,8 @@ export class WorkerLines {
 
   /** Refuses all workers if this node takes no writes now. */
   refuseIfClosed(): void {
-    const refusal = this.#lines.size > 0 ? this.#replica.gate.refusal : undefined;
-    if (refusal !== undefined) for (const queue of this.#lines.keys()) this.serve(queue);
+    const refusal = this.#workers.size > 0 ? this.#replica.gate.refusal : undefined;
+    if (refusal !== undefined) for (const queue of this.#workers.keys()) this.serve(queue);
   }
 
   /** Answers a worker once the entry with its leases is applied. */
@@ -208,13 +211,13 @@ export class WorkerLines {
   }
 
   /** Starts a disk read that fills a worker's request, one partition at a time, and wakes the queue after it. Returns whether it did. */
-  #readsFirst(queue: Queue, topic: Topic, worker: Worker): boolean {
+  #prefetch(queue: Queue, topic: Topic, worker: Worker): boolean {
     const { limit } = worker.request;
     const reading =
-      worker.readsLeft > 0 && limit > 1 ? this.#handOut.readAhead(queue, topic, limit) : undefined;
+      worker.readsLeft > 0 && limit > 1 ? this.#handOut.prefetch(queue, topic, limit) : undefined;
     if (reading === undefined) return false;
     worker.readsLeft -= 1;
-    // Other partitions may have messages. The worker gets the error only if they have none.
+    // Other partitions may have jobs. The worker gets the error only if they have none.
     const failed = (): void => {
       worker.readsLeft = 0;
     };
@@ -226,7 +229,9 @@ export class WorkerLines {
   #await(queue: Queue, first: Worker, reading: Promise<void>): void {
     const failed = (error: unknown): void => {
       // The workers behind the first would each wait for the bucket as long again.
-      for (const worker of error instanceof ColdFailure ? (this.#lines.get(queue) ?? []) : [first])
+      for (const worker of error instanceof ColdFailure
+        ? (this.#workers.get(queue) ?? [])
+        : [first])
         if (this.#remove(worker)) worker.reject(error);
     };
     void reading.catch(failed).then(() => this.#wakeups.wake(queue));
@@ -244,9 +249,9 @@ export class WorkerLines {
   /** Returns false if the worker has been answered already. */
   #remove(worker: Worker): boolean {
     for (const queue of worker.queues) {
-      const line = this.#lines.get(queue);
-      if (line?.delete(worker) !== true) return false;
-      if (line.size === 0) this.#lines.delete(queue);
+      const waiting = this.#workers.get(queue);
+      if (waiting?.delete(worker) !== true) return false;
+      if (waiting.size === 0) this.#workers.delete(queue);
     }
     return true;
   }

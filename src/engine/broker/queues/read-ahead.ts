@@ -1,87 +1,73 @@
 // Reads ahead the records that a work queue has not processed yet: to deliver a record, the queue must know its key and its
 // earliest delivery time. Only the leader reads ahead, and it drops this cache when it loses leadership.
 
-import { encodeText } from "../../../base/lib/bytes.ts";
-import { hash32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
-import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../../base/model/queue.ts";
-import { numberHeader, type RecordCursor } from "../../../base/model/record.ts";
-import type { Queue } from "../../topics/mod.ts";
+import type { Queue, Topic } from "../../topics/mod.ts";
 import type { RecordBatch, RecordSet } from "../record-batch.ts";
 import type { RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { indexIn, type Stretch, stretchOf } from "./batch-records.ts";
-import { groupOfCopy } from "./letter-headers.ts";
-
-/** The properties of a record that decide when a work queue may deliver it. */
-export interface UnseenRecord {
-  /** Hash of the record's key; 0 if the record has no key, or the work queue is not ordered by key. */
-  readonly keyHash: number;
-  /** The earliest time at which a work queue may deliver the record; 0: no delay. */
-  readonly notBeforeMs: number;
-  /** Set if a redrive has appended the record for another queue. */
-  readonly isForeign?: true;
-  /** Set if the offset has no record: the offset after the hole. */
-  readonly holeEnd?: number;
-}
-
-/** Reads records of a partition. See `Broker.read`. */
-export type ReadRecords = (request: {
-  readonly topicId: number;
-  readonly partition: number;
-  readonly offset: number;
-  readonly maxRecords: number;
-  readonly maxBytes: number;
-}) => RecordBatch | Promise<RecordBatch>;
-
-/** The first unseen offset of each partition that has such records. */
-type Unseen = () => Iterable<readonly [partition: number, offset: number]>;
+import type { QueueChanges } from "./queue-changes.ts";
+import { indexIn, type RecordRange } from "./record-range.ts";
+import { describeAll, PLAIN, type UnreadRecord } from "./unread-record.ts";
 
 /** The leader's cache of records that were read ahead for work queues, by queue and partition. */
-export class UnseenRecords {
+export class ReadAhead {
   readonly #records: RecordReads;
+  readonly #changes: QueueChanges;
   readonly #tuning: BrokerTuning;
-  readonly #stretches = new Map<string, Stretch<UnseenRecord> | Promise<void>>();
+  readonly #ranges = new Map<string, RecordRange<UnreadRecord> | Promise<void>>();
   /** Resolves when the disk read of a queue has ended, which may bring the records of all its partitions. */
   readonly #reading = new WeakMap<Queue, Promise<void>>();
-  /** The queues whose last read of several partitions has passed much else. */
+  /** The queues whose records are scattered: their last read of several partitions scanned many unrelated bytes. */
   readonly #scattered = new WeakSet<Queue>();
-  /** One partition that this read has not reached. It is read alone, so that none starves. They take turns. */
+  /** One partition for which that read found nothing. It gets a read of its own, so that none starves. They take turns. */
   readonly #stragglers = new WeakMap<Queue, { readonly partition: number; isDue: boolean }>();
 
-  constructor(records: RecordReads, tuning: BrokerTuning) {
+  constructor(records: RecordReads, changes: QueueChanges, tuning: BrokerTuning) {
+    this.#changes = changes;
     this.#records = records;
     this.#tuning = tuning;
   }
 
   /** The delivery properties of a work queue's record, if they were read ahead. */
-  known(queue: Queue, partition: number, offset: number): UnseenRecord | undefined {
-    const known = this.#stretches.get(`${queue.id} ${partition}`);
+  known(queue: Queue, partition: number, offset: number): UnreadRecord | undefined {
+    const known = this.#ranges.get(`${queue.id} ${partition}`);
     return known instanceof Promise ? undefined : recordIn(known, offset);
   }
 
   /** Number of records that were read ahead in a partition, from `offset` on. */
   countFrom(queue: Queue, partition: number, offset: number): number {
-    const known = this.#stretches.get(`${queue.id} ${partition}`);
+    const known = this.#ranges.get(`${queue.id} ${partition}`);
     return known === undefined || known instanceof Promise
       ? 0
       : known.records.length - indexIn(known, offset);
   }
 
   /**
-   * The records that a queue should hand out before it reads more; 0 unless they are scattered. They lie close together in the
-   * log, whereas as many of one partition would each need a long pass.
+   * Number of cached records that a queue should hand out before it reads more; 0 unless its records are scattered. Reading
+   * further in one partition would then scan the same bytes again for each of the others.
    */
-  countScattered(queue: Queue, all: Unseen): number {
+  countScattered(queue: Queue, topic: Topic): number {
     let count = 0;
     if (this.#scattered.has(queue))
-      for (const [partition, offset] of all())
-        if (this.known(queue, partition, offset) !== undefined)
+      for (const [partition, offset] of this.#positions(queue, topic))
+        if (
+          queue.tracked.freshCount(partition) === 0 &&
+          this.known(queue, partition, offset) !== undefined
+        )
           count += Math.max(1, this.countFrom(queue, partition, offset));
     return count;
   }
 
-  /** Whether a partition may be read even then. */
+  /** The first unread offset of each partition that has unread records. */
+  *#positions(queue: Queue, topic: Topic): Generator<readonly [partition: number, offset: number]> {
+    for (let partition = 0; partition < topic.partitions; partition++) {
+      const offset = this.#changes.unreadOffset(queue, topic, partition);
+      if (offset < (topic.nextOffset[partition] ?? 0)) yield [partition, offset];
+    }
+  }
+
+  /** Whether a partition may be read although `countScattered` is above 0. */
   isStraggler(queue: Queue, partition: number): boolean {
     const straggler = this.#stragglers.get(queue);
     return straggler?.partition === partition && straggler.isDue;
@@ -90,17 +76,12 @@ export class UnseenRecords {
   /**
    * Returns the delivery properties of a work queue's record, whose offset must be readable. Returns a promise when the
    * record must be read from the disk first: ask again when it resolves. The promise rejects when the record is damaged.
-   * @param others The same pass over the log reads ahead in them too.
+   * The same pass over the log reads ahead in the topic's other partitions.
    */
-  at(
-    queue: Queue,
-    partition: number,
-    offset: number,
-    others: Unseen,
-  ): UnseenRecord | Promise<void> {
+  at(queue: Queue, topic: Topic, partition: number, offset: number): UnreadRecord | Promise<void> {
     const name = `${queue.id} ${partition}`;
     for (;;) {
-      const known = this.#stretches.get(name);
+      const known = this.#ranges.get(name);
       if (known instanceof Promise) return known;
       const record = recordIn(known, offset);
       if (record !== undefined) return record;
@@ -111,13 +92,13 @@ export class UnseenRecords {
         { partition, offset },
         ...(isCold || this.isStraggler(queue, partition)
           ? []
-          : this.#toExtend(queue, partition, others)),
+          : this.#toExtend(queue, topic, partition)),
       ];
       const set = this.#read(queue, wanted, isCold);
       if (set instanceof Promise) return this.#await(queue, wanted, set, isCold);
       const outcome = this.#take(queue, wanted, set);
       if (outcome instanceof DamagedRecords) return rejected(outcome);
-      // No record was read if it has just been deleted. The work queue detects that when it delivers the message.
+      // No record was read if it has just been deleted. The work queue detects that when it delivers the job.
       if (outcome === "read") return this.known(queue, partition, offset) ?? PLAIN;
     }
   }
@@ -136,19 +117,19 @@ export class UnseenRecords {
     return batch instanceof Promise ? batch.then(setOf) : setOf(batch);
   }
 
-  /** Where the other partitions go on that have little read ahead. */
-  #toExtend(queue: Queue, own: number, others: Unseen): Place[] {
+  /** Where to continue reading in the other partitions that have few cached records. */
+  #toExtend(queue: Queue, topic: Topic, own: number): Place[] {
     const places: Place[] = [];
-    for (const [partition, unseen] of others()) {
-      const known = this.#stretches.get(`${queue.id} ${partition}`);
+    for (const [partition, position] of this.#positions(queue, topic)) {
+      const known = this.#ranges.get(`${queue.id} ${partition}`);
       if (partition === own || known instanceof Promise) continue;
-      const hasSome = recordIn(known, unseen) !== undefined;
-      const offset = hasSome ? (known?.to ?? 0) : unseen;
-      const count = hasSome ? this.countFrom(queue, partition, unseen) : 0;
+      const hasSome = recordIn(known, position) !== undefined;
+      const offset = hasSome ? (known?.to ?? 0) : position;
+      const count = hasSome ? this.countFrom(queue, partition, position) : 0;
       const isWanted =
         2 * count < this.#tuning.queueReadAheadMax &&
         offset < this.#records.range(queue.topicId, partition).nextOffset;
-      if (isWanted) places.push({ partition, offset, keptFrom: unseen });
+      if (isWanted) places.push({ partition, offset, keptFrom: position });
     }
     return places;
   }
@@ -162,7 +143,7 @@ export class UnseenRecords {
     const name = `${queue.id} ${wanted[0]?.partition}`;
     const isWanted = (): boolean => {
       if (!isCold) this.#reading.delete(queue);
-      return this.#stretches.get(name) === reading && this.#stretches.delete(name);
+      return this.#ranges.get(name) === reading && this.#ranges.delete(name);
     };
     const reading: Promise<void> = set.then(
       (found) => {
@@ -174,10 +155,10 @@ export class UnseenRecords {
         throw error;
       },
     );
-    // Nobody waits for the read if other partitions have messages.
+    // Nobody waits for the read if other partitions have jobs.
     const ended = reading.catch(() => undefined);
     if (!isCold) this.#reading.set(queue, ended);
-    this.#stretches.set(name, reading);
+    this.#ranges.set(name, reading);
     return reading;
   }
 
@@ -201,7 +182,7 @@ export class UnseenRecords {
     let outcome: "read" | DamagedRecords | undefined;
     for (const [i, { partition, offset, keptFrom = offset }] of wanted.entries()) {
       const name = `${queue.id} ${partition}`;
-      const [batch, known] = [batches[i], this.#stretches.get(name)];
+      const [batch, known] = [batches[i], this.#ranges.get(name)];
       if (batch === undefined || known instanceof Promise) continue;
       const more =
         batch instanceof DamagedRecords
@@ -209,20 +190,20 @@ export class UnseenRecords {
           : orDamage(() => describeAll(queue, partition, offset, batch));
       if (i === 0) outcome = more instanceof DamagedRecords ? more : "read";
       if (more instanceof DamagedRecords) continue;
-      if (keptFrom === offset) this.#stretches.set(name, more);
-      else if (known?.to === offset) this.#stretches.set(name, extended(known, keptFrom, more));
+      if (keptFrom === offset) this.#ranges.set(name, more);
+      else if (known?.to === offset) this.#ranges.set(name, extended(known, keptFrom, more));
     }
     return outcome;
   }
 
   /** Drops what was read ahead in a partition, because the queue has passed it or was deleted. */
   forget(queueId: number, partition: number): void {
-    this.#stretches.delete(`${queueId} ${partition}`);
+    this.#ranges.delete(`${queueId} ${partition}`);
   }
 
   /** Clears the read-ahead cache: this node is no longer the leader. */
   clear(): void {
-    this.#stretches.clear();
+    this.#ranges.clear();
   }
 }
 
@@ -233,63 +214,27 @@ interface Place {
   readonly keptFrom?: number;
 }
 
-/** Nobody may wait for it. */
+/** A rejected promise that is no error if nobody awaits it. */
 function rejected(error: DamagedRecords): Promise<void> {
   const promise = Promise.reject(error);
   promise.catch(() => undefined);
   return promise;
 }
 
-/** A stretch from an offset on, with the one that follows it. */
-function extended<T>(known: Stretch<T>, from: number, more: Stretch<T>): Stretch<T> {
+/** A range from an offset on, with the one that follows it. */
+function extended<T>(known: RecordRange<T>, from: number, more: RecordRange<T>): RecordRange<T> {
   const at = indexIn(known, from);
   const offsets = [...known.offsets.slice(at), ...more.offsets];
   const records = [...known.records.slice(at), ...more.records];
   return { from: Math.max(from, known.from), to: more.to, offsets, records };
 }
 
-const DELAY = encodeText(DELAY_HEADER);
-const NOT_BEFORE = encodeText(NOT_BEFORE_HEADER);
-
-const PLAIN: UnseenRecord = { keyHash: 0, notBeforeMs: 0 };
-
 function recordIn(
-  stretch: Stretch<UnseenRecord> | undefined,
+  range: RecordRange<UnreadRecord> | undefined,
   offset: number,
-): UnseenRecord | undefined {
-  if (stretch === undefined || offset < stretch.from || offset >= stretch.to) return undefined;
-  const index = indexIn(stretch, offset);
-  const next = stretch.offsets[index] ?? stretch.to;
-  return next === offset ? stretch.records[index] : { ...PLAIN, holeEnd: next };
-}
-
-/** The delivery properties of the records of a read, from the offset `from` on. */
-export const describeAll = (
-  queue: Queue,
-  partition: number,
-  from: number,
-  batch: RecordBatch,
-): Stretch<UnseenRecord> =>
-  stretchOf(batch, from, Infinity, (cursor) => describe(cursor, queue, partition));
-
-/** The hash by which a queue orders the records of a key; 0 for a record without a key, and in a queue that is not ordered. */
-export const keyHashOf = ({ settings }: Queue, key: Uint8Array | undefined): number =>
-  settings.isOrderedByKey && key !== undefined ? hash32(key) || 1 : 0;
-
-function describe(cursor: RecordCursor, queue: Queue, partition: number): UnseenRecord {
-  const { bytes, offset, keyStart, keyEnd, headersStart, headersEnd, flags } = cursor;
-  const isKeyed = queue.settings.isOrderedByKey && keyStart >= 0;
-  if (!isKeyed && headersStart < 0) return PLAIN;
-  const keyHash = isKeyed ? keyHashOf(queue, bytes.subarray(keyStart, keyEnd)) : 0;
-  const copiedFor = groupOfCopy(cursor, queue, partition, offset);
-  // A redriven job has waited for its delay before.
-  if (copiedFor !== undefined)
-    return copiedFor === queue.group ? { keyHash, notBeforeMs: 0 } : { ...PLAIN, isForeign: true };
-  const delayMs = numberHeader(bytes, headersStart, headersEnd, DELAY, flags);
-  // A producer can write any delay into the header, and the log cannot hold a time beyond the safe integers.
-  const notBeforeMs =
-    delayMs === undefined
-      ? (numberHeader(bytes, headersStart, headersEnd, NOT_BEFORE, flags) ?? 0)
-      : Math.min(cursor.timestampMs + delayMs, Number.MAX_SAFE_INTEGER);
-  return { keyHash, notBeforeMs };
+): UnreadRecord | undefined {
+  if (range === undefined || offset < range.from || offset >= range.to) return undefined;
+  const index = indexIn(range, offset);
+  const next = range.offsets[index] ?? range.to;
+  return next === offset ? range.records[index] : { ...PLAIN, holeEnd: next };
 }

@@ -6,8 +6,11 @@ import { RecordCursor } from "../../../base/model/record.ts";
 import type { RecordBatch } from "../record-batch.ts";
 import type { RecordRead } from "../record-reads.ts";
 
+/** Reads records of a partition. See `Broker.read`. */
+export type ReadRecords = (request: RecordRead) => RecordBatch | Promise<RecordBatch>;
+
 /** What was taken of the records at the offsets `[from, to)`. The offsets that are not listed are holes. */
-export interface Stretch<T> {
+export interface RecordRange<T> {
   readonly from: number;
   readonly to: number;
   readonly offsets: readonly number[];
@@ -18,15 +21,15 @@ export interface Stretch<T> {
 export type TimedRecord = PackedRecord & { readonly timestampMs: number };
 
 /**
- * Takes the records of a read from `from` up to `end`. The stretch is empty if the first offset was deleted. It ends before
+ * Takes the records of a read from `from` up to `end`. The range is empty if the first offset was deleted. It ends before
  * invalid bytes. Throws `DamagedRecords` if it would begin with them.
  */
-export function stretchOf<T>(
+export function rangeOf<T>(
   { slices }: RecordBatch,
   from: number,
   end: number,
   take: (cursor: RecordCursor) => T,
-): Stretch<T> {
+): RecordRange<T> {
   const offsets: number[] = [];
   const records: T[] = [];
   const cursor = new RecordCursor();
@@ -47,19 +50,23 @@ export function stretchOf<T>(
 }
 
 /** Copies the records of a read, from `from` on: those of `count` offsets, or none if a longer hole begins there. */
-export function copiesOf(batch: RecordBatch, from: number, count: number): Stretch<TimedRecord> {
+export function copiesOf(
+  batch: RecordBatch,
+  from: number,
+  count: number,
+): RecordRange<TimedRecord> {
   // A read that begins in an aborted range is that whole hole, however few records it has asked for.
   const [first] = batch.slices;
   const isHole = first !== undefined && !new RecordCursor().open(first).skipTo(from).next();
   const end = Math.max(from + count, isHole ? first.baseOffset + first.count : 0);
-  return stretchOf(batch, from, end, (cursor) => ({
+  return rangeOf(batch, from, end, (cursor) => ({
     ...packedCopyOf(cursor),
     timestampMs: cursor.timestampMs,
   }));
 }
 
-/** The place in a stretch of the first record at or after an offset; the number of its records if there is none. */
-export function indexIn({ from, offsets }: Stretch<unknown>, offset: number): number {
+/** The place in a range of the first record at or after an offset; the number of its records if there is none. */
+export function indexIn({ from, offsets }: RecordRange<unknown>, offset: number): number {
   if (offsets[offset - from] === offset) return offset - from;
   let low = 0;
   for (let high = offsets.length; low < high; ) {
@@ -72,7 +79,7 @@ export function indexIn({ from, offsets }: Stretch<unknown>, offset: number): nu
 
 /** Reads one record of a partition; undefined when it was deleted or aborted. Rejects when the record is damaged. */
 export async function readRecord(
-  read: (request: RecordRead) => RecordBatch | Promise<RecordBatch>,
+  read: ReadRecords,
   topicId: number,
   partition: number,
   offset: number,

@@ -1,35 +1,40 @@
-// The memory of the held messages of all work queues. They lie in pages, without an object per message, and a hash table finds
-// a message by its offset. A million messages take about 100 MB.
+// The memory of the tracked jobs of all work queues. They lie in pages, without an object per job, and a hash table finds
+// a job by its offset. A million jobs take about 100 MB.
 //
-// The messages of one key and partition form a ring, a *chain*: a second hash table finds its last message, which links to the first.
+// The jobs of one key and partition form a ring, a *chain*: a second hash table finds its last job, which links to the first.
 //
-// slot: queue u32 | partition u16, attempts u16 | offset f64 | ready f64 | address of the next message of the key f64
-//       | pause u32 | tag u32 | hash of the key u32 | position in a heap u32
+// slot: queue u32 | partition u16, attempts u16 | offset f64 | ready f64 | address of the next job of the key f64
+//       | backoff u32 | tag u32 | hash of the key u32 | position in a heap u32
 
 import { AddressTable } from "../../base/lib/address-table.ts";
 import { SlotArena } from "../../base/lib/slot-arena.ts";
-import { type HeldMessage, marksIn } from "../../base/model/queue.ts";
-import { NOT_LEASED } from "../../base/model/queue-codec.ts";
+import type { TrackedJob } from "../../base/model/queue.ts";
+import {
+  packedAttemptsOf,
+  packedBackoffOf,
+  packedTagOf,
+  unpackJob,
+} from "../../base/model/queue-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 const SLOT_BYTES = 48;
 /** Memory of an entry in a map of numbers. */
 const SPAN_OVERHEAD_BYTES = 48;
-/** The null value for the memory address of a queue message. */
+/** The null value for the memory address of a job. */
 export const NONE = -1;
-/** The heap position of a queue message that is in no heap: it is not the first of its chain. */
+/** The heap position of a job that is in no heap: it is not the first of its chain. */
 export const NOWHERE = 0xff_ff_ff_ff;
 
-/** Stores the unsettled messages of all work queues. */
-export class MessageTable {
+/** Stores the tracked jobs of all work queues. */
+export class JobTable {
   readonly tuning: TopicsTuning;
   readonly #arena: SlotArena;
   readonly #byOffset = new AddressTable();
-  /** Address of the last unsettled message of each record key, in work queues that are ordered by key. */
+  /** Address of the last tracked job of each record key, in work queues that are ordered by key. */
   readonly #lastOfKey = new AddressTable();
-  /** `HeldMessage.spanMs` by address. Only the leased messages of queues with a time limit have one. */
+  /** `TrackedJob.spanMs` by address. Only the leased jobs of queues with a time limit have one. */
   readonly #spans = new Map<number, number>();
-  /** Number of unsettled queue messages in memory, excluding those of deleted queues. */
+  /** Number of tracked jobs in memory, excluding those of deleted queues. */
   size = 0;
 
   constructor(tuning: TopicsTuning) {
@@ -38,13 +43,13 @@ export class MessageTable {
     this.#arena = new SlotArena({ pageBytes, sharedSlotBytesMax: pageBytes });
   }
 
-  /** Bytes of memory that the unsettled messages of all work queues take, without the queues' heaps. */
+  /** Bytes of memory that the tracked jobs of all work queues take, without the queues' heaps. */
   get memoryBytes(): number {
     const indexBytes = this.#byOffset.bytes + this.#lastOfKey.bytes;
     return this.#arena.pageBytes + indexBytes + this.#spans.size * SPAN_OVERHEAD_BYTES;
   }
 
-  /** Records a message's position in one of its work queue's heaps. */
+  /** Records a job's position in one of its work queue's heaps. */
   readonly placed = (address: number, place: number): void => {
     this.#arena.seek(address);
     this.#arena.view.setUint32(this.#arena.at + 44, place, true);
@@ -55,54 +60,50 @@ export class MessageTable {
     return this.#arena.view.getUint32(this.#arena.at + 44, true);
   }
 
-  read(address: number): HeldMessage {
+  read(address: number): TrackedJob {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
-    const readyMs = view.getFloat64(at + 16, true);
-    const pauseMs = view.getUint32(at + 32, true);
-    const stored = view.getUint16(at + 6, true);
-    return {
+    return unpackJob({
       partition: view.getUint16(at + 4, true),
-      attempts: stored - marksIn(stored),
-      marks: marksIn(stored),
+      packedAttempts: view.getUint16(at + 6, true),
       offset: view.getFloat64(at + 8, true),
-      readyMs,
-      leasedUntilMs: pauseMs === NOT_LEASED ? 0 : readyMs - pauseMs,
-      spanMs: this.#spans.size === 0 ? 0 : (this.#spans.get(address) ?? 0),
-      tag: view.getUint32(at + 36, true),
+      readyMs: view.getFloat64(at + 16, true),
+      packedBackoff: view.getUint32(at + 32, true),
+      packedTag: view.getUint32(at + 36, true),
       keyHash: view.getUint32(at + 40, true),
-    };
+      spanMs: this.#spans.size === 0 ? 0 : (this.#spans.get(address) ?? 0),
+    });
   }
 
-  /** Stores all fields of a queue message, except its heap position and its link to the next message with the same key. */
-  write(address: number, queueId: number, message: HeldMessage): void {
+  /** Stores all fields of a job, except its heap position and its link to the next job with the same key. */
+  write(address: number, queueId: number, job: TrackedJob): void {
     this.#arena.seek(address);
     const { view, at } = this.#arena;
-    const { leasedUntilMs, readyMs, spanMs = 0 } = message;
+    const { readyMs, spanMs } = job;
     if (spanMs > 0) this.#spans.set(address, spanMs);
     else if (this.#spans.size > 0) this.#spans.delete(address);
     view.setUint32(at, queueId, true);
-    view.setUint16(at + 4, message.partition, true);
-    view.setUint16(at + 6, message.attempts | (message.marks ?? 0), true);
-    view.setFloat64(at + 8, message.offset, true);
+    view.setUint16(at + 4, job.partition, true);
+    view.setUint16(at + 6, packedAttemptsOf(job), true);
+    view.setFloat64(at + 8, job.offset, true);
     view.setFloat64(at + 16, readyMs, true);
-    view.setUint32(at + 32, leasedUntilMs === 0 ? NOT_LEASED : readyMs - leasedUntilMs, true);
-    view.setUint32(at + 36, message.tag, true);
-    view.setUint32(at + 40, message.keyHash, true);
+    view.setUint32(at + 32, packedBackoffOf(job), true);
+    view.setUint32(at + 36, packedTagOf(job), true);
+    view.setUint32(at + 40, job.keyHash, true);
   }
 
-  /** Stores a newly leased or deferred message. Returns its memory address. */
-  add(queueId: number, message: HeldMessage): number {
+  /** Stores a newly tracked job. Returns its memory address. */
+  add(queueId: number, job: TrackedJob): number {
     const address = this.#arena.take(SLOT_BYTES);
-    this.write(address, queueId, message);
+    this.write(address, queueId, job);
     const { view, at } = this.#arena;
     view.setFloat64(at + 24, NONE, true);
     view.setUint32(at + 44, NOWHERE, true);
-    this.#byOffset.insert(hashOf(queueId, message.partition, message.offset), address);
+    this.#byOffset.insert(hashOf(queueId, job.partition, job.offset), address);
     return address;
   }
 
-  /** Memory address of a leased or deferred message; -1 if there is no such message. */
+  /** Memory address of a tracked job; -1 if there is no such job. */
   find(queueId: number, partition: number, offset: number): number {
     const hash = hashOf(queueId, partition, offset);
     for (let address = this.#byOffset.first(hash); address >= 0; address = this.#byOffset.next()) {
@@ -118,7 +119,7 @@ export class MessageTable {
     return NONE;
   }
 
-  /** Memory address of the last unsettled queue message with a record key; -1 when there is none. */
+  /** Memory address of the last tracked job with a record key; -1 when there is none. */
   lastOfKey(queueId: number, partition: number, keyHash: number): number {
     const hash = hashOf(queueId, partition, keyHash);
     for (
@@ -138,7 +139,7 @@ export class MessageTable {
     return NONE;
   }
 
-  /** Address of the message after this one in its chain, or of the first after the last; -1 for a message without a key. */
+  /** Address of the job after this one in its chain, or of the first after the last; -1 for a job without a key. */
   nextOf(address: number): number {
     this.#arena.seek(address);
     return this.#arena.view.getFloat64(this.#arena.at + 24, true);
@@ -149,9 +150,9 @@ export class MessageTable {
     this.#arena.view.setFloat64(this.#arena.at + 24, next, true);
   }
 
-  /** Puts a message first or last into the chain of its key. Returns the address of the message that was first; -1 if there was none. */
-  chain(queueId: number, message: HeldMessage, address: number, place: "first" | "last"): number {
-    const { partition, keyHash } = message;
+  /** Puts a job first or last into the chain of its key. Returns the address of the job that was first; -1 if there was none. */
+  chain(queueId: number, job: TrackedJob, address: number, place: "first" | "last"): number {
+    const { partition, keyHash } = job;
     const hash = hashOf(queueId, partition, keyHash);
     const last = this.lastOfKey(queueId, partition, keyHash);
     const first = last < 0 ? NONE : this.nextOf(last);
@@ -163,8 +164,8 @@ export class MessageTable {
     return first;
   }
 
-  /** Takes a message out of the chain of its key, which is quickest for the first. Returns the address of the first that remains, or -1. */
-  unchain(queueId: number, { partition, keyHash }: HeldMessage, address: number): number {
+  /** Takes a job out of the chain of its key, which is quickest for the first. Returns the address of the first that remains, or -1. */
+  unchain(queueId: number, { partition, keyHash }: TrackedJob, address: number): number {
     const hash = hashOf(queueId, partition, keyHash);
     const last = this.lastOfKey(queueId, partition, keyHash);
     let before = last;
@@ -177,8 +178,8 @@ export class MessageTable {
     return this.nextOf(before);
   }
 
-  /** Frees the memory of a message that is in no chain. */
-  release(queueId: number, { partition, offset }: HeldMessage, address: number): void {
+  /** Frees the memory of a job that is in no chain. */
+  release(queueId: number, { partition, offset }: TrackedJob, address: number): void {
     this.#byOffset.remove(hashOf(queueId, partition, offset), address);
     this.#arena.release(address);
     if (this.#spans.size > 0) this.#spans.delete(address);

@@ -1,0 +1,177 @@
+// Chooses the jobs for one lease request, in the order of the queue's turns (`turns.ts`). A partition's fresh jobs go oldest
+// first: those that are tracked, and only then unread ones. So a queue tracks no more of a backlog than it needs to find a job.
+
+import { coldWait } from "../../../base/model/cold-reads.ts";
+import { hasEndedByExpiry, type TrackedJob } from "../../../base/model/queue.ts";
+import { SETTLED } from "../../../base/model/queue-codec.ts";
+import type { Queue } from "../../topics/mod.ts";
+import type { LeaseEntry } from "./lease-entry.ts";
+import type { MergeSearch, Merging } from "./merging.ts";
+import { isKeyPaused } from "./pauses.ts";
+import type { Line, Turns } from "./turns.ts";
+import { type ScanParts, UnreadScan } from "./unread-scan.ts";
+
+/** What the choice of jobs depends on. */
+export interface ChoiceParts extends ScanParts {
+  readonly merging: Merging;
+  /** Dead-letters a job that has used up its attempts. */
+  readonly giveUp: (queue: Queue, job: TrackedJob) => void;
+}
+
+/** What a worker wants of one queue. */
+export interface Wanted {
+  readonly limit: number;
+  /** Set in a queue with `coalesce`. */
+  readonly merge: MergeSearch | undefined;
+}
+
+/** Why a choice may have left jobs behind. */
+export interface Obstacles {
+  /** The job whose turn it is needs another step, such as for its merge. No other job may overtake it. */
+  readonly isUnfinished: boolean;
+  /** Unread records remain. */
+  readonly isBehind: boolean;
+  /** Resolves when the records that it needs have been read. */
+  readonly reading: Promise<void> | undefined;
+}
+
+/** Fills one `LeaseEntry`. */
+export class JobChoice {
+  readonly #parts: ChoiceParts;
+  readonly #entry: LeaseEntry;
+  readonly #turns: Turns;
+  readonly #wanted: Wanted;
+  readonly #scan: UnreadScan;
+  /** Number of tracked jobs in each line that turned out not to be leasable. */
+  readonly #skipped: Record<Line, number> = { due: 0, fresh: 0 };
+  /** Set when the choice must stop at the job whose turn it is. */
+  #unfinished: { readonly reading: Promise<void> | undefined } | undefined;
+
+  constructor(parts: ChoiceParts, entry: LeaseEntry, turns: Turns, wanted: Wanted) {
+    this.#parts = parts;
+    this.#entry = entry;
+    this.#turns = turns;
+    this.#wanted = wanted;
+    this.#scan = new UnreadScan(parts, entry);
+  }
+
+  choose(): Obstacles {
+    const { state, writes } = this.#parts.replica;
+    const movedMax = Math.max(this.#wanted.limit, state.tuning.queueMovedMax);
+    this.#entry.queue.tracked.advance(writes.entryMs, movedMax);
+    const [first, second] = this.#turns.lines;
+    this.#takeLine(first);
+    if (this.#entry.leasedCount > 0) this.#turns.endLine(first);
+    this.#takeLine(second);
+    return {
+      isUnfinished: this.#unfinished !== undefined,
+      isBehind: this.#scan.isBehind,
+      reading: this.#unfinished === undefined ? this.#scan.reads.first : this.#unfinished.reading,
+    };
+  }
+
+  get #wantsMore(): boolean {
+    const { leasedCount, isFull } = this.#entry;
+    return leasedCount < this.#wanted.limit && !isFull && this.#unfinished === undefined;
+  }
+
+  #takeLine(line: Line): void {
+    const { queue, topic } = this.#entry;
+    if (line === "due") this.#takeTracked(line, (max) => queue.tracked.due(max));
+    else
+      for (const partition of this.#turns.partitions(topic.partitions))
+        if (this.#wantsMore && this.#takeFresh(partition)) this.#turns.endPartition(partition);
+  }
+
+  /** Returns whether the partition has used its turn: it has leased a job, or got further in its unread records. */
+  #takeFresh(partition: number): boolean {
+    const entry = this.#entry;
+    const { queue, topic, leasedCount: before } = entry;
+    const { tracked } = queue;
+    if (tracked.freshCount(partition) > 0) {
+      this.#takeTracked("fresh", (max) => tracked.fresh(partition, max));
+      if (this.#wantsMore && tracked.freshCount(partition) > 0)
+        this.#unfinished = { reading: undefined };
+    }
+    const mayScan =
+      this.#wantsMore &&
+      queue.nextOf(partition) < (topic.nextOffset[partition] ?? 0) &&
+      !this.#parts.changes.isTrackingAhead(queue, partition);
+    if (mayScan) this.#scan.lease(partition, this.#wanted.limit);
+    return entry.leasedCount > before || (mayScan && entry.positions.has(partition));
+  }
+
+  /** @param front Returns the first jobs of the line. */
+  #takeTracked(line: Line, front: (max: number) => readonly TrackedJob[]): void {
+    const { queueStepJobsMax } = this.#parts.tuning;
+    while (this.#wantsMore && this.#skipped[line] < queueStepJobsMax) {
+      const jobs = front(Math.min(this.#wanted.limit - this.#entry.leasedCount, queueStepJobsMax));
+      if (jobs.length === 0) return;
+      for (const job of jobs) {
+        if (!this.#wantsMore) return;
+        if (this.#setAside(job)) this.#skipped[line] += 1;
+        else this.#lease(job, line);
+      }
+    }
+  }
+
+  /** If a job cannot be leased, takes it out of its line, starts what it needs, and returns true. */
+  #setAside(job: TrackedJob): boolean {
+    const { changes, backlogs, giveUp, tuning } = this.#parts;
+    const { queue, topic } = this.#entry;
+    const { partition, offset } = job;
+    let hiddenMs = tuning.queueRetryMs;
+    if (job.followers !== undefined) {
+      const opened = backlogs.open(queue, job);
+      this.#scan.reads.add(offset < (topic.packedEnd[partition] ?? 0) ? coldWait(opened) : opened);
+    } else if (!job.isCancelled && !changes.isBusy(queue, job)) {
+      if (offset < (topic.startOffset[partition] ?? 0)) this.#entry.settle(job, SETTLED.lost);
+      else if (job.attempts >= queue.settings.attemptsMax) giveUp(queue, job);
+      else if (isKeyPaused(queue, job.keyHash)) hiddenMs = Infinity;
+      else return false;
+    }
+    this.#hide(job, hiddenMs);
+    return true;
+  }
+
+  #hide(job: TrackedJob, forMs: number): void {
+    this.#entry.queue.tracked.hide(job, this.#parts.replica.writes.entryMs + forMs);
+  }
+
+  #lease(first: TrackedJob, line: Line): void {
+    const { merge } = this.#wanted;
+    const job = merge && first.keyHash !== 0 ? this.#merge(first, line, merge) : first;
+    if (job === undefined) return;
+    // Other requests must not choose it before this entry is applied.
+    this.#hide(first, this.#parts.tuning.queueRetryMs);
+    this.#entry.add({ job, isNew: false, isLeased: true });
+  }
+
+  /** Returns the job that runs for a key, and settles those that it replaces. Undefined: more must be tracked or read first. */
+  #merge(first: TrackedJob, line: Line, search: MergeSearch): TrackedJob | undefined {
+    const { queue, topic } = this.#entry;
+    const { partition } = first;
+    const step = this.#parts.merging.choose(queue, topic, first, search);
+    if ("survivor" in step) {
+      const { survivor, merged } = step;
+      for (const job of merged) this.#entry.settle({ ...job, tag: 0 }, SETTLED.merged);
+      // What crashes a worker is likely to be the key, not the job.
+      return merged.some(hasEndedByExpiry) ? { ...survivor, hasExpired: true } : survivor;
+    }
+    if ("reading" in step) {
+      this.#unfinished = step;
+      // A job whose records cannot be read must not keep the turn.
+      step.reading.catch(() => {
+        this.#turns.endLine(line);
+        this.#turns.endPartition(partition);
+      });
+      return undefined;
+    }
+    // Unreadable later records must not hold the job back either: it then merges with those that are tracked.
+    const reading = this.#scan.trackAhead(partition, step.trackBelow)?.catch(() => {
+      search.ends[partition] = 0;
+    });
+    this.#unfinished = { reading };
+    return undefined;
+  }
+}

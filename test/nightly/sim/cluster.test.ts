@@ -30,6 +30,11 @@ const REACHES: Reach[] = [
     "kept revived merged cancelled atMax",
     ({ ledger }) => ledger.queues.verbs.counts,
   ],
+  [
+    ["queues", "steering"],
+    "unread followers removed",
+    ({ ledger }) => ledger.queues.discards.counts,
+  ],
   [["producers"], "repeated", ({ producers }) => producers.counts],
   [
     ["groups"],

@@ -117,6 +117,7 @@ function usedBy({ state, kv }: Replica, broker: Broker): Record<string, number> 
     "bytes of groups' notes": state.groups.notes.bytes,
     queues: state.queues.size,
     "messages of queues": state.queues.trackedCount,
+    "cancel marks": state.queues.cancelMarkCount,
     "bytes of schedules": state.schedules.bytes,
     "events of webhooks": broker.hooks.usage.events,
     keys: kv.liveCount,

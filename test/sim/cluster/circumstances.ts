@@ -14,7 +14,7 @@ import { withSchedules } from "./schedules.ts";
 import { withWideTopics } from "./sorts.ts";
 
 const KIB = 1024;
-/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4 and 5. */
+/** The feature levels before and after an upgrade. Releases have the levels 0, 2, 3, 4, 5 and 6. */
 const UPGRADES = [
   { from: 0, to: FEATURE_LEVEL },
   { from: 2, to: 3 },
@@ -22,6 +22,7 @@ const UPGRADES = [
   { from: 3, to: FEATURE_LEVEL },
   { from: 4, to: FEATURE_LEVEL },
   { from: 5, to: FEATURE_LEVEL },
+  { from: 6, to: FEATURE_LEVEL },
 ];
 
 /** Draws the complete plan of a seed. */

@@ -460,6 +460,8 @@ export class Ledger {
         claim(this.#featureLevel >= FEATURE.kafka, `Entry ${index} has a keyed command too early`);
         if (command.table === KEYED_TABLE.deadJob)
           this.queues.verbs.dead(command, this.#featureLevel);
+        else if (command.table === KEYED_TABLE.cancelMark)
+          this.queues.discards.mark(command, this.#featureLevel);
         return;
       case "queueDeleted":
         this.queues.delete(command.queueId);

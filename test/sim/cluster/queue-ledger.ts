@@ -8,6 +8,7 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../../src/base/model/command-codec.ts";
+import type { JobPlace } from "../../../src/base/model/job-key.ts";
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import {
   messageOffsetOf,
@@ -17,6 +18,7 @@ import {
 } from "../../../src/base/model/queue-codec.ts";
 import type { EntryHeader } from "../../../src/engine/log/mod.ts";
 import { claim } from "../shadow.ts";
+import { DiscardLedger } from "./discard-ledger.ts";
 import type { LedgerRecord, LedgerTopic } from "./ledger.ts";
 import { VerbLedger } from "./verb-ledger.ts";
 
@@ -80,6 +82,7 @@ export class QueueLedger {
   /** What operators have asked to discard: topic, group, and a key in base64, `partition/offset`, or `*`. */
   readonly unwanted = new Set<string>();
   readonly verbs = new VerbLedger(this);
+  readonly discards = new DiscardLedger(this);
   readonly #timeOf: (index: number) => number;
 
   /** @param timeOf Returns the timestamp of the log entry at an index. */
@@ -215,6 +218,7 @@ export class QueueLedger {
         `${what} is discarded while a worker has it`,
       );
       this.counts.discarded += 1;
+      this.discards.took(queue, "discarded");
     } else claim(before.offset < floor, `${what} is said to be lost, and is there`);
     queue.held.delete(name);
     queue.settled.set(name, { how, tag });
@@ -227,12 +231,16 @@ export class QueueLedger {
   }
 
   /** Whether an operator has asked to discard a job. */
-  isUnwanted(
-    { topic, group }: LedgerQueue,
-    { partition, offset }: { partition: number; offset: number },
-  ): boolean {
-    const key = topic.partitions[partition]?.records[offset]?.produce.key?.toBase64();
-    return [`${partition}/${offset}`, key, "*"].some((one) =>
+  isUnwanted(queue: LedgerQueue, job: JobPlace): boolean {
+    return this.isNamed(queue, job) || this.unwanted.has(`${queue.topic.name} ${queue.group} *`);
+  }
+
+  /** Whether a record is a job of the queue, and a discard has named its place or its whole key. */
+  isNamed(queue: LedgerQueue, { partition, offset }: JobPlace): boolean {
+    const { topic, group } = queue;
+    const record = topic.partitions[partition]?.records[offset];
+    if (record === undefined || !isFor(queue, record)) return false;
+    return [`${partition}/${offset}`, record.produce.key?.toBase64()].some((one) =>
       this.unwanted.has(`${topic.name} ${group} ${one}`),
     );
   }
@@ -358,6 +366,7 @@ export class QueueLedger {
     );
     if (queue !== undefined) this.#copies.add(origin);
     const view = viewOf(value);
+    this.discards.died();
     this.#letters.push({
       job: `${of.get("origin_topic")} ${view.getUint32(0, true)}/${view.getUint32(4, true)}`,
       group: of.get("origin_group") ?? "",

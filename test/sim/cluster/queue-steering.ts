@@ -1,8 +1,11 @@
 // A simulated operator of work queues, who gives them limits, pauses them, and discards, cancels and revives their jobs.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
+import type { Result } from "../../../src/base/lib/result.ts";
+import type { Refusal } from "../../../src/base/model/errors.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
 import type { QueueSettings } from "../../../src/base/model/queue.ts";
+import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { ClusterNode } from "./node.ts";
@@ -18,6 +21,12 @@ interface Grant {
   readonly askedAt: number;
   readonly answeredAt: number;
   readonly count: number;
+}
+
+interface Together<T> {
+  readonly what: string;
+  readonly ask: (broker: Broker) => Promise<Result<T, Refusal>>[];
+  readonly judge: (reply: T) => void;
 }
 
 /** Sends and checks the requests that steer work queues. */
@@ -63,37 +72,70 @@ export class QueueSteering {
   begin(client: Client, queue: LedgerQueue): boolean {
     if (!this.#isOn || !this.#prng.chance(0.2)) return false;
     client.feature = "steering";
-    const partition = this.#prng.below(queue.topic.partitions.length);
-    const { records = [] } = queue.topic.partitions[partition] ?? {};
-    const offset = Math.max(0, (queue.next[partition] ?? 0) + this.#prng.below(12) - 6);
-    const key = records[offset]?.produce.key;
+    const { key } = this.#drawJob(queue);
     const act = this.#prng.below(10);
     if (act < 2) this.#pause(client, queue, queue.group === "keyed" ? key : undefined, true);
     else if (act < 6) {
       const [paused] = queue.settings.at(-1)?.pausedKeys ?? [];
       this.#pause(client, queue, paused ? Uint8Array.fromBase64(paused) : undefined, false);
-    } else {
-      const isByKey = key !== undefined && this.#prng.chance(0.6);
-      const isAll = this.#prng.chance(0.15);
-      const request = {
-        ...{ topic: queue.topic.name, group: queue.group, max: this.#pick([1, 100]) },
-        ...(isByKey ? { key, place: undefined } : { key: undefined, place: { partition, offset } }),
-        ...(isAll && { key: undefined, place: undefined }),
-        state:
-          act === 9 ? ("dead" as const) : this.#pick(["waiting", "leased", "unsettled"] as const),
-        refusalOf: () => undefined,
-      };
-      // A late request may reach a new topic or queue of the same name.
-      this.#world.ledger.queues.unwanted.add(
-        `${request.topic} ${request.group} ${isAll ? "*" : isByKey ? key.toBase64() : `${partition}/${offset}`}`,
-      );
-      this.#clients.ask(client, {
-        what: `discard ${request.state} ${request.topic} ${request.group} ${partition}/${offset} by ${isAll ? "all" : isByKey ? "key" : "place"}`,
-        isRepeatable: true,
-        ask: ({ broker }) => broker?.queues.steering.discard(request),
-      });
-    }
+    } else this.#discard(client, queue, act === 9);
     return true;
+  }
+
+  /** A place near the queue's position, and the key of its record. */
+  #drawJob(queue: LedgerQueue) {
+    const partition = this.#prng.below(queue.topic.partitions.length);
+    const offset = Math.max(0, (queue.next[partition] ?? 0) + this.#prng.below(12) - 6);
+    return {
+      place: { partition, offset },
+      key: queue.topic.partitions[partition]?.records[offset]?.produce.key,
+    };
+  }
+
+  #discard(client: Client, queue: LedgerQueue, isDead: boolean): void {
+    const { unwanted, discards } = this.#world.ledger.queues;
+    const [topic, { group }] = [queue.topic.name, queue];
+    const state = isDead ? "dead" : this.#pick(["waiting", "leased", "unsettled"] as const);
+    const first = this.#drawJob(queue);
+    const targets = Array.from({ length: this.#pick([1, 2, 4]) }, () => {
+      const { key, place } = this.#prng.chance(0.5) ? first : this.#drawJob(queue);
+      if (this.#prng.chance(0.07)) return { name: "*", key: undefined, place: undefined };
+      return key !== undefined && this.#prng.chance(0.6)
+        ? { name: key.toBase64(), key, place: undefined }
+        : { name: `${place.partition}/${place.offset}`, key: undefined, place };
+    });
+    // A late request may reach a new topic or queue of the same name.
+    for (const { name } of targets) unwanted.add(`${topic} ${group} ${name}`);
+    const request = {
+      topic,
+      group,
+      state,
+      max: this.#pick([1, 100]),
+      refusalOf: () => undefined,
+    } as const;
+    this.askTogether(client, {
+      what: `discard ${state} ${topic} ${group} ${targets.map(({ name }) => name)}`,
+      ask: ({ queues }) => targets.map((one) => queues.steering.discard({ ...request, ...one })),
+      judge: (reply) =>
+        isDead ? discards.reportedDead(reply.discarded) : discards.reported(queue, reply),
+    });
+  }
+
+  /** Sends requests at the same moment. None may be refused because another one runs. The client waits for the first. */
+  askTogether<T>(client: Client, { what, ask, judge }: Together<T>): void {
+    const check = (reply: Result<T, Refusal>): void => {
+      if (reply.ok) judge(reply.value);
+      else claim(reply.error.code !== "change_in_progress", `${what} is refused beside another`);
+    };
+    this.#clients.ask(client, {
+      what,
+      isRepeatable: true,
+      ask: (node) => {
+        const replies = node.broker === undefined ? [] : ask(node.broker);
+        for (const reply of replies) this.#world.later(node, reply, check);
+        return replies[0];
+      },
+    });
   }
 
   #pause(client: Client, queue: LedgerQueue, key: Uint8Array | undefined, isPaused: boolean): void {

@@ -130,10 +130,11 @@ export class QueueCalls {
       { partition: 0, offset: this.#prng.below(8) },
     ]);
     const request = { topic: DEAD_LETTERS, max: this.#pick([1, 100]), only, mayWrite: () => true };
-    this.#clients.ask(client, {
-      what: `redrive ${JSON.stringify(only)}`,
-      isRepeatable: true,
-      ask: (node) => node.broker?.queues.resend(request),
+    const length = this.#pick([1, 3]);
+    this.steering.askTogether(client, {
+      what: `redrive ${JSON.stringify(only)}, ${length} at once`,
+      ask: ({ queues }) => Array.from({ length }, () => queues.resend(request)),
+      judge: ({ redriven }) => this.#world.ledger.queues.discards.reportedDead(redriven),
     });
   }
 
@@ -147,10 +148,11 @@ export class QueueCalls {
       max: this.#pick([1, 100]),
       refusalOf: () => undefined,
     };
-    this.#clients.ask(client, {
-      what: `revive ${topic} ${group}`,
-      isRepeatable: true,
-      ask: (node) => node.broker?.queues.steering.revive(request),
+    const length = this.#pick([1, 3]);
+    this.steering.askTogether(client, {
+      what: `revive ${topic} ${group}, ${length} at once`,
+      ask: ({ queues }) => Array.from({ length }, () => queues.steering.revive(request)),
+      judge: ({ redriven }) => this.#world.ledger.queues.discards.reportedDead(redriven),
     });
   }
 

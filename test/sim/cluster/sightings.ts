@@ -148,6 +148,13 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     /merges job \d+ without a later one|must not be merged/,
     ["queues", "steering"],
   ],
+  steering_unapplied_mark_ignored: [1, /is marked after it was marked/, ["queues", "steering"]],
+  steering_mark_removed_early: [
+    1,
+    /comes back at \d+ without a dead letter|is marked after it was marked/,
+    ["queues", "steering"],
+    ({ tuning }) => tuning.broker?.queueChainMax !== undefined,
+  ],
   wake_by_record_forgotten: [7, DUE_JOB, ["queues"]],
   wake_by_time_forgotten: [1, DUE_JOB, ["queues"]],
   wake_by_rate_forgotten: [3, DUE_JOB, ["queues", "steering"]],

@@ -58,6 +58,7 @@ export class VerbLedger {
       claim(this.#dying.delete(name), `Job ${name} is kept, and has not died`);
       this.#kept.add(name);
       this.counts.kept += 1;
+      this.#ledger.discards.died();
       return;
     }
     claim(this.#kept.delete(name), `Dead job ${name} is removed twice`);
@@ -97,6 +98,7 @@ export class VerbLedger {
     if (after.isCancelled) {
       claim(this.#ledger.isUnwanted(queue, after), `${what} is cancelled, and nobody asked for it`);
       this.counts.cancelled += 1;
+      this.#ledger.discards.took(queue, "cancelled");
     }
     const isLease = after.leasedUntilMs > 0 && after.attempts > (before?.attempts ?? 0);
     if (!isLease) return;

@@ -514,6 +514,8 @@ export class ClusterWorld {
     );
     const isDrained = (): boolean => this.clients.queues.isDrained();
     this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
+    const hasNoMarks = (): boolean => isDrained() && this.ledger.state.queues.cancelMarkCount === 0;
+    this.until(hasNoMarks, SETTLE_MS_MAX, "A drained queue keeps a cancel mark");
   }
 
   /** Ends the clients' errand, and lets the cluster come to rest. */

@@ -13,11 +13,11 @@ import { complaintsOf, type Failure, failuresIn } from "./verdict.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 const RUN = new Bun.Glob(
-  "test/{contract/*,{,fault/}client/{streams,lost-leaders,schedules},{,fault/}cluster/client,kafka/{admin,groups,records}}.test.ts",
+  "test/*/{contract/*,client/{streams,lost-leaders,schedules},cluster/client,kafka/{admin,groups,records}}.test.ts",
 );
 /** These files test the old sources in their own process, or the old manual and web pages. */
 const LEFT_OUT = new Bun.Glob(
-  "test/contract/{sim,threads,transport,bucket,kubernetes,samples,samples-with-setup,docs-page,sandbox-page}.test.ts",
+  "test/*/contract/{sim,threads,transport,bucket,kubernetes,samples,samples-with-setup,docs-page,sandbox-page}.test.ts",
 );
 
 const release = RELEASES.at(-1);
@@ -75,7 +75,7 @@ try {
   symlinkSync(join(ROOT, "node_modules"), join(tree, "node_modules"));
   // The tests expect their own version and feature level from the binary.
   edit("package.json", [[`"version": "${release.version}"`, `"version": "${version}"`]]);
-  edit("src/model/features.ts", [
+  edit("src/base/model/features.ts", [
     [`FEATURE_LEVEL = ${release.featureLevel}`, `FEATURE_LEVEL = ${FEATURE_LEVEL}`],
   ]);
   for (const [file, edits] of Object.entries(OLD_MANUAL)) edit(file, edits);

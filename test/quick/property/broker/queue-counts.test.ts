@@ -1,8 +1,9 @@
 // The counts of a work queue against a model that looks at every job: after any mix of delays, keys, leases, settlements,
-// deletions, restarts and passing time, `ready`, `leased` and `delayed` are exact.
+// cancellations, restarts and passing time, `ready`, `leased` and `delayed` are exact.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { encodeText } from "../../../../src/base/lib/bytes.ts";
 import { encodeHeaders } from "../../../../src/base/model/record.ts";
 import { runs } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -22,7 +23,18 @@ interface Job {
 }
 
 const step = fc.record({
-  kind: fc.constantFrom("put", "put", "put", "lease", "lease", "ack", "retry", "wait", "restart"),
+  kind: fc.constantFrom(
+    "put",
+    "put",
+    "put",
+    "lease",
+    "lease",
+    "ack",
+    "retry",
+    "wait",
+    "restart",
+    "cancel",
+  ),
   number: fc.nat({ max: 100 }),
   key: fc.constantFrom(undefined, "a", "b", "c"),
 });
@@ -40,7 +52,9 @@ function countsOf(jobs: readonly Job[], isKeyed: boolean, nowMs: number) {
 test("ready, leased and delayed are exact", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 50, size: "max" }), fc.boolean(), (steps, isKeyed) => {
-      const options = { tuning: { broker: { queueReadAheadMax: 2, queueCountedPerStep: 3 } } };
+      const options = {
+        tuning: { broker: { queueReadAheadMax: 2, queueCountedPerStep: 3, queueChainMax: 2 } },
+      };
       let node = SimNode.ready(simDisk(), options);
       const topicId = node.topic("jobs", 2);
       const settings = { leaseMs: LEASE_MS, backoffMs: [BACKOFF_MS], attemptsMax: 1000 };
@@ -63,6 +77,25 @@ test("ready, leased and delayed are exact", () => {
             const found = jobs.find((one) => one.partition === partition && one.offset === offset);
             Object.assign(found!, { leasedUntilMs, lease, readyMs: leasedUntilMs + BACKOFF_MS });
           }
+        } else if (kind === "cancel") {
+          const place =
+            key && number % 2 ? undefined : { partition: (number >> 1) % 2, offset: number % 7 };
+          const which = {
+            place,
+            key: place ? undefined : encodeText(key),
+            state: "waiting",
+            max: 100,
+          };
+          const { discarded } = node.good(
+            node.broker.queues.steering.discard({ ...QUEUE, ...which }),
+          );
+          const isNamed = (one) =>
+            place
+              ? one.partition === place.partition && one.offset === place.offset
+              : one.key === key;
+          const left = jobs.filter((one) => !isNamed(one) || one.leasedUntilMs > nowMs);
+          expect(discarded).toBe(jobs.length - left.length);
+          jobs = left;
         } else if (kind === "wait") node.clock.pass(number * SECOND + 333);
         else if (kind === "restart") node = node.restarted(options);
         else if (job !== undefined) {

@@ -5,6 +5,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { ByteWriter, viewOf } from "../../../../src/base/lib/bytes.ts";
 import { PrintSum } from "../../../../src/base/lib/checksum.ts";
+import { cancelMarkRemoved, cancelMarkSet } from "../../../../src/base/model/cancel-mark.ts";
 import { CommandCursor, putCommand } from "../../../../src/base/model/command-codec.ts";
 import type { TrackedJob } from "../../../../src/base/model/queue.ts";
 import {
@@ -23,7 +24,15 @@ const TUNING = { queuePageBytes: 96, queueHeapMin: 1, settlementsKept: 7 };
 
 /** A random operation on a work queue. */
 interface Step {
-  readonly kind: "create" | "change" | "delete" | "drop" | "lease" | "settle" | "put aside";
+  readonly kind:
+    | "create"
+    | "change"
+    | "delete"
+    | "drop"
+    | "lease"
+    | "settle"
+    | "put aside"
+    | "mark";
   readonly pick: number;
   readonly number: number;
   /** Whether this operation is the last one in its log segment. */
@@ -38,6 +47,7 @@ const step: fc.Arbitrary<Step> = fc.record({
     "drop",
     ...Array<"lease">(8).fill("lease"),
     ...Array<"settle">(8).fill("settle"),
+    ...Array<"mark">(5).fill("mark"),
     "put aside",
     "put aside",
   ),
@@ -85,7 +95,14 @@ class Leader {
       putCommand(writer, { kind: "queueDeleted", queueId: queue.id });
     else if (step.kind === "drop")
       putCommand(writer, { kind: "topicDeleted", topicId: queue.topicId });
-    else this.#message(writer, queue, step);
+    else if (step.kind === "mark") {
+      const place = { partition: step.pick % 2, offset: step.number };
+      const isMarked = queue.cancelMarks.has(place.partition, place.offset);
+      putCommand(
+        writer,
+        isMarked ? cancelMarkRemoved(queue, place) : cancelMarkSet(queue, place, step.pick % 3),
+      );
+    } else this.#message(writer, queue, step);
   }
 
   #message(writer: ByteWriter, queue: Queue, { kind, pick, number }: Step): void {
@@ -137,6 +154,10 @@ function summaryOf(state: TopicsState): unknown {
     counts: [
       queue.tracked.size,
       queue.tracked.list(false, Number.MAX_SAFE_INTEGER).toArray().length,
+    ],
+    marks: [
+      queue.cancelMarks.unreadCount,
+      inOrder(queue.cancelMarks.obsolete(() => undefined, 1000)),
     ],
     ready: inOrder(dueOf(queue)),
   }));

@@ -71,6 +71,18 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A work queue has given up messages. Look at its dead-letter topic"
+      - alert: AyderDeadJobsNearLimit
+        expr: sum without (topic, group) (ayder_queue_dead_kept_messages) >= 50000
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Beyond 100,000 dead jobs, queues forget the oldest. Retry or discard them, and set a dead-letter topic"
+      - alert: AyderRetentionBlocked
+        expr: (ayder_queue_retained_bytes >= 16777216) >= ignoring (topic, group) group_left () (ayder_disk_free_bytes - ayder_disk_reserve_bytes) / 10
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "An unfinished job keeps much of the disk beyond the retention. ayder queue show names the job"
       - alert: AyderJobsLost
         expr: increase(ayder_queue_lost_total[1h]) > 0
         for: 1m

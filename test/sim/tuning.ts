@@ -156,6 +156,7 @@ const BROKER: Choices<BrokerTuning> = {
   queueMergeWindow: [1, 8],
   queueStartsMax: [1],
   deadJobsMax: [1, 4],
+  deadJobsWarnedPart: [0.1, 1],
   deadReasonCharsMax: [8],
   deadReasonCharsMin: [2],
   stallMarkMs: [],

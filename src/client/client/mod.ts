@@ -33,6 +33,7 @@ export type {
   QueueStatus,
   Queues,
   RedriveOptions,
+  RetainingJob,
 } from "./queues.ts";
 export type { Schedule, ScheduleListOptions, Schedules } from "./schedules.ts";
 export type { SqlOptions, SqlResult } from "./sql.ts";

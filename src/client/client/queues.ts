@@ -31,6 +31,20 @@ export interface QueueStatus {
   readonly waitingWorkers: number;
   /** Why the queue cannot hand out or give up jobs. */
   readonly trouble: string | undefined;
+  /** Estimated bytes that `retain` keeps on the disk beyond the retention. Nodes up to 0.6.0 do not tell. */
+  readonly retainedBytes?: number | undefined;
+  /** The job that keeps most of them. */
+  readonly retainingJob?: RetainingJob | undefined;
+}
+
+/** The oldest unsettled job of a partition, at which retention stops. */
+export interface RetainingJob {
+  readonly partition: number;
+  readonly offset: number;
+  readonly bytes: number;
+  readonly state: "leased" | "paused" | "delayed" | "ready" | "unread";
+  /** When its lease, delay or backoff ends. */
+  readonly untilMs: number | undefined;
 }
 
 /** Limits a call to the jobs of one key. */
@@ -76,6 +90,8 @@ interface WireQueue
     Pick<QueueSettings, "order" | "retain" | "coalesce"> {
   readonly max_leased?: number | null;
   readonly dead_kept?: number;
+  readonly retained_bytes?: number;
+  readonly retaining_job?: Omit<RetainingJob, "untilMs"> & { readonly until_ms?: number };
   readonly mode?: "queue";
   readonly lease_ms: number;
   readonly max_attempts: number;
@@ -281,6 +297,7 @@ export class Queues {
 }
 
 function statusOf(topic: string, group: string, wire: WireQueue): QueueStatus {
+  const job = wire.retaining_job;
   const { ready, leased, delayed, dead, lost, order, retain, rate, coalesce } = wire;
   return {
     topic,
@@ -307,5 +324,13 @@ function statusOf(topic: string, group: string, wire: WireQueue): QueueStatus {
     lost,
     waitingWorkers: wire.waiting_workers,
     trouble: wire.trouble ?? undefined,
+    retainedBytes: wire.retained_bytes,
+    retainingJob: job && {
+      partition: job.partition,
+      offset: job.offset,
+      bytes: job.bytes,
+      state: job.state,
+      untilMs: job.until_ms,
+    },
   };
 }

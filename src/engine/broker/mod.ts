@@ -23,7 +23,7 @@ export type { TransactionView } from "./kafka/transaction-views.ts";
 export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
 export { NodeProbe } from "./probe.ts";
 export type { Job, JobState, KeptMark, Letters } from "./queues/job-search.ts";
-export type { NamedQueueStatus, QueueStatus } from "./queues/queues.ts";
+export type { NamedQueueStatus, QueueStatus } from "./queues/queue-status.ts";
 export type { Stall } from "./queues/stalls.ts";
 export type { Portion, QueueName } from "./queues/waiting-workers.ts";
 export type { RecordBatch, RecordSet } from "./record-batch.ts";

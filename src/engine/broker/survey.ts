@@ -8,7 +8,8 @@ import { REDRIVE_GROUP } from "../../base/model/queue.ts";
 import type { Vitals } from "../../base/model/vitals.ts";
 import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
-import type { QueueStatus } from "./queues/queues.ts";
+import type { DeadLimit } from "./queues/kept-jobs.ts";
+import { deadCountOf, type QueueStatus } from "./queues/queue-status.ts";
 import type { Stall } from "./queues/stalls.ts";
 import type { RefusedFiring } from "./schedules/firings.ts";
 
@@ -52,6 +53,10 @@ export interface QueueFinding extends Reader {
   readonly letters: number;
   /** The dead jobs that this node has kept nowhere. */
   readonly dropped: number;
+  readonly deadKept: number;
+  readonly hasDeadLetterTopic: boolean;
+  /** Set if the limit of dead jobs is near, and this queue would be the first of its team to forget some. */
+  readonly deadLimit: DeadLimit | undefined;
   readonly lost: number;
   /** Only the leader has it. */
   readonly status: QueueStatus | undefined;
@@ -192,17 +197,16 @@ export class Survey {
   }
 
   #queueOf(topic: Topic, queue: Queue): Finding {
-    const { state, isLeading } = this.broker.replica;
+    const { state, log, isLeading } = this.broker.replica;
     const shown = isLeading ? this.broker.queues.show(topic.name, queue.group) : undefined;
     const { deadLetter } = queue.settings;
     const letters = state.byName(deadLetter);
     const kept = letters === undefined ? 0 : recordTotalOf(letters);
-    const dead = queue.total("deadCount");
     const passed = topic.nextOffset.reduce((sum, _, at) => sum + queue.nextOf(at), 0);
     const position = 2 * passed - queue.tracked.size;
     const status = shown?.ok ? shown.value.status : undefined;
     const seen = status && this.broker.stalls.check(queue, topic, status, position);
-    const unredriven = dead - queue.total("redrivenCount");
+    const unredriven = deadCountOf(queue);
     // An open transaction in the dead-letter topic can hide letters.
     const mayHaveLetters =
       unredriven > 0 && (kept + queue.dead.size > 0 || (letters?.ranges.size ?? 0) > 0);
@@ -218,12 +222,16 @@ export class Survey {
       position,
       letters: Math.min(kept + queue.dead.size, unredriven),
       dropped: status?.forgotten ?? 0,
+      deadKept: queue.dead.size,
+      hasDeadLetterTopic: deadLetter !== "",
+      deadLimit: this.broker.queues.deadLimitNear(queue),
       lost: queue.total("lostCount"),
       status,
       free: seen?.free ?? 0,
       stall: seen?.stall,
       isEmpty: !hasJobs && !mayHaveLetters,
-      looks: 10 + topic.partitions + (seen?.cost ?? 0),
+      looks:
+        10 + topic.partitions + (seen?.cost ?? 0) + (status?.retainedBytes ? log.segments.size : 0),
     };
   }
 

@@ -143,8 +143,9 @@ export interface BrokerTuning {
   readonly queueMergeWindow: number;
   /** Number of entries with running leases whose time the leader remembers, for the metrics. */
   readonly queueStartsMax: number;
-  /** Most dead jobs that all queues keep. */
+  /** Most dead jobs that all queues keep, and the part of that from which a problem announces the limit. */
   readonly deadJobsMax: number;
+  readonly deadJobsWarnedPart: number;
   /** Once all their reasons have so many characters, further ones are cut to the second number. */
   readonly deadReasonCharsMax: number;
   readonly deadReasonCharsMin: number;
@@ -332,6 +333,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueMergeWindow: 50_000,
   queueStartsMax: 20_000,
   deadJobsMax: 100_000,
+  deadJobsWarnedPart: 0.5,
   deadReasonCharsMax: 16_000_000,
   deadReasonCharsMin: 200,
   stallMarkMs: 5000,

@@ -154,6 +154,7 @@ export const WAITING_BROKER = {
     jobs: refused,
     job: refused,
     keptJobs: () => [].values(),
+    deadLimitNear: () => undefined,
     letters: () => fail(REFUSAL),
     unsettled: () => fail(REFUSAL),
     lease: () => ({ leased: refused(), leave: nothing }),

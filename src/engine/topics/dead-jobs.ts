@@ -23,6 +23,10 @@ export class DeadJobs {
   readonly #queueId: number;
   readonly #jobs: Map<number, DeadJob>[] = [];
   readonly #buckets: OffsetBuckets[] = [];
+  /** In the order of their deaths if `#isSorted`. The log adds them in that order, but saved state does not. */
+  #byTime = new Set<DeadJob>();
+  #isSorted = true;
+  #newestMs = 0;
 
   constructor(queueId: number) {
     this.#queueId = queueId;
@@ -39,7 +43,19 @@ export class DeadJobs {
 
   /** All of them, in no particular order. */
   all(): DeadJob[] {
-    return this.#jobs.flatMap((jobs) => [...jobs.values()]);
+    return [...this.#byTime];
+  }
+
+  sizeOf(partition: number): number {
+    return this.#jobs[partition]?.size ?? 0;
+  }
+
+  /** The jobs of all partitions, the oldest death first. */
+  oldestFirst(): IteratorObject<DeadJob> {
+    if (!this.#isSorted)
+      this.#byTime = new Set(this.all().sort((one, other) => newestFirst(other, one)));
+    this.#isSorted = true;
+    return this.#byTime.values();
   }
 
   /** Applies a command of the table `deadJob`. */
@@ -54,9 +70,13 @@ export class DeadJobs {
     this.#jobs[partition] ??= new Map();
     if (by > 0) {
       this.#jobs[partition].set(offset, job);
+      this.#byTime.add(job);
+      if (job.timeMs < this.#newestMs) this.#isSorted = false;
+      else this.#newestMs = job.timeMs;
       this.sum.add(this.#print(job));
     } else {
       this.#jobs[partition].delete(offset);
+      this.#byTime.delete(job);
       this.sum.subtract(this.#print(job));
     }
     this.offsetsOf(partition).count(offset, by);

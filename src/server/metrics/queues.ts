@@ -32,7 +32,7 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   counters("ayder_queue_dead_total", "Messages that a work queue has given up.", () =>
     perQueue(queues(), ({ deadTotal }) => [{ value: deadTotal, labels: {} }]),
   ),
-  gauges("ayder_queue_dead_messages", "Given up messages that no redrive has brought back.", () =>
+  gauges("ayder_queue_dead_messages", "Dead jobs not yet redriven, discarded or forgotten.", () =>
     perQueue(queues(), ({ dead }) => [{ value: dead, labels: {} }]),
   ),
   counters("ayder_queue_lost_total", "Messages that were deleted before they were settled.", () =>
@@ -40,6 +40,9 @@ export const queueMetrics = (queues: () => readonly QueueSample[]) => [
   ),
   gauges("ayder_queue_dead_kept_messages", "Dead jobs that a work queue keeps itself.", () =>
     perQueue(queues(), ({ deadKept }) => [{ value: deadKept, labels: {} }]),
+  ),
+  gauges("ayder_queue_retained_bytes", "Disk space that jobs keep beyond the retention.", () =>
+    perQueue(queues(), ({ retainedBytes }) => [{ value: retainedBytes, labels: {} }]),
   ),
   ...TOTALS.map(([name, help, read]) =>
     counters(name, help, () => perQueue(queues(), (queue) => [{ value: read(queue), labels: {} }])),

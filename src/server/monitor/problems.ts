@@ -36,6 +36,8 @@ export const KINDS = {
   duplicates_differ: ["warning", "operating/monitoring#problems"],
   dead_letters: ["warning", "concepts/queues#dead-jobs"],
   queue_blocked: ["critical", "concepts/queues#what-happens-when-something-fails"],
+  dead_jobs_near_limit: ["warning", "concepts/queues#dead-jobs"],
+  retention_blocked: ["warning", "concepts/queues#retention"],
   jobs_dropped: ["warning", "concepts/queues#dead-jobs"],
   jobs_lost: ["critical", "concepts/queues#retention"],
   log_clock_ahead: ["warning", "reference/cluster-rules#clocks"],
@@ -65,11 +67,13 @@ export function problem(code: keyof typeof KINDS, subject: Subject, message: str
   return { code, severity, message, docs, ...subject };
 }
 
-/** Sorts critical problems first, and keeps the order otherwise. */
+/** An outage gives hundreds of queues a warning. They must not push the one that announces a loss off the list. */
+const rankOf = ({ severity, code }: Problem): number =>
+  severity === "critical" ? 2 : Number(code === "dead_jobs_near_limit");
+
+/** Sorts the most urgent problems first, and keeps the order otherwise. */
 export const worstFirst = (problems: readonly Problem[]): Problem[] =>
-  problems.toSorted(
-    (a, b) => Number(b.severity === "critical") - Number(a.severity === "critical"),
-  );
+  problems.toSorted((a, b) => rankOf(b) - rankOf(a));
 
 /** A number with its noun: 1 job, 1,200 jobs. `Intl` would load its tables into the node for this. */
 export const counted = (count: number, one: string, many = `${one}s`): string =>

@@ -14,6 +14,7 @@ import type {
 import type { Traffic } from "../serving/mod.ts";
 import { ABANDONED_MS, Pace, STUCK_MS_MIN } from "./pace.ts";
 import { counted, PROBLEMS_MAX, problem, worstFirst } from "./problems.ts";
+import { deadLimitInWords, retainedInWords } from "./queue-problems.ts";
 
 const ROUND_MS_MIN = 1000;
 /** The work of one tick, which takes about a millisecond. */
@@ -306,11 +307,16 @@ export class Rounds {
     };
     const lost = known.lost.to(queue.lost, this.#nowMs);
     const dropped = known.dropped.to(queue.dropped, this.#nowMs);
+    const [deadLimit, retained] = [deadLimitInWords(queue), retainedInWords(queue, this.#survey)];
+    if (deadLimit !== undefined) say("dead_jobs_near_limit", deadLimit);
+    if (retained !== undefined) say("retention_blocked", retained);
     if (letters > 0) say("dead_letters", `has ${counted(letters, "dead job")}`);
     if (lost > 0)
       say("jobs_lost", `has lost ${counted(lost, "job")}, deleted before they were done`);
-    if (dropped > 0)
-      say("jobs_dropped", `has dropped ${counted(dropped, "job")}: it has no dead-letter topic`);
+    const cause = queue.hasDeadLetterTopic
+      ? "they died before it had a dead-letter topic"
+      : "it has no dead-letter topic";
+    if (dropped > 0) say("jobs_dropped", `has dropped ${counted(dropped, "job")}: ${cause}`);
     if (status === undefined) return;
     const { ready, leased, waitingWorkers, trouble } = status;
     this.#next.readyJobs += ready;

@@ -108,6 +108,16 @@ async function deadJobs(scene: Scene, team: string, topic: string, jobs: number)
   await succeeds(scene, team, "POST", "/broker/settle", { topic, group: "q", reject });
 }
 
+/** Cancels unread jobs. The first job stays, so that the queue cannot pass the marks. */
+async function cancelledJobs(scene: Scene, team: string, topic: string, jobs: number) {
+  await queueWithJobs(scene, team, topic, jobs + 1);
+  for (let offset = 1; offset <= jobs; offset++)
+    await succeeds(scene, `${team}-admin`, "POST", `/broker/groups/${topic}/q/discard`, {
+      partition: 0,
+      offset,
+    });
+}
+
 const rocket = (name: string) => ({ name, partitions: 8, mode: "rocket" });
 
 async function fillRocket(scene: Scene) {
@@ -198,6 +208,21 @@ export const STORED_ROWS: readonly Row[] = [
     use: async (scene, round) => {
       await deadJobs(scene, "a", `a.${round}`, 1);
       await untilUsed(scene, "dead_jobs", "a.*", round);
+    },
+  },
+  {
+    tables: ["cancel_marks"],
+    tuning: { broker: { cancelMarksMax: 48 } },
+    fills: {
+      http: async (scene) => {
+        await cancelledJobs(scene, "b", "b.q", 48);
+        await cancelledJobs(scene, "b", "b.more", 1);
+        expect(await usedBy(scene, "cancel_marks", "b.*")).toBe(48);
+      },
+    },
+    use: async (scene, round) => {
+      await cancelledJobs(scene, "a", `a.${round}`, 1);
+      await untilUsed(scene, "cancel_marks", "a.*", round);
     },
   },
   {

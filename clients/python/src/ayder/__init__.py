@@ -8,7 +8,7 @@ from ._iterators import AsyncStream, Stream
 from ._job import Job
 from ._jobs import JobInfo, Moved
 from ._keys import Entry, KeyEvent
-from ._queues import QueueSettings, QueueStatus
+from ._queues import QueueSettings, QueueStatus, RetainingJob
 from ._records import Content, Message, Produced, Record
 from ._schedules import Schedule
 from ._task import DeadTask, Prepared
@@ -46,6 +46,7 @@ __all__ = [
     "QueueStatus",
     "Record",
     "Relay",
+    "RetainingJob",
     "Schedule",
     "SqlResult",
     "Stream",

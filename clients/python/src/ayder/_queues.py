@@ -6,13 +6,14 @@ from base64 import b64decode
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from datetime import datetime
 from types import EllipsisType
 from typing import TYPE_CHECKING, Literal, TypedDict
 
 from ._cluster import Cluster, group_path
 from ._errors import AyderError, unless, unsupported
 from ._keys import pages
-from ._records import MILLISECOND, Duration, Key, Wire, field_of, ms_of
+from ._records import MILLISECOND, Duration, Key, Wire, field_of, ms_of, time_of
 from ._transaction import check_names
 
 if TYPE_CHECKING:
@@ -41,6 +42,18 @@ class QueueSettings(TypedDict, total=False):
 
 
 @dataclass(frozen=True)
+class RetainingJob:
+    """The oldest unsettled job of a partition, at which retention stops."""
+
+    partition: int
+    offset: int
+    bytes: int
+    state: Literal["leased", "paused", "delayed", "ready", "unread"]
+    until: datetime | None
+    """When its lease, delay or backoff ends."""
+
+
+@dataclass(frozen=True)
 class QueueStatus:
     """The settings of a queue, and how many jobs are in which state."""
 
@@ -64,6 +77,10 @@ class QueueStatus:
     retried: int = 0
     merged: int = 0
     forgotten: int = 0
+    retained_bytes: int | None = None
+    """Estimated bytes that `retain` keeps on the disk beyond the retention. None up to 0.6.0."""
+    retaining_job: RetainingJob | None = None
+    """The job that keeps most of them."""
 
 
 def wire_settings(settings: QueueSettings) -> Wire:
@@ -170,8 +187,22 @@ def _status_of(wire: Wire) -> QueueStatus:
         settings["coalesce"], settings["max_leased"] = wire["coalesce"], wire["max_leased"]
     paused = [one["key"].encode() if "key" in one else b64decode(one["key_b64"]) for one in keys]
     counts = ("ready", "leased", "delayed", "dead", "lost", "waiting_workers", "trouble")
-    more = ("topic", "group", "dead_kept", "done", "retried", "merged", "forgotten")
+    more = (
+        "topic",
+        "group",
+        "dead_kept",
+        "done",
+        "retried",
+        "merged",
+        "forgotten",
+        "retained_bytes",
+    )
     known = {name: wire[name] for name in (*counts, *more) if name in wire}
+    if job := wire.get("retaining_job"):
+        until = time_of(job["until_ms"]) if "until_ms" in job else None
+        known["retaining_job"] = RetainingJob(
+            job["partition"], job["offset"], job["bytes"], job["state"], until
+        )
     return QueueStatus(settings, wire["paused"], paused, **known)
 
 

@@ -1,4 +1,5 @@
-// Keeps the dead jobs of a work queue that has no dead-letter topic, and removes them: for a redrive, a discard, or with their records.
+// Keeps the dead jobs of a work queue that has no dead-letter topic, and removes them: for a redrive, a discard,
+// with their records, or beyond the limit. A death never waits for room: the next tick forgets the surplus.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";
@@ -23,6 +24,7 @@ import { type Budget, newestFirst, type Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { firstToForget, takeSurplus, useByTeam } from "./dead-limit.ts";
 import type { Unwanted } from "./discard.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord } from "./record-range.ts";
@@ -42,6 +44,12 @@ export interface Taken {
   more: boolean;
 }
 
+/** How many dead jobs all queues keep, and how many they may. */
+export interface DeadLimit {
+  readonly used: number;
+  readonly max: number;
+}
+
 const REMOVAL_RESERVED_BYTES = DEAD_JOB_BYTES + QUEUE_ADVANCED_BYTES;
 
 /** The dead jobs that queues keep, on the leader. */
@@ -51,23 +59,28 @@ export class KeptJobs {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
   readonly #limit: SharedLimit;
-  /** What unapplied entries add, weighed by count and by characters, and what they remove. */
-  readonly #added: Pending<true>;
+  /** The characters of the dead jobs that unapplied entries add, as weights. */
   readonly #addedChars: Pending<true>;
-  readonly #removed: Pending<true>;
+  /** The dead jobs that unapplied entries remove, each with its queue. */
+  readonly #removed: Pending<Queue>;
+  /** The queues whose count of dead jobs the next tick checks, and those whose count an unapplied entry corrects. */
+  readonly #noted = new Set<Queue>();
+  readonly #recounted: Pending<true>;
+  #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
 
   constructor(parts: Parts, tuning: BrokerTuning) {
     const { replica, shares } = parts;
     const { state, leadership } = replica;
     this.#parts = parts;
     this.#tuning = tuning;
-    this.#added = leadership.pending();
+    this.#recounted = leadership.pending();
+    leadership.onEnd(() => this.#noted.clear());
     this.#addedChars = leadership.pending();
     this.#removed = leadership.pending();
     this.#limit = shares.limit({
       name: "dead_jobs",
       max: tuning.deadJobsMax,
-      total: () => state.queues.dead.size + this.#added.weight,
+      total: () => state.queues.dead.size,
       parts: partsByName(
         shares,
         () => replica.appliedIndex,
@@ -76,12 +89,9 @@ export class KeptJobs {
     });
   }
 
-  /**
-   * Settles a job as dead, and keeps it in the same entry. A queue keeps as many as remain free for the others. Beyond that it
-   * forgets the partition's oldest.
-   */
+  /** Settles a job as dead, and keeps it in the same entry. */
   keep(queue: Queue, job: TrackedJob, whole: JobFailure): void {
-    const { replica, changes, shares } = this.#parts;
+    const { replica, changes } = this.#parts;
     const { state, writes, batcher } = replica;
     const { deadReasonCharsMax, deadReasonCharsMin } = this.#tuning;
     const isShort = state.queues.dead.chars + this.#addedChars.weight >= deadReasonCharsMax;
@@ -96,34 +106,79 @@ export class KeptJobs {
       Math.min(REASON_CHARS_MAX, charsMax - reason.length),
     );
     const chars = charsOf({ reason, stackTrace });
-    const hasRoom =
-      this.#limit.room(shares.ownerOfName(queue.topicName)) > queue.dead.size + this.#added.weight;
-    const oldest = hasRoom ? undefined : this.#oldest(queue, job.partition);
-    const bytes = MESSAGE_SETTLED_BYTES + DEAD_JOB_BYTES + REMOVAL_RESERVED_BYTES + 3 * chars;
+    const bytes = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES + DEAD_JOB_BYTES + 3 * chars;
     writes.together(bytes, () => {
       changes.settle(queue, job, SETTLED.dead);
-      if (!hasRoom || !changes.hasVerbs) changes.totals.of(queue).forgotten += 1;
-      if (!changes.hasVerbs || (!hasRoom && oldest === undefined)) return;
-      if (oldest !== undefined) this.#remove(queue, oldest);
+      if (!changes.hasVerbs) {
+        changes.totals.of(queue).forgotten += 1;
+        return;
+      }
       const dead = { ...job, timeMs: batcher.timestampMs, reason, stackTrace };
       batcher.addCommand((writer) => putCommand(writer, deadJobKept(queue, dead)));
-      this.#added.set("", true, writes.openIndex, hasRoom ? 1 : 0);
       this.#addedChars.set("", true, writes.openIndex, chars);
     });
   }
 
-  #oldest(queue: Queue, partition: number): DeadJob | undefined {
-    const [offsets, budget] = [queue.dead.offsetsOf(partition), this.#budget];
-    for (let at = offsets.oldest(budget); at < Infinity && budget.left-- > 0; ) {
-      const job = this.#find(queue, { partition, offset: at });
-      if (job !== undefined) return job;
-      at = offsets.seek(at + 1, queue.nextOf(partition), budget);
+  /** The limit, if it is near and this queue would be the first of its team to forget jobs. Every node knows it. */
+  limitNear(queue: Queue): DeadLimit | undefined {
+    const { replica, shares } = this.#parts;
+    const { state, appliedIndex: index } = replica;
+    const [used, max] = [state.queues.dead.size, this.#tuning.deadJobsMax];
+    if (queue.dead.size === 0 || used < max * this.#tuning.deadJobsWarnedPart) return undefined;
+    if (this.#firstToForget?.index !== index) {
+      const teams = useByTeam(state.queues.all(), shares, ({ dead }) => dead.size);
+      this.#firstToForget = { index, queues: firstToForget(teams, this.#limit.reserve) };
     }
-    return undefined;
+    return this.#firstToForget.queues.has(queue) ? { used, max } : undefined;
   }
 
-  get #budget(): Budget {
-    return { left: this.#tuning.queueCountedPerStep };
+  /** Notes that a queue has changed. */
+  note(queue: Queue): void {
+    this.#noted.add(queue);
+  }
+
+  /** Forgets the jobs beyond the limit, and corrects the counts of the queues that have changed. */
+  tick(): void {
+    if (this.#parts.replica.gate.refusal !== undefined) return;
+    this.#forgetSurplus();
+    for (const queue of this.#noted) this.#recount(queue);
+    this.#noted.clear();
+  }
+
+  /** It has no budget, so that it keeps up with any rate of deaths. The surplus is what has died since the last tick. */
+  #forgetSurplus(): void {
+    const { replica, shares } = this.#parts;
+    const { queues } = replica.state;
+    const surplus = queues.dead.size - this.#removed.size - this.#tuning.deadJobsMax;
+    if (surplus <= 0) return;
+    const removed = Map.groupBy(this.#removed.keys(), (name) => this.#removed.get(name));
+    const sizeOf = (queue: Queue): number => queue.dead.size - (removed.get(queue)?.length ?? 0);
+    const teams = useByTeam(queues.all(), shares, sizeOf);
+    for (const [queue, count] of takeSurplus(teams, surplus, this.#limit.reserve)) {
+      const jobs = queue.dead.oldestFirst().filter((job) => this.#find(queue, job) === job);
+      for (const job of jobs.take(count).toArray()) this.#forget(queue, job);
+    }
+  }
+
+  /**
+   * Without a dead-letter topic, only kept jobs count as dead. The stored count may include jobs that an older version has
+   * forgotten, which would count again once the queue gets such a topic.
+   */
+  #recount(queue: Queue): void {
+    const { replica, changes } = this.#parts;
+    const { state, writes } = replica;
+    if (queue.settings.deadLetter !== "" || !changes.mayReturn) return;
+    if (state.queues.byId(queue.id) !== queue || this.#recounted.get(`${queue.id}`)) return;
+    const partitions = state.byId(queue.topicId)?.partitions ?? 0;
+    for (let partition = 0; partition < partitions; partition++) {
+      const { deadCount, redrivenCount } = queue.positionOf(partition);
+      const excess = deadCount - redrivenCount - queue.dead.sizeOf(partition);
+      if (excess <= 0) continue;
+      writes.together(QUEUE_ADVANCED_BYTES, () => {
+        this.#uncount(queue, partition, excess);
+        this.#recounted.set(`${queue.id}`, true, writes.openIndex);
+      });
+    }
   }
 
   #find(queue: Queue, { partition, offset }: PartitionOffset): DeadJob | undefined {
@@ -131,16 +186,24 @@ export class KeptJobs {
     return isRemoved ? undefined : queue.dead.find(partition, offset);
   }
 
-  #remove(queue: Queue, place: PartitionOffset): void {
-    const { batcher, openIndex } = this.#parts.replica.writes;
-    batcher.addCommand((writer) => putCommand(writer, deadJobRemoved(queue, place)));
-    this.#removed.set(`${queue.id} ${place.partition} ${place.offset}`, true, openIndex);
-  }
-
   /** Removes a job, and takes it out of its queue's count of dead jobs. */
   #release(queue: Queue, place: PartitionOffset): void {
-    this.#remove(queue, place);
-    this.#parts.changes.count(queue, place.partition, "redrivenCount", 1);
+    const { batcher, openIndex } = this.#parts.replica.writes;
+    batcher.addCommand((writer) => putCommand(writer, deadJobRemoved(queue, place)));
+    this.#removed.set(`${queue.id} ${place.partition} ${place.offset}`, queue, openIndex);
+    this.#uncount(queue, place.partition, 1);
+  }
+
+  /** Lowers a partition's count of dead jobs, but not below 0. */
+  #uncount(queue: Queue, partition: number, by: number): void {
+    const { changes } = this.#parts;
+    const { deadCount, redrivenCount } = changes.positionOf(queue, partition);
+    changes.count(queue, partition, "redrivenCount", Math.min(by, deadCount - redrivenCount));
+  }
+
+  #forget(queue: Queue, job: DeadJob): void {
+    this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
+    this.#parts.changes.totals.of(queue).forgotten += 1;
   }
 
   /** Removes the jobs of a partition whose records are deleted, and with them their reasons. Returns whether none is left. */
@@ -151,9 +214,7 @@ export class KeptJobs {
     for (let at = oldest; at < floor && budget.left > 0; at = offsets.seek(at + 1, floor, budget)) {
       const job = this.#find(queue, { partition, offset: at });
       budget.left -= 8;
-      if (job === undefined) continue;
-      this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
-      this.#parts.changes.totals.of(queue).forgotten += 1;
+      if (job !== undefined) this.#forget(queue, job);
     }
     return oldest >= floor;
   }

@@ -14,13 +14,7 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import type { Shares } from "../../../base/model/shares.ts";
 import type { TransactionAck } from "../../../base/model/transaction.ts";
 import type { Replica } from "../../replica/mod.ts";
-import {
-  noSuchPartition,
-  noSuchTopic,
-  type Queue,
-  recordCountOf,
-  type Topic,
-} from "../../topics/mod.ts";
+import { noSuchPartition, noSuchTopic, type Queue, type Topic } from "../../topics/mod.ts";
 import type { Controls } from "../controls.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
@@ -30,9 +24,10 @@ import type { RecordRules } from "../record-rules.ts";
 import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Cancellations } from "./cancellations.ts";
-import { DeadLetters, type DeadLetterTrouble } from "./dead-letters.ts";
+import { DeadLetters } from "./dead-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
+import { oldestOffsetOf } from "./job-retention.ts";
 import {
   type FoundJobs,
   type Job,
@@ -43,14 +38,14 @@ import {
   keptJobsOf,
   type Letters,
 } from "./job-search.ts";
-import type { Totals } from "./job-totals.ts";
-import { KeptJobs } from "./kept-jobs.ts";
+import { type DeadLimit, KeptJobs } from "./kept-jobs.ts";
 import { KeyBacklogs } from "./key-backlog.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
 import { Merging } from "./merging.ts";
 import { QueueChanges } from "./queue-changes.ts";
-import { type JobCounts, QueueCounts } from "./queue-counts.ts";
+import { QueueCounts } from "./queue-counts.ts";
 import { type QueueRequest, QueueSetup } from "./queue-setup.ts";
+import { lagOf, type NamedQueueStatus, type QueueStatus, QueueStatuses } from "./queue-status.ts";
 import { ReadAhead } from "./read-ahead.ts";
 import type { ReadRecords } from "./record-range.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
@@ -66,30 +61,6 @@ import {
   WaitingWorkers,
 } from "./waiting-workers.ts";
 import { Wakeups } from "./wakeups.ts";
-
-/** The job counts of a work queue by state, as the leader knows them. */
-export interface QueueStatus extends JobCounts, Readonly<Totals> {
-  /** Number of jobs that were given up and not brought back by a redrive, and of all that were ever given up. */
-  readonly dead: number;
-  readonly deadTotal: number;
-  /** Number of jobs whose records were deleted before they were settled. */
-  readonly lost: number;
-  /** How many of the dead ones the queue keeps itself. */
-  readonly deadKept: number;
-  readonly waitingWorkers: number;
-  /** How long ago a worker last finished a job; undefined if this node has seen none as the leader. */
-  readonly doneAgoMs?: number | undefined;
-  /** Why the work queue cannot deliver or dead-letter jobs; undefined when it can. */
-  readonly trouble: DeadLetterTrouble | "too_many_messages" | undefined;
-}
-
-/** The status of a work queue for the metrics. */
-export interface NamedQueueStatus extends QueueStatus {
-  readonly topic: string;
-  readonly group: string;
-  /** For how long one of its jobs has not moved. */
-  readonly stalledMs: number;
-}
 
 /** An unsettled job, and the work queue that it belongs to. */
 export interface JobInQueue {
@@ -113,6 +84,7 @@ export type QueueApi = Pick<
   | "jobs"
   | "job"
   | "keptJobs"
+  | "deadLimitNear"
   | "letters"
   | "lease"
   | "settle"
@@ -142,7 +114,7 @@ export class Queues {
   readonly #changes: QueueChanges;
   readonly #readAhead: ReadAhead;
   readonly #counts: QueueCounts;
-  readonly #deadLetters: DeadLetters;
+  readonly #statuses: QueueStatuses;
   readonly #workers: WaitingWorkers;
   readonly #sweeper: QueueSweeper;
   readonly #settling: Settling;
@@ -168,10 +140,10 @@ export class Queues {
     const changes = this.#changes;
     const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
     this.#kept = kept;
-    this.#deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
+    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
     const giveUp = (queue: Queue, job: TrackedJob): void => {
-      this.#deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
+      deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
     };
     const merging = new Merging({ replica, changes, backlogs, read }, tuning);
     const parts = {
@@ -194,7 +166,8 @@ export class Queues {
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, workers: this.#workers, search: this.#search };
     this.stalls = new Stalls(watched, tuning);
-    this.#settling = new Settling(replica, this.#changes, this.#deadLetters);
+    this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters }, tuning);
+    this.#settling = new Settling(replica, this.#changes, deadLetters);
     const discard = new Discard(
       { ...parts, handOut, cancellations, counts: this.#counts, read },
       tuning,
@@ -313,8 +286,7 @@ export class Queues {
       // A redrive may be bringing any record back.
       if (this.#redrive.running + this.#kept.reviving > 0) return 0;
       const budget = { left: this.#tuning.queueCountedPerStep };
-      const oldest = queue.tracked.offsetsOf(partition).oldest(budget);
-      offset = Math.min(offset, oldest, queue.nextOf(partition));
+      offset = Math.min(offset, oldestOffsetOf(queue, partition, budget));
     }
     return offset;
   }
@@ -370,17 +342,15 @@ export class Queues {
     const found = this.#find(topic, group);
     if (!found.ok) return found;
     const { queue } = found.value;
-    const status = this.#statusOf(queue, found.value.topic);
+    const status = this.#statuses.of(queue, found.value.topic);
     return succeed({ settings: queue.settings, status });
   }
 
   /** The work queues of a topic, each with its number of unread and unsettled jobs. */
   *backlogs(topicId: number): Iterable<{ readonly group: string; readonly lag: number }> {
-    for (const queue of this.#replica.state.queues.all(topicId))
-      yield {
-        group: queue.group,
-        lag: this.#unreadCount(queue) + queue.tracked.size + queue.tracked.followerCount,
-      };
+    const { state } = this.#replica;
+    for (const queue of state.queues.all(topicId))
+      yield { group: queue.group, lag: lagOf(queue, state.byId(topicId)) };
   }
 
   /** The names of all work queues. */
@@ -397,32 +367,18 @@ export class Queues {
       const topic = state.byId(queue.topicId);
       const stalledMs = this.stalls.of(queue)?.ms ?? 0;
       if (topic !== undefined)
-        yield { ...this.#statusOf(queue, topic), topic: topic.name, group: queue.group, stalledMs };
+        yield {
+          ...this.#statuses.of(queue, topic),
+          topic: topic.name,
+          group: queue.group,
+          stalledMs,
+        };
     }
   }
 
-  #statusOf(queue: Queue, topic: Topic): QueueStatus {
-    const isFull = this.#changes.roomFor(queue) === 0;
-    return {
-      ...this.#counts.of(queue, topic),
-      dead: queue.total("deadCount") - queue.total("redrivenCount"),
-      deadTotal: queue.total("deadCount"),
-      lost: queue.total("lostCount"),
-      deadKept: queue.dead.size,
-      ...this.#changes.totals.of(queue),
-      waitingWorkers: this.#workers.sizeOf(queue),
-      doneAgoMs: this.#changes.doneAgoMs(queue),
-      trouble: this.#deadLetters.troubleOf(queue) ?? (isFull ? "too_many_messages" : undefined),
-    };
-  }
-
-  /** Number of jobs that the work queue has not read yet. */
-  #unreadCount(queue: Queue): number {
-    const topic = this.#replica.state.byId(queue.topicId);
-    let count = 0;
-    for (let partition = 0; topic !== undefined && partition < topic.partitions; partition++)
-      count += recordCountOf(topic, partition, queue.nextOf(partition));
-    return Math.max(0, count - queue.cancelMarks.unreadCount);
+  /** The limit of dead jobs, if it is near and concerns this queue. */
+  deadLimitNear(queue: Queue): DeadLimit | undefined {
+    return this.#kept.limitNear(queue);
   }
 
   /** Lists up to `max` leased or waiting jobs of a work queue, each with its last lease. */
@@ -519,6 +475,7 @@ export class Queues {
     if (this.#replica.state.queues.byId(queue.id) !== queue) this.#forget(queue);
     else if (this.#replica.isLeading) {
       this.#sweeper.note(queue);
+      this.#kept.note(queue);
       this.#counts.note(queue);
     }
   };
@@ -535,6 +492,7 @@ export class Queues {
     this.#wakeups.tick();
     this.#workers.refuseIfClosed();
     this.#sweeper.tick();
+    this.#kept.tick();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);
   }

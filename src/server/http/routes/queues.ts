@@ -182,7 +182,7 @@ export const shownPause = ({ isPaused, pausedKeys = [] }: QueueSettings) => ({
   }),
 });
 
-const shownStatus = (status: QueueStatus) => ({
+const shownStatus = ({ retainingJob: job, ...status }: QueueStatus) => ({
   ready: status.ready,
   leased: status.leased,
   delayed: status.delayed,
@@ -199,6 +199,14 @@ const shownStatus = (status: QueueStatus) => ({
   waiting_workers: status.waitingWorkers,
   done_ago_ms: status.doneAgoMs,
   trouble: status.trouble ?? null,
+  retained_bytes: status.retainedBytes,
+  retaining_job: job && {
+    partition: job.partition,
+    offset: job.offset,
+    bytes: job.bytes,
+    state: job.state,
+    until_ms: job.untilMs,
+  },
 });
 
 type QueueName = InferOutput<typeof GroupPath>;

@@ -287,7 +287,9 @@ const queueEntries = {
   ),
   dead: v.pipe(
     count,
-    v.description("Messages that were given up, and that no redrive has brought back."),
+    v.description(
+      "Messages that were given up, and not redriven, discarded or forgotten. Without a dead-letter topic it equals `dead_kept`.",
+    ),
   ),
   lost: v.pipe(count, v.description("Messages that were deleted before they were settled.")),
   dead_kept: v.pipe(count, v.description("Dead jobs that the queue keeps itself.")),
@@ -309,6 +311,22 @@ const queueEntries = {
   trouble: v.pipe(
     v.nullable(v.string()),
     v.description("Why the queue cannot hand out or give up messages; `null`: it can."),
+  ),
+  retained_bytes: v.pipe(
+    count,
+    v.description("Estimated bytes that `retain` keeps on the leader's disk beyond the retention."),
+  ),
+  retaining_job: v.optional(
+    v.pipe(
+      v.strictObject({
+        partition: count,
+        offset: count,
+        bytes: count,
+        state: v.picklist(["leased", "paused", "delayed", "ready", "unread"]),
+        until_ms: v.optional(count),
+      }),
+      v.description("The job that keeps most of them, with the bytes of its partition."),
+    ),
   ),
 };
 

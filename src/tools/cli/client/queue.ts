@@ -4,6 +4,7 @@ import { durationMs } from "../../../base/lib/duration.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
+import { sizeText } from "../terminal.ts";
 import { JobCommands } from "./job-commands.ts";
 import { allGroups, groupPath, groupsRequest } from "./lookups.ts";
 import {
@@ -140,7 +141,7 @@ const show = (request: Plan["request"]): Plan => ({
   run: async (session) => printQueue(session, await sendForJson(session, request)),
 });
 
-/** Prints the message counts of a work queue. */
+/** Prints the message counts of a work queue, and the job that stops retention. */
 export function printQueue(session: Session, reply: Fields): void {
   const head = [
     "READY",
@@ -162,6 +163,15 @@ export function printQueue(session: Session, reply: Fields): void {
     Number(row["lost"] ?? 0),
     pausedOf(row),
   ]);
+  const job = reply["retaining_job"] as Fields | undefined;
+  if (job === undefined || session.isJson) return;
+  const [total, own] = [reply["retained_bytes"], job["bytes"]].map((bytes) =>
+    sizeText(Number(bytes)),
+  );
+  const until = new Date(Number(job["until_ms"])).toJSON();
+  session.voice.print(
+    `Keeps about ${total} on the disk beyond the retention, ${own} of it behind job ${job["partition"]}:${job["offset"]}, which is ${job["state"]}${until ? ` until ${until}` : ""}`,
+  );
 }
 
 function pausedOf(reply: Fields): string {

@@ -42,6 +42,26 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { state: "ready" },
   ],
   AyderDeadLetters: [{ ayder_queue_dead_total: "0+1" }, { ayder_queue_dead_total: "7" }],
+  AyderDeadJobsNearLimit: [
+    {
+      'ayder_queue_dead_kept_messages{topic="a"}': "30000",
+      'ayder_queue_dead_kept_messages{topic="b"}': "20000",
+    },
+    { ayder_queue_dead_kept_messages: "49999" },
+  ],
+  AyderRetentionBlocked: [
+    {
+      'ayder_queue_retained_bytes{topic="a"}': "1e9",
+      ayder_disk_free_bytes: "11e9",
+      ayder_disk_reserve_bytes: "1e9",
+    },
+    {
+      'ayder_queue_retained_bytes{topic="a"}': "1e9",
+      ayder_disk_free_bytes: "12e9",
+      ayder_disk_reserve_bytes: "1e9",
+    },
+    { topic: "a" },
+  ],
   AyderJobsLost: [{ ayder_queue_lost_total: "0+1" }, { ayder_queue_lost_total: "7" }],
   AyderTransactionHoldsReaders: [
     { ayder_kafka_transaction_hold_seconds: "600" },

@@ -56,11 +56,12 @@ describe("a queue without a dead-letter topic", () => {
     expect(jobs.status()).toMatchObject({ dead: 0, deadKept: 0, deadTotal: 3 });
   });
 
-  test("forgets the oldest beyond its half of the limit, and counts them", () => {
+  test("forgets the oldest beyond the limit, and counts them", () => {
     const jobs = rejectAll(filled(tuned({}, { deadJobsMax: 4 }), ["a", "b", "c", "d", "e"]));
+    jobs.node.until(() => jobs.status().deadKept === 4);
 
-    expect(kept(jobs).map(({ offset }) => offset)).toEqual([3, 4]);
-    expect(jobs.status()).toMatchObject({ dead: 5, deadKept: 2, forgotten: 3 });
+    expect(kept(jobs).map(({ offset }) => offset)).toEqual([1, 2, 3, 4]);
+    expect(jobs.status()).toMatchObject({ dead: 4, deadTotal: 5, forgotten: 1 });
   });
 
   test("erases a reason with its record, and holds neither the key nor retention", () => {

@@ -25,7 +25,7 @@ function Cause({ problem }: { readonly problem: Problem }): VNode | null {
   if (topic === undefined) return node === undefined ? null : <ShowNode node={node} />;
   if (code === "schedule_refused")
     return <a href={href(["topics", topic], { tab: "schedules" })}>Show schedules</a>;
-  if (code === "dead_letters" && queue !== undefined)
+  if (code.startsWith("dead_") && queue !== undefined)
     return <a href={href(["queues", topic, queue], { state: "dead" })}>Show dead jobs</a>;
   if (queue !== undefined) return <a href={href(["queues", topic, queue])}>Show queue</a>;
   if (group !== undefined) return <a href={href(["groups", topic, group])}>Show group</a>;

@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { type Address, go, href } from "../../address.ts";
-import { counted, whole } from "../../format.ts";
+import { counted, moment, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
 import { named } from "../../names.ts";
 import { Action } from "../../parts/action.tsx";
@@ -99,6 +99,7 @@ export function Queue({
                 had finished. <a href="/docs/concepts/queues#retention">Retention and queues</a>
               </p>
             )}
+            <Retained queue={queue} />
             <Steering queue={queue} state={stateOf(queue, stuck)} />
             <Activity queue={queue} />
             <Tabs current={tab} tabs={tabsOf(queue)} />
@@ -111,5 +112,18 @@ export function Queue({
         )}
       </Shown>
     </Page>
+  );
+}
+
+function Retained({ queue }: { readonly queue: QueueFacts }): VNode | null {
+  const { retaining_job: job, retained_bytes: bytes } = queue;
+  if (job === undefined) return null;
+  return (
+    <p class="notice warn">
+      This queue keeps about {size(bytes)} on the disk beyond the retention, {size(job.bytes)} of it
+      behind job {job.partition}:{job.offset}, which is {job.state}
+      {job.until_ms !== undefined && ` until ${moment(job.until_ms)}`}.{" "}
+      <a href="/docs/concepts/queues#retention">What to do</a>
+    </p>
   );
 }

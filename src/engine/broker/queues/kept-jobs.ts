@@ -18,7 +18,7 @@ import {
   QUEUE_ADVANCED_BYTES,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
-import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
+import { RESERVED_PART, type SharedLimit, type Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica, Term } from "../../replica/mod.ts";
 import { type Budget, newestFirst, type Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
@@ -66,6 +66,8 @@ export class KeptJobs {
   /** The queues whose count of dead jobs the next tick checks, and those whose count an unapplied entry corrects. */
   readonly #noted = new Set<Queue>();
   readonly #recounted: Pending<true>;
+  /** The most dead jobs that may stay. A log of 0.6.0 can have the teams' reserves on top of the limit, and loses none by an upgrade. */
+  #allowed = 0;
   #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
 
   constructor(parts: Parts, tuning: BrokerTuning) {
@@ -74,6 +76,10 @@ export class KeptJobs {
     this.#parts = parts;
     this.#tuning = tuning;
     this.#recounted = leadership.pending();
+    leadership.onBegin(() => {
+      const reserves = Math.floor(tuning.deadJobsMax * RESERVED_PART);
+      this.#allowed = Math.min(state.queues.dead.size, tuning.deadJobsMax + reserves);
+    });
     leadership.onEnd(() => this.#noted.clear());
     this.#addedChars = leadership.pending();
     this.#removed = leadership.pending();
@@ -149,7 +155,9 @@ export class KeptJobs {
   #forgetSurplus(): void {
     const { replica, shares } = this.#parts;
     const { queues } = replica.state;
-    const surplus = queues.dead.size - this.#removed.size - this.#tuning.deadJobsMax;
+    const total = queues.dead.size - this.#removed.size;
+    this.#allowed = Math.max(this.#tuning.deadJobsMax, Math.min(this.#allowed, total));
+    const surplus = total - this.#allowed;
     if (surplus <= 0) return;
     const removed = Map.groupBy(this.#removed.keys(), (name) => this.#removed.get(name));
     const sizeOf = (queue: Queue): number => queue.dead.size - (removed.get(queue)?.length ?? 0);

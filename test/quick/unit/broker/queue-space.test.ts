@@ -80,6 +80,18 @@ describe("the limit of dead jobs", () => {
     expect(warnings(jobs).map(({ topic }) => topic)).toEqual(["a.1", "b.1"]);
   });
 
+  test("forgets none of the reserves that an older version has kept on top, until more jobs die", () => {
+    const jobs = limited(10);
+    kill(jobs, 10);
+    jobs.node = jobs.node.crashed(limitOf(8));
+    pass(jobs);
+    expect(jobs.status()).toMatchObject({ deadKept: 10, forgotten: 0 });
+
+    kill(jobs, 1);
+
+    expect(jobs.status()).toMatchObject({ deadKept: 10, forgotten: 1 });
+  });
+
   test("is announced from its half on, also after a restart", () => {
     const jobs = limited(10);
     kill(jobs, 4);

@@ -8,6 +8,7 @@
 //   --watch                simulates a cluster with a faulty bucket, and compares its reports with restores
 //   --disks                simulates nodes whose small disks fill up, are freed and are replaced
 //   --rights               simulates changes of rights in the middle of groups and transactions
+//   --fairness             simulates a work queue whose workers are never free; no job may starve
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --NAME, --no-NAME      turns a feature on or off, whatever the seed draws
 //   --all, --plain         turns all other features on, or off

@@ -1,4 +1,4 @@
-// The eight simulators, for the command line and for the tests that run seeds of each.
+// The nine simulators, for the command line and for the tests that run seeds of each.
 
 import { CLUSTER_FEATURES } from "./cluster/features.ts";
 import { runClusterSeed } from "./cluster/run-seed.ts";
@@ -7,6 +7,8 @@ import { COMPRESSION } from "./compression.ts";
 import { DISK_FEATURES } from "./disks/plan.ts";
 import { DISK_PLANTED } from "./disks/planted.ts";
 import { runDiskSeed } from "./disks/world.ts";
+import { FAIRNESS_PLANTED } from "./fairness/planted.ts";
+import { FAIRNESS_FEATURES, runFairnessSeed } from "./fairness/world.ts";
 import { FAMILY_PLANTED, runFamilySeed } from "./family/world.ts";
 import type { Chances } from "./features.ts";
 import { LISTENER_FEATURES } from "./listeners/features.ts";
@@ -37,5 +39,6 @@ export const SIMULATORS = {
   watch: { run: runWatchSeed, chances: COMPRESSION, bugs: PLANTS },
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
   rights: { run: runRightsSeed, chances: {}, bugs: RIGHTS_PLANTED },
+  fairness: { run: runFairnessSeed, chances: FAIRNESS_FEATURES, bugs: FAIRNESS_PLANTED },
   usage: { run: runUsageSeed, chances: USAGE_FEATURES, bugs: USAGE_PLANTED },
 } as Readonly<Record<string, Simulator>>;

@@ -5,4 +5,5 @@ import { runs, SEED } from "../../support/seeded.ts";
 
 seedTests("node", SEED, runs(160));
 seedTests("usage", SEED, runs(24));
+seedTests("fairness", SEED, runs(16));
 seedTests("disks", SEED, runs(8));

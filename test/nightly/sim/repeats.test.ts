@@ -8,6 +8,7 @@ test.each([
   ["cluster", 3],
   ["listeners", 6],
   ["usage", 3],
+  ["fairness", 2],
 ])("--%s has the same trace when a seed runs twice, and another for each seed", (name, count) => {
   const hashes = new Set<number>();
   for (let seed = 1; seed <= count; seed++) {

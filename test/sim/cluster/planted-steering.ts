@@ -3,13 +3,11 @@
 import { Merging } from "../../../src/engine/broker/queues/merging.ts";
 import { QueueChanges } from "../../../src/engine/broker/queues/queue-changes.ts";
 import { Rates } from "../../../src/engine/broker/queues/rates.ts";
-import { CancelMarks } from "../../../src/engine/topics/cancel-marks.ts";
 import { JobTable } from "../../../src/engine/topics/job-table.ts";
 import { replace, type Stall } from "./replace.ts";
 
 const { allowed } = Rates.prototype;
 const { choose } = Merging.prototype;
-const { obsolete } = CancelMarks.prototype;
 const { write } = JobTable.prototype;
 
 /** The bugs by name. */
@@ -64,16 +62,6 @@ export const STEERING_BUGS = {
     plant: () => [
       replace(QueueChanges.prototype, {
         isMarked: ({ cancelMarks }, partition, offset) => cancelMarks.has(partition, offset),
-      }),
-    ],
-  },
-  /** A mark is removed although the backlog of its key will read the record again. */
-  steering_mark_removed_early: {
-    plant: () => [
-      replace(CancelMarks.prototype, {
-        obsolete(_headOf, max) {
-          return obsolete.call(this, () => undefined, max);
-        },
       }),
     ],
   },

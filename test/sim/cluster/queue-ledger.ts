@@ -62,7 +62,7 @@ const jobOf = (topic: string, { produce, place }: Omit<LedgerRecord, "timeMs">):
   `${topic} ${produce.id}/${place}`;
 
 /** Whether a queue must hand out a record. */
-const isFor = ({ group }: LedgerQueue, record: LedgerRecord | undefined): boolean =>
+export const isFor = ({ group }: LedgerQueue, record: LedgerRecord | undefined): boolean =>
   (record?.copiedFor ?? group) === group &&
   (record?.transaction?.state ?? "committed") === "committed";
 
@@ -83,6 +83,12 @@ export class QueueLedger {
   readonly unwanted = new Set<string>();
   readonly verbs = new VerbLedger(this);
   readonly discards = new DiscardLedger(this);
+  /** Each is called with every new state of a tracked job. */
+  readonly onTracked: ((
+    queue: LedgerQueue,
+    before: TrackedJob | undefined,
+    job: TrackedJob,
+  ) => void)[] = [];
   readonly #timeOf: (index: number) => number;
 
   /** @param timeOf Returns the timestamp of the log entry at an index. */
@@ -196,6 +202,7 @@ export class QueueLedger {
       );
       queue.held.set(name, after);
       this.verbs.held(queue, before, after, header.timestampMs);
+      for (const observe of this.onTracked) observe(queue, before, after);
       return;
     }
     claim(before !== undefined, `${what} is settled before anybody got it`);

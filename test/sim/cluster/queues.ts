@@ -7,6 +7,8 @@ import { succeed } from "../../../src/base/lib/result.ts";
 import type { Settlement } from "../../../src/base/model/queue.ts";
 import type { AppendOperation } from "../../support/judge/history.ts";
 import { COLLIDING } from "../../support/sim/jobs.ts";
+import { BusyWorker } from "../fairness/busy-worker.ts";
+import { FairnessJudge } from "../fairness/judge.ts";
 import { claim } from "../shadow.ts";
 import type { Client, Clients } from "./clients.ts";
 import type { Ledger, LedgerTopic } from "./ledger.ts";
@@ -20,6 +22,8 @@ const GROUPS = ["work", "keyed"];
 const AGAIN_MS = 2000;
 /** For how long that worker meets the queues' rates and pauses. */
 const STEERED_MS = 3000;
+/** Number of leases after which a busy worker lets its client do something else. */
+const BUSY_ROUNDS = 12;
 
 /** A queue message that a simulated worker has leased. */
 interface Taken {
@@ -52,6 +56,7 @@ export class QueueCalls {
   readonly #clients: Clients;
   readonly #prng: Prng;
   readonly #taken: Taken[] = [];
+  readonly #busyWorker: BusyWorker | undefined;
   #busyUntilMs = 0;
   #liftMs: number | undefined;
   /** The waiting requests of the worker that drains the queues, by queue. It asks only once, so only an event ends its wait. */
@@ -62,6 +67,22 @@ export class QueueCalls {
     this.#clients = clients;
     this.#prng = prng;
     this.steering = new QueueSteering(world, clients, prng.fork("steering"));
+    const busy = prng.fork("busy");
+    if (busy.chance(0.35)) this.#busyWorker = new BusyWorker(busy);
+    const { ledger, plan, nodes } = world;
+    new FairnessJudge(ledger, {
+      workers: plan.clients,
+      limitMax: Infinity,
+      tuning: plan.tuning.broker,
+      isUpgraded: plan.upgrade !== undefined,
+      mayStall: (topicId, partition) =>
+        (ledger.state.byId(topicId)?.packedEnd[partition] ?? 0) > 0 ||
+        nodes.some(
+          (node) =>
+            node.replica?.isLeading &&
+            (node.hasRot || node.diskFactor > 1 || node.diskStalledUntilMs > world.now),
+        ),
+    }).watch();
   }
 
   #pick<T>(choices: readonly T[]): T {
@@ -89,8 +110,17 @@ export class QueueCalls {
     else if (act < 5) this.#delete(client, topic, group);
     else if (act < 15 && ledger.queues.hasLetters) this.#redrive(client, topic, group);
     else if (act < 40 && ledger.queues.verbs.hasKept(queue)) this.#revive(client, queue);
+    else if (this.#busyWorker && this.#prng.chance(0.6)) this.#keepBusy(client, topic, group);
     else if (act < 55 || this.#taken.length === 0) this.#lease(client, queue);
     else this.#settle(client);
+  }
+
+  #keepBusy(client: Client, { name: topic }: LedgerTopic, group: string): void {
+    this.#clients.ask(client, {
+      what: `work ${topic} ${group}`,
+      isRepeatable: false,
+      ask: ({ broker }) => broker && this.#busyWorker?.work(broker, { topic, group }, BUSY_ROUNDS),
+    });
   }
 
   #createDeadLetters(client: Client): void {

@@ -140,7 +140,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   full_names_missed: [4, /does not fence its predecessor/, ["txn"]],
   restored_epochs_trusted: [4, /commits after a restore/, ["txn", "bucket"]],
   steering_start_forgotten: [11, /is leased for \d+ ms, and its limit is/, ["queues", "steering"]],
-  steering_rate_per_request: [12, /hands out \d+ jobs in/, ["queues", "steering"]],
+  steering_rate_per_request: [24, /hands out \d+ jobs in/, ["queues", "steering"]],
   steering_pause_ignored: [9, /is handed out in a pause/, ["queues", "steering"]],
   steering_leases_undercounted: [9, /leased jobs, and the limit is/, ["queues", "steering"]],
   steering_merged_by_hash: [

@@ -18,7 +18,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** As in 0.6.0, every tracked job goes before any unread record. */
   tracked_before_unread: {
     violation: /The unread job .* is passed over/,
-    hint: 1,
+    hint: 3,
     plant: () =>
       replace(HandOut.prototype, {
         lease(queue, ...rest) {
@@ -37,7 +37,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** As in 0.6.0, tracked jobs without a time go behind all due ones. */
   timed_before_untimed: {
     violation: /The tracked job .* is passed over/,
-    hint: 1,
+    hint: 3,
     features: { keys: true },
     plant: () =>
       replace(TrackedJobs.prototype, {
@@ -49,7 +49,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** A due job waits for the whole backlog. */
   fresh_before_due: {
     violation: /The due job .* is passed over/,
-    hint: 1,
+    hint: 3,
     plant: () =>
       replace(Turns.prototype, {
         endLine() {
@@ -60,7 +60,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** A partition keeps its turn for as long as it has jobs. */
   partition_keeps_turn: {
     violation: /The (unread|tracked) job .* is passed over/,
-    hint: 1,
+    hint: 2,
     features: { partitions: true },
     plant: () => replace(Turns.prototype, { endPartition: () => undefined }),
   },
@@ -80,7 +80,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
   /** A cancel mark is removed although the backlog of its key will read the record again. */
   mark_removed_early: {
     violation: /comes back at \d+ without a dead letter/,
-    hint: 1,
+    hint: 4,
     features: { keys: true, cancels: true },
     plant: () =>
       replace(CancelMarks.prototype, {

@@ -1,9 +1,10 @@
 // Judges the cancel marks of work queues, and compares the replies to discards and redrives with what the log has taken.
 
+import { COMMAND, type CommandCursor } from "../../../src/base/model/command-codec.ts";
 import { FEATURE } from "../../../src/base/model/features.ts";
 import { offsetOfJobKey, queueOfJobKey } from "../../../src/base/model/job-key.ts";
 import type { KeyedCommand } from "../../../src/base/model/keyed-commands.ts";
-import { SETTLED } from "../../../src/base/model/queue-codec.ts";
+import { messageOffsetOf, SETTLED, trackedJobOf } from "../../../src/base/model/queue-codec.ts";
 import { claim } from "../shadow.ts";
 import type { LedgerQueue, QueueLedger } from "./queue-ledger.ts";
 
@@ -12,6 +13,8 @@ type Outcome = "discarded" | "cancelled";
 /** A part of `QueueLedger`. */
 export class DiscardLedger {
   readonly counts = { unread: 0, followers: 0, removed: 0 };
+  /** Topic and group by queue id, also of deleted queues: a discard's entry may follow the deletion. */
+  readonly names = new Map<number, string>();
   readonly #ledger: QueueLedger;
   readonly #marks = new Set<string>();
   /** Number of jobs that no reply has reported yet. By name, because a late request may reach a new queue. */
@@ -24,6 +27,7 @@ export class DiscardLedger {
   /** Checks a command that sets or removes a mark. The job stays settled after the removal. */
   mark(command: KeyedCommand, level: number): void {
     claim(level >= FEATURE.cancelMarks, `A job is marked at feature level ${level}`);
+    if (command.kind === "keyedSet") this.#took(queueOfJobKey(command), "discarded");
     const queue = this.#ledger.byId(queueOfJobKey(command));
     if (queue?.topic.isAlive !== true) return;
     const job = { partition: command.partition, offset: offsetOfJobKey(command) };
@@ -39,12 +43,22 @@ export class DiscardLedger {
     claim(!queue.settled.has(place), `${what} is marked after it was marked or settled`);
     this.#marks.add(what);
     queue.settled.set(place, { how: SETTLED.discarded, tag: 0 });
-    this.took(queue, "discarded");
     this.counts[job.offset < (queue.next[job.partition] ?? 0) ? "followers" : "unread"] += 1;
   }
 
-  took({ topic, group }: LedgerQueue, outcome: Outcome): void {
-    this.#add(`${outcome} jobs of ${topic.name} ${group}`, 1);
+  /** Counts a command that cancels or discards a tracked job, before the queue's model has it. */
+  message(command: CommandCursor, queue: LedgerQueue | undefined): void {
+    if (command.kind === COMMAND.messageHeld) {
+      if (trackedJobOf(command).isCancelled) this.#took(command.topicId, "cancelled");
+      return;
+    }
+    const before = queue?.held.get(`${command.partition}/${messageOffsetOf(command)}`);
+    const how = command.view.getUint16(command.bodyStart + 6, true);
+    if (how === SETTLED.discarded && !before?.isCancelled) this.#took(command.topicId, "discarded");
+  }
+
+  #took(queueId: number, outcome: Outcome): void {
+    this.#add(`${outcome} jobs of ${this.names.get(queueId)}`, 1);
   }
 
   reported({ topic, group }: LedgerQueue, reply: Readonly<Record<Outcome, number>>): void {

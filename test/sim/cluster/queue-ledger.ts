@@ -134,6 +134,7 @@ export class QueueLedger {
       for (const key of known.paused) if (!isPausedIn(settings, key)) known.paused.delete(key);
       return;
     }
+    this.discards.names.set(queueId, `${topic.name} ${group}`);
     const empty = { next: [], held: new Map(), settled: new Map(), redriven: new Set<string>() };
     const steered = { startedMs: new Map(), paused: new Set<string>() };
     this.#queues.set(queueId, {
@@ -169,6 +170,7 @@ export class QueueLedger {
   /** Checks a committed command that changes the state of a queue message, and applies it to the model. */
   message(command: CommandCursor, header: EntryHeader): void {
     const queue = this.#queues.get(command.topicId);
+    this.discards.message(command, queue);
     if (queue?.topic.isAlive !== true) return;
     const name = `${command.partition}/${messageOffsetOf(command)}`;
     const what = `Message ${name} of queue ${queue.id}`;
@@ -225,7 +227,6 @@ export class QueueLedger {
         `${what} is discarded while a worker has it`,
       );
       this.counts.discarded += 1;
-      this.discards.took(queue, "discarded");
     } else claim(before.offset < floor, `${what} is said to be lost, and is there`);
     queue.held.delete(name);
     queue.settled.set(name, { how, tag });

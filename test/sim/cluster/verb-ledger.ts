@@ -98,7 +98,6 @@ export class VerbLedger {
     if (after.isCancelled) {
       claim(this.#ledger.isUnwanted(queue, after), `${what} is cancelled, and nobody asked for it`);
       this.counts.cancelled += 1;
-      this.#ledger.discards.took(queue, "cancelled");
     }
     const isLease = after.leasedUntilMs > 0 && after.attempts > (before?.attempts ?? 0);
     if (!isLease) return;

@@ -141,6 +141,7 @@ const BROKER: Choices<BrokerTuning> = {
   queuesMax: [],
   queueMessagesMax: [5, 50],
   cancelMarksMax: [1, 5],
+  queueFreshPerRound: [2, 8],
   queueRunsMax: [2],
   queueStepJobsMax: [1, 3],
   queueTrackedAheadMax: [1, 4],

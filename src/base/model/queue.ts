@@ -32,7 +32,7 @@ export interface QueueSettings {
 /** How far a work queue has read a partition, and how many of its jobs there did not end with an acknowledgement. */
 export interface QueuePosition {
   readonly nextOffset: number;
-  /** Number of jobs that were given up, and how many of those a redrive has brought back. */
+  /** Number of jobs that were given up, and how many of those are no longer dead: redriven, discarded or forgotten. */
   readonly deadCount: number;
   readonly redrivenCount: number;
   /** Number of jobs whose records were deleted before they were settled. */

@@ -58,7 +58,7 @@ export class TrackedJobs {
     return this.#heaps.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  /** Budget up a tracked job; undefined if there is none, or if the queue was deleted. */
+  /** Finds a tracked job; undefined if there is none, or if the queue was deleted. */
   find(partition: number, offset: number): TrackedJob | undefined {
     const address = this.#isDeleted ? NONE : this.#table.find(this.#queueId, partition, offset);
     return address < 0 ? undefined : this.#table.read(address);
@@ -132,6 +132,15 @@ export class TrackedJobs {
   fresh(partition: number, max: number): readonly TrackedJob[] {
     const addresses = this.#fresh.get(partition)?.due(Infinity, max) ?? [];
     return addresses.map((address) => this.#table.read(address));
+  }
+
+  get dueCount(): number {
+    return this.#due.size;
+  }
+
+  /** The offset of a partition's oldest fresh job; infinite if it has none. */
+  firstFreshOffset(partition: number): number {
+    return this.#fresh.get(partition)?.deadlineAt(0) ?? Infinity;
   }
 
   freshCount(partition: number): number {

@@ -120,7 +120,7 @@ export class VerbLedger {
       `Entry ${index} merges job ${merged?.job.offset} without a later one of its key`,
     );
     const [dropped] = this.#dying;
-    const mayDrop = this.mayForget || this.#level < FEATURE.queueVerbs || index <= this.#raisedBy;
+    const mayDrop = this.#level < FEATURE.queueVerbs || index <= this.#raisedBy;
     claim(dropped === undefined || mayDrop, `Entry ${index} drops job ${dropped}`);
     for (const [name, isAllowed] of this.#removed)
       claim(isAllowed || this.mayForget, `Entry ${index} forgets the dead job ${name}`);

@@ -1,5 +1,5 @@
 // Judges that no job of a work queue starves, and that a backlog stays unread. It reads the committed log, not the leader's turns.
-// When a job could first run, the jobs before it fix how many lease requests may pass it over. Later jobs add nothing.
+// When a job could first run, the jobs before it fix how many lease requests may pass it over.
 
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import { BROKER_TUNING, type BrokerTuning } from "../../../src/engine/broker/tuning.ts";
@@ -29,6 +29,8 @@ interface Wait {
   readonly index: number;
   readonly leaders: number;
   passedBy: number;
+  /** The longest due line since then. */
+  dueMax: number;
 }
 
 /** Judges all queues of one simulation. */
@@ -84,8 +86,12 @@ export class FairnessJudge {
       for (const job of waitingJobs(queue, partition, timestampMs)) {
         const place = `${partition}/${job.offset}`;
         const wait = this.#waits.get(queue)?.get(place);
-        waits.set(place, wait ?? { job, dueCount, unreadCount, index, leaders, passedBy: 0 });
+        waits.set(
+          place,
+          wait ?? { job, dueCount, unreadCount, index, leaders, passedBy: 0, dueMax: dueCount },
+        );
         if (wait === undefined || this.#isExcused(queue, job)) continue;
+        wait.dueMax = Math.max(wait.dueMax, dueCount + leases.length);
         wait.passedBy += leases.length;
         const bound = this.#limit * this.#requestsMax(queue, wait);
         if (wait.passedBy > bound)
@@ -97,7 +103,10 @@ export class FairnessJudge {
     this.#waits.set(queue, waits);
   }
 
-  #requestsMax({ topic }: LedgerQueue, { job, dueCount, unreadCount, leaders }: Wait): number {
+  #requestsMax(
+    { topic }: LedgerQueue,
+    { job, dueCount, dueMax, unreadCount, leaders }: Wait,
+  ): number {
     const elections = this.#terms.size - leaders;
     // A new leader begins another round, and repeats the reads.
     const fresh = job.turns > 0 ? (job.turns + elections) * topic.partitions.length : 0;
@@ -108,9 +117,14 @@ export class FairnessJudge {
     // before it reads for the partition whose turn it is (`ReadAhead.countScattered`).
     const mayBeScattered = this.#workload.tuning?.queueReadAheadBytes !== undefined;
     const older = mayBeScattered && job.state === "unread" ? unreadCount : 0;
-    // Every second request begins with the other line. All workers may be served during a read, and before the leader
+    const duePerFresh = Math.max(1, dueMax / this.#tuning.queueFreshPerRound);
+    // Each line also waits for the share of the other. All workers may be served during a read, and before the leader
     // has applied the entry that frees the job and the one that tracks it.
-    return 2 * (fresh + due + older) + this.#workload.workers * (reads + 2);
+    return (
+      Math.ceil((1 + duePerFresh) * (fresh + older)) +
+      2 * due +
+      this.#workload.workers * (reads + 2)
+    );
   }
 
   /** Whether the leader may be unable to read a job, or have no room to track it. */

@@ -52,8 +52,8 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
     hint: 3,
     plant: () =>
       replace(Turns.prototype, {
-        endLine() {
-          this.lines = ["fresh", "due"];
+        count() {
+          this.endLine("due");
         },
       }),
   },

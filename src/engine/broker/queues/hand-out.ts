@@ -64,7 +64,7 @@ export class HandOut {
   #turnsOf(queue: Queue): Turns {
     return this.#turns.getOrInsertComputed(
       queue,
-      () => new Turns(this.#parts.replica.raft.term - 1),
+      () => new Turns(this.#parts.replica.raft.term - 1, this.#parts.tuning.queueFreshPerRound),
     );
   }
 }

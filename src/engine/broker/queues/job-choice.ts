@@ -60,8 +60,9 @@ export class JobChoice {
     const movedMax = Math.max(this.#wanted.limit, state.tuning.queueMovedMax);
     this.#entry.queue.tracked.advance(writes.entryMs, movedMax);
     const [first, second] = this.#turns.lines;
+    const { dueCount } = this.#entry.queue.tracked;
     this.#takeLine(first);
-    if (this.#entry.leasedCount > 0) this.#turns.endLine(first);
+    this.#turns.count(first, this.#entry.leasedCount, dueCount);
     this.#takeLine(second);
     return {
       isUnfinished: this.#unfinished !== undefined,

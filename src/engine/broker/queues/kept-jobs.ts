@@ -11,6 +11,7 @@ import {
   deadJobRemoved,
 } from "../../../base/model/dead-job.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
+import { FEATURE } from "../../../base/model/features.ts";
 import { type JobFailure, REASON_CHARS_MAX, type TrackedJob } from "../../../base/model/queue.ts";
 import {
   MESSAGE_HELD_BYTES,
@@ -63,9 +64,8 @@ export class KeptJobs {
   readonly #addedChars: Pending<true>;
   /** The dead jobs that unapplied entries remove, each with its queue. */
   readonly #removed: Pending<Queue>;
-  /** The queues whose count of dead jobs the next tick checks, and those whose count an unapplied entry corrects. */
-  readonly #noted = new Set<Queue>();
-  readonly #recounted: Pending<true>;
+  /** Set until the first tick of a leader whose predecessor may have been an older version. */
+  #needsRecount = false;
   /** The most dead jobs that may stay. A log of 0.6.0 can have the teams' reserves on top of the limit, and loses none by an upgrade. */
   #allowed = 0;
   #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
@@ -75,12 +75,11 @@ export class KeptJobs {
     const { state, leadership } = replica;
     this.#parts = parts;
     this.#tuning = tuning;
-    this.#recounted = leadership.pending();
     leadership.onBegin(() => {
+      this.#needsRecount = state.featureLevel < FEATURE.cancelMarks;
       const reserves = Math.floor(tuning.deadJobsMax * RESERVED_PART);
       this.#allowed = Math.min(state.queues.dead.size, tuning.deadJobsMax + reserves);
     });
-    leadership.onEnd(() => this.#noted.clear());
     this.#addedChars = leadership.pending();
     this.#removed = leadership.pending();
     this.#limit = shares.limit({
@@ -112,11 +111,12 @@ export class KeptJobs {
       Math.min(REASON_CHARS_MAX, charsMax - reason.length),
     );
     const chars = charsOf({ reason, stackTrace });
-    const bytes = MESSAGE_SETTLED_BYTES + QUEUE_ADVANCED_BYTES + DEAD_JOB_BYTES + 3 * chars;
+    const bytes = MESSAGE_SETTLED_BYTES + 2 * QUEUE_ADVANCED_BYTES + DEAD_JOB_BYTES + 3 * chars;
     writes.together(bytes, () => {
       changes.settle(queue, job, SETTLED.dead);
       if (!changes.hasVerbs) {
         changes.totals.of(queue).forgotten += 1;
+        this.#uncount(queue, job.partition, 1);
         return;
       }
       const dead = { ...job, timeMs: batcher.timestampMs, reason, stackTrace };
@@ -138,17 +138,13 @@ export class KeptJobs {
     return this.#firstToForget.queues.has(queue) ? { used, max } : undefined;
   }
 
-  /** Notes that a queue has changed. */
-  note(queue: Queue): void {
-    this.#noted.add(queue);
-  }
-
-  /** Forgets the jobs beyond the limit, and corrects the counts of the queues that have changed. */
+  /** Forgets the jobs beyond the limit, and corrects the counts that an older version has left. */
   tick(): void {
     if (this.#parts.replica.gate.refusal !== undefined) return;
     this.#forgetSurplus();
-    for (const queue of this.#noted) this.#recount(queue);
-    this.#noted.clear();
+    if (this.#needsRecount)
+      for (const queue of this.#parts.replica.state.queues.all()) this.#recount(queue);
+    this.#needsRecount = false;
   }
 
   /** It has no budget, so that it keeps up with any rate of deaths. The surplus is what has died since the last tick. */
@@ -176,16 +172,12 @@ export class KeptJobs {
     const { replica, changes } = this.#parts;
     const { state, writes } = replica;
     if (queue.settings.deadLetter !== "" || !changes.mayReturn) return;
-    if (state.queues.byId(queue.id) !== queue || this.#recounted.get(`${queue.id}`)) return;
     const partitions = state.byId(queue.topicId)?.partitions ?? 0;
     for (let partition = 0; partition < partitions; partition++) {
       const { deadCount, redrivenCount } = queue.positionOf(partition);
       const excess = deadCount - redrivenCount - queue.dead.sizeOf(partition);
       if (excess <= 0) continue;
-      writes.together(QUEUE_ADVANCED_BYTES, () => {
-        this.#uncount(queue, partition, excess);
-        this.#recounted.set(`${queue.id}`, true, writes.openIndex);
-      });
+      writes.together(QUEUE_ADVANCED_BYTES, () => this.#uncount(queue, partition, excess));
     }
   }
 

@@ -65,9 +65,11 @@ export class Merging {
   choose(queue: Queue, topic: Topic, first: TrackedJob, search: MergeSearch): MergeStep {
     const { replica, changes, backlogs } = this.#parts;
     const { queueChainMax, queueStepJobsMax } = this.#tuning;
-    const { partition, offset, keyHash } = first;
+    const { partition, keyHash } = first;
     const alone = { survivor: first, merged: [] };
     if (first.isRedriven) return alone;
+    // A due job further on shares the window of the fresh ones. With its own, each retry could track one more.
+    const offset = Math.min(first.offset, queue.tracked.firstFreshOffset(partition));
     const window = windowOf(topic, this.#tuning);
     const end = search.ends[partition] ?? 0;
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);

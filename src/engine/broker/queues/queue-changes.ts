@@ -31,7 +31,7 @@ export const QUEUES_FULL = refuse(
 export class QueueChanges {
   readonly totals: JobTotals;
   readonly #replica: Replica;
-  /** Work jobs as their last unapplied change leaves them. New jobs are not listed: no request can change them before they are applied. */
+  /** Jobs as their last unapplied change leaves them. New jobs are not listed: no request can change them before they are applied. */
   readonly #jobs: Pending<TrackedJob | "settled">;
   /** Counts the jobs that unapplied log entries add to work queues. */
   readonly #added: Pending<true>;

@@ -475,7 +475,6 @@ export class Queues {
     if (this.#replica.state.queues.byId(queue.id) !== queue) this.#forget(queue);
     else if (this.#replica.isLeading) {
       this.#sweeper.note(queue);
-      this.#kept.note(queue);
       this.#counts.note(queue);
     }
   };

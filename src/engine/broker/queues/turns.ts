@@ -6,16 +6,26 @@ export type Line = "due" | "fresh";
 
 /** The turns of one queue, in the leader's memory. A new leader begins another round. */
 export class Turns {
-  /** The line with which the next lease begins, and the line that fills its rest. */
-  lines: readonly [Line, Line];
+  /** By how many jobs the fresh line is ahead of its share. The line that is behind begins the next lease. */
+  #freshLead: number;
+  readonly #freshPerRound: number;
   /** The partition that was served longest ago comes first. */
   readonly #partitions = new Set<number>();
   readonly #start: number;
 
-  /** @param start Differs from leader to leader, so that frequent elections favour no line and no partition. */
-  constructor(start: number) {
-    this.lines = start % 2 === 0 ? ["due", "fresh"] : ["fresh", "due"];
+  /**
+   * @param start Differs from leader to leader, so that frequent elections favour no line and no partition.
+   * @param freshPerRound Most fresh jobs that start while the due line is served once.
+   */
+  constructor(start: number, freshPerRound: number) {
+    this.#freshLead = -(start % 2);
+    this.#freshPerRound = freshPerRound;
     this.#start = start >> 1;
+  }
+
+  /** The line with which the next lease begins, and the line that fills its rest. */
+  get lines(): readonly [Line, Line] {
+    return this.#freshLead >= 0 ? ["due", "fresh"] : ["fresh", "due"];
   }
 
   /** The partitions of a topic that has `count` of them, in the order of their turns. */
@@ -25,9 +35,19 @@ export class Turns {
     return [...this.#partitions];
   }
 
+  /**
+   * Counts the jobs that a line has leased in its turn. The lines get equal shares, but a long due line gets more: otherwise
+   * jobs that need several attempts would start faster than they finish, and the whole backlog would end up in it.
+   */
+  count(line: Line, leased: number, dueCount: number): void {
+    const max = this.#freshPerRound;
+    const change = line === "fresh" ? leased : -leased * Math.min(1, max / dueCount);
+    this.#freshLead = Math.max(-max, Math.min(max, this.#freshLead + change));
+  }
+
   /** Lets the other line begin the next lease. */
   endLine(line: Line): void {
-    if (this.lines[0] === line) this.lines = [this.lines[1], line];
+    this.#freshLead = line === "fresh" ? 0 : -1;
   }
 
   /** Sends a partition to the back. */

@@ -2,6 +2,7 @@
 // its time or its key has come, counted in its key's backlog, or skipped because it is no job of this queue.
 
 import { isColdWait } from "../../../base/model/cold-reads.ts";
+import type { TrackedJob } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { KeyBacklogs } from "./key-backlog.ts";
@@ -60,7 +61,7 @@ export class UnreadScan {
 
   /** Leases the first jobs of a partition that can run, until the entry has `limit` leases. */
   lease(partition: number, limit: number): void {
-    const { readAhead, tuning } = this.#parts;
+    const { replica, readAhead, tuning } = this.#parts;
     const entry = this.#entry;
     const { queue, topic } = entry;
     const end = topic.nextOffset[partition] ?? 0;
@@ -75,7 +76,7 @@ export class UnreadScan {
         windowEnd = Math.min(end, mergeWindowEnd(topic, offset, tuning));
         return false;
       }
-      this.#add(partition, offset, record, true);
+      this.#add(jobOf(partition, offset, record, replica.writes.entryMs), true);
       return true;
     });
     if (windowEnd !== undefined) void this.trackAhead(partition, windowEnd);
@@ -85,8 +86,17 @@ export class UnreadScan {
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */
   trackAhead(partition: number, end: number): Promise<void> | undefined {
     const wantsMore = (): boolean => this.#unleased < this.#parts.tuning.queueTrackedAheadMax;
+    const { tracked } = this.#entry.queue;
+    const nowMs = this.#parts.replica.writes.entryMs;
+    // A job whose delay is over joins the due line if that is the shorter one. So the partition keeps fresh jobs, and
+    // tracks no second window.
+    let freshSurplus = tracked.freshCount(partition) - tracked.dueCount;
     return this.#walk({ partition, end, mayRead: true, wantsMore }, (offset, record) => {
-      this.#add(partition, offset, record, false);
+      const job = jobOf(partition, offset, record, nowMs);
+      const isDue = record.notBeforeMs > 0 && job.readyMs === 0 && freshSurplus > 0;
+      if (isDue) freshSurplus -= 1;
+      else if (record.notBeforeMs === 0) freshSurplus += 1;
+      this.#add(isDue ? { ...job, readyMs: nowMs } : job, false);
       return true;
     });
   }
@@ -157,16 +167,16 @@ export class UnreadScan {
     return true;
   }
 
-  #add(partition: number, offset: number, record: UnreadRecord, mayLease: boolean): void {
+  #add(job: TrackedJob, mayLease: boolean): void {
     const { replica, changes, backlogs } = this.#parts;
     const { queue, trackedAhead } = this.#entry;
-    const { keyHash } = record;
-    const job = jobOf(partition, offset, record, replica.writes.entryMs);
+    const { partition, keyHash } = job;
     const isKeyBusy =
       keyHash !== 0 &&
       (this.#lastOfKey.has(keyIdOf(partition, keyHash)) ||
         changes.isKeyTracked(queue, partition, keyHash));
-    const canRun = !isKeyBusy && job.readyMs === 0 && !isKeyPaused(queue, keyHash);
+    const canRun =
+      !isKeyBusy && job.readyMs <= replica.writes.entryMs && !isKeyPaused(queue, keyHash);
     const isLeased = canRun && mayLease;
     if (canRun && !mayLease) trackedAhead.add(partition);
     if (!isLeased) this.#unleased += 1;

@@ -57,10 +57,10 @@ interface Worker {
 }
 
 /**
- * Why a queue has no job for a worker. It is `empty`, or `changing` and may have one after that, or `busy` finding one, which
- * later queues must not overtake. In the last two cases an event follows.
+ * Why a queue has no job for a worker. It is `empty`, or `changing` and may have one after that, or `blocking`: about to find one,
+ * which later queues must not overtake. In the last two cases an event follows.
  */
-type Lack = "empty" | "changing" | "busy";
+type Lack = "empty" | "changing" | "blocking";
 
 interface Parts {
   readonly replica: Replica;
@@ -144,7 +144,7 @@ export class WaitingWorkers {
       portions.push(typeof got === "string" ? [] : got.messages);
       left -= portions.at(-1)?.length ?? 0;
       isEmpty &&= got === "empty";
-      if (got === "busy" || left === 0 || (typeof got !== "string" && got.isBusy)) break;
+      if (got === "blocking" || left === 0 || (typeof got !== "string" && got.blocksLater)) break;
     }
     worker.isIdle = isEmpty;
     if (left < worker.request.limit) this.#grant(worker, portions);
@@ -156,7 +156,7 @@ export class WaitingWorkers {
     worker: Worker,
     queue: Queue,
     wanted: number,
-  ): Lack | { readonly messages: readonly LeasedMessage[]; readonly isBusy: boolean } {
+  ): Lack | { readonly messages: readonly LeasedMessage[]; readonly blocksLater: boolean } {
     const { state, writes } = this.#replica;
     const topic = state.byId(queue.topicId) as Topic;
     const { leaseMs = queue.settings.leaseMs } = worker.request;
@@ -169,17 +169,17 @@ export class WaitingWorkers {
       this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.tracked.nextMoveMs));
       return "empty";
     }
-    if (known === undefined && this.#prefetch(queue, topic, worker)) return "busy";
+    if (known === undefined && this.#prefetch(queue, topic, worker)) return "blocking";
     const merge =
       queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });
     const handed = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
     const { messages, reading, isChanged, isBehind, isUnfinished } = handed;
     const isReading = reading !== undefined && !isColdWait(reading);
-    const isBusy =
+    const blocksLater =
       isReading || isUnfinished || (isChanged && isBehind) || this.#changes.isFreeing(queue);
     if (messages.length > 0) {
       this.#rates.count(queue, messages.length);
-      return { messages, isBusy };
+      return { messages, blocksLater };
     }
     if (isUnfinished && merge) worker.merge = { queue, search: merge };
     if (!isUnfinished || reading === undefined)
@@ -188,7 +188,7 @@ export class WaitingWorkers {
     if (isUnfinished && isChanged && reading === undefined) this.#wakeups.wake(queue);
     if (isBehind || isUnfinished) this.#wakeups.retryLater(queue);
     if (reading !== undefined) this.#await(queue, worker, reading);
-    if (isBusy) return "busy";
+    if (blocksLater) return "blocking";
     return isChanged || reading !== undefined ? "changing" : "empty";
   }
 

@@ -107,7 +107,7 @@ describe("the limit of dead jobs", () => {
   });
 
   test("does not count what an older version has forgotten, with or without a dead-letter topic", () => {
-    const jobs = limited(10);
+    const jobs = new Jobs({}, 1, undefined, { featureLevelMax: 6 });
     kill(jobs, 2);
     const queue = queueOf(jobs);
     const position = { ...queue.positionOf(0), deadCount: 7 };
@@ -118,6 +118,8 @@ describe("the limit of dead jobs", () => {
       ...position,
     });
     pass(jobs);
+    jobs.node = jobs.node.crashed({ featureLevelMax: 7 });
+    pass(jobs);
     expect(jobs.status()).toMatchObject({ dead: 2, deadTotal: 7 });
 
     set(jobs, { deadLetter: "dead" });
@@ -125,6 +127,9 @@ describe("the limit of dead jobs", () => {
     expect(jobs.status()).toMatchObject({ dead: 3, deadKept: 2 });
     set(jobs, { deadLetter: "" });
     expect(jobs.status().dead).toBe(2);
+    pass(jobs);
+    set(jobs, { deadLetter: "dead" });
+    expect(jobs.status().dead).toBe(3);
   });
 });
 

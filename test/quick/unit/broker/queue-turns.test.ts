@@ -102,3 +102,40 @@ test("jobs that cannot be dead-lettered do not keep a due job waiting", () => {
 
   expect(offsets.flat()).toEqual([4]);
 });
+
+test.each([[[1]], [[5, 1]], [[1, 5]]])(
+  "jobs that need four attempts do not pile up, with limits %j",
+  (limits) => {
+    const options = { tuning: { broker: { queueFreshPerRound: 5 } } };
+    const jobs = new Jobs({ attemptsMax: 4, backoffMs: [0] }, 1, undefined, options);
+    fill(jobs, 100);
+    let most = 0;
+    for (let i = 0; jobs.status().done < 30; i++) {
+      jobs.node.clock.pass(1);
+      for (const { attempt, lease } of jobs.lease(limits[i % limits.length]))
+        jobs.settle(attempt < 4 ? "retry" : "ack", lease);
+      most = Math.max(most, trackedOf(jobs));
+    }
+
+    expect(most).toBeLessThanOrEqual(25);
+  },
+);
+
+test("a job in the merge window whose delay is over does not wait for the fresh ones", () => {
+  const jobs = new Jobs(MERGING);
+  fill(jobs, 20, (i) => ({ key: `key ${i}` }));
+  fill(jobs, 1, () => ({ headers: encodeHeaders([["not-before-ms", "1"]]) }));
+
+  expect(work(jobs, 2, 0)).toContain(20);
+});
+
+test("a key that keeps failing opens no further merge window", () => {
+  const jobs = new Jobs(MERGING, 1, undefined, { tuning: { broker: { queueMergeWindow: 8 } } });
+  fill(jobs, 100, (i) => ({ key: i % 4 === 0 ? "hot" : `key ${i}` }));
+  for (let i = 0; i < 20; i++) {
+    const [{ offset, lease }] = jobs.lease(1);
+    jobs.settle(offset % 4 === 0 ? "release" : "ack", lease);
+  }
+
+  expect(trackedOf(jobs)).toBeLessThanOrEqual(10);
+});

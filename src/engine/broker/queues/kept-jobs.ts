@@ -65,7 +65,7 @@ export class KeptJobs {
   /** The dead jobs that unapplied entries remove, each with its queue. */
   readonly #removed: Pending<Queue>;
   /** Set until the first tick of a leader whose predecessor may have been an older version. */
-  #needsRecount = false;
+  #needsRecount: boolean;
   /** The most dead jobs that may stay. A log of 0.6.0 can have the teams' reserves on top of the limit, and loses none by an upgrade. */
   #allowed = 0;
   #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
@@ -75,8 +75,10 @@ export class KeptJobs {
     const { state, leadership } = replica;
     this.#parts = parts;
     this.#tuning = tuning;
+    // The first entry of a term can raise the level.
+    this.#needsRecount = state.featureLevel < FEATURE.cancelMarks;
     leadership.onBegin(() => {
-      this.#needsRecount = state.featureLevel < FEATURE.cancelMarks;
+      this.#needsRecount ||= state.featureLevel < FEATURE.cancelMarks;
       const reserves = Math.floor(tuning.deadJobsMax * RESERVED_PART);
       this.#allowed = Math.min(state.queues.dead.size, tuning.deadJobsMax + reserves);
     });

@@ -82,7 +82,7 @@ test.each([
   const tracked = Array.from({ length: 41 }, () => work(jobs, 1, 1) && trackedOf(jobs));
 
   expect(Math.max(...tracked)).toBeLessThanOrEqual(most);
-  expect(jobs.status().done).toBeWithin(19, 21);
+  expect(jobs.status().done).toBeGreaterThanOrEqual(20);
 });
 
 test("jobs that cannot be dead-lettered do not keep a due job waiting", () => {

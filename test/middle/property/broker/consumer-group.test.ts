@@ -33,10 +33,10 @@ import {
 import { isPattern, searchTopics } from "../../../../src/engine/broker/groups/topic-patterns.ts";
 import { BROKER_TUNING } from "../../../../src/engine/broker/tuning.ts";
 import { subscriptionOf } from "../../../support/kafka-consumer-bytes.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 
 const LONG_MS = 1e9;
-const SEEDS = Array.from({ length: runs(150) }, (_, i) => i + 1);
+const SEEDS = seeds(runs(150));
 
 const uniform = (members: readonly Subscriber[]) =>
   ASSIGNORS.uniform(members, BROKER_TUNING.assignStepsMax);

@@ -7,7 +7,7 @@ import { CommandCursor, putCommand } from "../../../../src/base/model/command-co
 import { putKvDeleted, putKvPut } from "../../../../src/base/model/kv-codec.ts";
 import { KEY_OVERHEAD_BYTES } from "../../../../src/engine/broker/kv/key-budget.ts";
 import { KvState } from "../../../../src/engine/kv/mod.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 
 const FACTOR = 4;
 const PAGE_BYTES = 4096;
@@ -23,7 +23,7 @@ const ORDERS: readonly ((i: number) => number)[] = [
   (i) => (i * 7919) % COUNT,
 ];
 
-test.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
+test.each(seeds(runs(10)))(
   "keys take at most four times the bytes that they count (seed %d)",
   (seed) => {
     const prng = new Prng(seed);

@@ -7,13 +7,13 @@ import { RecordCursor } from "../../../../src/base/model/record.ts";
 import { Salvage } from "../../../../src/engine/log/mod.ts";
 import { isLongRun } from "../../../support/available.ts";
 import { repairOf } from "../../../support/log/repair.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { runFor } from "../../../support/sim/tiered-node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
 
-const SEEDS = Array.from({ length: isLongRun ? 300 : runs(26) }, (_, i) => i + 1);
+const SEEDS = seeds(isLongRun ? 300 : runs(26));
 
 /** Runs transactions. Each has a group of its own, and notes the indexes of its entries. */
 function history(node: SimNode, topicId: number, prng: Prng) {

@@ -1,12 +1,10 @@
 // Runs Raft clusters with random faults. The guarantees of Raft must hold, and a healthy cluster must make progress.
-// `RAFT_SEEDS=1000-2000` selects other seeds.
 
 import { expect, test } from "bun:test";
 import { type Tally, World } from "../../../raft/world.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 
-const { RAFT_SEEDS = `1-${runs(300)}` } = process.env;
-const [FIRST = 1, LAST = 300] = RAFT_SEEDS.split("-").map(Number);
+const SEEDS = seeds(runs(300));
 const ACTS = 1500;
 
 test("a term has one leader, logs agree, committed entries survive, and reads are not stale", () => {
@@ -18,7 +16,7 @@ test("a term has one leader, logs agree, committed entries survive, and reads ar
     snapshots: 0,
     reads: 0,
   };
-  for (let seed = FIRST; seed <= LAST; seed += 1) {
+  for (const seed of SEEDS) {
     const world = new World(seed);
     try {
       world.run(ACTS);
@@ -30,5 +28,5 @@ test("a term has one leader, logs agree, committed entries survive, and reads ar
   }
 
   // The random runs must have exercised every kind of event, or the test proves little.
-  for (const sum of Object.values(sums)) expect(sum).toBeGreaterThan((LAST - FIRST) / 10);
+  for (const sum of Object.values(sums)) expect(sum).toBeGreaterThan(SEEDS.length / 10);
 }, 600_000);

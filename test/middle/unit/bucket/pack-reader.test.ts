@@ -19,7 +19,7 @@ import { BUCKET_TUNING } from "../../../../src/engine/bucket/tuning.ts";
 import { encodeKept } from "../../../../src/engine/log/format/archive.ts";
 import { partitionKey } from "../../../../src/engine/log/mod.ts";
 import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { SIM_ZSTD, SimBucket } from "../../../support/sim/bucket.ts";
 
 const [CLUSTER, WRITER, TOPIC] = ["c".repeat(32), "0123456789abcdef", 7];
@@ -129,7 +129,7 @@ test("a single read fetches one block, and a search by time finds every record",
 });
 
 test("whichever packs are missing, only their records fail, with the first key and the next readable offset", async () => {
-  for (let seed = 1; seed <= runs(30); seed++) {
+  for (const seed of seeds(runs(30))) {
     const prng = new Prng(seed);
     const { store, refusalAt } = setUp();
     const isGone = STORED.map(() => prng.chance(seed / 30));

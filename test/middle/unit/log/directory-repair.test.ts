@@ -16,7 +16,7 @@ import { readPromises, writeState } from "../../../../src/engine/log/recovery/id
 import { Salvage } from "../../../../src/engine/log/repair/salvage.ts";
 import { replaceFile } from "../../../../src/engine/log/run-job.ts";
 import { repairOf } from "../../../support/log/repair.ts";
-import { runs } from "../../../support/seeded.ts";
+import { hasAllCases, runs, seeds } from "../../../support/seeded.ts";
 import { SimCrash } from "../../../support/sim/directory.ts";
 import { SimDisk } from "../../../support/sim/disk.ts";
 import { loseEntries } from "../../../support/sim/lost-entries.ts";
@@ -26,8 +26,7 @@ import { runFor } from "../../../support/sim/tiered-node.ts";
 const SMALL = {
   limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, mergeBytesMin: 1, segmentsKept: 1 },
 };
-/** Number of random seeds to test. More seeds find rare errors: `AYDER_SEEDS=1000`. */
-const SEEDS = Number(process.env["AYDER_SEEDS"] ?? runs(25));
+const SEEDS = runs(25);
 const PARTITIONS = 3;
 /** Id of the topic that is not deleted, whose records the tests read back. */
 const KEPT = 2;
@@ -172,7 +171,7 @@ function planned(node: SimNode): RepairPlan | undefined {
 
 test("after a repair, the node serves all records up to the cut but the reported ones, and assigns no offset twice", () => {
   let repairs = 0;
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seeds(SEEDS)) {
     const { node, ends } = written(seed);
     const { files } = node.disk;
     const prng = new Prng(1000 + seed);
@@ -216,7 +215,7 @@ test("after a repair, the node serves all records up to the cut but the reported
       throw new Error(`Seed ${seed}, ${what.join(", ")}`, { cause: error });
     }
   }
-  expect(repairs).toBeGreaterThan(SEEDS / 5);
+  if (hasAllCases) expect(repairs).toBeGreaterThan(SEEDS / 5);
 });
 
 /** The newest segment whose tables a start needs. */

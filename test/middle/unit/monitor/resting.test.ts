@@ -5,7 +5,7 @@ import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { Broker } from "../../../../src/engine/broker/mod.ts";
 import { Monitor } from "../../../../src/server/monitor/mod.ts";
 import { Traffic } from "../../../../src/server/serving/mod.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { clusterWithTopic } from "../../../support/sim/cluster.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
@@ -259,7 +259,7 @@ function changer(node: SimNode, prng: Prng): () => void {
   };
 }
 
-test.each(Array.from({ length: runs(16) }, (_, i) => i + 1))(
+test.each(seeds(runs(16)))(
   "the monitor and retention find what they would find in all topics, seed %d",
   (seed) => {
     const { node, broker, monitor, second } = scene();

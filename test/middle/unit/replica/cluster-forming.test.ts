@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { META_FILE } from "../../../../src/engine/log/format/metadata.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 
@@ -51,7 +51,7 @@ test("the node that is configured to bootstrap founds the cluster, regardless of
 test.each([3, 5, 7])(
   "the founder of %d nodes is their first leader, in the first term",
   (voters) => {
-    for (let seed = 1; seed <= runs(40); seed += 1) {
+    for (const seed of seeds(runs(40))) {
       const cluster = new SimCluster({ voters, bootstrap: "n1", latencyMsMax: 40 }, seed);
       for (const node of [...cluster.nodes].reverse()) node.start();
 

@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { Coordinator, type Share } from "../../../../src/engine/broker/groups/coordinator.ts";
+import { seeds } from "../../../support/seeded.ts";
 
 const SESSION_MS = 100;
 
@@ -17,7 +18,7 @@ function begun(term = 1, lastTopicId = 0) {
 }
 
 test("a partition is in one hand, and only that hand can commit it", () => {
-  for (let seed = 1; seed <= 200; seed++) {
+  for (const seed of seeds(200)) {
     const prng = new Prng(seed);
     const { coordinator, ask } = begun();
     const pages = new Map<string, Share & { endMs: number }>();

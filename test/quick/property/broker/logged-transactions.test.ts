@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { decodeText } from "../../../../src/base/lib/bytes.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { RecordCursor } from "../../../../src/base/model/record.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 import { SimTransactor } from "../../../support/sim/transactor.ts";
 
@@ -35,7 +35,7 @@ function visible(node: SimNode, topicId: number): [number, string][] {
   return found;
 }
 
-test.each(Array.from({ length: runs(8) }, (_, i) => i + 1))(
+test.each(seeds(runs(8)))(
   "readers get the committed records below the first open one, seed %d",
   (seed) => {
     const prng = new Prng(seed);

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { commitOne } from "../../../support/sim/commit.ts";
 import { SimNode, type SimNodeOptions, simDisk } from "../../../support/sim/node.ts";
 
@@ -37,7 +37,7 @@ function change(node: SimNode, prng: Prng, topics: Map<string, number>): void {
 }
 
 test("a hash that is computed in steps describes the state at its start", () => {
-  for (let seed = 1; seed <= runs(40); seed++) {
+  for (const seed of seeds(runs(40))) {
     const prng = new Prng(seed);
     const node = SimNode.ready(simDisk(), OPTIONS);
     const topics = new Map<string, number>();

@@ -11,8 +11,9 @@ import {
 } from "../../../../src/server/http/body/transaction-reader.ts";
 import { checkJson } from "../../../../src/server/http/schemas/check.ts";
 import { TransactionBody } from "../../../../src/server/http/schemas/keys.ts";
+import { seeds } from "../../../support/seeded.ts";
 
-const SEEDS = Array.from({ length: 1000 }, (_, i) => i + 1);
+const SEEDS = seeds(1000);
 const NO_LIMIT = { depth: Infinity, items: Infinity, containers: Infinity, exponents: Infinity };
 const PIECES = `a é 😀 ${String.raw`\" \\ \/ \n \u0000 \u00e9 \u20AC \ud83d \ude00 [ { } : , value 1e999`}`;
 const SCALARS = "0 -1.50 12345678901234567890 0.12345678901234567890 1E+200 2e-7 true false null";

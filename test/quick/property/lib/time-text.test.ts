@@ -10,6 +10,7 @@ import {
   timeInDigits,
   timeInText,
 } from "../../../../src/base/lib/time-text.ts";
+import { seeds } from "../../../support/seeded.ts";
 
 const pad = (number: number): string => String(number).padStart(2, "0");
 
@@ -30,7 +31,7 @@ function spellings(ms: number, minutes: number): readonly string[] {
   ];
 }
 
-test.each([1, 2, 3])("all spellings of an instant agree, seed %d", (seed) => {
+test.each(seeds(3))("all spellings of an instant agree, seed %d", (seed) => {
   const random = new Prng(seed);
   for (let i = 0; i < 500; i++) {
     const ms =

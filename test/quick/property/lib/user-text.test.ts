@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { bareValue, readText, withLineFeeds } from "../../../../src/base/lib/user-text.ts";
+import { seeds } from "../../../support/seeded.ts";
 
 const PIECES = ["a", "{", " ", "\n", "\r\n", "ë", "康", "😀", "\ufffd", "0"];
 const little = (text: string) => Buffer.from(text, "utf16le");
@@ -10,7 +11,7 @@ const drawn = (prng: Prng, length: number) =>
   Array.from({ length }, () => PIECES[prng.below(PIECES.length)]).join("");
 
 test("every way of saving a text reads as that text", () => {
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of seeds(300)) {
     const prng = new Prng(seed);
     const text = `name${drawn(prng, prng.below(40))}`;
     for (const mark of ["", "\ufeff"])
@@ -24,7 +25,7 @@ test("every way of saving a text reads as that text", () => {
 });
 
 test("the first line that is not UTF-8 is named", () => {
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of seeds(300)) {
     const prng = new Prng(seed);
     const [before, after] = [drawn(prng, prng.below(60)), drawn(prng, prng.below(60))];
     const bytes = Buffer.concat([

@@ -21,7 +21,7 @@ import type { LogTuning } from "../../../../src/engine/log/tuning.ts";
 import type { SealedEntry } from "../../../../src/engine/replica/apply.ts";
 import { Batcher } from "../../../../src/engine/replica/batcher.ts";
 import { CLUSTER_ID, encodeEntry } from "../../../support/log/segment-builder.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { SimCrash, SimDisk } from "../../../support/sim/disk.ts";
 
 const LIMITS = { segmentBytes: 1 << 16, reserveBytes: 0, slabBytes: 1 << 13, tailBytes: 1 << 14 };
@@ -266,7 +266,7 @@ class World {
 }
 
 test("the log equals the expected list after any appends, truncations, reads and power failures", () => {
-  for (let seed = 1; seed <= runs(150); seed++) {
+  for (const seed of seeds(runs(150))) {
     const world = new World(seed);
     try {
       for (let step = 0; step < 300; step++) {
@@ -314,7 +314,7 @@ test("a follower's next entry takes one disk read, however many other reads come
 });
 
 test("a manifest from before a truncation, which would bring the dropped entries back, is recognised", () => {
-  for (let seed = 1; seed <= 20; seed++) {
+  for (const seed of seeds(20)) {
     const world = new World(seed);
     world.append();
     world.settle();

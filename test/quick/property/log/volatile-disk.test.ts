@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { CUTS, SECTOR_BYTES, VolatileDisk } from "../../../support/disk/volatile-disk.ts";
+import { seeds } from "../../../support/seeded.ts";
 
 const SECTORS = 16;
 
@@ -43,7 +44,7 @@ test("after a power cut, each sector has its flushed content or a later one", ()
 
 test("a power cut keeps or loses both sectors of the ext4 superblock together", () => {
   const seen = new Set<number>();
-  for (let seed = 0; seed < 50; seed++) {
+  for (const seed of seeds(50)) {
     const disk = new VolatileDisk(4096);
     disk.write(1024, new Uint8Array(1024).fill(1));
 

@@ -10,6 +10,7 @@ import {
   scopeOf,
 } from "../../../../src/base/model/scopes.ts";
 import { Shares, Tally } from "../../../../src/base/model/shares.ts";
+import { seeds } from "../../../support/seeded.ts";
 
 const WORDS = ["a", "b", "aa", "ab", "ba"];
 /** Enough names to tell any two drawn scopes apart. */
@@ -51,7 +52,7 @@ test("a topic counts for its team, also beside a wider token and one for the top
 });
 
 test("one scope may fill a table, each other keeps its reserve, and all stay within a quarter more", () => {
-  for (let seed = 1; seed <= 200; seed++) {
+  for (const seed of seeds(200)) {
     const prng = new Prng(seed);
     const shares = new Shares(Array.from({ length: 1 + prng.below(7) }, (_, i) => `t${i}.*`));
     const { scopes } = shares;

@@ -5,12 +5,12 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import type { Transport } from "../../../../src/engine/replica/ports.ts";
 import { helloOf } from "../../../suites/transport.ts";
-import { runs } from "../../../support/seeded.ts";
+import { runs, seeds } from "../../../support/seeded.ts";
 import { SimNetwork } from "../../../support/sim/network.ts";
 
 const IDS = ["a", "b", "c"];
 const STEPS = 3000;
-const SEEDS = Array.from({ length: runs(8) }, (_, i) => i + 1);
+const SEEDS = seeds(runs(8));
 const addresses = IDS.map((nodeId) => ({ nodeId, host: nodeId, port: 1 }));
 
 /** A simulated network under random events, with the messages that were sent and delivered. */

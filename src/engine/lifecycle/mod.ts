@@ -4,3 +4,5 @@
 
 export { type LiveNode, Node, type NodeOptions, type NodeTuning } from "./node.ts";
 export { type LeftOutItem, planRepair, type RepairReport } from "./repair.ts";
+export type { RetentionStep } from "./repair-retention.ts";
+export type { DroppedChange } from "./repair-settings.ts";

@@ -49,14 +49,20 @@ import {
   withDamage,
 } from "../log/mod.ts";
 import { modeNumber, type Topic, TopicsState } from "../topics/mod.ts";
-
-/** Lost records of one partition: `[firstOffset, nextOffset)`. */
-export interface LostRecords {
-  readonly topic: string;
-  readonly partition: number;
-  readonly firstOffset: number;
-  readonly nextOffset: number;
-}
+import {
+  type LastIntact,
+  type LostRecords,
+  lossesOf,
+  type Span,
+  without,
+} from "./repair-losses.ts";
+import {
+  groupsRenewed,
+  type RetentionStep,
+  retentionOff,
+  retentionSteps,
+} from "./repair-retention.ts";
+import { type DroppedChange, LaterSettings } from "./repair-settings.ts";
 
 /** A deletion behind the cut: of a whole topic, or of a partition's records below an offset. */
 interface Deletion {
@@ -75,13 +81,20 @@ export interface RepairReport {
   readonly nodeId: string;
   /** One sentence each. Empty if the directory needs no repair. */
   readonly problems: readonly string[];
+  /** The records that neither the log nor the saved file has. */
   readonly lost: readonly LostRecords[];
+  readonly lastIntact: readonly LastIntact[];
   /** The index of the entry to which the log goes back; null if it keeps all its commands. */
   readonly cutIndex: number | null;
   /** The entries behind the cut that are known to have been durable. */
   readonly lostEntries: number;
   /** The known deletions that the cut undoes. */
   readonly undoneDeletions: readonly Deletion[];
+  /** The first of the other known changes that it drops, and the number of all. */
+  readonly dropped: readonly DroppedChange[];
+  readonly droppedCount: number;
+  readonly isRetentionOff: boolean;
+  readonly retentionSteps: readonly RetentionStep[];
   /** The transactions of Kafka that are open at the cut, or have lost a record. */
   readonly abortedTransactions: number;
   /** The offsets that every partition skips after a cut. */
@@ -104,9 +117,10 @@ export interface RepairPlan extends RepairReport {
 export interface RepairOptions {
   /** Generates 32 random hexadecimal digits. */
   readonly randomId: () => string;
+  readonly nowMs: number;
   readonly skipOffsets?: number | undefined;
   /** Stores what lies behind a cut in files of the directory, and returns their names. */
-  readonly save?: (items: Iterable<LeftOutItem>) => readonly string[];
+  readonly save?: (items: Iterable<LeftOutItem>, report: RepairReport) => readonly string[];
 }
 
 /** More offsets than a partition is likely to have used behind a cut. */
@@ -119,7 +133,17 @@ const CLAIMS = {
   key: NO_KEY,
 };
 
-type Span = readonly [from: number, to: number];
+/** The manifest stores the report, and an application can have set a million timers. */
+const DROPPED_LISTED_MAX = 10_000;
+
+/** Also for a repair that 0.6.0 has begun, whose report lacks these. */
+const WITHOUT_CUT = {
+  lastIntact: [],
+  dropped: [],
+  droppedCount: 0,
+  isRetentionOff: false,
+  retentionSteps: [],
+};
 
 /** Reads the whole directory of a stopped node. Throws `FatalError` if its state cannot be had exactly, and `FileError`. */
 export function planRepair(directory: Files, options: RepairOptions): RepairPlan {
@@ -141,7 +165,11 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   const metadata = readMetadata(files);
   if (metadata.manifest.repair !== undefined) {
     const report = metadata.manifest.repair.report as RepairReport;
-    return { ...report, apply: () => finishRepair(files, metadata, report.cutIndex !== null) };
+    return {
+      ...WITHOUT_CUT,
+      ...report,
+      apply: () => finishRepair(files, metadata, report.cutIndex !== null),
+    };
   }
   const state = new TopicsState();
   const survey = new Survey(files, metadata, {
@@ -165,12 +193,13 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   if (behind !== undefined) {
     changes.noteTopics(behind);
     changes.noteCut(skippedOffsets, options.randomId());
+    changes.stopDeletions(options.nowMs);
   }
   const rebuild = new Rebuild(files, metadata, survey, holes);
   const report: RepairReport = {
     nodeId: metadata.meta.nodeId,
     problems: problemsOf(),
-    lost: changes.lost,
+    ...(behind ? reportOfCut(state, behind, changes.lost) : { ...WITHOUT_CUT, lost: changes.lost }),
     cutIndex: isCut ? end.index : null,
     lostEntries: Math.max(0, survey.durableIndex - end.index),
     undoneDeletions: changes.undone,
@@ -182,7 +211,8 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
       [...state.topics()].some(({ id }) => state.packs.nextNumber(id) > 0),
     folder: rebuild.folder,
   };
-  const save = (): readonly string[] => (behind && options.save?.(leftOutOf(behind, state))) ?? [];
+  const save = (): readonly string[] =>
+    (behind && options.save?.(leftOutOf(behind, state), report)) ?? [];
   const { parts } = changes;
   const level = Math.max(state.featureLevel, parts.length > 0 ? FEATURE.repairs : 0);
   if (level > state.featureLevel) parts.unshift(partOf({ kind: "featureLevel", level }));
@@ -190,6 +220,22 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
     if (report.problems.length > 0) rebuild.run({ level, parts, save, report });
   };
   return { ...report, apply };
+}
+
+function reportOfCut(
+  state: TopicsState,
+  behind: BehindCut,
+  lost: readonly LostRecords[],
+): Pick<RepairReport, "lost" | keyof typeof WITHOUT_CUT> {
+  const later = new LaterSettings(state, behind);
+  const dropped = later.dropped().toArray();
+  return {
+    ...lossesOf(state, behind, lost),
+    dropped: dropped.slice(0, DROPPED_LISTED_MAX),
+    droppedCount: dropped.length,
+    isRetentionOff: true,
+    retentionSteps: retentionSteps(state, later),
+  };
 }
 
 /** The files without those whose records are all committed before the cut. */
@@ -244,17 +290,6 @@ function isUnread(state: TopicsState, topicId: number, partition: number, offset
 
 const partOf = (command: ControlCommand): EntryPart => ({ command: encodeCommand(command) });
 
-/** The parts of a span that are in none of some others, which are in order. */
-function* without([first, to]: Span, others: Iterable<Span>): Generator<Span> {
-  let from = first;
-  for (const [start, end] of others) {
-    if (start >= to) break;
-    if (start > from) yield [from, start];
-    from = Math.max(from, end);
-  }
-  if (from < to) yield [from, to];
-}
-
 /** The commands that a repair appends. A hole is an aborted range, which every reader passes and no count includes. */
 class Changes {
   readonly parts: EntryPart[] = [];
@@ -270,6 +305,20 @@ class Changes {
 
   #add(command: ControlCommand): void {
     this.parts.push(partOf(command));
+  }
+
+  /** Adds a command that later ones depend on. */
+  #apply(command: ControlCommand): void {
+    const bytes = encodeCommand(command);
+    const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
+    if (cursor.next()) this.#state.apply(cursor);
+    this.#add(command);
+  }
+
+  /** Keeps the node from deleting records and groups by a state that is out of date. */
+  stopDeletions(nowMs: number): void {
+    for (const command of retentionOff(this.#state)) this.#add(command);
+    for (const command of groupsRenewed(this.#state, nowMs)) this.parts.push({ command });
   }
 
   #abort({ id: topicId }: Topic, partition: number, [first, next]: Span): void {
@@ -337,13 +386,9 @@ class Changes {
       if (facts === undefined || isDeleted || state.byName(facts.name) !== known) continue;
       if (partitions <= (known?.partitions ?? 0)) continue;
       const { name, mode, createdMs } = facts;
-      const created = { kind: "topicCreated", topicId, partitions, name, mode, createdMs } as const;
-      const bytes = encodeCommand(created);
-      const cursor = new CommandCursor().reset(bytes, viewOf(bytes), 0, bytes.length);
-      if (cursor.next()) state.apply(cursor);
-      this.#add(created);
+      this.#apply({ kind: "topicCreated", topicId, partitions, name, mode, createdMs });
       if (known === undefined && configured !== undefined)
-        this.#add(topicConfigured(topicId, decodeText(configured.text)));
+        this.#apply(topicConfigured(topicId, decodeText(configured.text)));
     }
   }
 

@@ -36,9 +36,12 @@ export {
   type NamedSettings,
   NO_SETTINGS,
   namedRule,
+  parseSettings,
   type SettingChanges,
   settingsTextOf,
   TOPIC_SETTINGS,
+  type TopicSettings,
+  UNLIMITED,
 } from "./settings.ts";
 export { TopicsState } from "./state.ts";
 export { TopicsHash } from "./state-hash.ts";

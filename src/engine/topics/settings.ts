@@ -58,7 +58,7 @@ export interface SettingFacts extends ValueRule {
 }
 
 /** The limit of a retention rule that stands for Kafka's -1. A limit of 0 would inherit the rule for all topics. */
-const UNLIMITED = Number.MAX_SAFE_INTEGER;
+export const UNLIMITED = Number.MAX_SAFE_INTEGER;
 const LARGEST_LONG = "9223372036854775807";
 /** Bounds the memory of a topic's settings. Only lists of replicas could be longer. */
 const VALUE_CHARS_MAX = 256;

@@ -74,6 +74,7 @@ export async function inspect(
     for (const line of packedLines(report.packed)) print(line);
     if (report.compressed.length > 0) print(compressedLine(report));
     print(`the log begins after index ${report.compactedIndex}`);
+    print(`last term ${report.lastTerm}, last index ${report.lastIndex}`);
     print(`reclaimable: ${report.deadBytes} of ${report.liveBytes + report.deadBytes} bytes`);
   }
   return report.isDamaged ? EXIT_CODES.log_corrupt : EXIT_CODES.ok;

@@ -7,6 +7,7 @@ import { limits } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { withDueTime } from "../../base/model/due-time.ts";
 import { isText, listedHeaders, plainOf } from "../../base/model/header-list.ts";
 import { putRecord, recordSize } from "../../base/model/record.ts";
 import { TRANSACTION_PARTS_MAX } from "../../base/model/transaction.ts";
@@ -62,7 +63,7 @@ export async function restoreTopic(
   if (target.found > 0) await target.verify(storedTopic(file, shelf, name).records());
   let shownMs = 0;
   for (const record of topic.records()) {
-    await target.take(record);
+    await target.take({ ...record, headers: withDueTime(record.headers, record.appendedMs) });
     const now = performance.now();
     if (now - shownMs < PROGRESS_MS) continue;
     shownMs = now;

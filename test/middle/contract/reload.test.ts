@@ -153,3 +153,19 @@ test("a run that is killed after each write stores every record once", async () 
   expect(kills).toBe(6);
   expect((await exported("cut")).map(({ value }) => value)).toEqual(values);
 });
+
+test("a reload and the restore of a topic keep the time at which a delayed job is due", async () => {
+  await ask("/broker/topics", { name: "jobs", partitions: 1 });
+  await ask("/broker/topics/jobs/produce?delay_ms=60000", {});
+  const [old] = await exported("jobs");
+  const backup = join(directory.path, "jobs.backup");
+  await runCommand(["backup", node.url, backup]);
+
+  await reload(await fileOf([{ ...old, topic: "reloaded" }]));
+  await runCommand(["restore", backup, node.url, "--topic", "jobs", "--as", "restored"]);
+
+  for (const topic of ["reloaded", "restored"])
+    expect((await exported(topic))[0].headers).toEqual({
+      "not-before-ms": `${old.timestamp_ms + 60_000}`,
+    });
+});

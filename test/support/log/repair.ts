@@ -6,4 +6,8 @@ import type { Files } from "../../../src/engine/log/mod.ts";
 let marks = 0;
 
 export const repairOf = (files: Files, options: Partial<Parameters<typeof planRepair>[1]> = {}) =>
-  planRepair(files, { randomId: () => `${++marks}`.padEnd(32, "a"), ...options });
+  planRepair(files, {
+    nowMs: Date.now(),
+    randomId: () => `${++marks}`.padEnd(32, "a"),
+    ...options,
+  });

@@ -14,6 +14,7 @@ import type { BackupHead } from "./format.ts";
 export interface StoredRecord extends CopiedRecord {
   readonly partition: number;
   readonly offset: number;
+  readonly appendedMs: number;
 }
 
 /** A consumer group's committed offset in a partition. */
@@ -91,7 +92,13 @@ export class StoredTopic {
       if (chunk.topicId !== this.#topicId) continue;
       const { partition, firstOffset } = chunk;
       cursor.open(chunk).skipTo(firstOffset);
-      while (cursor.next()) yield { partition, offset: cursor.offset, ...copyOf(cursor) };
+      while (cursor.next())
+        yield {
+          partition,
+          offset: cursor.offset,
+          appendedMs: cursor.timestampMs,
+          ...copyOf(cursor),
+        };
     }
   }
 

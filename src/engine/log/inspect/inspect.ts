@@ -88,6 +88,9 @@ export interface DirectoryReport {
   readonly topics: readonly TopicReport[];
   /** The records that are in the bucket. */
   readonly packed: readonly RecordRange[];
+  /** The log's last entry. Of two logs, the one with the later term is newer, and then the longer one (Raft §5.4.1). */
+  readonly lastTerm: number;
+  readonly lastIndex: number;
   /** Index of the last compacted log entry. The log has every later entry. */
   readonly compactedIndex: number;
   /** Live and dead bytes in sealed segments and archives, judged by the partitions' start offsets in the state snapshots on disk. */
@@ -129,7 +132,9 @@ export function inspectLog(directory: Files): DirectoryReport {
   const compressed = compressedOf(files, [...segments, ...archives], problems);
   const durableIndex = Math.max(syncedIndex, knownDurable(state, manifest));
   // After a repair, an archive may have the last entries.
-  const lastIndex = Math.max(chain.index, manifest?.compacted?.index ?? 0);
+  const compacted = manifest?.compacted;
+  const { term: lastTerm, index: lastIndex } =
+    compacted && compacted.index > chain.index ? compacted : chain;
   if (lastIndex < durableIndex)
     problems.push(`the log ends at index ${lastIndex}, but index ${durableIndex} was durable`);
   // A start stops at its first problem, and would only repeat one of those above.
@@ -143,6 +148,8 @@ export function inspectLog(directory: Files): DirectoryReport {
     compressed,
     topics: topics.report(),
     packed: topics.packed.ranges(),
+    lastTerm,
+    lastIndex,
     compactedIndex: manifest?.compacted?.index ?? 0,
     ...sharesOf(files, manifest, meta?.clusterId ?? "", floorOf),
     isDamaged: problems.length > 0,

@@ -32,7 +32,7 @@ import {
 } from "./indexed-entries.ts";
 import { intactEntries } from "./intact-entries.ts";
 import { PackedTally, type RecordRange } from "./packed-tally.ts";
-import { TransactionTally } from "./transaction-tally.ts";
+import { TransactionTally, type Uncommitted } from "./transaction-tally.ts";
 
 /** Consecutive records of one partition, salvaged from a damaged log. Valid until the next records are requested. */
 export interface SalvagedRecords {
@@ -141,6 +141,11 @@ export class Salvage {
     return this.#packed.ranges();
   }
 
+  /** The offsets of a partition that `records` hides. Complete after `look`. */
+  uncommitted(key: number): Uncommitted {
+    return this.#transactions.outcomes(key);
+  }
+
   /** The files of which only the wanted topic's entries need to be read. The state files must have been read. */
   #indexedFiles(): ReadonlyMap<string, IndexedFile> {
     if (this.#topic === undefined || this.damagedPlaces > 0) return new Map();
@@ -163,6 +168,8 @@ export class Salvage {
   *records(): Generator<SalvagedRecords> {
     const chunk = new ChunkCursor();
     this.look();
+    this.#ends.clear();
+    this.missing.length = 0;
     const wanted = this.#topicIds();
     for (const file of this.#logFiles ?? [])
       for (const { bytes, view, at, header, topicIds } of this.#entriesOf(file, wanted)) {

@@ -13,6 +13,7 @@ import {
 import { decodePackedEnd } from "../../../base/model/pack-commands.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import {
+  ABORTED_LATE,
   decodeRange,
   decodeTransaction,
   isCommitNote,
@@ -36,6 +37,13 @@ type Table<Value> = Map<number, Noted<Value>>;
 
 /** A range that hides records unless its transaction has committed. */
 type Hiding = TransactionRange & Pick<Noted<unknown>, "removedAt">;
+
+/** The offsets `[from, to)` of a partition that are not committed, in order. */
+export interface Uncommitted {
+  readonly aborted: (readonly [from: number, to: number])[];
+  /** Their transaction is open, or its end is lost. */
+  readonly undecided: (readonly [from: number, to: number])[];
+}
 
 /** Takes the commands of state files in any order, and then those of entries in log order. Ask it after the last command. */
 export class TransactionTally {
@@ -124,6 +132,17 @@ export class TransactionTally {
       all.set(key, hiding);
     }
     this.#hiding = all;
+    return all;
+  }
+
+  /** Tells the offsets of `uncommitted` apart. */
+  outcomes(key: number): Uncommitted {
+    const all: Uncommitted = { aborted: [], undecided: [] };
+    for (const { first, next, number } of this.#settle().get(key) ?? []) {
+      const isAborted = number === ABORTED_LATE || (this.#heads.get(number)?.removedAt ?? 0) > 0;
+      if (!this.#committed.has(number))
+        all[isAborted ? "aborted" : "undecided"].push([first, next]);
+    }
     return all;
   }
 

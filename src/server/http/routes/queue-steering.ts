@@ -4,6 +4,7 @@ import type { InferOutput } from "valibot";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import { shownPause } from "../../../base/model/shown-queue.ts";
 import { topicRefusal } from "../../serving/mod.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
@@ -18,7 +19,7 @@ import {
 } from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
-import { keyIn, shownPause } from "./queues.ts";
+import { keyIn } from "./queues.ts";
 
 const OF_QUEUE = {
   method: "POST",

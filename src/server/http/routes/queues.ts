@@ -1,13 +1,13 @@
 // The HTTP routes of work queues: consumer groups that lease the messages of a topic to workers one by one.
 
-import { isUtf8 } from "node:buffer";
 import type { InferOutput } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
-import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
+import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { QueueSettings } from "../../../base/model/queue.ts";
+import { shownSettings } from "../../../base/model/shown-queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";
 import { createOnDemand, groupRefusal, topicRefusal } from "../../serving/mod.ts";
 import { operationRoute } from "../operation.ts";
@@ -156,31 +156,6 @@ async function set(
   const { isNew, settings: now } = done.value;
   return succeed(jsonReply({ ok: true, created: isNew, ...shownSettings(now) }));
 }
-
-const shownSettings = (settings: QueueSettings) => ({
-  mode: "queue",
-  lease_ms: settings.leaseMs,
-  max_attempts: settings.attemptsMax,
-  backoff_ms: settings.backoffMs,
-  order: settings.isOrderedByKey ? "key" : "none",
-  dead_letter: settings.deadLetter === "" ? null : settings.deadLetter,
-  retain: settings.isRetaining === true,
-  timeout_ms: settings.timeoutMs ?? null,
-  rate: settings.rate ? { max: settings.rate.max, per_ms: settings.rate.perMs } : null,
-  ...shownPause(settings),
-  coalesce: settings.isCoalescing === true,
-  coalesce_header: settings.coalesceHeader,
-  max_leased: settings.leasedMax ?? null,
-});
-
-/** What of a queue is paused, as replies show it. */
-export const shownPause = ({ isPaused, pausedKeys = [] }: QueueSettings) => ({
-  paused: isPaused === true,
-  paused_keys: pausedKeys.map((base64) => {
-    const key = Uint8Array.fromBase64(base64);
-    return isUtf8(key) ? { key: decodeText(key) } : { key_b64: base64 };
-  }),
-});
 
 const shownStatus = ({ retainingJob: job, ...status }: QueueStatus) => ({
   ready: status.ready,

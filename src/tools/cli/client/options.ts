@@ -22,8 +22,9 @@ export const TOKEN_FILE_OPTION = {
 } as const satisfies Option;
 /** The `--ca` option of commands that connect to nodes with TLS. */
 export const CA_OPTION = {
-  summary: "Trusted CA certificates in PEM, instead of those of the system.",
+  summary: "Trusted CA certificates in PEM, instead of those of the system. Default: AYDER_CA.",
   value: "FILE",
+  variable: "AYDER_CA",
   completes: "file",
 } as const satisfies Option;
 

@@ -1,6 +1,7 @@
 // Reads and checks the JSON lines of `ayder reload`: topics, records and changes of keys.
 
 import { isUtf8 } from "node:buffer";
+import { withDueTime } from "../../../base/model/due-time.ts";
 import { type CopiedRecord, parseHeaderList } from "../../../base/model/header-list.ts";
 import { KV_KEY_BYTES_MAX } from "../../../base/model/kv.ts";
 import { isLabel, isName } from "../../../engine/topics/mod.ts";
@@ -87,12 +88,14 @@ function savedOf(text: string, line: number): Saved {
   const { headers = {}, header_list: list } = fields;
   if (typeof headers !== "object" || headers === null) return bad("headers");
   const listed = list ?? Object.entries(headers).map(([name, value]) => ({ name, value }));
+  const parsed = parseHeaderList(listed) ?? bad("headers");
+  const appendedMs = fields["timestamp_ms"];
   const isNull = fields["value"] === null;
   return {
     topic,
     partition: whole("partition", 0, PARTITIONS_MAX - 1),
     key,
-    headers: parseHeaderList(listed) ?? bad("headers"),
+    headers: Number.isSafeInteger(appendedMs) ? withDueTime(parsed, Number(appendedMs)) : parsed,
     value: isNull ? new Uint8Array(0) : (bytesOf("value") ?? bad("value")),
     isNull,
     eventTimeMs: optional("event_time_ms") ?? optional("timestamp_ms") ?? -1,

@@ -158,11 +158,21 @@ function expectModel(node: SimNode, { ids, model }, plan): void {
   expect(queue.total("lostCount")).toBe(jobs.filter(isLost).length);
 }
 
-/** What the repair has saved must be committed, and missing from the node. */
-function expectSaved(saved: string[], { model }, cutIndex: number): void {
-  const later = model.records.filter(({ index }) => index > cutIndex && index < Infinity);
+/** What the repair has saved must be committed, and missing from the node. The report names every other such record. */
+function expectSaved(saved: string[], { model }, { cutIndex, lost, lastIntact }): void {
+  const later = model.records.filter(
+    ({ index }) => index > (cutIndex ?? Infinity) && index < Infinity,
+  );
   expect([...new Set(saved).difference(new Set(later.map(({ value }) => value)))]).toEqual([]);
   expect(new Set(saved).size).toBe(saved.length);
+  for (const { topic, partition, offset, value } of later) {
+    const isHere = (one) => (one.topic ?? "orders") === topic && one.partition === partition;
+    if (model.floors.some((floor) => isHere(floor) && floor.offset > offset)) continue;
+    const isNamed =
+      lost.some((one) => isHere(one) && one.firstOffset <= offset && offset < one.nextOffset) ||
+      offset > (lastIntact.find(isHere).offset ?? -1);
+    expect(isNamed, `${topic} ${partition}/${offset}`).toBe(!saved.includes(value));
+  }
 }
 
 function restored(node: SimNode): SimDisk {
@@ -211,7 +221,7 @@ function repairAndCheck(files, written): void {
   plan.apply();
   expect(inspectLog(files).problems).toEqual([]);
   expect(repairOf(files).problems).toEqual([]);
-  expectSaved(saved, written, plan.cutIndex ?? Infinity);
+  expectSaved(saved, written, plan);
   const start = (disk: SimDisk): SimNode => {
     const node = SimNode.ready(disk, { limits: written.limits }, written.node.clock);
     const { store } = startTiering(node, { localBytes: 1 << 30 });

@@ -204,7 +204,9 @@ test("after a repair, the node serves all records up to the cut but the reported
       for (const { topic, partition, firstOffset, nextOffset } of lost)
         for (let at = firstOffset; topic === "kept" && at < nextOffset; at++) {
           expect(whole).not.toContain(`${partition}/${at}`);
-          expect(expected.delete(`${partition}/${at}`)).toBe(true);
+          expect(
+            expected.delete(`${partition}/${at}`) || (cutIndex !== null && at < ends[partition]),
+          ).toBe(true);
         }
       expect(readable(next)).toEqual(expected);
       for (const [partition, end] of ends.entries())
@@ -518,7 +520,8 @@ test.each([0, 2 ** 31 + 5])("after a cut, a partition skips %d offsets if asked 
   found.apply();
   node = node.restarted(JOBS);
 
-  expect(found).toMatchObject({ lost: [], lostEntries: 3, skippedOffsets: skip });
+  const lost = [{ firstOffset: JOB_COUNT, nextOffset: JOB_COUNT + 1 }];
+  expect(found).toMatchObject({ lost, lostEntries: 3, skippedOffsets: skip });
   expect(node.produce(1, "new")).toBe(JOB_COUNT + skip);
   node.rest();
   const jobs = Array.from({ length: JOB_COUNT }, (_, i) => job(i));

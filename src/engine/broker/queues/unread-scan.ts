@@ -86,17 +86,9 @@ export class UnreadScan {
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */
   trackAhead(partition: number, end: number): Promise<void> | undefined {
     const wantsMore = (): boolean => this.#unleased < this.#parts.tuning.queueTrackedAheadMax;
-    const { tracked } = this.#entry.queue;
     const nowMs = this.#parts.replica.writes.entryMs;
-    // A job whose delay is over joins the due line if that is the shorter one. So the partition keeps fresh jobs, and
-    // tracks no second window.
-    let freshSurplus = tracked.freshCount(partition) - tracked.dueCount;
     return this.#walk({ partition, end, mayRead: true, wantsMore }, (offset, record) => {
-      const job = jobOf(partition, offset, record, nowMs);
-      const isDue = record.notBeforeMs > 0 && job.readyMs === 0 && freshSurplus > 0;
-      if (isDue) freshSurplus -= 1;
-      else if (record.notBeforeMs === 0) freshSurplus += 1;
-      this.#add(isDue ? { ...job, readyMs: nowMs } : job, false);
+      this.#add(jobOf(partition, offset, record, nowMs), false);
       return true;
     });
   }
@@ -168,15 +160,14 @@ export class UnreadScan {
   }
 
   #add(job: TrackedJob, mayLease: boolean): void {
-    const { replica, changes, backlogs } = this.#parts;
+    const { changes, backlogs } = this.#parts;
     const { queue, trackedAhead } = this.#entry;
     const { partition, keyHash } = job;
     const isKeyBusy =
       keyHash !== 0 &&
       (this.#lastOfKey.has(keyIdOf(partition, keyHash)) ||
         changes.isKeyTracked(queue, partition, keyHash));
-    const canRun =
-      !isKeyBusy && job.readyMs <= replica.writes.entryMs && !isKeyPaused(queue, keyHash);
+    const canRun = !isKeyBusy && job.readyMs === 0 && !isKeyPaused(queue, keyHash);
     const isLeased = canRun && mayLease;
     if (canRun && !mayLease) trackedAhead.add(partition);
     if (!isLeased) this.#unleased += 1;

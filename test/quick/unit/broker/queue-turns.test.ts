@@ -82,7 +82,7 @@ test.each([
   const tracked = Array.from({ length: 41 }, () => work(jobs, 1, 1) && trackedOf(jobs));
 
   expect(Math.max(...tracked)).toBeLessThanOrEqual(most);
-  expect(jobs.status().done).toBeGreaterThanOrEqual(20);
+  expect(jobs.status().done).toBeGreaterThanOrEqual(19);
 });
 
 test("jobs that cannot be dead-lettered do not keep a due job waiting", () => {
@@ -121,12 +121,11 @@ test.each([[[1]], [[5, 1]], [[1, 5]]])(
   },
 );
 
-test("a job in the merge window whose delay is over does not wait for the fresh ones", () => {
-  const jobs = new Jobs(MERGING);
-  fill(jobs, 20, (i) => ({ key: `key ${i}` }));
-  fill(jobs, 1, () => ({ headers: encodeHeaders([["not-before-ms", "1"]]) }));
+test("a backlog whose delays are over keeps its order, and no retry waits for it", () => {
+  const jobs = new Jobs(MERGING, 1, undefined, { tuning: { broker: { queueTrackedAheadMax: 4 } } });
+  fill(jobs, 20, (i) => ({ key: `key ${i}`, headers: encodeHeaders([["not-before-ms", "1"]]) }));
 
-  expect(work(jobs, 2, 0)).toContain(20);
+  expect(work(jobs, 8, 1)).toEqual([0, 0, 1, 0, 2, 0, 3, 0]);
 });
 
 test("a key that keeps failing opens no further merge window", () => {

@@ -91,6 +91,12 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
     "test/nightly/packaging/debian-package.test.ts installs the package",
   ],
   ["docs/operating/deploy.md", "docker", "the commands need Docker"],
+  [
+    "docs/operating/recovery.md",
+    "export AYDER_URL",
+    "the commands need root and an installed node",
+  ],
+  ["docs/operating/recovery.md", "RF_HTTP_ADDR", "the commands need root and an installed node"],
   ["docs/operating/kubernetes.md", "", "the commands need Kubernetes"],
   [
     "docs/operating/recovery.md",

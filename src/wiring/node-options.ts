@@ -95,7 +95,10 @@ export function createNode(
       ...(cluster && { replica: { absenceMsMax: cluster.absenceMs } }),
       broker: {
         hookEventsMax: config.hookEventsMax,
-        ...(kafka && { transactionMsMax: kafka.transactionMsMax }),
+        ...(kafka && {
+          transactionMsMax: kafka.transactionMsMax,
+          firstRebalanceMs: kafka.firstRebalanceMs,
+        }),
       },
     },
     cluster: cluster && {

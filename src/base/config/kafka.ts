@@ -19,6 +19,8 @@ export interface KafkaConfig {
   readonly compression: "uncompressed" | "producer";
   /** The longest timeout that a producer may choose for its transactions. */
   readonly transactionMsMax: number;
+  /** How long an empty classic group waits for another member. */
+  readonly firstRebalanceMs: number;
   /** The session of a member of the consumer protocol. */
   readonly consumerSessionMs: number;
   /** Most bytes of a Produce request. */
@@ -41,6 +43,7 @@ export function kafkaOf(
     listeners,
     partitions: settings.RF_KAFKA_PARTITIONS,
     compression: settings.RF_KAFKA_COMPRESSION,
+    firstRebalanceMs: settings.RF_GROUP_INITIAL_DELAY_MS,
     consumerSessionMs: settings.RF_KAFKA_CONSUMER_SESSION_MS,
     transactionMsMax: settings.RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS,
     produceBytesMax:

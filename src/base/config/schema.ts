@@ -82,6 +82,12 @@ export const ConfigSchema = v.object({
     ["uncompressed", "producer"],
     "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../concepts/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. The leader's value counts.",
   ),
+  RF_GROUP_INITIAL_DELAY_MS: duration(
+    3000,
+    0,
+    1_800_000,
+    "How long a new or empty Kafka group of the classic protocol waits for another member before it assigns partitions, like Kafka's `group.initial.rebalance.delay.ms`. Use 0 in tests. The leader's value counts.",
+  ),
   RF_KAFKA_CONSUMER_SESSION_MS: duration(
     CONSUMER_SESSION_MS_DEFAULT,
     1000,

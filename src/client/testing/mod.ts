@@ -36,6 +36,7 @@ export async function startNode(options: TestNodeOptions = {}): Promise<TestNode
     RF_HTTP_ADDR: "127.0.0.1:0",
     RF_KAFKA_ADDR: "127.0.0.1:0",
     RF_BEARER_TOKENS: token,
+    RF_GROUP_INITIAL_DELAY_MS: "0",
   };
   for (const [name, value] of Object.entries(settings))
     if (value !== undefined) env[name] = String(value);

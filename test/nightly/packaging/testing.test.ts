@@ -85,6 +85,10 @@ describe.if(hasTools("node"))("ayder/testing", () => {
         const refusal = await strict.client.produce("orders", 1).catch((error) => error);
         const admin = new Kafka({ brokers: [open.kafka], logLevel: 0 }).admin();
         const topics = await admin.listTopics();
+        const name = String((await admin.describeCluster()).controller);
+        const configNames = ["group.initial.rebalance.delay.ms"];
+        const { resources } = await admin.describeConfigs({ resources: [{ type: 4, name, configNames }] });
+        assert.equal(resources[0].configEntries[0].configValue, "0");
         await admin.disconnect();
         const asDev = { headers: { authorization: "Bearer " + open.token } };
         const { status } = await fetch(strict.url + "/broker/topics", asDev);

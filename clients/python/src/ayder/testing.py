@@ -27,6 +27,11 @@ __all__ = ["Node", "start_node"]
 
 _SECONDS_MAX = 30
 # However this process ends, the kernel closes the node's standard input, and the node stops.
+_DEFAULTS = {
+    "RF_HTTP_ADDR": "127.0.0.1:0",
+    "RF_KAFKA_ADDR": "127.0.0.1:0",
+    "RF_GROUP_INITIAL_DELAY_MS": "0",
+}
 _FIXED = {"RF_STOP_WITH_STDIN": "1", "RF_LOG_FORMAT": "json", "RF_LOG_LEVEL": "info"}
 # Its arguments are the binary and the folder for temporary files. The trap defers signals.
 _KEEPER = """trap : HUP INT PIPE TERM
@@ -54,10 +59,9 @@ def start_node(settings: Mapping[str, object] | None = None, *, token: str = "de
     own = {name: str(value) for name, value in (settings or {}).items() if value is not None}
     if fixed := own.keys() & _FIXED:
         raise TypeError(f"A test node does not take the setting {min(fixed)}")
-    addresses = {"RF_HTTP_ADDR": "127.0.0.1:0", "RF_KAFKA_ADDR": "127.0.0.1:0"}
     tokens = {} if "RF_USERS" in own else {"RF_BEARER_TOKENS": token}
     path = {"PATH": os.environ.get("PATH", os.defpath)}
-    return Node(os.path.abspath(binary), path | addresses | tokens | own | _FIXED, token)
+    return Node(os.path.abspath(binary), path | _DEFAULTS | tokens | own | _FIXED, token)
 
 
 class Node:
@@ -97,6 +101,9 @@ class Node:
                 except (ValueError, TypeError):
                     fields = {}
                 event = fields.get("event")
+                # The binary may be older than this package.
+                if event == "unknown_variable" and fields.get("variable") in _DEFAULTS:
+                    continue
                 if event == "kafka_listening":
                     self.kafka = self.kafka or fields["advertised"]
                 elif event == "started" and not self._decided.is_set():

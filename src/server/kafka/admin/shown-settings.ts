@@ -93,6 +93,7 @@ export function nodeSettings(call: Call): Shown[] {
       TYPE.int,
     ],
     ["group.consumer.session.timeout.ms", config.kafka?.consumerSessionMs, TYPE.int],
+    ["group.initial.rebalance.delay.ms", config.kafka?.firstRebalanceMs, TYPE.int],
     ["transaction.max.timeout.ms", config.kafka?.transactionMsMax, TYPE.int],
   ] as const;
   const ofTopics = shownWith(call, {}).map(

@@ -32,7 +32,7 @@ import { OFFSET_FOR_LEADER_EPOCH } from "./epoch-ends.ts";
 import { FETCH } from "./fetch.ts";
 import { GROUP_APIS } from "./groups/apis.ts";
 import { LIST_OFFSETS } from "./list-offsets.ts";
-import { DESCRIBE_CLUSTER, METADATA } from "./metadata.ts";
+import { DESCRIBE_CLUSTER, DESCRIBE_TOPIC_PARTITIONS, METADATA } from "./metadata.ts";
 import { PRODUCE } from "./produce.ts";
 import {
   ADD_OFFSETS_TO_TXN,
@@ -54,6 +54,7 @@ export const APIS: readonly Api<unknown, unknown, ConnectionCall>[] = [
   LIST_OFFSETS,
   OFFSET_FOR_LEADER_EPOCH,
   METADATA,
+  DESCRIBE_TOPIC_PARTITIONS,
   DESCRIBE_CLUSTER,
   ...GROUP_APIS,
   CREATE_TOPICS,

@@ -1,4 +1,4 @@
-// Metadata and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
+// Metadata, DescribeTopicPartitions and DescribeCluster: the nodes, and the topics that a token covers. The Raft leader leads every partition.
 
 import type { Need } from "../../base/model/rights.ts";
 import type { KafkaBrokers, TopicView } from "../../engine/broker/mod.ts";
@@ -9,6 +9,7 @@ import { leaderEpochOf } from "./epochs.ts";
 import { catchUp } from "./locate.ts";
 import { Pace } from "./steps.ts";
 import { isListed, listedTopic, topicFinder, topicIdOf } from "./topics.ts";
+import { PAGE_PARTITIONS_MAX } from "./tuning.ts";
 import {
   bool,
   type Given,
@@ -18,6 +19,7 @@ import {
   list,
   listOf,
   nullable,
+  optional,
   since,
   string,
   struct,
@@ -132,12 +134,13 @@ function liveBrokers({ broker, listener }: ConnectionCall): KafkaBrokers {
   return { brokers: brokers.filter(({ state }) => state !== "down"), leaderId };
 }
 
-async function topicsOf(
+/** Returns a function that describes a topic, with the nodes as they are now. */
+function describer(
   call: ConnectionCall,
-  request: Request,
-  notCreated: ReadonlyMap<string, number>,
-): Promise<TopicReply[]> {
-  const { broker, grant, version } = call;
+  hasId: boolean,
+  hasOperations: boolean,
+): (topic: TopicView) => TopicReply {
+  const { broker, grant } = call;
   const { brokers, leaderId } = broker.kafkaBrokers(call.listener);
   const error = leaderId < 0 ? CODE.leaderNotAvailable : CODE.none;
   const leaderEpoch = leaderEpochOf(broker);
@@ -153,27 +156,43 @@ async function topicsOf(
   };
   // All topics with the same number of replicas share these, so that a reply with many partitions takes no objects of its own.
   const shared: NonNullable<TopicReply["partitions"]>[number][][] = [];
-  const shown = (topic: TopicView): TopicReply => {
+  return (topic) => {
     const count = Math.min(brokers.length, broker.topicSettings(topic.id).replicas);
     const partitions = shared[count] ?? [];
     shared[count] = partitions;
     for (let index = partitions.length; index < topic.partitions; index++)
       partitions.push({ error, index, leaderId, leaderEpoch, ...placesOf(count) });
-    const id = version >= 10 ? topicIdOf(broker, topic.id) : undefined;
+    const id = hasId ? topicIdOf(broker, topic.id) : undefined;
     return {
       name: topic.name,
       id,
       partitions: partitions.slice(0, topic.partitions),
-      operations: request.wantsTopicOperations
+      operations: hasOperations
         ? bitsOf(ON_TOPICS, (need) => grant.may(need, topic.name))
         : undefined,
     };
   };
+}
+
+const visibleTopics = ({ broker, grant }: ConnectionCall): TopicView[] =>
+  [...broker.topics()].filter((one) => isListed(one) && grant.may("any", one.name));
+
+/** Why a client learns nothing about a name, whether or not the topic exists. */
+function nameError(call: ConnectionCall, name: string): number | undefined {
+  if (!isName(name)) return CODE.invalidTopic;
+  return mayUse(call, "any", name) ? undefined : CODE.topicAuthorizationFailed;
+}
+
+async function topicsOf(
+  call: ConnectionCall,
+  request: Request,
+  notCreated: ReadonlyMap<string, number>,
+): Promise<TopicReply[]> {
+  const { broker, grant, version } = call;
+  const shown = describer(call, version >= 10, request.wantsTopicOperations);
   const asked = request.topics;
   if (asked === null || (version === 0 && asked.length === 0))
-    return [...broker.topics()]
-      .filter((one) => isListed(one) && grant.may("any", one.name))
-      .map(shown);
+    return visibleTopics(call).map(shown);
 
   const withId = topicFinder(broker);
   const seen = new Set<string>();
@@ -186,8 +205,8 @@ async function topicsOf(
     // A topic is described once, or a short request could ask for a huge reply.
     if (seen.has(name)) return [];
     seen.add(name);
-    if (!isName(name)) return [{ name, error: CODE.invalidTopic }];
-    if (!mayUse(call, "any", name)) return [{ name, error: CODE.topicAuthorizationFailed }];
+    const error = nameError(call, name);
+    if (error !== undefined) return [{ name, error }];
     if (found !== undefined) return [shown(found)];
     return [{ name, error: notCreated.get(name) ?? CODE.unknownTopicOrPartition }];
   });
@@ -223,6 +242,75 @@ export const METADATA = api({
       topics: await topicsOf(call, request, notCreated),
       operations: request.wantsClusterOperations ? onCluster(call) : undefined,
     };
+  },
+});
+
+/** The first partition of a page. */
+const CURSOR = optional(struct({ name: string, index: int32 }));
+
+/** Describes the named topics, or all, in pages by name and partition (KIP-966). Any node answers. It creates no topic. */
+export const DESCRIBE_TOPIC_PARTITIONS = api({
+  name: "DescribeTopicPartitions",
+  key: 75,
+  versions: [0, 0],
+  flexibleFrom: 0,
+  request: struct({
+    topics: listOf({ name: string }),
+    partitionsMax: withDefault(PAGE_PARTITIONS_MAX, int32),
+    cursor: CURSOR,
+  }),
+  reply: struct({
+    throttleMs: int32,
+    topics: listOf({
+      error: int16,
+      name: nullable(string),
+      id: uuid,
+      isInternal: bool,
+      partitions: listOf({
+        error: int16,
+        index: int32,
+        leaderId: int32,
+        leaderEpoch: int32,
+        replicas: list(int32),
+        inSync: list(int32),
+        eligibleLeaders: withDefault([], nullable(list(int32))),
+        lastEligibleLeaders: withDefault([], nullable(list(int32))),
+        offline: list(int32),
+      }),
+      operations,
+    }),
+    next: CURSOR,
+  }),
+  handle: async ({ topics: asked, partitionsMax, cursor }, call: ConnectionCall) => {
+    const isAll = asked.length === 0;
+    const from = cursor ?? { name: "", index: 0 };
+    const isAsked = cursor === null || isAll || asked.some(({ name }) => name === from.name);
+    if (!isAsked || from.index < 0)
+      return { topics: asked.map(({ name }) => ({ name, error: CODE.invalidRequest })) };
+    // A node that may be behind must not say that a topic is gone.
+    const missing = (await catchUp(call)) ? CODE.unknownTopicOrPartition : CODE.leaderNotAvailable;
+    const names = new Set((isAll ? visibleTopics(call) : asked).map(({ name }) => name));
+    const { broker } = call;
+    const shown = describer(call, true, true);
+    const pace = new Pace();
+    const topics: TopicReply[] = [];
+    let left = Math.max(1, Math.min(partitionsMax, PAGE_PARTITIONS_MAX));
+    for (const name of [...names].filter((one) => one >= from.name).sort()) {
+      if (left === 0) return { topics, next: { name, index: 0 } };
+      if (pace.isOver()) await pace.rest();
+      const [error, found] = [nameError(call, name), listedTopic(broker, name)];
+      if (error !== undefined || found === undefined) {
+        if (!isAll) topics.push({ name, error: error ?? missing });
+        continue;
+      }
+      const first = name === from.name ? from.index : 0;
+      const whole = shown(found);
+      const partitions = whole.partitions?.slice(first, first + left) ?? [];
+      topics.push({ ...whole, partitions });
+      if (first + left < found.partitions) return { topics, next: { name, index: first + left } };
+      left -= partitions.length;
+    }
+    return { topics };
   },
 });
 

@@ -82,3 +82,5 @@ export const STEP_POSITIONS = 10_000;
 export const BATCH_TURN_BYTES = 2048;
 /** Most records that one reply to Produce names as the causes of errors. */
 export const REPLY_CULPRITS_MAX = 10_000;
+/** Most partitions in a reply to DescribeTopicPartitions, as in Kafka. */
+export const PAGE_PARTITIONS_MAX = 2000;

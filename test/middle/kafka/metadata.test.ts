@@ -1,6 +1,7 @@
-// Metadata and DescribeCluster on a cluster of real processes tell which nodes run.
+// Metadata, DescribeCluster and DescribeQuorum on a cluster of real processes tell which nodes run.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
+import { DESCRIBE_QUORUM } from "../../../src/server/kafka/admin/quorum.ts";
 import { DESCRIBE_CLUSTER, METADATA } from "../../../src/server/kafka/metadata.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
 import { startCluster } from "../../support/process/cluster.ts";
@@ -31,6 +32,15 @@ test.each(["paused", "killed"])("a %s node is offline until it is back", async (
       await waitUntil(`a node shows ${counts}`, async () => (await shown(client)) === counts);
   };
   await untilAllShow("3,3,3,3,0");
+  for (const client of clients) {
+    const topics = [{ name: "__cluster_metadata", partitions: [{ index: 0 }] }];
+    const quorum = await client.ask(DESCRIBE_QUORUM, { topics }, 2);
+    const { brokers, controllerId } = await client.ask(DESCRIBE_CLUSTER, {});
+    expect(only(only(quorum.topics).partitions).leaderId).toBe(controllerId);
+    expect(quorum.nodes).toEqual(
+      brokers.map(({ id, host, port }) => ({ id, listeners: [{ name: "DEFAULT", host, port }] })),
+    );
+  }
 
   if (fault === "paused") gone.pause();
   else await gone.kill("SIGKILL");

@@ -104,6 +104,11 @@ const READS = [
     variant: "creating the topic",
     refuses: [UNKNOWN_TOPIC],
   }),
+  row("DescribeTopicPartitions", here(...RIGHTS), ({ topic }) => ({ topics: [{ name: topic }] })),
+  row("DescribeTopicPartitions", here(...RIGHTS), ({ topic }) => ({ cursor: { name: topic } }), {
+    variant: "all",
+    ...listed,
+  }),
   row("Fetch", READ, inTopic({ index: 0, maxBytes: 1000 }, { replicaId: -1, maxBytes: 1000 }), {
     version: 12,
   }),

@@ -24,6 +24,8 @@ const REPLY_LENGTH_MAX = 50_331_648;
 interface LeaderApi<Request, Reply> extends Api<Request, Reply> {
   /** Whether it refuses with the errors of a coordinator, instead of `notController`. */
   readonly isCoordinated?: boolean;
+  /** The last version that is passed on, if later ones need nothing more from the leader. An older leader can then answer them. */
+  readonly relayedVersionMax?: number;
   handle(request: Request, call: Call): NoInfer<Promise<Given<Reply>>>;
   /** The parts of a reply that have an error. They must be the reply's own objects. */
   verdictsOf(reply: NoInfer<Given<Reply>>): readonly { error?: number | undefined }[] | undefined;
@@ -79,7 +81,8 @@ async function carryOut<Request, Reply>(
   call: ConnectionCall,
 ): Promise<Given<Reply>> {
   const { config, lifecycle, longPolls } = call.serving;
-  const form = formOf(declared, call.version);
+  const version = Math.min(call.version, declared.relayedVersionMax ?? Infinity);
+  const form = formOf(declared, version);
   // Ids are views of the connection's input, so each attempt takes them from a copy.
   const pace = new Pace();
   const body = encode(declared.request, form, given as Given<Request>);
@@ -93,7 +96,7 @@ async function carryOut<Request, Reply>(
   const untilMs = performance.now() + waitMs;
   const leftMs = (): number => untilMs - performance.now();
   const there = async (): Promise<Given<Reply> | undefined> => {
-    const reply = await askLeader(call, declared.key, body, leftMs());
+    const reply = await askLeader(call, { key: declared.key, version, body }, leftMs());
     return reply === undefined ? reply : (decode(declared.reply, form, reply) as Given<Reply>);
   };
   let reply: Given<Reply> | undefined;
@@ -127,16 +130,15 @@ function asOneAccess(grant: Grant): Pick<RelayedRequest, "access" | "topics"> {
 /** Resolves to the leader's reply; undefined if none has come. */
 async function askLeader(
   call: ConnectionCall,
-  key: number,
-  body: string,
+  asked: Pick<RelayedRequest, "key" | "version" | "body">,
   waitMs: number,
 ): Promise<string | undefined> {
-  const { broker, grant, version } = call;
+  const { broker, grant } = call;
   let isOver = false;
   let reply: string | undefined;
   let isSent = false;
   await call.serving.longPolls.pause(call.signal, Math.max(1, waitMs), (wake) => {
-    const request = { key, version, body, rights: grant.rights, ...asOneAccess(grant) };
+    const request = { ...asked, rights: grant.rights, ...asOneAccess(grant) };
     const cancel = broker.relay.ask(request, (answer) => {
       reply = answer;
       wake();

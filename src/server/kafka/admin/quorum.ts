@@ -3,7 +3,19 @@
 import type { Call } from "../api.ts";
 import { CODE } from "../codes.ts";
 import { confirmLead } from "../locate.ts";
-import { int16, int32, int64, listOf, since, string, struct, withDefault } from "../wire/fields.ts";
+import {
+  int16,
+  int32,
+  int64,
+  listOf,
+  nullable,
+  since,
+  string,
+  struct,
+  uint16,
+  uuid,
+  withDefault,
+} from "../wire/fields.ts";
 import { atLeader } from "./at-leader.ts";
 
 /** The name under which Kafka's tools ask for the quorum. */
@@ -11,6 +23,7 @@ const QUORUM_TOPIC = "__cluster_metadata";
 
 const MEMBERS = listOf({
   id: int32,
+  directoryId: since(2, uuid),
   endOffset: int64,
   heardMs: since(1, withDefault(-1, int64)),
   caughtUpMs: since(1, withDefault(-1, int64)),
@@ -39,20 +52,23 @@ function quorumOf({ broker }: Call) {
   };
 }
 
-/** Describes the Raft cluster. Only the leader knows how far each member is. */
-export const DESCRIBE_QUORUM = atLeader({
+/** Only the leader knows how far each member is. */
+const AT_LEADER = atLeader({
   name: "DescribeQuorum",
   key: 55,
-  versions: [0, 1],
+  versions: [0, 2],
+  relayedVersionMax: 1,
   flexibleFrom: 0,
   request: struct({ topics: listOf({ name: string, partitions: listOf({ index: int32 }) }) }),
   reply: struct({
     error: int16,
+    message: since(2, nullable(string)),
     topics: listOf({
       name: string,
       partitions: listOf({
         index: int32,
         error: int16,
+        message: since(2, nullable(string)),
         leaderId: int32,
         leaderEpoch: int32,
         committedOffset: int64,
@@ -60,6 +76,10 @@ export const DESCRIBE_QUORUM = atLeader({
         observers: MEMBERS,
       }),
     }),
+    nodes: since(
+      2,
+      listOf({ id: int32, listeners: listOf({ name: string, host: string, port: uint16 }) }),
+    ),
   }),
   verdictsOf: (reply) => [reply],
   handle: async ({ topics }, call) => {
@@ -77,3 +97,16 @@ export const DESCRIBE_QUORUM = atLeader({
     };
   },
 });
+
+/** Describes the Raft cluster. The client's own node adds the addresses, because they depend on its listener. */
+export const DESCRIBE_QUORUM: typeof AT_LEADER = {
+  ...AT_LEADER,
+  async handle(request, call) {
+    const reply = await AT_LEADER.handle(request, call);
+    const { brokers } = call.broker.kafkaBrokers(call.listener);
+    // Java's client refuses a name that is empty or in lower case.
+    const name = call.listener.toUpperCase() || "DEFAULT";
+    const nodes = brokers.map(({ id, host, port }) => ({ id, listeners: [{ name, host, port }] }));
+    return { ...reply, nodes };
+  },
+};

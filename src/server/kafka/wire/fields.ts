@@ -64,6 +64,12 @@ export const int16 = fixed<number>(
   (reader) => reader.int16(),
   (writer, value) => writer.int16(value),
 );
+/** An unsigned number of 16 bits. */
+export const uint16 = fixed<number>(
+  0,
+  (reader) => reader.int16() & 0xff_ff,
+  (writer, value) => writer.int16(value),
+);
 /** A signed number of 32 bits. */
 export const int32 = fixed<number>(
   0,

@@ -2,6 +2,7 @@
 
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { join as joinPath } from "node:path";
+import { DELETE_RECORDS } from "../../../src/server/kafka/admin/records.ts";
 import { CODE } from "../../../src/server/kafka/codes.ts";
 import {
   DELETE_GROUPS,
@@ -23,6 +24,7 @@ import {
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../support/kafka.ts";
 import { assignmentOf, subscriptionOf } from "../../support/kafka-consumer-bytes.ts";
+import { transactor } from "../../support/kafka-transactor.ts";
 import { run } from "../../support/process/backup.ts";
 import { runCommand, startNode, waitUntil } from "../../support/process/node.ts";
 import { call, createTopic, metrics } from "../../support/process/node-client.ts";
@@ -370,4 +372,40 @@ test("a narrow token uses only the groups and positions of its topics", async ()
   const all = await narrow.ask(OFFSET_FETCH, { group: "shared", topics: null }, 7);
   expect(all.topics.map(({ name }) => name)).toEqual(["u"]);
   expect(only((await narrow.ask(DELETE_GROUPS, { groups: ["shared"] })).groups).error).toBe(denied);
+});
+
+test.each([
+  ["the log", {}],
+  ["memory", { RF_FEATURE_LEVEL_MAX: "3" }],
+])("a commit of -2 stores the start offset, also in a transaction in %s", async (_, env) => {
+  await using node = await start(testDirectory(), env);
+  const { client } = node;
+  const producer = await transactor(() => client, "t");
+  const plain = (offset: number) => commit(client, { group: "t" }, offset);
+  const transacted = async (offset: number) => (await producer.move(offset)) || producer.end(true);
+  await client.produce("t", 0, Array(9).fill({ value: "v" }));
+
+  for (const first of [0, 3]) {
+    const topics = [{ name: "t", partitions: [{ index: 0, offset: first }] }];
+    await client.ask(DELETE_RECORDS, { topics, timeoutMs: 60_000 });
+    for (const move of [plain, transacted])
+      for (const offset of [-1, -2, -3]) {
+        expect([await plain(7), await move(offset)]).toEqual([CODE.none, CODE.none]);
+        expect(await fetchPosition(client, "t")).toMatchObject({
+          nextOffset: offset === -2 ? first : -1,
+        });
+      }
+  }
+});
+
+test("with RF_GROUP_INITIAL_DELAY_MS=0, a new group waits for no second member", async () => {
+  await using node = await start(testDirectory(), { RF_GROUP_INITIAL_DELAY_MS: "0" });
+  using second = await KafkaClient.connect(node.port);
+  const request = { ...joining("g", ["t"]), rebalanceMs: 120_000 };
+
+  const first = await Promise.any(
+    [node.client, second].map((one) => one.ask(JOIN_GROUP, request, 3)),
+  );
+
+  expect([first.generation, first.members.length]).toEqual([1, 1]);
 });

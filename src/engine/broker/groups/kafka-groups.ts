@@ -60,7 +60,7 @@ export interface Place {
 
 /** Where a group continues in a partition. */
 export interface Position extends Place, GroupNote {
-  /** The next offset to read, which may lie past the end. Negative: none. */
+  /** The next offset to read, which may lie past the end. Negative: none, except `EARLIEST`. */
   readonly nextOffset: number;
 }
 
@@ -68,13 +68,15 @@ export interface Position extends Place, GroupNote {
 interface PositionPlan {
   /** Why each position is left out; undefined for those that `write` writes. */
   readonly errors: Errors;
+  /** All positions, with the partition's start offset in place of `EARLIEST`. */
+  readonly positions: readonly Position[];
   /** The space that `write` needs in the entry. */
   readonly bytes: number;
   write(): void;
 }
 
 /** Like a plan, but `submit` finds the space itself, and may go on in further entries. */
-type Change = Omit<PositionPlan, "write"> & { submit(): void };
+type Change = Omit<PositionPlan, "write" | "positions"> & { submit(): void };
 
 /** Kafka's groups, as the listener uses them. */
 export type KafkaGroupApi = Pick<
@@ -113,6 +115,9 @@ interface Parts {
   /** Maximum number of changes that may wait for their log entry. */
   readonly waitingMax: number;
 }
+
+/** The offset with which Kafka's clients mean a partition's first record. kafkajs commits it to reset a group. */
+const EARLIEST = -2;
 
 const SHORT_NAME = /^[^\0].{0,254}$/su;
 
@@ -345,8 +350,9 @@ export class KafkaGroups {
   }
 
   /** Checks the positions of a plain name against the topics and the limits. The caller writes them with `Writes.together`. */
-  plan(name: string, positions: readonly Position[]): PositionPlan {
+  plan(name: string, given: readonly Position[]): PositionPlan {
     const { commits } = this.#parts;
+    const positions = given.map((one) => (one.nextOffset === EARLIEST ? this.#atStart(one) : one));
     const group = encodeText(name);
     const room = commits.room(group);
     const writes: (() => void)[] = [];
@@ -372,7 +378,13 @@ export class KafkaGroups {
     const write = (): void => {
       for (const one of writes) one();
     };
-    return { errors, bytes, write };
+    return { errors, positions, bytes, write };
+  }
+
+  /** Drops the epoch, which is that of another offset: a consumer could take the pair for a truncation. */
+  #atStart(position: Position): Position {
+    const nextOffset = this.#topicOf(position)?.startOffset[position.partition] ?? 0;
+    return { ...position, nextOffset, leaderEpoch: -1 };
   }
 
   #topicOf({ topic: name, partition, topicId }: Place): Topic | undefined {

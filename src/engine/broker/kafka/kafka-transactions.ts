@@ -395,8 +395,8 @@ export class KafkaTransactions {
       if (error === "staleMemberEpoch") return fail("illegalGeneration");
       // A member that waits for its assignment may still end the transaction of its last one.
       if (error !== undefined && error !== "rebalanceInProgress") return fail(error);
-      const { errors } = groups.plan(group, positions);
-      const sound = positions.flatMap((position, i) => {
+      const { errors, positions: planned } = groups.plan(group, positions);
+      const sound = planned.flatMap((position, i) => {
         const topicId = replica.state.byName(position.topic)?.id ?? 0;
         const metadata = new Uint8Array(position.metadata);
         const nextOffset = Math.min(position.nextOffset, Number.MAX_SAFE_INTEGER - 1);

@@ -310,7 +310,9 @@ class Settlements {
   }
 
   #placeOf(queueId: number, partition: number, offset: number): number {
-    return (queueId * 31 + partition * 17 + offset) % this.#capacity;
+    // Partitions often have similar offsets. Fibonacci hashing sets them far apart, or each would overwrite its neighbour's newest.
+    const start = Math.imul(queueId * 256 + partition, 0x9e_37_79_b1) >>> 16;
+    return (start + offset) % this.#capacity;
   }
 
   add(queueId: number, partition: number, offset: number, tag: number, how: number): void {

@@ -116,6 +116,11 @@ export class Idempotency {
     return found;
   }
 
+  /** Whether the request that `find` has just returned is not applied yet. */
+  get isFoundUnderWay(): boolean {
+    return this.#foundIndex > 0;
+  }
+
   /** Whether a scope has idempotency keys that have not expired, applied or in flight. */
   hasKeys(scope: number): boolean {
     const { state, appliedIndex, time } = this.#replica;

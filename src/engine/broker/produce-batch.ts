@@ -72,9 +72,7 @@ export class BatchProducer {
         return undefined;
     }
     const bytes = bytesOf(batch, topic);
-    const refusal = gate.diskRefusal ?? gate.sizeRefusal(bytes);
-    if (refusal === undefined) this.#write(waiter, topic, batch, bytes, note);
-    return refusal;
+    return gate.sizeRefusal(bytes) ?? this.#write(waiter, topic, batch, bytes, note);
   }
 
   #print({ source, records }: BatchRequest, isByBody: boolean): void {
@@ -83,7 +81,14 @@ export class BatchProducer {
       .bytes(isByBody ? source : untracedContent(records, source.length));
   }
 
-  #write(waiter: number, topic: Topic, batch: BatchRequest, bytes: number, note: BatchNote): void {
+  /** Stores the new records of a batch. A full disk refuses only a batch that has some. */
+  #write(
+    waiter: number,
+    topic: Topic,
+    batch: BatchRequest,
+    bytes: number,
+    note: BatchNote,
+  ): Refusal | undefined {
     const replica = this.#replica;
     const producer = this.#producer;
     const { idempotencyKey: key, valueBytesMax } = batch;
@@ -92,18 +97,23 @@ export class BatchProducer {
     request.topicId = topic.id;
     // The clock is read once, so that every record that is accepted here has raised the time lead in `#open`.
     const nowMs = replica.writes.entryMs;
+    const full = replica.gate.diskRefusal;
     let count = 0;
+    let isUnderWay = false;
     const results = batch.records.map((record): BatchResult => {
       if ("code" in record) return record;
-      const refusal =
-        recordRefusal(record, topic, valueBytesMax) ??
-        producer.rules.timeRefusal(topic, record.traits, nowMs);
-      if (refusal !== undefined) return refusal;
+      // The key comes first: a refusal would deny that the record is stored.
       const known = producer.earlier(fill(request, record));
       if (known !== undefined) {
+        isUnderWay ||= producer.isEarlierUnderWay;
         const duplicate = producer.duplicateOf(known, request);
         return { partition: known.partition, offset: known.firstOffset, duplicate };
       }
+      const refusal =
+        recordRefusal(record, topic, valueBytesMax) ??
+        producer.rules.timeRefusal(topic, record.traits, nowMs) ??
+        full;
+      if (refusal !== undefined) return refusal;
       if (count++ === 0) this.#open(topic, batch, bytes, nowMs);
       const partition = record.partition >= 0 ? record.partition : nextPartition(topic, record.key);
       return {
@@ -112,22 +122,24 @@ export class BatchProducer {
         duplicate: DUPLICATE.no,
       };
     });
+    if (full !== undefined && results.includes(full)) return full;
     note(results);
-    if (key !== undefined) {
+    if (key !== undefined && full === undefined) {
       if (count === 0) replica.batcher.open(bytes);
       const done = { partition: 0, count, firstOffset: 0, detail: encodeResults(results, before) };
       this.#keys.remember(batchScope(topic.id), key, done);
     } else if (count === 0) {
-      // Nothing is logged, but the original of a duplicate may still be in flight.
-      replica.confirm(
-        () => replica.sink.produced(waiter, 0, 0, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked),
-        (reason) => replica.sink.refused(waiter, reason),
-      );
-      return;
+      const answer = (): void =>
+        replica.sink.produced(waiter, 0, 0, 0, NO_ENTRY, SYNCED.unknown, DUPLICATE.unchecked);
+      // A duplicate waits for its original, but not for other entries that a full disk holds up.
+      if (full !== undefined && !isUnderWay) queueMicrotask(answer);
+      else replica.confirm(answer, (reason) => replica.sink.refused(waiter, reason));
+      return undefined;
     }
     replica.concerns.add(batch.ack, waiter, 0, count, 0, firstWrite(key));
     replica.batcher.close();
     replica.writes.wantSubmit();
+    return undefined;
   }
 
   /** Reserves the space for the records of a batch. Their partitions are not chosen yet, so all get the lead of the latest event time. */

@@ -120,6 +120,11 @@ export class Producer {
     return this.#keys.find(request.topicId, request.idempotencyKey, request.partition);
   }
 
+  /** Whether the request that `earlier` has just found is not applied yet. */
+  get isEarlierUnderWay(): boolean {
+    return this.#keys.isFoundUnderWay;
+  }
+
   /**
    * 1 if a request has the content of the one that `earlier` has just found, else 2. Other content is no error, since a
    * client may put a new timestamp into a retry.

@@ -61,14 +61,15 @@ export class StagedTransactions {
   /** Adds a copy of a batch. A lost transaction discards it without an error, since clients repeat a batch after most errors. */
   addBatch(id: string, batch: EncodedBatch, valueBytes: number): Refusal | Decision {
     const { replica, producer, sequences } = this.#parts;
+    const staged = this.#open.get(id);
+    const verdict = staged?.check(batch);
+    if (verdict === "repeat") return succeed(undefined);
     const topic = replica.state.byId(batch.topicId);
     const refusal =
       replica.gate.diskRefusal ??
       (topic && producer.leads.refusal(topic, batch.eventMsMin, batch.eventMsMax));
     if (refusal !== undefined) return refusal;
-    const staged = this.#open.get(id);
-    const verdict = staged?.check(batch);
-    if (staged === undefined || verdict === "repeat") return succeed(undefined);
+    if (staged === undefined) return succeed(undefined);
     // A gap before the first batch is no error: a lost transaction leaves one.
     const isLate =
       verdict === "first" && sequences.check(batch) !== "next" && !sequences.isAhead(batch);

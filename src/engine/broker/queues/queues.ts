@@ -258,9 +258,13 @@ export class Queues {
     readonly group: string;
     readonly settlements: readonly Settlement[];
   }): Promise<Result<readonly SettlementOutcome[], Refusal>> {
-    return this.#settledFind(request).then((found) =>
-      found.ok ? this.#settling.settle(found.value[0], request.settlements) : found,
-    );
+    return this.#settledFind(request).then((found) => {
+      if (found.ok) return this.#settling.settle(found.value[0], request.settlements);
+      // A repeat is answered on a full disk too.
+      const known =
+        found.error.code === "disk_full" ? this.#find(request.topic, request.group) : found;
+      return known.ok ? this.#settling.settle(known.value.queue, request.settlements) : found;
+    });
   }
 
   /** Gives dead letters back to the queues in which they died. */

@@ -57,6 +57,11 @@ export class Settling {
       read.push({ settlement, id });
     }
     const gate = this.#replica.gate.refusal;
+    // A repeat needs no space, and `disk_full` would deny that the first request is stored.
+    const isRepeat = ({ settlement: { kind }, id }: Read): boolean =>
+      this.#repeated(queue, kind, id) === OUTCOMES[kind];
+    if (gate?.code === "disk_full" && read.every(isRepeat))
+      return Promise.resolve(succeed(read.map(({ settlement }) => OUTCOMES[settlement.kind])));
     if (gate !== undefined) return Promise.resolve(fail(gate));
     // Another request is changing one of the jobs to settle. That request may be an earlier attempt of the same settlement.
     if (read.some(({ id }) => this.#changes.isBusy(queue, id)))

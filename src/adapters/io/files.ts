@@ -3,6 +3,7 @@
 
 import {
   closeSync,
+  fstatSync,
   ftruncateSync,
   lstatSync,
   mkdirSync,
@@ -57,6 +58,8 @@ export class NodeFiles implements Files {
    * descriptors that were open at that time: a sync on a descriptor that is opened later may succeed although data was lost.
    */
   readonly #unsynced = new Map<string, number>();
+  /** The descriptors that `pin` has opened. */
+  readonly #pinned = new Map<string, number>();
 
   /** @param directory Absolute path of the data directory. */
   constructor(directory: string) {
@@ -73,7 +76,28 @@ export class NodeFiles implements Files {
     );
   }
 
+  /** Keeps a file open, so that `size` and `read` still find it after another process removes it. False if it does not exist. */
+  pin(name: string): boolean {
+    try {
+      this.#pinned.getOrInsertComputed(name, () =>
+        attempt(`open ${name}`, () => openDescriptor(this.#path(name), "r")),
+      );
+      return true;
+    } catch (error) {
+      if (error instanceof FileError && error.kind === "not_found") return false;
+      throw error;
+    }
+  }
+
+  /** Closes the files that `pin` has opened. */
+  unpinAll(): void {
+    for (const descriptor of this.#pinned.values()) closeSync(descriptor);
+    this.#pinned.clear();
+  }
+
   size(name: string): number | undefined {
+    const pinned = this.#pinned.get(name);
+    if (pinned !== undefined) return attempt(`look at ${name}`, () => fstatSync(pinned).size);
     return attempt(
       `look at ${name}`,
       () => statSync(this.#path(name), { throwIfNoEntry: false })?.size,
@@ -82,6 +106,8 @@ export class NodeFiles implements Files {
 
   read(name: string, position: number, into: Uint8Array): number {
     try {
+      const pinned = this.#pinned.get(name);
+      if (pinned !== undefined) return readFully(pinned, into, position);
       return this.#with(name, "r", (descriptor) => readFully(descriptor, into, position));
     } catch (error) {
       throw asReadError(error, `read ${into.length} bytes at ${position} of ${name}`);

@@ -94,6 +94,7 @@ export { type RecoveredLog, type RecoveryOptions, recover } from "./recovery/rec
 export { readMetadata } from "./repair/damaged-metadata.ts";
 export { type Hole, Holes, holeChunks, type Wanted } from "./repair/holes.ts";
 export { BehindCut, type KeyChange } from "./repair/left-out.ts";
+export { pinnedLog } from "./repair/pinned-log.ts";
 export { finishRepair, Rebuild } from "./repair/rebuild.ts";
 export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/salvage.ts";
 export { Survey } from "./repair/survey.ts";

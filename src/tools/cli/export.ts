@@ -2,7 +2,7 @@
 
 import { isUtf8 } from "node:buffer";
 import { resolve } from "node:path";
-import { isLocked } from "../../adapters/io/mod.ts";
+import { isLocked, NodeFiles } from "../../adapters/io/mod.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { headerMembersOf } from "../../base/model/header-list.ts";
@@ -10,6 +10,7 @@ import { RecordCursor } from "../../base/model/record.ts";
 import {
   FileError,
   type Files,
+  pinnedLog,
   Salvage,
   type SalvagedRecords,
   startProblems,
@@ -59,7 +60,10 @@ export function stateProblems(files: Files): readonly string[] {
 /** Prints every undamaged record of a data directory. Returns the exit status: 3 when records may be missing. */
 function printDirectory(directory: string, { values }: Given<"export">, voice: Voice): number {
   const files = dataDirectory(directory, "export");
-  const salvage = new Salvage(files, { topic: values.topic || undefined });
+  const isRunning = isLocked(directory);
+  const opened = new NodeFiles(directory);
+  const pinned = isRunning ? pinnedLog(opened, files) : undefined;
+  const salvage = new Salvage(pinned ?? files, { topic: values.topic || undefined });
   const isWanted = ({ topic, topicId }: Pick<SalvagedRecords, "topic" | "topicId">): boolean =>
     values.topic === "" || values.topic === (topic ?? String(topicId));
   let lines: string[] = [];
@@ -80,9 +84,10 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
     }
   }
   flush();
+  opened.unpinAll();
   const found = stateProblems(files);
   // A running node has passed these checks, and its writes make them fail.
-  const isInUse = found.length > 0 && isLocked(directory);
+  const isInUse = (isRunning && pinned === undefined) || (found.length > 0 && isLocked(directory));
   const problems = [
     ...salvage.foreign.map(
       (name) => `Left out ${name}: it belongs to another cluster than meta.json`,
@@ -103,6 +108,7 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
             records: count,
             damaged_places: damagedPlaces,
             missing: missingFacts(missing),
+            ...(isInUse && { in_use: true }),
             ...(problems.length > 0 && { problems }),
             ...packedFacts(packed),
           })

@@ -7,7 +7,7 @@ import type { RecordSlice } from "../../../base/model/record.ts";
 import type { IndexPoint } from "../format/offset-index.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
-import type { ChunkVisitor } from "./chunk-scan.ts";
+import type { ChunkVisitor, DataFilter } from "./chunk-scan.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 import { nearestPosition } from "./walk.ts";
 
@@ -137,7 +137,8 @@ export class FloorWalk {
    * to read from the disk. The promise rejects if a file cannot be read.
    */
   step(bytesMax: number): undefined | Promise<void> {
-    for (let left = bytesMax; left > 0; left -= this.#reader.tuning.walkedStretchBytesMin) {
+    const { scan, tuning } = this.#reader;
+    for (let left = bytesMax; left > 0; left -= tuning.walkedStretchBytesMin) {
       const segment = this.#enter();
       if (segment === undefined) return undefined;
       let position = Number.POSITIVE_INFINITY;
@@ -146,8 +147,13 @@ export class FloorWalk {
         this.#leave(segment);
         continue;
       }
-      const end = this.#reader.scan.visit(segment, position, left, this.#visit);
-      if (end instanceof Promise) return end.then((reached) => this.#walked(segment, reached));
+      const end = scan.visit(segment, position, left, this.#visit, this.#needsData);
+      if (end instanceof Promise)
+        return end.then((reached) => {
+          this.#walked(segment, reached);
+          // Retention takes one step per tick, and an archive needs a short read for each partition.
+          return this.step(left - Math.max(reached - position, tuning.walkedStretchBytesMin));
+        });
       this.#walked(segment, end);
       left -= end - position;
     }
@@ -192,6 +198,12 @@ export class FloorWalk {
       this.#add(place.search, segment);
     }
   }
+
+  /** If a start offset lies inside a batch, only the records tell how many of its bytes are already deleted. */
+  readonly #needsData: DataFilter = ({ key, baseOffset, count }) => {
+    const offset = this.#places.get(key)?.search.offset ?? baseOffset;
+    return baseOffset < offset && offset < baseOffset + count;
+  };
 
   readonly #visit: ChunkVisitor = (chunk, bytes, start) => {
     const place = this.#places.get(chunk.key);

@@ -1,4 +1,4 @@
-// The state of one read of a set of partitions, and where the indexes let it continue. It passes the files oldest first, each
+// The state of one read of a set of partitions, and where the indexes let it continue. It scans the files oldest first, each
 // once for all partitions that have their next records there.
 
 import type { DamagedRecords } from "../../../base/lib/fatal.ts";
@@ -19,7 +19,7 @@ export interface StoredSlice extends RecordSlice {
 export interface ReadLimits {
   readonly maxRecords: number;
   readonly maxBytes: number;
-  /** A read that has a record also ends once it has looked at so many bytes in vain. */
+  /** A read that has a record also ends once it has scanned this many bytes of unrelated data. */
   readonly maxPassedBytes?: number;
 }
 
@@ -48,7 +48,7 @@ export interface Place {
 export interface Part extends Place {
   readonly key: number;
   readonly range: ReadRange;
-  /** What it still wants. */
+  /** The records and bytes that the read may still return for it. */
   records: number;
   bytes: number;
   readonly slices: StoredSlice[];
@@ -69,23 +69,23 @@ export class Walk {
   position = 0;
   /** The partitions that may have wanted records in this file from this position on. */
   readonly parts = new Map<number, Part>();
-  /** How many of them have not enough yet. */
+  /** How many of them still need records. */
   wanting = 0;
-  /** What the read still wants in all. */
+  /** The records and bytes that the whole read may still return. */
   records: number;
   bytes: number;
   /** The number of its slices, and the last one. */
   found = 0;
   last: StoredSlice | undefined;
-  /** Bytes of the log that the read looks at next, before it asks the index again. */
+  /** Bytes of the log that the read scans next, before it consults the index again. */
   strideBytes = 0;
   /** What it loads beyond them, so that the last entry is complete. */
   slackBytes = 0;
   /** Log entries larger than this are read in parts: their commands, and then only the wanted records. */
   wholeBytesMax = 0;
-  /** Bytes of the log that the read has passed, or whose buffers it holds. */
+  /** Bytes of the log that the read has scanned without a result, or keeps in buffers. */
   spentBytes = 0;
-  /** Bytes of the log that it has looked at and not returned. */
+  /** Bytes of the log that it has scanned and not returned. */
   passedBytes = 0;
   readonly #segments: SegmentSet;
   readonly #tuning: LogTuning;
@@ -109,7 +109,7 @@ export class Walk {
     return this.records <= 0 || this.bytes <= 0;
   }
 
-  /** Moves to where the read looks next. Returns false if it has enough, has used its budget, or has nothing left to read. */
+  /** Moves to the next position to scan. Returns false if it has enough, has used its budget, or has nothing left to read. */
   advance(): boolean {
     const isSpent =
       this.spentBytes >= this.#tuning.readBudgetBytes || this.passedBytes >= this.#passedBytesMax;
@@ -124,7 +124,7 @@ export class Walk {
     return false;
   }
 
-  /** Counts bytes of the log that the read has looked at in vain. Unless it can jump, it looks at more next time. */
+  /** Counts scanned bytes without wanted records. The next disk read is larger, unless the index lets the read skip ahead. */
   passed(bytes: number): void {
     this.spentBytes += bytes;
     this.strideBytes = Math.min(4 * this.strideBytes, this.#tuning.readPieceBytes);
@@ -138,13 +138,13 @@ export class Walk {
     part.fault = fault;
   }
 
-  /** The partitions that cannot get past the present position by their indexes. */
+  /** The partitions for which the index cannot skip the current position. */
   blocked(): Part[] {
     const here = [...this.parts.values()].filter((part) => !hasEnough(part));
     return here.filter((part) => this.#nearest(part) <= this.position);
   }
 
-  /** Takes out the partitions that are not complete, each with its place. The read goes on with those that `resume` gets. */
+  /** Removes and returns the unfinished partitions. The read continues with those that are passed to `resume`. */
   pause(): Part[] {
     const open = [...this.parts.values()];
     for (const part of open) this.leave(part);
@@ -198,7 +198,7 @@ export class Walk {
     else others.push(part);
   }
 
-  /** Goes on in the oldest file that a partition waits for, so that those behind catch up and are then read with the others. */
+  /** Moves to the oldest file that a partition needs, so that lagging partitions catch up and are then read with the others. */
   #enter(): boolean {
     let oldest: LiveSegment | undefined;
     for (const file of this.#waiting.keys())

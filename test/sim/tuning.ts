@@ -259,10 +259,12 @@ const LOG: Choices<LogTuning> = {
   rewriteMemoryBytes: [0, 20_000],
   rewriteWindowBytes: [1, 3000],
   archiveEntryBytes: [1, 100, 1000],
-  // `drawSorting` draws these three.
+  // `drawSorting` draws these.
   scatteredChunkBytes: [],
   sortLookMs: [],
   sortKeysAgeMs: [],
+  sortGrowthMax: [],
+  sortSamplesMax: [],
   blockCacheBytes: [0, 5000],
   keyMapBytes: [],
   keyPieceBytes: [],

@@ -49,6 +49,10 @@ export interface LogTuning {
   /** Milliseconds between two searches for a segment to sort, and the age from which one with changes of keys is sorted. */
   readonly sortLookMs: number;
   readonly sortKeysAgeMs: number;
+  /** A sort is discarded if it multiplies the disk space of its segment by more than this. */
+  readonly sortGrowthMax: number;
+  /** Number of blocks from which a sort estimates the compressed size of a plain segment. */
+  readonly sortSamplesMax: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
@@ -156,6 +160,8 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   scatteredChunkBytes: 8 << 10,
   sortLookMs: 250,
   sortKeysAgeMs: 24 * 3600 * 1000,
+  sortGrowthMax: 1.25,
+  sortSamplesMax: 64,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
   compressLookMs: 500,

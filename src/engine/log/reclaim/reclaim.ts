@@ -1,6 +1,6 @@
-// Says what can be freed, and chooses the files and records for the rewriter. Files without live records are removed, and files
-// with few are rewritten. In idle times it sorts. There is one task at a time, in small steps, so that a sync of the log waits for one step at most.
-// Only files that the full state snapshot covers are touched, and none that the register of holds keeps.
+// Chooses the files and records for the rewriter. Files without live records are removed, and files with few are rewritten.
+// When there are none, segments are sorted. One task runs at a time, in small steps, so that an fsync of the log waits for one
+// step at most. A file is changed only if the full state snapshot covers it and `LogHolds` does not retain it.
 
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
@@ -13,7 +13,7 @@ import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import type { LogParts, Purpose, Rewriter } from "./rewriter.ts";
+import { type LogParts, type Purpose, type Rewriter, SortGrows } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogParts {
@@ -22,7 +22,7 @@ interface ReclaimOptions extends LogParts {
   readonly rewriter: Rewriter;
 }
 
-/** The two sizes of a file. */
+/** A file's uncompressed size, and its size on the disk. */
 export interface Sizes {
   readonly plainBytes: number;
   readonly disk: DiskBytes;
@@ -30,9 +30,9 @@ export interface Sizes {
 
 /** Reclaims the disk space of one log's deleted records. */
 export class Reclaimer {
-  /** The plain bytes of sealed files that are live and dead, as of the last look. */
+  /** The plain bytes of sealed files that are live and dead, as of the last check. */
   readonly probe = { liveBytes: 0, deadBytes: 0 };
-  /** About what the files that are worth a rewrite now will free. */
+  /** An estimate of the disk space that the pending rewrites will free. */
   reclaimable = DiskBytes.NONE;
   /** Whether it wants a newer full state snapshot: it can only reclaim segments that the snapshot covers. */
   wantsBase = false;
@@ -50,7 +50,7 @@ export class Reclaimer {
   /** Plain size of the files that are worth a rewrite. */
   #waitingBytes = 0;
   #nowMs = Number.POSITIVE_INFINITY;
-  /** Version stamp of the log when the last look found nothing to do. */
+  /** Version stamp of the log when the last check found nothing to do. */
   #settled = "";
 
   constructor(options: ReclaimOptions) {
@@ -80,12 +80,13 @@ export class Reclaimer {
     return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
   }
 
-  /** Whether at most half of a file is live, so that each byte of a rewrite frees one. */
+  /** Whether at most half of a file is live, and a rewrite would free disk space. */
   isSparse(file: LiveSegment): boolean {
-    return 2 * this.#shares.of(file).keptBytes <= file.position;
+    const { keptBytes } = this.#shares.of(file);
+    return 2 * keptBytes <= file.position && !this.sorter.wouldGrow(file, keptBytes);
   }
 
-  /** The sizes that reclaiming will leave of a file that nobody holds, with these start offsets. */
+  /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
   resting(file: LiveSegment, floorOf: Floors["floorOf"]): Sizes {
     const { keptBytes } = shareOf(file, floorOf, this.#options.rewriter.isSorted);
     const plainBytes = this.#isWorthIt(file, keptBytes) ? keptBytes : file.position;
@@ -94,8 +95,10 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
+    // Every archive is ordered by partition, so reclaiming can enlarge a file as sorting does.
+    if (this.sorter.wouldGrow(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
-    // The dead records may be the ones that did not shrink. A full disk tries that too.
+    // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
     return Math.max(deadBytes / file.position, shareAtMost) >= deadShareMin(space, tuning);
   }
@@ -104,7 +107,7 @@ export class Reclaimer {
     return diskBytesOf(file).times(1 - this.#shares.of(file).keptBytes / file.position);
   }
 
-  /** Takes the next step, if one is due. @param rival What other work would free that waits for this lane on a short disk. */
+  /** Takes the next step, if one is due. @param rival On a short disk, the space that a waiting compression would free. */
   step(nowMs: number, floors: Floors, rival: DiskBytes): void {
     const { keys, rewriter, segmentBytes, space, tuning } = this.#options;
     const { lane } = this;
@@ -121,7 +124,7 @@ export class Reclaimer {
     keys.tick(nowMs, space.usable.minus(space.reserve.times(2)));
     lane.continue();
     if (lane.isBusy) return;
-    // The next pass does without the temporary file.
+    // Free the temporary file. On a short disk, the next pass uses none.
     if (this.#hasSpill && space.isShort) this.#endPass(true);
     this.#look(floors, rival);
     if (lane.isBusy || rival.isPositive) return;
@@ -152,11 +155,11 @@ export class Reclaimer {
     const free = sealed.filter(
       (file) => isReleased(file, spareIndex) && !file.isRepairing && file.chain.index > 1,
     );
-    // No event tells that room has become free, so time counts too.
+    // No event reports newly free disk space, so the check also repeats periodically.
     const period = Math.floor(this.#nowMs / (1 + tuning.reclaimAgainMs / 5));
     const seen = `${this.#shares.seen} ${this.#baseIndex} ${space.isFull} ${free.length} ${rival.count} ${period}`;
     if (seen === this.#settled) return;
-    // A small gain does not cost a reader its entries, unless the disk is full.
+    // Unless the disk is full, a file whose entries a reader still needs is rewritten only if half of it is deleted.
     const waiting = free.filter((file) =>
       space.isFull || isReleased(file, unneededIndex) ? this.#isWorthIt(file) : this.isSparse(file),
     );
@@ -219,7 +222,7 @@ export class Reclaimer {
     return olds && this.#rewrite(olds, floors, "reclaim");
   }
 
-  /** For each of these files, it and those after it that can become one archive. */
+  /** Yields, for each file, the longest run of adjacent files that starts with it and fits into one archive. */
   *#runsOf(files: readonly LiveSegment[], countMax: number): Generator<LiveSegment[], undefined> {
     const { rewriter, segments, segmentBytes } = this.#options;
     const all = segments.all();
@@ -253,7 +256,8 @@ export class Reclaimer {
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
-      rewriter.failed(error, olds, this.#nowMs);
+      if (error instanceof SortGrows) this.sorter.noteGrowth(olds, error.growth);
+      else rewriter.failed(error, olds, this.#nowMs);
     }
   }
 
@@ -292,7 +296,7 @@ export class Reclaimer {
     rewriter.keep([]);
   }
 
-  /** A file whose rewrite has no room is left out, because later ones may free some. */
+  /** Skips a file if the disk has no space for its rewrite, because the rewrites of later files may free some. */
   *#sift({ file, plan, order, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
     const { keys, rewriter } = this.#options;
     if (!rewriter.wouldFree(file)) return;

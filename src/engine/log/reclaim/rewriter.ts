@@ -1,5 +1,5 @@
-// The one writer of files that replace others. Reclaiming, sorting, purges and compaction by key choose records, and this writes
-// them to an archive, compressed at once where that pays. Then it updates the manifest, and removes the old files.
+// Writes every file that replaces others. Reclaiming, sorting, purges and compaction by key choose the records. The rewriter
+// writes them to an archive, compressed if that saves space. Then it updates the manifest, and removes the old files.
 
 import type { SieveOrder } from "../compaction/sieve-order.ts";
 import {
@@ -14,14 +14,14 @@ import { FileError, type Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { encodeArchiveHeader, encodeLead } from "../format/archive.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
-import { compressedName } from "../format/compressed.ts";
+import { blockCount, compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
 import { COMPRESSED_FORMAT, fileName, SORTED_FORMAT } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
 import { CHAIN_START, SEGMENT_DATA_START } from "../format/segment.ts";
-import type { ArchivePlan, BlockLayout } from "../jobs.ts";
+import type { ArchivePlan, BlockLayout, Content } from "../jobs.ts";
 import {
   archiveOf,
   diskBytesOf,
@@ -67,11 +67,22 @@ interface Choice {
   readonly contents: Contents;
 }
 
+/** Thrown when a sort is discarded, because its archive takes clearly more disk space than its segment. */
+export class SortGrows extends Error {
+  /** The archive's disk space divided by the segment's. */
+  readonly growth: number;
+
+  constructor(growth: number) {
+    super(`The sorted file takes ${growth} times the disk space`);
+    this.growth = growth;
+  }
+}
+
 /** Rewrites the files of one log. */
 export class Rewriter {
   /** Counts since startup: replacements, the files that they removed, the disk space that they freed, and damaged new files. */
   readonly probe = { runs: 0, files: 0, bytes: 0, failures: 0 };
-  /** Called when a new file has come back damaged. The old ones are intact, and are rewritten again later. */
+  /** Called when a new file fails its verification. The old ones are intact, and are rewritten again later. */
   onFailed: (message: string) => void = () => undefined;
   /** Whether plain files may become compressed ones. */
   compresses = false;
@@ -88,7 +99,7 @@ export class Rewriter {
   #format: number;
   #savedFormat: number;
   /** The files whose last rewrite has failed: when the next may begin, and after how many failures. */
-  #rests = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
+  #backoffs = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
 
   constructor(parts: LogParts) {
     this.#parts = parts;
@@ -110,7 +121,7 @@ export class Rewriter {
     this.#savedFormat = Math.max(this.#savedFormat, format);
   }
 
-  /** Where a reader of the changes of keys can go on from an index: after the entries that are gone without having had any. */
+  /** The index at which a watch can resume. It skips deleted entries that changed no key. */
   afterKeyless(index: number): number {
     const [first = 0, last = -1] = this.#parts.manifest.current.keyless ?? [];
     return first <= index && index <= last ? last + 1 : index;
@@ -118,21 +129,21 @@ export class Rewriter {
 
   /** Whether a rewrite of a file may begin. */
   mayRewrite(file: LiveSegment, nowMs: number): boolean {
-    const isRested = nowMs >= (this.#rests.get(file)?.untilMs ?? nowMs);
-    return isRested && !file.isDamaged && this.#isListed(file) && this.wouldFree(file);
+    const isDue = nowMs >= (this.#backoffs.get(file)?.untilMs ?? nowMs);
+    return isDue && !file.isDamaged && this.#isListed(file) && this.wouldFree(file);
   }
 
-  /** A file that a backup or a transfer has open keeps its space. A short disk has no room for a second form of it. */
+  /** False on a short disk for a file that a backup or a transfer has open, because removing it would free no space. */
   wouldFree(file: LiveSegment): boolean {
     return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
   }
 
   /** Lets the files that have failed be tried again at once. */
   wake(): void {
-    this.#rests = new WeakMap();
+    this.#backoffs = new WeakMap();
   }
 
-  /** Handles the end of a task by an exception. Its files rest, longer each time. Throws unless the node can go on. */
+  /** Handles the exception of a task: its files are retried with exponential backoff. Throws if the node must stop. */
   failed(error: unknown, olds: readonly LiveSegment[], nowMs: number): void {
     const { segments, tuning, onDamage } = this.#parts;
     if (!(error instanceof FileError)) throw error;
@@ -141,9 +152,9 @@ export class Rewriter {
       (old) => error.kind !== "no_space" && error.message.includes(nameOf(old)),
     );
     for (const old of olds) {
-      const failures = Math.min(this.#rests.get(old)?.failures ?? 0, 3);
+      const failures = Math.min(this.#backoffs.get(old)?.failures ?? 0, 3);
       const untilMs = nowMs + tuning.reclaimAgainMs * 2 ** failures;
-      this.#rests.set(old, { untilMs, failures: failures + 1 });
+      this.#backoffs.set(old, { untilMs, failures: failures + 1 });
     }
     for (const old of blamed)
       if (segments.has(old) && this.#isListed(old)) onDamage(old, error.message);
@@ -161,7 +172,7 @@ export class Rewriter {
       throw new FileError("not_found", "A file was replaced during its rewrite");
   }
 
-  /** Keeps the compressed ones of these files decompressed for the following jobs, in place of those before. */
+  /** Caches the decompressed content of these files for the following jobs. Evicts the files of the previous call. */
   keep(olds: readonly LiveSegment[]): void {
     const { jobs, tuning } = this.#parts;
     const compressed = olds.filter(({ isCompressed }) => isCompressed);
@@ -209,7 +220,7 @@ export class Rewriter {
     return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
   }
 
-  /** Replaces adjacent files by an archive of their live records. Returns it; undefined if there are none. Throws `FileError`. */
+  /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError` and `SortGrows`. */
   *keepLive(
     olds: readonly LiveSegment[],
     floorOf: Floors["floorOf"],
@@ -227,7 +238,7 @@ export class Rewriter {
     try {
       const contents = yield* liveContents(sources, form, tuning, purpose === "purge");
       this.memoryBytes = contents.memoryBytes;
-      return yield* this.#rewrite({ olds, form, contents }, purpose !== "sort");
+      return yield* this.#rewrite({ olds, form, contents }, purpose === "sort");
     } finally {
       this.memoryBytes = 0;
       jobs.run({ kind: "begin_draft", form: undefined }, () => undefined);
@@ -245,10 +256,10 @@ export class Rewriter {
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
     const contents = siftedContents({ source, plan, order, blockBytes }, form, tuning);
-    return this.#rewrite({ olds: [file], form, contents }, true);
+    return this.#rewrite({ olds: [file], form, contents }, false);
   }
 
-  *#rewrite(choice: Choice, isCounted: boolean): Task<LiveSegment | undefined> {
+  *#rewrite(choice: Choice, isSort: boolean): Task<LiveSegment | undefined> {
     const { manifest, space } = this.#parts;
     const { olds, contents } = choice;
     const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
@@ -256,14 +267,46 @@ export class Rewriter {
     let archive: LiveSegment | undefined;
     try {
       if (contents.bytes > 0) archive = yield* this.#archive(choice, sequence, room);
+      if (isSort && archive !== undefined) yield* this.#refuseGrowth(olds, archive);
       this.#assertUnchanged(olds);
     } catch (error) {
       this.#remove([{ sequence, kind: "archive" }], room);
       throw error;
     }
     yield (then) =>
-      this.replace(olds, archive, then, { room, isDropping: contents.isDropping, isCounted });
+      this.replace(olds, archive, then, {
+        room,
+        isDropping: contents.isDropping,
+        isCounted: !isSort,
+      });
     return archive;
+  }
+
+  /** Similar records that were written together to different partitions compress well only in the order of time. */
+  *#refuseGrowth(olds: readonly LiveSegment[], archive: LiveSegment): Steps {
+    let before = this.#indexesOf(olds);
+    for (const old of olds) before = before.plus(yield* this.#unsortedSize(old));
+    const growth = diskBytesOf(archive)
+      .plus(this.#indexesOf([archive]))
+      .shareOf(before);
+    this.#assertUnchanged(olds);
+    if (growth > this.#parts.tuning.sortGrowthMax) throw new SortGrows(growth);
+  }
+
+  /** The disk space that a segment will take if it is not sorted. Under load, sorting reaches it before compression does. */
+  *#unsortedSize(file: LiveSegment): Steps<DiskBytes> {
+    const present = diskBytesOf(file);
+    if (file.isCompressed || !this.compresses) return present;
+    const { compressShareMax, sortSamplesMax } = this.#parts.tuning;
+    const layout = this.#layoutOf(file.position);
+    const length = Math.min(sortSamplesMax, blockCount(layout));
+    const samples = Array.from({ length }, (_, i): Content => {
+      const position = Math.floor((i * file.position) / length);
+      const bytes = Math.min(layout.blockBytes, file.position - position);
+      return { name: nameOf(file), position, bytes };
+    });
+    const size = yield* estimate(layout, samples);
+    return present.times(compressShareMax).isBelow(size) ? present : size;
   }
 
   #indexesOf(olds: readonly Pick<LiveSegment, "sequence">[]): DiskBytes {
@@ -329,7 +372,7 @@ export class Rewriter {
     return plain.times(compressShareMax).isBelow(size) ? undefined : size;
   }
 
-  /** Lets an archive take the place of adjacent files. Without one, any files can go. Calls `then` when that is durable. */
+  /** Replaces adjacent files by an archive, or removes any files if there is none. Calls `then` when that is durable. */
   replace(
     olds: readonly LiveSegment[],
     archive: LiveSegment | undefined,
@@ -339,7 +382,7 @@ export class Rewriter {
     const { manifest, segments, onReclaimed } = this.#parts;
     manifest.note((newest) => {
       const changed = replacing(newest, olds, archive);
-      // Without a value, a log that has lost entries counts as one of a release that kept no note.
+      // Earlier releases deleted entries without setting `reclaimedAt`. For such a log, a sort leaves it unknown.
       const before = newest.reclaimedAt ?? (newest.compacted === null ? 0 : undefined);
       const reclaimedAt = isDropping ? Math.max(before ?? 0, this.appliedIndex()) : before;
       const keyless = keylessOf(newest, changed.compacted?.index ?? 0);

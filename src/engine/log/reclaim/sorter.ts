@@ -1,5 +1,5 @@
-// Chooses the scattered segments that become archives, in which each partition's records are together (ADR 27). That frees
-// nothing, so it waits for everybody who may still want their entries.
+// Chooses the scattered segments that become archives, in which each partition's records are together (ADR 27). Sorting
+// deletes log entries and frees no space, so it waits until no member, bucket or watch can need those entries.
 
 import type { LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
@@ -13,7 +13,7 @@ interface SorterOptions extends LogParts {
 
 /** The sorting of one log. The reclaimer runs it when it has nothing else to do. */
 export class Sorter {
-  /** The segments that were sorted since startup, and the plain bytes of the scattered ones as of the last look. */
+  /** The segments that were sorted since startup, and the plain bytes of those that waited at the last check. */
   readonly probe = { segments: 0, scatteredBytes: 0 };
   /** Whether the settings and the feature level allow it. */
   isOn = false;
@@ -32,7 +32,12 @@ export class Sorter {
   next(nowMs: number): LiveSegment | "base" | undefined {
     const { manifest, rewriter, segments, space, tuning } = this.#options;
     if (nowMs < this.#lookMs) return undefined;
-    const scattered = segments.all().filter((file) => this.#isScattered(file));
+    const scattered = segments
+      .all()
+      .filter(
+        (file) =>
+          this.#isScattered(file) && manifest.current.unsorted?.[file.sequence] === undefined,
+      );
     this.probe.scatteredBytes = scattered.reduce((sum, { position }) => sum + position, 0);
     const index = this.isOn && !space.isShort && scattered.length > 0 ? this.#freeIndex() : 0;
     const due = scattered.filter(
@@ -45,6 +50,27 @@ export class Sorter {
     return due.reduce((sum, { position }) => sum + position, 0) > baseBytes ? "base" : undefined;
   }
 
+  /** Records in the manifest that the sort of these segments was discarded, so that a restart does not repeat it. */
+  noteGrowth(files: readonly LiveSegment[], growth: number): void {
+    const { manifest, segments } = this.#options;
+    const unsorted: Record<number, number> = {};
+    for (const file of segments.all()) {
+      const bytes = files.includes(file)
+        ? Math.floor(this.#shares.of(file).keptBytes / growth)
+        : manifest.current.unsorted?.[file.sequence];
+      if (bytes !== undefined) unsorted[file.sequence] = bytes;
+    }
+    manifest.change(
+      () => ({ unsorted }),
+      () => undefined,
+    );
+  }
+
+  /** Whether a discarded sort has shown that an archive with `keptBytes` of this file would take more disk space than the file. */
+  wouldGrow({ sequence }: LiveSegment, keptBytes: number): boolean {
+    return keptBytes > (this.#options.manifest.current.unsorted?.[sequence] ?? Infinity);
+  }
+
   #isScattered(file: LiveSegment): boolean {
     const { strayChunks } = this.#shares.of(file);
     return (
@@ -54,7 +80,7 @@ export class Sorter {
     );
   }
 
-  /** The last entry that nobody can want. The entries of all earlier segments go with those of a sorted one. */
+  /** The last index that no member, bucket or watch needs. Sorting a segment also deletes the entries of all earlier ones. */
   #freeIndex(): number {
     const { holds, segments, tuning } = this.#options;
     const youngMs = this.logMs() - tuning.sortKeysAgeMs;

@@ -93,7 +93,17 @@ test.each(SEEDS)(
 
     const salvaged = exported(node);
     const plan = repairOf(node.disk.files);
-    expect(plan).toMatchObject({ cutIndex: Math.min(...lost) - 1, lost: [] });
+    expect(plan.cutIndex).toBe(Math.min(...lost) - 1);
+    for (const { partition, offset, value } of all.flatMap((one) =>
+      one.isCommitted ? one.records : [],
+    )) {
+      const isNamed =
+        plan.lost.some(
+          (one) =>
+            one.partition === partition && one.firstOffset <= offset && offset < one.nextOffset,
+        ) || offset > (plan.lastIntact[partition].offset ?? -1);
+      if (offset >= starts[partition]) expect(isNamed).toBe(!salvaged.has(value));
+    }
     plan.apply();
     const stays = (index: number) => index <= plan.cutIndex;
     node = node.restarted(options);

@@ -15,11 +15,10 @@ import {
   namedRule,
   type RetentionRule,
   settingsTextOf,
-  type Topic,
   type TopicsState,
   UNLIMITED,
 } from "../topics/mod.ts";
-import type { LaterSettings } from "./repair-settings.ts";
+import type { LaterSettings, ReportedTopic } from "./repair-settings.ts";
 
 /** A setting that the operator must check and set again. In `settings`, an empty value is the default. */
 export type RetentionStep =
@@ -82,8 +81,8 @@ export function* groupsRenewed(state: TopicsState, nowMs: number): Generator<Uin
 }
 
 /** The newest values that are known, in a safe order: whatever protects records comes before the rule that it overrides. */
-export function retentionSteps(state: TopicsState, later: LaterSettings): RetentionStep[] {
-  const topics = [...state.topics()];
+export function retentionSteps(later: LaterSettings): RetentionStep[] {
+  const { topics } = later;
   return [
     ...topics.flatMap((topic) => queueSteps(topic, later)),
     ...topics.flatMap((topic) => partitionSteps(topic, later)),
@@ -92,15 +91,15 @@ export function retentionSteps(state: TopicsState, later: LaterSettings): Retent
   ];
 }
 
-const queueSteps = (topic: Topic, later: LaterSettings): RetentionStep[] =>
+const queueSteps = (topic: ReportedTopic, later: LaterSettings): RetentionStep[] =>
   [...later.queuesOf(topic)]
     .filter(([, { isRetaining }]) => isRetaining)
     .map(([group, settings]) => ({ kind: "queue", topic: topic.name, group, settings }));
 
-function partitionSteps(topic: Topic, later: LaterSettings): RetentionStep[] {
+function partitionSteps(topic: ReportedTopic, later: LaterSettings): RetentionStep[] {
   // A later policy without `delete` has ended these rules, and is itself set only afterwards.
   if (later.settingsOf(topic).isKept && !topic.settings.isKept) return [];
-  return Array.from(topic.nextOffset.keys()).flatMap((partition) =>
+  return Array.from({ length: topic.partitions }).flatMap((_, partition) =>
     ruleSteps({ topic: topic.name, partition }, later.ruleAt(topic, partition)),
   );
 }
@@ -110,7 +109,7 @@ const ruleSteps = (
   rule: RetentionRule,
 ): RetentionStep[] => (rule.ttlMs + rule.maxBytes > 0 ? [{ kind: "rule", ...place, rule }] : []);
 
-function topicSteps(topic: Topic, later: LaterSettings): RetentionStep[] {
+function topicSteps(topic: ReportedTopic, later: LaterSettings): RetentionStep[] {
   const { named, isCompacted, isKept } = later.settingsOf(topic);
   const settings: Record<string, string> = { ...namedRule(later.ruleAt(topic, undefined)) };
   if (isCompacted || topic.settings.isCompacted) {

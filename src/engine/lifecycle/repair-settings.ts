@@ -2,18 +2,22 @@
 
 import { decodeText } from "../../base/lib/bytes.ts";
 import { RETENTION_ALL_PARTITIONS, RETENTION_ALL_TOPICS } from "../../base/model/command-codec.ts";
-import { isFired, isShortKey } from "../../base/model/fired-timers.ts";
+import { isShortKey } from "../../base/model/fired-timers.ts";
 import type { QueueSettings } from "../../base/model/queue.ts";
 import { decodeRow, encodeRow } from "../../base/model/schedule.ts";
 import { shownSettings } from "../../base/model/shown-queue.ts";
+import { shownDefinition, shownRecord } from "../../base/model/shown-schedule.ts";
 import type { BehindCut } from "../log/mod.ts";
 import {
+  NO_RULE,
+  NO_SETTINGS,
   namedRule,
   parseSettings,
   type RetentionRule,
   type Topic,
   type TopicSettings,
   type TopicsState,
+  UNLIMITED,
 } from "../topics/mod.ts";
 
 /** An intact change that the cut drops. */
@@ -24,35 +28,62 @@ export interface DroppedChange {
   readonly partition?: number;
   /** Of a queue or a schedule. */
   readonly name?: string;
-  /** What it had become; null if it was deleted. */
+  /** What it had become, in the fields of the HTTP API; null if it was deleted. */
   readonly value: object | null;
 }
 
+/** A topic as a repair and its reload leave it. */
+export type ReportedTopic = Pick<Topic, "id" | "name" | "partitions" | "settings">;
+
+/** The record of a larger schedule is not listed, because the manifest stores the report. */
+const LISTED_ROW_BYTES_MAX = 2048;
+
 /** The newest known settings: those behind the cut, or else those of the state at the cut. */
 export class LaterSettings {
+  /** The topics that existed at the log's end. The reload creates `recovered-N` for one whose name is lost or taken. */
+  readonly topics: readonly ReportedTopic[];
   readonly #state: TopicsState;
   readonly #behind: BehindCut;
 
   constructor(state: TopicsState, behind: BehindCut) {
     this.#state = state;
     this.#behind = behind;
+    const recovered = [...behind.topics]
+      .filter(([id, { partitions }]) => partitions > 0 && state.byId(id) === undefined)
+      .map(([id, { partitions }]) => ({
+        id,
+        name: `recovered-${id}`,
+        partitions,
+        settings: NO_SETTINGS,
+      }));
+    this.topics = [...state.topics(), ...recovered].filter(
+      ({ id }) => !behind.topics.get(id)?.isDeleted,
+    );
   }
 
   /** Like `TopicsState.ruleAt`. */
-  ruleAt(topic: Topic | undefined, partition: number | undefined): RetentionRule {
+  ruleAt(topic: ReportedTopic | undefined, partition: number | undefined): RetentionRule {
     const rules = this.#behind.topics.get(topic?.id ?? RETENTION_ALL_TOPICS)?.rules;
     const { ttlMs, maxBytes } =
-      rules?.get(partition ?? RETENTION_ALL_PARTITIONS) ?? this.#state.ruleAt(topic, partition);
+      rules?.get(partition ?? RETENTION_ALL_PARTITIONS) ?? this.#ruleAtCut(topic, partition);
     return { ttlMs, maxBytes };
   }
 
-  settingsOf({ id, settings }: Topic): TopicSettings {
+  #ruleAtCut(topic: ReportedTopic | undefined, partition: number | undefined): RetentionRule {
+    const known = topic && this.#state.byId(topic.id);
+    if (topic === undefined || known !== undefined) return this.#state.ruleAt(known, partition);
+    // A topic's rule is lost with its creation, and the rule for all topics must not stand in for it.
+    const isLost = partition === undefined && !this.#behind.topics.get(topic.id)?.created;
+    return isLost ? { ttlMs: UNLIMITED, maxBytes: UNLIMITED } : NO_RULE;
+  }
+
+  settingsOf({ id, settings }: ReportedTopic): TopicSettings {
     const text = this.#behind.topics.get(id)?.configured?.text;
     return text === undefined ? settings : parseSettings(decodeText(text));
   }
 
   /** The settings of a topic's queues, by their names. */
-  queuesOf({ id }: Topic): ReadonlyMap<string, QueueSettings> {
+  queuesOf({ id }: ReportedTopic): ReadonlyMap<string, QueueSettings> {
     const { topics, deletedQueues } = this.#behind;
     const all = [...this.#state.queues.all(id), ...(topics.get(id)?.queues.values() ?? [])];
     return new Map(
@@ -62,23 +93,23 @@ export class LaterSettings {
 
   /** What differs from the state at the cut. Schedules come last, because there can be very many. */
   *dropped(): Generator<DroppedChange> {
-    yield* this.#droppedRules(undefined);
-    for (const topic of this.#state.topics()) {
+    for (const topic of this.topics) {
       yield* this.#droppedRules(topic);
       const { named } = this.settingsOf(topic);
       if (differs(named, topic.settings.named))
         yield { kind: "settings", topic: topic.name, value: named };
       yield* this.#droppedQueues(topic);
     }
-    for (const topic of this.#state.topics()) yield* this.#droppedSchedules(topic);
+    yield* this.#droppedRules(undefined);
+    for (const topic of this.topics) yield* this.#droppedSchedules(topic);
   }
 
-  *#droppedRules(topic: Topic | undefined): Generator<DroppedChange> {
+  *#droppedRules(topic: ReportedTopic | undefined): Generator<DroppedChange> {
     for (const [at, rule] of this.#behind.topics.get(topic?.id ?? RETENTION_ALL_TOPICS)?.rules ??
       []) {
       const partition = at === RETENTION_ALL_PARTITIONS ? undefined : at;
       const value = namedRule(rule);
-      if (differs(value, namedRule(this.#state.ruleAt(topic, partition))))
+      if (differs(value, namedRule(this.#ruleAtCut(topic, partition))))
         yield {
           kind: "retention",
           topic: topic?.name ?? "*",
@@ -88,7 +119,7 @@ export class LaterSettings {
     }
   }
 
-  *#droppedQueues(topic: Topic): Generator<DroppedChange> {
+  *#droppedQueues(topic: ReportedTopic): Generator<DroppedChange> {
     const { queues } = this.#state;
     const later = this.queuesOf(topic);
     for (const name of new Set([
@@ -106,13 +137,14 @@ export class LaterSettings {
     }
   }
 
-  /** A firing is no change of a schedule. */
-  *#droppedSchedules({ id, name: topic }: Topic): Generator<DroppedChange> {
+  /** Neither a firing nor its end is a change of a schedule. */
+  *#droppedSchedules({ id, name: topic }: ReportedTopic): Generator<DroppedChange> {
     for (const { key, row } of this.#behind.topics.get(id)?.schedules.values() ?? []) {
-      if (isShortKey(key) || (row !== undefined && isFired(row))) continue;
-      if (definitionOf(row) === definitionOf(this.#state.schedules.get(id, key))) continue;
-      const schedule = row && decodeRow(row);
-      const value = schedule ? { ...schedule.timing, paused: schedule.isPaused === true } : null;
+      if (isShortKey(key)) continue;
+      const definition = definitionOf(row);
+      const hasEnded = row !== undefined && definition === undefined;
+      if (hasEnded || definition === definitionOf(this.#state.schedules.get(id, key))) continue;
+      const value = row === undefined ? null : shownRow(row);
       yield { kind: "schedule", topic, name: decodeText(key), value };
     }
   }
@@ -121,7 +153,17 @@ export class LaterSettings {
 const differs = (one: object | undefined, other: object | undefined): boolean =>
   JSON.stringify(one) !== JSON.stringify(other);
 
-const definitionOf = (row: Uint8Array | undefined): string | undefined =>
-  row === undefined || isFired(row)
-    ? undefined
-    : encodeRow({ ...decodeRow(row), dueMs: 0, lastMs: 0, late: 0 }).toHex();
+/** A schedule without its progress; undefined if it fires no more. */
+function definitionOf(row: Uint8Array | undefined): string | undefined {
+  const schedule = row && decodeRow(row);
+  return schedule?.record && encodeRow({ ...schedule, dueMs: 0, lastMs: 0, late: 0 }).toHex();
+}
+
+function shownRow(row: Uint8Array): object {
+  const schedule = decodeRow(row);
+  const record = row.length <= LISTED_ROW_BYTES_MAX ? schedule.record : undefined;
+  return {
+    ...shownDefinition(schedule),
+    ...(record ? shownRecord(record) : { record_omitted: true }),
+  };
+}

@@ -234,7 +234,7 @@ function reportOfCut(
     dropped: dropped.slice(0, DROPPED_LISTED_MAX),
     droppedCount: dropped.length,
     isRetentionOff: true,
-    retentionSteps: retentionSteps(state, later),
+    retentionSteps: retentionSteps(later),
   };
 }
 

@@ -69,7 +69,7 @@ function cutLines(report: Report, style: Voice["style"]): readonly string[] {
     ]),
     `The log goes back to index ${report.cutIndex}, written at ${new Date(report.lastWholeMs).toISOString()}. All later changes are lost, of which ${report.lostEntries} entries are known`,
     "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not, and timers can fire again",
-    "Jobs that were finished or cancelled after that will run again, and groups read those records again",
+    "Jobs that were finished or cancelled after that will run again, and groups read those records again. Redrives, pauses and resets of groups are undone: repeat them",
     "The log gets a new id, and all transactional producers are fenced",
     `Every partition skips ${report.skippedOffsets} offsets, so that none is used twice. A topic whose creation is lost is gone, and begins at 0 if it is made again`,
     ...limited(report.undoneDeletions, (some) =>
@@ -87,9 +87,11 @@ function cutLines(report: Report, style: Voice["style"]): readonly string[] {
 function droppedLine({ kind, topic, partition, name, value }: DroppedChange): string {
   const place = `${topic === "*" ? "all topics" : topic}${partition === undefined ? "" : `, partition ${partition},`}`;
   const what = `${kind}${name === undefined ? "" : ` ${JSON.stringify(name)}`} of ${place}`;
+  if (kind === "retention")
+    return `A change of the ${what} is dropped. Set it only by the commands below`;
   return value === null
     ? `The deleted ${what} comes back: delete it again`
-    : `A change of the ${what} is dropped. It had become ${JSON.stringify(inSnakeCase(value))}`;
+    : `A change of the ${what} is dropped. It had become ${JSON.stringify(value)}`;
 }
 
 /** The warning that goes with the commands. */

@@ -54,14 +54,17 @@ export function repair({ values, words: [path = ""] }: Given<"repair">, voice: V
     const steps = savedFile === null ? [] : stepsAfterCut(savedFile, plan);
     if (values.json)
       voice.print(
-        JSON.stringify(
-          inSnakeCase({ ok: true, isRepaired, ...shown(plan), keptIn, savedFile, steps }),
-        ),
+        JSON.stringify({
+          ...inSnakeCase({ ok: true, isRepaired, keptIn, savedFile, steps }),
+          ...shown(plan),
+        }),
       );
     else if (isRepaired) {
       voice.print(`The files that have left the log are kept in ${keptIn}`);
       for (const step of steps) voice.print(step);
-      voice.print(`Repaired ${directory}: start the node`);
+      const how =
+        savedFile === null ? "" : " without its clients, as ayder docs recovery describes";
+      voice.print(`Repaired ${directory}: start the node${how}`);
     }
     return EXIT_CODES.ok;
   } finally {
@@ -69,12 +72,13 @@ export function repair({ values, words: [path = ""] }: Given<"repair">, voice: V
   }
 }
 
-const shown = ({ retentionSteps, ...report }: Omit<RepairReport, "folder">): object =>
-  inSnakeCase({
-    ...report,
-    retentionWarning: retentionSteps.length > 0 ? RETENTION_WARNING : null,
-    retentionCommands: retentionSteps.map(commandOf),
-  });
+const shown = ({ retentionSteps, dropped, ...report }: Omit<RepairReport, "folder">): object => ({
+  ...inSnakeCase(report),
+  // It has the names of users' headers, which must not be converted.
+  dropped,
+  retention_warning: retentionSteps.length > 0 ? RETENTION_WARNING : null,
+  retention_commands: retentionSteps.map(commandOf),
+});
 
 const stepsAfterCut = (
   savedFile: string,

@@ -1,20 +1,18 @@
 // The HTTP routes of schedules and timers. A change is a transaction with one part.
 
-import { isUtf8 } from "node:buffer";
 import type { InferOutput } from "valibot";
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { parseExactJson } from "../../../base/lib/json.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
-import { headerListOf, isText, listedHeaders } from "../../../base/model/header-list.ts";
-import { DUPLICATE, type PlainRecord } from "../../../base/model/produce.ts";
-import { RECORD_HAS_NULL_HEADERS } from "../../../base/model/record.ts";
+import { DUPLICATE } from "../../../base/model/produce.ts";
 import {
   noSuchSchedule,
   type ScheduleChange,
   type ScheduleRow,
   type ScheduleView,
 } from "../../../base/model/schedule.ts";
+import { shownDefinition, shownRecord } from "../../../base/model/shown-schedule.ts";
 import { EMPTY_TRANSACTION, type TransactionOutcome } from "../../../base/model/transaction.ts";
 import { noSuchTopic } from "../../../engine/topics/mod.ts";
 import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
@@ -248,40 +246,14 @@ const hasFired = ({ timing, record, lastMs }: ScheduleRow): boolean =>
 const lastMsOf = (lastMs = -1): number | null => (lastMs < 0 ? null : lastMs);
 
 function shownTiming(topic: string, view: ScheduleView): object {
-  const { name, timing, missed, partition, refusal } = view;
+  const { name, refusal } = view;
   return {
     topic,
     name,
-    ...(timing.kind === "cron" && { cron: timing.cron, time_zone: timing.timeZone }),
-    ...(timing.kind === "every" && { every_ms: timing.everyMs }),
-    ...(timing.kind === "at" && { at_ms: timing.atMs }),
-    until_ms: view.untilMs,
-    ...(view.isPaused === true && { paused: true }),
-    missed,
-    ...(partition >= 0 && { partition }),
+    ...shownDefinition(view),
     next_ms: view.nextMs,
     last_ms: lastMsOf(view.lastMs),
     ...(refusal && { refused: refusal.code, refused_message: refusal.message }),
-  };
-}
-
-/** A record in the fields that set it again. */
-function shownRecord({ key, headers: bytes, value, traits }: PlainRecord): object {
-  const part = (name: string, content: Uint8Array): object =>
-    isUtf8(content)
-      ? { [name]: Buffer.from(content).toString() }
-      : { [`${name}_b64`]: content.toBase64() };
-  const flags = traits?.hasNullHeaders === true ? RECORD_HAS_NULL_HEADERS : 0;
-  const list = bytes && headerListOf({ bytes, headersStart: 0, headersEnd: bytes.length, flags });
-  const texts = list
-    ?.filter(isText)
-    .map(({ name, value }) => [name, value as Uint8Array].map(decodeText));
-  const headers = Object.fromEntries(texts ?? []);
-  const isExact = Object.keys(headers).length === list?.length;
-  return {
-    ...(key && part("key", key)),
-    ...(list && (isExact ? { headers } : { header_list: listedHeaders(list) })),
-    ...(traits?.isNull === true ? { value_b64: null } : part("value", value)),
   };
 }
 

@@ -90,6 +90,26 @@ test("the commands have the newest intact values, and protect before they delete
   });
 });
 
+test("the commands are for the topics that existed last, also those that the reload must rename", () => {
+  const node = newNode();
+  write(node, rule(node.topic("t"), ALL, 1e6));
+
+  const [{ retentionSteps }] = cut(
+    node,
+    () => node.topic("unnamed"),
+    () => {
+      node.produce(2, "saved");
+      node.good(node.broker.deleteTopic(node.broker.topic("t")));
+      write(node, rule(node.topic("t"), ALL, 9e9));
+    },
+  );
+
+  expect(retentionSteps.map(commandOf)).toEqual([
+    "ayder topics set recovered-2 --setting retention.bytes=-1 --setting retention.ms=-1",
+    "ayder topics set recovered-3 --setting retention.ms=9000000000",
+  ]);
+});
+
 test("the report lists the intact settings, queues and schedules that are dropped, and no firing", () => {
   const node = newNode();
   const topicId = node.topic("t");
@@ -121,11 +141,11 @@ test("the report lists the intact settings, queues and schedules that are droppe
   );
 
   expect(dropped).toMatchObject([
-    { kind: "retention", topic: "*", value: { "retention.ms": "10000000" } },
     { kind: "settings", topic: "t", value: { "max.message.bytes": "9" } },
     { kind: "queue", name: "old", value: null },
     { kind: "queue", name: "new", value: { max_attempts: 9 } },
-    { kind: "schedule", name: "new", value: { everyMs: DAY_MS } },
+    { kind: "retention", topic: "*", value: { "retention.ms": "10000000" } },
+    { kind: "schedule", name: "new", value: { every_ms: DAY_MS, value: "x" } },
   ]);
 });
 

@@ -91,6 +91,18 @@ export function retentionSteps(later: LaterSettings): RetentionStep[] {
   ];
 }
 
+/** The topics that the rule for all topics will limit. An unreadable entry may have given any of them a rule of its own. */
+export function governedTopics(later: LaterSettings): string[] {
+  const all = later.ruleAt(undefined, undefined);
+  const isGoverned = (topic: ReportedTopic): boolean => {
+    const own = later.ruleAt(topic, undefined);
+    return (all.ttlMs > 0 && own.ttlMs === 0) || (all.maxBytes > 0 && own.maxBytes === 0);
+  };
+  return later.topics
+    .filter((topic) => !later.settingsOf(topic).isKept && isGoverned(topic))
+    .map(({ name }) => name);
+}
+
 const queueSteps = (topic: ReportedTopic, later: LaterSettings): RetentionStep[] =>
   [...later.queuesOf(topic)]
     .filter(([, { isRetaining }]) => isRetaining)

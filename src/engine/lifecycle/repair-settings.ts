@@ -119,32 +119,32 @@ export class LaterSettings {
     }
   }
 
-  *#droppedQueues(topic: ReportedTopic): Generator<DroppedChange> {
+  *#droppedQueues({ id, name: topic }: ReportedTopic): Generator<DroppedChange> {
     const { queues } = this.#state;
-    const later = this.queuesOf(topic);
-    for (const name of new Set([
-      ...queues.all(topic.id).map(({ group }) => group),
-      ...later.keys(),
-    ])) {
-      const settings = later.get(name);
-      if (differs(settings, queues.byName(topic.id, name)?.settings))
-        yield {
-          kind: "queue",
-          topic: topic.name,
-          name,
-          value: settings ? shownSettings(settings) : null,
-        };
-    }
+    const { topics, deletedQueues } = this.#behind;
+    const later = [...(topics.get(id)?.queues.values() ?? [])].filter(
+      (one) => !deletedQueues.has(one.id),
+    );
+    for (const { id: queueId, group: name } of queues.all(id))
+      if (
+        deletedQueues.has(queueId) ||
+        later.some((one) => one.group === name && one.id !== queueId)
+      )
+        yield { kind: "queue", topic, name, value: null };
+    for (const { id: queueId, group: name, settings } of later)
+      if (differs(settings, queues.byId(queueId)?.settings))
+        yield { kind: "queue", topic, name, value: shownSettings(settings) };
   }
 
-  /** Neither a firing nor its end is a change of a schedule. */
+  /** A firing is no change. A schedule that has ended earlier than it would at the cut counts as deleted. */
   *#droppedSchedules({ id, name: topic }: ReportedTopic): Generator<DroppedChange> {
     for (const { key, row } of this.#behind.topics.get(id)?.schedules.values() ?? []) {
       if (isShortKey(key)) continue;
+      const before = this.#state.schedules.get(id, key);
       const definition = definitionOf(row);
-      const hasEnded = row !== undefined && definition === undefined;
-      if (hasEnded || definition === definitionOf(this.#state.schedules.get(id, key))) continue;
-      const value = row === undefined ? null : shownRow(row);
+      if (definition === definitionOf(before)) continue;
+      if (definition === undefined && !differs(timesOf(row), timesOf(before))) continue;
+      const value = row === undefined || definition === undefined ? null : shownRow(row);
       yield { kind: "schedule", topic, name: decodeText(key), value };
     }
   }
@@ -157,6 +157,11 @@ const differs = (one: object | undefined, other: object | undefined): boolean =>
 function definitionOf(row: Uint8Array | undefined): string | undefined {
   const schedule = row && decodeRow(row);
   return schedule?.record && encodeRow({ ...schedule, dueMs: 0, lastMs: 0, late: 0 }).toHex();
+}
+
+function timesOf(row: Uint8Array | undefined): object | undefined {
+  const schedule = row && decodeRow(row);
+  return schedule && [schedule.timing, schedule.untilMs];
 }
 
 function shownRow(row: Uint8Array): object {

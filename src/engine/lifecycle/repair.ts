@@ -57,6 +57,7 @@ import {
   without,
 } from "./repair-losses.ts";
 import {
+  governedTopics,
   groupsRenewed,
   type RetentionStep,
   retentionOff,
@@ -95,6 +96,7 @@ export interface RepairReport {
   readonly droppedCount: number;
   readonly isRetentionOff: boolean;
   readonly retentionSteps: readonly RetentionStep[];
+  readonly governedTopics: readonly string[];
   /** The transactions of Kafka that are open at the cut, or have lost a record. */
   readonly abortedTransactions: number;
   /** The offsets that every partition skips after a cut. */
@@ -143,6 +145,7 @@ const WITHOUT_CUT = {
   droppedCount: 0,
   isRetentionOff: false,
   retentionSteps: [],
+  governedTopics: [],
 };
 
 /** Reads the whole directory of a stopped node. Throws `FatalError` if its state cannot be had exactly, and `FileError`. */
@@ -191,6 +194,7 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
   changes.noteHoles(holes);
   const behind = isCut ? new BehindCut(unsettled(files, survey, holes), end.index) : undefined;
   if (behind !== undefined) {
+    behind.inferDeletions((name) => state.byName(name)?.id);
     changes.noteTopics(behind);
     changes.noteCut(skippedOffsets, options.randomId());
     changes.stopDeletions(options.nowMs);
@@ -235,6 +239,7 @@ function reportOfCut(
     droppedCount: dropped.length,
     isRetentionOff: true,
     retentionSteps: retentionSteps(later),
+    governedTopics: governedTopics(later),
   };
 }
 

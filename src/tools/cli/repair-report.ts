@@ -39,7 +39,7 @@ export function reportLines(report: Report, { style }: Voice): readonly string[]
           "The backup in the bucket may have what is lost here. Try ayder restore first: ayder restore s3://BUCKET/PREFIX --list shows how far it reaches",
         ]
       : []),
-    ...(report.isRetentionOff ? ["", ...retentionLines(report.retentionSteps)] : []),
+    ...(report.isRetentionOff ? ["", ...retentionLines(report)] : []),
     "",
   ];
 }
@@ -69,7 +69,7 @@ function cutLines(report: Report, style: Voice["style"]): readonly string[] {
     ]),
     `The log goes back to index ${report.cutIndex}, written at ${new Date(report.lastWholeMs).toISOString()}. All later changes are lost, of which ${report.lostEntries} entries are known`,
     "Their intact records and keys are saved in a file. Changes of settings, groups, queues and schedules are not, and timers can fire again",
-    "Jobs that were finished or cancelled after that will run again, and groups read those records again. Redrives, pauses and resets of groups are undone: repeat them",
+    "Jobs that were finished or cancelled after that will run again, and groups read those records again. Redrives, pauses and resets of groups are undone: repeat them before the reload",
     "The log gets a new id, and all transactional producers are fenced",
     `Every partition skips ${report.skippedOffsets} offsets, so that none is used twice. A topic whose creation is lost is gone, and begins at 0 if it is made again`,
     ...limited(report.undoneDeletions, (some) =>
@@ -95,14 +95,21 @@ function droppedLine({ kind, topic, partition, name, value }: DroppedChange): st
 }
 
 /** The warning that goes with the commands. */
-export const RETENTION_WARNING =
-  "The repair switches all retention off and pauses compaction, because an unreadable entry may have changed them. The last known values may be outdated, and delete records at once. Do not paste them: check each, also whether another queue needs --retain, and set them in this order";
+export const retentionWarning = ({ governedTopics }: Pick<Report, "governedTopics">): string[] => [
+  "The repair switches all retention off and pauses compaction, because an unreadable entry may have changed them. The last known values may be outdated, and delete records at once",
+  ...(governedTopics.length === 0
+    ? []
+    : [
+        `The last command also limits these topics. If one had a longer retention of its own, set that first: ${governedTopics.join(", ")}`,
+      ]),
+  "Do not paste the commands: check each, also whether another queue needs --retain. Keep their order, and stop if one fails",
+];
 
 /** The list is never shortened: without an earlier command, a later one may delete too much. */
-const retentionLines = (steps: readonly RetentionStep[]): readonly string[] =>
-  steps.length === 0
+const retentionLines = (report: Report): readonly string[] =>
+  report.retentionSteps.length === 0
     ? ["No retention is known, and none is in force after the repair"]
-    : [`${RETENTION_WARNING}:`, ...steps.map((step) => `  ${commandOf(step)}`)];
+    : [...retentionWarning(report), ...report.retentionSteps.map((step) => `  ${commandOf(step)}`)];
 
 /** The shell command of a step. */
 export function commandOf(step: RetentionStep): string {

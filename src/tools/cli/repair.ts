@@ -10,7 +10,7 @@ import { dataDirectory } from "./data-directory.ts";
 import { linesOf as recordLines, textOrBase64 } from "./export.ts";
 import { reportFailure } from "./failure.ts";
 import type { Given } from "./parse.ts";
-import { commandOf, RETENTION_WARNING, reportLines } from "./repair-report.ts";
+import { commandOf, reportLines, retentionWarning } from "./repair-report.ts";
 import type { Voice } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
@@ -76,7 +76,7 @@ const shown = ({ retentionSteps, dropped, ...report }: Omit<RepairReport, "folde
   ...inSnakeCase(report),
   // It has the names of users' headers, which must not be converted.
   dropped,
-  retention_warning: retentionSteps.length > 0 ? RETENTION_WARNING : null,
+  retention_warning: retentionSteps.length > 0 ? retentionWarning(report).join(". ") : null,
   retention_commands: retentionSteps.map(commandOf),
 });
 
@@ -84,7 +84,7 @@ const stepsAfterCut = (
   savedFile: string,
   { hasBucket, retentionSteps }: Omit<RepairReport, "folder">,
 ): string[] => [
-  `Once the node runs, and before clients write, load the records and keys from behind the cut: ayder reload ${savedFile}`,
+  `Once the node runs, and before clients write, repeat the undone deletions. Then load the records and keys from behind the cut: ayder reload ${savedFile}`,
   ...(hasBucket
     ? [
         "If the node then logs bucket_diverged, it keeps its packs but uploads nothing. To discard the old backup and begin a new one: ayder claim --force",

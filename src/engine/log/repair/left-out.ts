@@ -91,6 +91,14 @@ export class BehindCut {
     this.salvage.look();
   }
 
+  /** A topic was deleted if a later one has its name, even if that command is lost. @param idOf Finds a topic of before the cut. */
+  inferDeletions(idOf: (name: string) => number | undefined): void {
+    for (const [topicId, { created }] of [...this.topics]) {
+      const earlier = created && idOf(created.name);
+      if (earlier !== undefined && earlier !== topicId) this.#widen(earlier, 0).isDeleted = true;
+    }
+  }
+
   #widen(topicId: number, partitions: number): TopicChanges {
     const topic = this.topics.getOrInsertComputed(topicId, () => ({
       partitions,

@@ -110,10 +110,32 @@ test("the commands are for the topics that existed last, also those that the rel
   ]);
 });
 
+test("a lost deletion shows by the next topic of that name, and topics without a rule are named", () => {
+  const node = newNode();
+  write(
+    node,
+    rule(node.topic("t"), ALL, 1e6),
+    rule(0, ALL, 2e6),
+    rule(node.topic("own"), ALL, 3e6),
+  );
+
+  const [report] = cut(
+    node,
+    () => node.good(node.broker.deleteTopic(node.broker.topic("t"))),
+    () => node.topic("t"),
+  );
+
+  expect(report).toMatchObject({
+    undoneDeletions: [{ topic: "t" }],
+    retentionSteps: [{ topic: "own" }, { topic: "*" }],
+    governedTopics: ["recovered-3"],
+  });
+});
+
 test("the report lists the intact settings, queues and schedules that are dropped, and no firing", () => {
   const node = newNode();
   const topicId = node.topic("t");
-  const schedule = (name, lastMs) => ({
+  const schedule = (name, lastMs, more = {}) => ({
     ...{
       kind: "keyedSet",
       table: KEYED_TABLE.schedule,
@@ -123,10 +145,10 @@ test("the report lists the intact settings, queues and schedules that are droppe
     },
     value: encodeRow({
       ...{ timing: { kind: "every", everyMs: DAY_MS }, missed: "last", partition: -1 },
-      ...{ record: { value: encodeText("x") }, dueMs: 2 ** 50, lastMs, late: 0 },
+      ...{ record: { value: encodeText("x") }, dueMs: 2 ** 50, lastMs, late: 0, ...more },
     }),
   });
-  write(node, schedule("fires", -1));
+  write(node, schedule("fires", -1), schedule("ended", -1));
   setQueue(node, "old", {});
 
   const [{ dropped }] = cut(
@@ -134,18 +156,24 @@ test("the report lists the intact settings, queues and schedules that are droppe
     () => node.produce(topicId, "lost"),
     () => {
       write(node, rule(0, ALL, 1e7), topicConfigured(topicId, '{"max.message.bytes":"9"}'));
-      write(node, schedule("fires", 5), schedule("new", -1));
+      write(
+        node,
+        schedule("fires", 5),
+        schedule("new", -1),
+        schedule("ended", 5, { untilMs: 9, record: undefined }),
+      );
       node.good(node.broker.queues.delete("t", "old"));
-      setQueue(node, "new", { attemptsMax: 9 });
+      setQueue(node, "old", { attemptsMax: 9 });
     },
   );
 
   expect(dropped).toMatchObject([
     { kind: "settings", topic: "t", value: { "max.message.bytes": "9" } },
     { kind: "queue", name: "old", value: null },
-    { kind: "queue", name: "new", value: { max_attempts: 9 } },
+    { kind: "queue", name: "old", value: { max_attempts: 9 } },
     { kind: "retention", topic: "*", value: { "retention.ms": "10000000" } },
     { kind: "schedule", name: "new", value: { every_ms: DAY_MS, value: "x" } },
+    { kind: "schedule", name: "ended", value: null },
   ]);
 });
 

@@ -67,7 +67,7 @@ export {
   type SegmentReport,
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
-export { startProblems } from "./inspect/trial-start.ts";
+export { type CheckedFiles, startProblems } from "./inspect/trial-start.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";

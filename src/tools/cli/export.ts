@@ -8,8 +8,8 @@ import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { headerMembersOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import {
+  type CheckedFiles,
   FileError,
-  type Files,
   pinnedLog,
   Salvage,
   type SalvagedRecords,
@@ -24,6 +24,8 @@ import type { Voice } from "./terminal.ts";
 
 /** Output lines are buffered up to this many characters, because printing each line separately is slow. */
 const PRINT_CHARS = 1 << 16;
+/** The pause before an incomplete entry of a running node is read again. */
+const WRITE_WAIT_MS = 100;
 
 /** Exports from a node or from a data directory. Returns the exit status. */
 export async function exportRecords(
@@ -48,7 +50,7 @@ export async function exportRecords(
 }
 
 /** Why the directory cannot tell which records it had. If a node starts on it, the state is whole and shows every missing one. */
-export function stateProblems(files: Files): readonly string[] {
+export function stateProblems(files: CheckedFiles): readonly string[] {
   try {
     return startProblems(files);
   } catch (error) {
@@ -62,7 +64,9 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
   const files = dataDirectory(directory, "export");
   const isRunning = isLocked(directory);
   const opened = new NodeFiles(directory);
-  const pinned = isRunning ? pinnedLog(opened, files) : undefined;
+  const pinned = isRunning
+    ? pinnedLog(opened, files, () => Bun.sleepSync(WRITE_WAIT_MS))
+    : undefined;
   const salvage = new Salvage(pinned ?? files, { topic: values.topic || undefined });
   const isWanted = ({ topic, topicId }: Pick<SalvagedRecords, "topic" | "topicId">): boolean =>
     values.topic === "" || values.topic === (topic ?? String(topicId));
@@ -84,9 +88,9 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
     }
   }
   flush();
+  const found = stateProblems(pinned ?? files);
   opened.unpinAll();
-  const found = stateProblems(files);
-  // A running node has passed these checks, and its writes make them fail.
+  // A running node has passed these checks at its start, and its writes can make them fail on files that are not pinned.
   const isInUse = (isRunning && pinned === undefined) || (found.length > 0 && isLocked(directory));
   const problems = [
     ...salvage.foreign.map(

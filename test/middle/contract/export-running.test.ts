@@ -1,10 +1,11 @@
 // `ayder export --data` beside a node that takes writes and replaces its files meanwhile.
 
 import { expect, spyOn, test } from "bun:test";
-import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { lockDirectory, NodeFiles } from "../../../src/adapters/io/mod.ts";
-import { PlainFiles, pinnedLog, Salvage } from "../../../src/engine/log/mod.ts";
+import { Ayder } from "../../../src/client/client/mod.ts";
+import { PlainFiles, pinnedLog, Salvage, startProblems } from "../../../src/engine/log/mod.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import {
   program,
@@ -48,9 +49,12 @@ test("an export has exactly the records of its start, although their files are s
       "the files are sorted",
       () => !segmentsIn(dataDir).some((name) => written.includes(name)),
     );
+    await node.kill("SIGTERM");
+    // To the checks of a start, a file that changes under them looks like this one.
+    writeFileSync(join(dataDir, "000000009998.log"), "half a header");
     await child.stdin.end();
   }
-  expect(await child.exited, await child.stderr.text()).toBe(0);
+  expect([await child.exited, await child.stderr.text()]).toEqual([0, ""]);
   expect(Bun.JSONL.parse(Buffer.concat(parts).toString()).length).toBe(RECORDS);
 }, 120_000);
 
@@ -78,7 +82,9 @@ test("the files are opened anew if the manifest changes meanwhile, and one by on
     }
     return pin(name);
   });
-  const salvage = new Salvage(pinnedLog(opened, PlainFiles.of(new NodeFiles(earlier)))!);
+  const salvage = new Salvage(
+    pinnedLog(opened, PlainFiles.of(new NodeFiles(earlier)), () => undefined)!,
+  );
   expect(salvage.records().reduce((sum, { count }) => sum + count, 0)).toBe(RECORDS);
   expect(salvage.damagedPlaces).toBe(0);
   opened.unpinAll();
@@ -90,3 +96,27 @@ test("the files are opened anew if the manifest changes meanwhile, and one by on
   }).finally(lock.release);
   expect([code, JSON.parse(err)]).toEqual([0, { ok: true, records: RECORDS, in_use: true }]);
 }, 120_000);
+
+test("a broken last entry is damage, unless the node completes it", async () => {
+  const dataDir = testDirectory();
+  await using node = await startNode({ dataDir, env: ENV });
+  await createTopic(node.url, "t", 1);
+  for (const body of ["first", "newest"]) await new Ayder({ nodes: [node.url] }).produce("t", body);
+  await node.kill("SIGKILL");
+  const path = segmentsIn(dataDir)
+    .map((name) => join(dataDir, name))
+    .find((file) => readFileSync(file).includes("newest"))!;
+  const whole = readFileSync(path);
+  writeFileSync(path, Buffer.from(whole).fill(0, whole.indexOf("newest")));
+  const exported = (sleep: () => void) => {
+    const opened = new NodeFiles(dataDir);
+    const view = pinnedLog(opened, new NodeFiles(dataDir), sleep)!;
+    const salvage = new Salvage(view);
+    const found = [[...salvage.records()].length, salvage.damagedPlaces > 0, startProblems(view)];
+    opened.unpinAll();
+    return found;
+  };
+
+  expect(exported(() => undefined)).toEqual([1, true, []]);
+  expect(exported(() => writeFileSync(path, whole))).toEqual([1, false, []]);
+});

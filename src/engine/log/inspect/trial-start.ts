@@ -8,10 +8,14 @@ import { checkSizes, findUnsealed } from "../format/unsealed.ts";
 import { readMeta, readPromises, refuseOrphans } from "../recovery/identity.ts";
 import { checkRecovery } from "../recovery/recovery.ts";
 
+/** What the checks need of a directory. */
+export type CheckedFiles = Pick<Files, "list" | "size" | "read" | "map" | "freeBytes">;
+
 const ignore = (): void => undefined;
 
 /** Why a start would refuse the directory, or drop acknowledged entries from it. Empty if it would do neither. Throws `FileError`. */
-export function startProblems(files: Files): readonly string[] {
+export function startProblems(directory: CheckedFiles): readonly string[] {
+  const files = unchanging(directory);
   const problems: string[] = [];
   try {
     const meta = readMeta(files);
@@ -42,7 +46,7 @@ export function startProblems(files: Files): readonly string[] {
 }
 
 /** A view of a directory that discards all writes. A removed file is only left out of the listing. */
-function unchanging(files: Files): Files {
+function unchanging(files: CheckedFiles): Files {
   const removed = new Set<string>();
   const remove = (name: string): void => void removed.add(name);
   return {

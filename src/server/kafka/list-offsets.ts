@@ -15,6 +15,7 @@ import { confirmLead, NamedTopic } from "./locate.ts";
 import { READ_COMMITTED } from "./markers.ts";
 import { scanRecords } from "./scan.ts";
 import { Pace } from "./steps.ts";
+import { SEARCH_FIRST_BYTES } from "./tuning.ts";
 import {
   int8,
   int16,
@@ -82,6 +83,9 @@ async function search(
       };
     return !isDone();
   };
+  // The answer is usually among the first records, so the reads start small.
+  let reads = 0;
+  const bytesWanted = (): number => (isLatest ? Infinity : SEARCH_FIRST_BYTES * 4 ** reads++);
   const stretches = broker.timeMarks.stretches(topicId, partition, from, endOffset);
   if (isLatest) stretches.sort((left, right) => Math.sign(right.timeMs - left.timeMs) || 0);
   for (const stretch of stretches) {
@@ -94,7 +98,7 @@ async function search(
     for (let first = -1, next = stretch.first; !isDone() && next > first; ) {
       first = next;
       const range = { from: first, to: stretch.next, includesOpen: true };
-      const scan = { topic, partition, ...range, visit, batches, bytesWanted: () => Infinity };
+      const scan = { topic, partition, ...range, visit, batches, bytesWanted };
       const end = await scanRecords(call, scan);
       read.next = Math.max(read.next, end);
       next = Math.max(next, topic.partition(partition).startOffset);

@@ -10,6 +10,8 @@ export const LARGE_REQUESTS_SHARE = 0.75;
 export const TURN_BYTES = 2_097_152;
 /** Most bytes of one read of records. It has room for a full batch of a producer, which would otherwise be read in parts. */
 export const SCAN_STEP_BYTES = 1_179_648;
+/** Bytes of the first read of a search by time in one partition. */
+export const SEARCH_FIRST_BYTES = 4096;
 /** A batch that has shrunk by more than this factor is converted, which bounds how far opening can enlarge a file. */
 export const WHOLE_RATIO_MAX = 64;
 /** Partitions whose chunks are smaller on average are read together, at most so many, if the reply has at least so much room. */

@@ -124,3 +124,18 @@ test("records without an event time are searched for the highest time only once"
   expect(second.reply).toEqual(first.reply);
   expect(second.asked).toBeLessThan(RECORDS / 4);
 });
+
+test("a search whose answer is the first record that it sees reads little of an archive", async () => {
+  const limits = { segmentBytes: 1 << 20, slabBytes: 1 << 16, tailBytes: 1 << 16, segmentsKept: 0 };
+  const node = SimNode.ready(simDisk(1), { limits: { ...limits, sorts: true } });
+  const topicId = node.topic("t", 2);
+  for (let i = 0; i < 600; i++) node.produce(topicId, "x".repeat(2000), { partition: i % 2 });
+  node.until(() => node.replica.log.counts.sorting.segments > 0);
+  const { files } = node.replica.log.reader;
+  files.diskBytes = 0;
+
+  expect((await search(node, 0)).reply).toMatchObject({
+    topics: [{ partitions: [{ offset: 0 }] }],
+  });
+  expect(files.diskBytes).toBeWithin(1, 100_000);
+});

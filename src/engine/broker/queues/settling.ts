@@ -57,10 +57,11 @@ export class Settling {
       read.push({ settlement, id });
     }
     const gate = this.#replica.gate.refusal;
-    // A repeat needs no space, and `disk_full` would deny that the first request is stored.
+    const isFull = (gate ?? this.#replica.gate.diskRefusal)?.code === "disk_full";
+    // The applied state proves that a repeat is stored. So a full disk neither refuses it, nor makes it wait for other entries.
     const isRepeat = ({ settlement: { kind }, id }: Read): boolean =>
       this.#repeated(queue, kind, id) === OUTCOMES[kind];
-    if (gate?.code === "disk_full" && read.every(isRepeat))
+    if (isFull && read.every(isRepeat))
       return Promise.resolve(succeed(read.map(({ settlement }) => OUTCOMES[settlement.kind])));
     if (gate !== undefined) return Promise.resolve(fail(gate));
     // Another request is changing one of the jobs to settle. That request may be an earlier attempt of the same settlement.

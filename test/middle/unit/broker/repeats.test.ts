@@ -56,9 +56,19 @@ function useLastByte(node: SimNode): void {
   runFor(node, 300);
 }
 
+/** As when the log has no room for its next segment: an entry waits, although no write has failed. */
+function holdUpEntry(node: SimNode): void {
+  useReserve(node);
+  node.disk.isStalled = true;
+  void node.broker.deleteBefore({ topic: "jobs", partition: 0, beforeOffset: 1 });
+  runFor(node, 300);
+  expect(node.replica.writes.pendingIndex).toBeGreaterThan(node.replica.appliedIndex);
+}
+
 describe.each([
   ["below the reserve", useReserve],
   ["without a free byte", useLastByte],
+  ["behind an entry that waits", holdUpEntry],
 ])("%s", (_, fill) => {
   test("a batch of stored records gets their offsets, and one with a new record is refused", () => {
     const { node } = new Jobs({}, 1, FREE_BYTES);

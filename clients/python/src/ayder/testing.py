@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 __all__ = ["Node", "start_node"]
 
 _SECONDS_MAX = 30
-# However this process ends, the kernel closes the node's standard input, and the node stops.
 _DEFAULTS = {
     "RF_HTTP_ADDR": "127.0.0.1:0",
     "RF_KAFKA_ADDR": "127.0.0.1:0",
     "RF_GROUP_INITIAL_DELAY_MS": "0",
 }
+# However this process ends, the kernel closes the node's standard input, and the node stops.
 _FIXED = {"RF_STOP_WITH_STDIN": "1", "RF_LOG_FORMAT": "json", "RF_LOG_LEVEL": "info"}
 # Its arguments are the binary and the folder for temporary files. The trap defers signals.
 _KEEPER = """trap : HUP INT PIPE TERM

@@ -27,7 +27,6 @@ export function drawSorting(seed: Prng, { sorting }: Weights<"sorting">): Partia
     ...(prng.chance(0.7) && { segmentsKept: 0 }),
     // Simulated records rarely grow when sorted. A limit below 1 makes a node discard sorts anyway.
     sortGrowthMax: pick([0.7, 1.25, 1.25, 9, 9]),
-    sortSamplesMax: pick([1, 64]),
   };
 }
 

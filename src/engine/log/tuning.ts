@@ -49,10 +49,13 @@ export interface LogTuning {
   /** Milliseconds between two searches for a segment to sort, and the age from which one with changes of keys is sorted. */
   readonly sortLookMs: number;
   readonly sortKeysAgeMs: number;
-  /** A sort is discarded if it multiplies the disk space of its segment by more than this. */
+  /** A sort or a reclaim is discarded if it multiplies the disk space of its sources by more than this. */
   readonly sortGrowthMax: number;
-  /** Number of blocks from which a sort estimates the compressed size of a plain segment. */
-  readonly sortSamplesMax: number;
+  readonly reclaimGrowthMax: number;
+  /** Number of blocks from which that check estimates the compressed size of a plain segment. */
+  readonly growthSamplesMax: number;
+  /** The share of a file's live bytes that must be deleted before a discarded rewrite is tried again. A short disk lowers it. */
+  readonly retryDeadShareMin: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
@@ -161,7 +164,9 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   sortLookMs: 250,
   sortKeysAgeMs: 24 * 3600 * 1000,
   sortGrowthMax: 1.25,
-  sortSamplesMax: 64,
+  reclaimGrowthMax: 1.25,
+  growthSamplesMax: 64,
+  retryDeadShareMin: 0.25,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
   compressLookMs: 500,

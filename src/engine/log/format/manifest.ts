@@ -99,10 +99,10 @@ export interface Manifest {
   /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
   readonly incompressible?: readonly number[];
   /**
-   * The segments whose sort was discarded because it took more disk space, by sequence number. Each value is the plain size of
-   * live records at which an archive would be as large as the segment. May include files that are gone.
+   * The files whose sort or reclaim was discarded because it took more disk space, by sequence number. Each value is the plain
+   * size of the live records at that time. May include files that are gone.
    */
-  readonly unsorted?: Readonly<Record<number, number>>;
+  readonly discarded?: Readonly<Record<number, number>>;
   /** What a repair has yet to move to a folder of `quarantine/`, and its report. */
   readonly repair?: {
     readonly folder: string;

@@ -11,9 +11,10 @@ import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
+import { Discards } from "./discards.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import { type LogParts, type Purpose, type Rewriter, SortGrows } from "./rewriter.ts";
+import { type LogParts, type Purpose, RewriteGrows, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogParts {
@@ -41,6 +42,7 @@ export class Reclaimer {
   readonly lane: Lane;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
+  readonly #discards: Discards;
   /** A pass of compaction by key. It takes turns with other tasks, file by file. */
   #pass: KeySteps | undefined;
   #passMs = Number.NEGATIVE_INFINITY;
@@ -62,7 +64,8 @@ export class Reclaimer {
       () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
     );
     this.#shares = new LiveShares(tuning.rangesPerStepMax);
-    this.sorter = new Sorter(options, this.#shares);
+    this.#discards = new Discards(options, this.#shares);
+    this.sorter = new Sorter({ ...options, discards: this.#discards }, this.#shares);
   }
 
   /** Turns off the throttle until there is no more disk space to reclaim. */
@@ -80,10 +83,10 @@ export class Reclaimer {
     return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
   }
 
-  /** Whether at most half of a file is live, and a rewrite would free disk space. */
+  /** Whether at most half of a file is live, and a rewrite may be tried. */
   isSparse(file: LiveSegment): boolean {
     const { keptBytes } = this.#shares.of(file);
-    return 2 * keptBytes <= file.position && !this.sorter.wouldGrow(file, keptBytes);
+    return 2 * keptBytes <= file.position && this.#discards.mayTry(file);
   }
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
@@ -95,8 +98,7 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    // Every archive is ordered by partition, so reclaiming can enlarge a file as sorting does.
-    if (this.sorter.wouldGrow(file, keptBytes)) return false;
+    if (!this.#discards.mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
     // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
@@ -235,7 +237,8 @@ export class Reclaimer {
         keptBytes += this.#shares.of(file).keptBytes;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
         const fits = run.length < countMax && keptBytes <= segmentBytes;
-        if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
+        const mayJoin = this.#discards.mayJoin(first) && this.#discards.mayJoin(file);
+        if (file !== first && !(file === all[at + run.length] && isAlike && fits && mayJoin)) break;
         run.push(file);
       }
       yield run;
@@ -256,7 +259,7 @@ export class Reclaimer {
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
-      if (error instanceof SortGrows) this.sorter.noteGrowth(olds, error.growth);
+      if (error instanceof RewriteGrows) this.#discards.note(olds);
       else rewriter.failed(error, olds, this.#nowMs);
     }
   }

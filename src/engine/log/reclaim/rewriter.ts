@@ -57,7 +57,7 @@ export interface LogParts {
   readonly onCompressed: (file: LiveSegment) => void;
 }
 
-/** Why live records move. A purge also cuts the deleted records out of a chunk. */
+/** Why live records move. A purge must erase data: it also cuts the deleted records out of a chunk, and is never discarded. */
 export type Purpose = "reclaim" | "sort" | "purge";
 
 /** The records that remain of adjacent files. */
@@ -67,16 +67,8 @@ interface Choice {
   readonly contents: Contents;
 }
 
-/** Thrown when a sort is discarded, because its archive takes clearly more disk space than its segment. */
-export class SortGrows extends Error {
-  /** The archive's disk space divided by the segment's. */
-  readonly growth: number;
-
-  constructor(growth: number) {
-    super(`The sorted file takes ${growth} times the disk space`);
-    this.growth = growth;
-  }
-}
+/** Thrown when a sort or a reclaim is discarded, because its archive takes clearly more disk space than its sources. */
+export class RewriteGrows extends Error {}
 
 /** Rewrites the files of one log. */
 export class Rewriter {
@@ -220,7 +212,7 @@ export class Rewriter {
     return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
   }
 
-  /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError` and `SortGrows`. */
+  /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError` and `RewriteGrows`. */
   *keepLive(
     olds: readonly LiveSegment[],
     floorOf: Floors["floorOf"],
@@ -238,7 +230,7 @@ export class Rewriter {
     try {
       const contents = yield* liveContents(sources, form, tuning, purpose === "purge");
       this.memoryBytes = contents.memoryBytes;
-      return yield* this.#rewrite({ olds, form, contents }, purpose === "sort");
+      return yield* this.#rewrite({ olds, form, contents }, purpose);
     } finally {
       this.memoryBytes = 0;
       jobs.run({ kind: "begin_draft", form: undefined }, () => undefined);
@@ -256,10 +248,10 @@ export class Rewriter {
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
     const contents = siftedContents({ source, plan, order, blockBytes }, form, tuning);
-    return this.#rewrite({ olds: [file], form, contents }, false);
+    return this.#rewrite({ olds: [file], form, contents }, "purge");
   }
 
-  *#rewrite(choice: Choice, isSort: boolean): Task<LiveSegment | undefined> {
+  *#rewrite(choice: Choice, purpose: Purpose): Task<LiveSegment | undefined> {
     const { manifest, space } = this.#parts;
     const { olds, contents } = choice;
     const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
@@ -267,7 +259,8 @@ export class Rewriter {
     let archive: LiveSegment | undefined;
     try {
       if (contents.bytes > 0) archive = yield* this.#archive(choice, sequence, room);
-      if (isSort && archive !== undefined) yield* this.#refuseGrowth(olds, archive);
+      if (purpose !== "purge" && archive !== undefined)
+        yield* this.#refuseGrowth(olds, archive, purpose);
       this.#assertUnchanged(olds);
     } catch (error) {
       this.#remove([{ sequence, kind: "archive" }], room);
@@ -277,29 +270,31 @@ export class Rewriter {
       this.replace(olds, archive, then, {
         room,
         isDropping: contents.isDropping,
-        isCounted: !isSort,
+        isCounted: purpose !== "sort",
       });
     return archive;
   }
 
   /** Similar records that were written together to different partitions compress well only in the order of time. */
-  *#refuseGrowth(olds: readonly LiveSegment[], archive: LiveSegment): Steps {
+  *#refuseGrowth(olds: readonly LiveSegment[], archive: LiveSegment, purpose: Purpose): Steps {
+    const { reclaimGrowthMax, sortGrowthMax } = this.#parts.tuning;
     let before = this.#indexesOf(olds);
-    for (const old of olds) before = before.plus(yield* this.#unsortedSize(old));
+    for (const old of olds) before = before.plus(yield* this.#sizeIfKept(old));
     const growth = diskBytesOf(archive)
       .plus(this.#indexesOf([archive]))
       .shareOf(before);
     this.#assertUnchanged(olds);
-    if (growth > this.#parts.tuning.sortGrowthMax) throw new SortGrows(growth);
+    if (growth > (purpose === "sort" ? sortGrowthMax : reclaimGrowthMax)) throw new RewriteGrows();
   }
 
-  /** The disk space that a segment will take if it is not sorted. Under load, sorting reaches it before compression does. */
-  *#unsortedSize(file: LiveSegment): Steps<DiskBytes> {
+  /** The disk space that a file will take if it stays. Under load, a rewrite reaches it before compression does. */
+  *#sizeIfKept(file: LiveSegment): Steps<DiskBytes> {
     const present = diskBytesOf(file);
-    if (file.isCompressed || !this.compresses) return present;
-    const { compressShareMax, sortSamplesMax } = this.#parts.tuning;
+    // A short disk takes a certain gain now over an estimated one later.
+    if (file.isCompressed || !this.compresses || this.#parts.space.isShort) return present;
+    const { compressShareMax, growthSamplesMax } = this.#parts.tuning;
     const layout = this.#layoutOf(file.position);
-    const length = Math.min(sortSamplesMax, blockCount(layout));
+    const length = Math.min(growthSamplesMax, blockCount(layout));
     const samples = Array.from({ length }, (_, i): Content => {
       const position = Math.floor((i * file.position) / length);
       const bytes = Math.min(layout.blockBytes, file.position - position);

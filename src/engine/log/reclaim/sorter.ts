@@ -3,10 +3,12 @@
 
 import type { LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import type { Discards } from "./discards.ts";
 import type { LiveShares } from "./live-share.ts";
 import type { LogParts, Rewriter } from "./rewriter.ts";
 
 interface SorterOptions extends LogParts {
+  readonly discards: Discards;
   readonly holds: LogHolds;
   readonly rewriter: Rewriter;
 }
@@ -30,14 +32,11 @@ export class Sorter {
 
   /** The segment to sort now, or `base` if the full state snapshot must cover it first. */
   next(nowMs: number): LiveSegment | "base" | undefined {
-    const { manifest, rewriter, segments, space, tuning } = this.#options;
+    const { discards, manifest, rewriter, segments, space, tuning } = this.#options;
     if (nowMs < this.#lookMs) return undefined;
     const scattered = segments
       .all()
-      .filter(
-        (file) =>
-          this.#isScattered(file) && manifest.current.unsorted?.[file.sequence] === undefined,
-      );
+      .filter((file) => this.#isScattered(file) && discards.mayTry(file));
     this.probe.scatteredBytes = scattered.reduce((sum, { position }) => sum + position, 0);
     const index = this.isOn && !space.isShort && scattered.length > 0 ? this.#freeIndex() : 0;
     const due = scattered.filter(
@@ -48,27 +47,6 @@ export class Sorter {
     if (oldest !== undefined && oldest.chain.index <= baseIndex) return oldest;
     this.#lookMs = nowMs + tuning.sortLookMs;
     return due.reduce((sum, { position }) => sum + position, 0) > baseBytes ? "base" : undefined;
-  }
-
-  /** Records in the manifest that the sort of these segments was discarded, so that a restart does not repeat it. */
-  noteGrowth(files: readonly LiveSegment[], growth: number): void {
-    const { manifest, segments } = this.#options;
-    const unsorted: Record<number, number> = {};
-    for (const file of segments.all()) {
-      const bytes = files.includes(file)
-        ? Math.floor(this.#shares.of(file).keptBytes / growth)
-        : manifest.current.unsorted?.[file.sequence];
-      if (bytes !== undefined) unsorted[file.sequence] = bytes;
-    }
-    manifest.change(
-      () => ({ unsorted }),
-      () => undefined,
-    );
-  }
-
-  /** Whether a discarded sort has shown that an archive with `keptBytes` of this file would take more disk space than the file. */
-  wouldGrow({ sequence }: LiveSegment, keptBytes: number): boolean {
-    return keptBytes > (this.#options.manifest.current.unsorted?.[sequence] ?? Infinity);
   }
 
   #isScattered(file: LiveSegment): boolean {

@@ -1,6 +1,6 @@
 // What sorting may cost: disk space, and the reads of retention and of searches by time.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
@@ -80,6 +80,52 @@ test("a segment that sorting would enlarge is reclaimed only once that frees spa
   };
   expect(keep(8)).toEqual([]);
   expect(keep(1)).toHaveLength(1);
+});
+
+/** A node with one full segment: copies of posts in `inbox`, and lines that compress to nothing in `logs`. */
+function mixed(limits: typeof PLAIN, lineBytes: number): SimNode {
+  const node = SimNode.ready(simDisk(), { limits });
+  const [inbox, logs] = [node.topic("inbox", PARTITIONS), node.topic("logs")];
+  const prng = new Prng(1);
+  for (let bytes = 0; bytes < 1.1 * PLAIN.segmentBytes; bytes += PARTITIONS * 1000 + lineBytes) {
+    const post = new Uint8Array(1000).map(() => prng.below(256));
+    for (const partition of ALL) node.send(inbox, post, { partition });
+    node.produce(logs, "x".repeat(lineBytes));
+  }
+  return pass(node);
+}
+
+const compressedBytes = ({ disk: { files } }: SimNode): number =>
+  files.list().reduce((sum, name) => sum + (name.endsWith(".zst") ? files.size(name)! : 0), 0);
+
+test("deleting the topic that made a sort too large frees its space", () => {
+  const node = mixed(SORTING, 10_000);
+  const before = compressedBytes(node);
+  expect(archivesOf(node)).toEqual([]);
+  node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
+  expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
+});
+
+test("reclaiming does not enlarge a file and tries once, but a purge rewrites it", () => {
+  const node = mixed(COMPRESSING, 25_000);
+  const before = compressedBytes(node);
+  node.good(node.broker.deleteTopic(node.broker.topic("logs")!));
+  expect(compressedBytes(pass(node))).toBe(before);
+
+  const run = spyOn(node.disk, "run");
+  pass(node);
+  expect(run.mock.calls.map(([job]) => job.kind)).not.toContain("measure_source");
+  const { log, appliedIndex: index } = node.replica;
+  log.reclaimer.purge.begin({ index, hasKeys: false, sparedIndex: () => Infinity });
+  expect(compressedBytes(pass(node))).toBeGreaterThan(2 * before);
+});
+
+test("a file that reclaiming would enlarge does not keep its neighbours from it", () => {
+  const node = mixed(COMPRESSING, 25_000);
+  for (let i = 0; i < 40; i++) node.produce(2, "x".repeat(25_000));
+  pass(node).good(node.broker.deleteTopic(node.broker.topic("logs")!));
+  expect(archivesOf(pass(node))).toHaveLength(1);
+  expect(node.disk.files.list().filter((name) => name.endsWith(".log.zst"))).toHaveLength(1);
 });
 
 test("retention and a search by time read little of each partition in an archive", () => {

@@ -24,6 +24,7 @@ import {
   readAll,
 } from "../../support/process/node-client.ts";
 import { RELEASES, type Release } from "../../support/process/releases.ts";
+import { hasAllCases } from "../../support/seeded.ts";
 
 setDefaultTimeout(300_000);
 const HOUR_MS = 3_600_000;
@@ -100,7 +101,7 @@ const contentOf = async (url: string) => ({
 /** Listing them starts the program once for each command, so all releases share the list. */
 let currentCommands: ReturnType<typeof commandNames> | undefined;
 
-for (const release of RELEASES)
+for (const release of hasAllCases ? RELEASES : [RELEASES[0], ...RELEASES.slice(-2)])
   describe.if(release.isBuilt)(`release ${release.version}`, () => {
     let folder: string;
     let clean: () => void;

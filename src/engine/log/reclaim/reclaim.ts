@@ -259,7 +259,9 @@ export class Reclaimer {
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
-      if (error instanceof RewriteGrows) this.#discards.note(olds);
+      // A full disk stops a growing result before it can be measured.
+      const isNoGain = purpose === "reclaim" && error instanceof NoRoom && !error.isGain;
+      if (error instanceof RewriteGrows || isNoGain) this.#discards.note(olds);
       else rewriter.failed(error, olds, this.#nowMs);
     }
   }

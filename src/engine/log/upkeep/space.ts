@@ -20,8 +20,12 @@ export const reserveFor = (segmentBytes: number, volumeBytes: number): number =>
 
 /** The budget has refused a job its room. */
 export class NoRoom extends FileError {
-  constructor() {
+  /** Whether the work would have freed more than it needs. */
+  readonly isGain: boolean;
+
+  constructor(isGain: boolean) {
     super("no_space", "The disk has no room for this work now");
+    this.isGain = isGain;
   }
 }
 
@@ -149,7 +153,7 @@ export class DiskSpace {
         if (!taken.isBelow(needs)) return;
         const held = used.plus(unwritten());
         if (needs.isBelow(frees)) this.claim(needs.minus(held));
-        if (!this.allows(needs, frees, held)) throw new NoRoom();
+        if (!this.allows(needs, frees, held)) throw new NoRoom(needs.isBelow(frees));
         set(needs, used);
       },
       use: (size) => {

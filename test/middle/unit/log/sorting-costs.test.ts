@@ -120,6 +120,15 @@ test("reclaiming does not enlarge a file and tries once, but a purge rewrites it
   expect(compressedBytes(pass(node))).toBeGreaterThan(2 * before);
 });
 
+test("a full disk does not repeat a reclaim that would free nothing, nor promise its space", () => {
+  const node = mixed(COMPRESSING, 25_000);
+  node.disk.files.freeBytesLimit = node.replica.log.counts.reserveBytes - 1;
+  pass(node).good(node.broker.deleteTopic(node.broker.topic("logs")!));
+
+  expect(pass(node).replica.log.counts.reclaimableBytes).toBe(0);
+  expect(archivesOf(node)).toEqual([]);
+});
+
 test("a file that reclaiming would enlarge does not keep its neighbours from it", () => {
   const node = mixed(COMPRESSING, 25_000);
   for (let i = 0; i < 40; i++) node.produce(2, "x".repeat(25_000));

@@ -63,8 +63,10 @@ export function* readTransaction(
   if (tooMany !== undefined) return fail(tooMany);
   let stepBytes = 0;
   let chars = 0;
-  for (const [name, at, part] of partsWithValues(body.value)) {
-    const cut = cuts.value[part.value as number] as Cut;
+  const owners = new Map(partsWithValues(body.value).map((owner) => [owner[2].value, owner]));
+  // A value that a repeated name has replaced is parsed too: with a missing quote, it can have swallowed whole parts.
+  for (const [i, cut] of cuts.value.entries()) {
+    const [name, at = 0, part] = owners.get(i) ?? [];
     stepBytes += cut.end - cut.start + cut.exponents * STEP_BYTES;
     if (stepBytes > STEP_BYTES) {
       stepBytes = 0;
@@ -73,9 +75,13 @@ export function* readTransaction(
     // A long string parses fast, and its topic may allow it.
     const refusal = valueRefusal(cut, bytes[cut.start] === 0x22 ? stringBytesMax : recordBytesMax);
     if (refusal !== undefined)
-      return fail({ ...refusal, fields: { failed: { [name]: at }, ...refusal.fields } });
+      return fail({
+        ...refusal,
+        fields: { ...(name !== undefined && { failed: { [name]: at } }), ...refusal.fields },
+      });
     const read = parseBody(bytes.subarray(cut.start, cut.end), parseValue);
     if (!read.ok) return read;
+    if (part === undefined) continue;
     part.value = read.value;
     if (typeof read.value === "string") chars += read.value.length;
     if (chars > VALUES_CHARS_MAX) return fail(tooLarge("Transaction", chars, VALUES_CHARS_MAX));

@@ -90,6 +90,14 @@ test("readTransaction() gives the values and errors of a parse of the whole body
   }
 });
 
+test("readTransaction() refuses an invalid value, also if a second one replaces it", () => {
+  const bytes = Buffer.from('{"produce":[{"topic":"t","value":{"a" 1},"value":null}]}');
+
+  expect(readTransaction(bytes, 1000).next().value).toMatchObject({
+    error: { code: "invalid_json" },
+  });
+});
+
 test("splitLines() decodes a line exactly if JSON.parse takes it for a string", () => {
   for (const seed of SEEDS) {
     const random = new Prng(seed);

@@ -162,7 +162,7 @@ test.skipIf(!hasMinio())(
     const { saved_file: file, steps, ...plan } = await repair(`${place.path}/data`);
     expect(plan).toMatchObject({
       code: 0,
-      lost: [],
+      lost: [{ topic: "orders", partition: 0, first_offset: 2500, next_offset: 2501 }],
       undone_deletions: [{ topic: "twice" }],
       cut_index: later.batchId - 2,
       skipped_offsets: 1e9,

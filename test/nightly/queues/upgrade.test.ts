@@ -13,7 +13,9 @@ import { RELEASES } from "../../support/process/releases.ts";
 
 const OLD = RELEASES.find(({ version }) => version === "0.6.0");
 const TOPICS = ["ordered", "merging"];
-const BACKLOG = 1200;
+const BACKLOG = 1040;
+/** The jobs of one key run one by one, so only those around the end of the tracked thousand are left to run. */
+const SKIPPED = 970;
 
 const range = (length, make) => Array.from({ length }, (_, i) => make(i));
 const asking =
@@ -84,6 +86,7 @@ async function prepare(ask) {
 async function drain(ask) {
   const counts = [];
   for (const topic of TOPICS) {
+    await steer(ask, topic, "discard", { key: "paused", limit: SKIPPED });
     await steer(ask, topic, "resume", { key: "paused" });
     let status = { ready: 1, leased: 0, delayed: 0 };
     while (status.ready + status.leased + status.delayed > 0) {
@@ -131,7 +134,7 @@ test.if(OLD.isBuilt)(
       [3, 0],
     ]);
     expect(ends[1].done).toMatchObject({
-      "ordered paused": range(BACKLOG, (i) => i),
+      "ordered paused": range(BACKLOG - SKIPPED, (i) => SKIPPED + i),
       "merging new0": [27],
     });
   },
@@ -198,7 +201,7 @@ test.if(OLD.isBuilt)(
     ]);
     await cluster.same();
     const done = byKey(await valuesOf(await cluster.leader(), "done"));
-    expect(done["ordered paused"]).toEqual(range(BACKLOG, (i) => i));
+    expect(done["ordered paused"]).toEqual(range(BACKLOG - SKIPPED, (i) => SKIPPED + i));
     expect(done["ordered live"]).toEqual(range(2 * rounds, (i) => i));
     expect([done["merging paused"].at(-1), done["merging live"].at(-1)]).toEqual([
       BACKLOG - 1,

@@ -115,7 +115,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   members_hold_nothing: [6, /begins copy \d+ of the log/, ["recovery", "compaction"]],
   deletion_credited_again: [22, /makes \d+ bytes of keys of/, ["limits"]],
   stale_compaction_point: [
-    72,
+    88,
     /compaction point must not move back|had compacted up to/,
     ["recovery", "compaction"],
     ({ recovery }) => recovery?.repairs !== 0,

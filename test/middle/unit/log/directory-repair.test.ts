@@ -115,6 +115,7 @@ function damage(files: Files, prng: Prng): string {
   ).sort();
   const name = some[prng.below(some.length)] ?? "";
   const size = files.size(name) ?? 0;
+  if (size < 16) return "no further damage";
   if (kind === 0) {
     files.remove(name);
     return `${name} removed`;

@@ -2,6 +2,7 @@
 // not used. Between jobs it is the watchdog of the serving thread's event loop: a separate watchdog thread would take 4
 // MiB. This file is the thread's entry point: `worker-client.ts` starts it, and no file imports it.
 
+import { fullGC } from "bun:jsc";
 import { assertNever } from "../../base/lib/assert.ts";
 import { yieldToOthers } from "../../base/lib/thread-priority.ts";
 import { FileError, type JobResult, runJob } from "../../engine/log/mod.ts";
@@ -27,6 +28,10 @@ self.onmessage = ({ data }: MessageEvent<ToWorker>) => {
       return;
     case "slab":
       slabs.set(data.slab, data.bytes);
+      return;
+    case "drop":
+      slabs.delete(data.slab);
+      fullGC();
       return;
     case "watch":
       watchLoop(data.order);

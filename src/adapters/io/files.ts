@@ -23,6 +23,7 @@ import { FileError, type Files, type RoomPurpose } from "../../engine/log/mod.ts
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
+import { relieveMemory } from "./memory-pressure.ts";
 import { platform } from "./platform.ts";
 
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
@@ -105,6 +106,7 @@ export class NodeFiles implements Files {
   }
 
   read(name: string, position: number, into: Uint8Array): number {
+    relieveMemory();
     try {
       const pinned = this.#pinned.get(name);
       if (pinned !== undefined) return readFully(pinned, into, position);
@@ -140,6 +142,7 @@ export class NodeFiles implements Files {
   }
 
   write(name: string, position: number, bytes: Uint8Array): void {
+    relieveMemory();
     attempt(`write ${bytes.length} bytes at ${position} of ${name}`, () => {
       let descriptor = this.#unsynced.get(name);
       if (descriptor === undefined) {

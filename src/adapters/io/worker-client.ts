@@ -51,7 +51,7 @@ export class WorkerClient {
   }
 
   /** Sends the disk worker thread a message to which it does not reply. */
-  post(message: Extract<ToWorker, { kind: "start" | "slab" | "watch" }>): void {
+  post(message: Extract<ToWorker, { kind: "start" | "slab" | "drop" | "watch" }>): void {
     this.#worker.postMessage(message);
   }
 

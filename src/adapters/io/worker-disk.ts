@@ -36,6 +36,10 @@ export class WorkerDisk implements WatchingDisk {
   /** Ids by which the append worker knows the shared buffers; 0 for a buffer that was not sent to the worker yet. */
   readonly #slabs = new WeakMap<Uint8Array, number>();
   #slabsSent = 0;
+  /** The worker must let go of a buffer too, or each write that is larger than a usual buffer would stay in memory. */
+  readonly #dropped = new FinalizationRegistry<number>((slab) => {
+    if (!this.#isClosed) this.#appender.post({ kind: "drop", slab });
+  });
   #completions: DiskCompletion[] = [];
   #appendStarted = 0;
   #isClosed = false;
@@ -153,6 +157,7 @@ export class WorkerDisk implements WatchingDisk {
     if (known !== 0) return known;
     this.#slabsSent += 1;
     this.#slabs.set(slab, this.#slabsSent);
+    this.#dropped.register(slab, this.#slabsSent);
     this.#appender.post({ kind: "slab", slab: this.#slabsSent, bytes: slab });
     return this.#slabsSent;
   }

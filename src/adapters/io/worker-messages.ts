@@ -5,6 +5,7 @@ import type { LoopWatchOrder } from "./loop-watch.ts";
 
 /** Messages to a disk worker thread, which handles them one at a time, in order. */
 export type ToWorker =
+  | { readonly kind: "drop"; readonly slab: number }
   /** The first message to a disk worker thread: the data directory, and whether the thread runs at a lower priority. */
   | { readonly kind: "start"; readonly directory: string; readonly yields: boolean }
   /** Registers a shared buffer with the disk worker thread. Later appends refer to the buffer by its number. */

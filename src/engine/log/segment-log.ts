@@ -46,7 +46,7 @@ import type { Purge } from "./reclaim/purge.ts";
 import type { RecoveredLog } from "./recovery/recovery.ts";
 import { replaceFile } from "./run-job.ts";
 import { SegmentSet } from "./segment-set.ts";
-import { LOG_TUNING } from "./tuning.ts";
+import { logTuningOf } from "./tuning.ts";
 import type { DiskJobs, LogEvent } from "./upkeep/disk-jobs.ts";
 import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
 
@@ -143,8 +143,10 @@ export class SegmentLog {
     // Recovery has synced all entries that it accepted.
     this.#syncedIndex = recovered.active.chain.index;
     this.#framedIndex = 0;
-    this.tail = new TailBuffer(disk, limits.slabBytes, limits.tailBytes);
-    const tuning = { ...LOG_TUNING, ...limits };
+    this.tail = new TailBuffer(disk, limits.slabBytes, () =>
+      Math.min(limits.tailBytes, limits.bufferBytes?.() ?? Infinity),
+    );
+    const tuning = logTuningOf(limits);
     this.#open = new OpenFiles(disk, tuning.idleFilesMax);
     this.reader = new SegmentReader(disk, this.segments, this.tail, this.#open, tuning);
     this.entries = new EntryReader(disk, this.segments, this.tail, this.#open, tuning);
@@ -540,7 +542,7 @@ export class SegmentLog {
 
   /** Begins to receive a snapshot from a peer. Its files are stored next to those of this log. */
   receive(offer: OfferedFiles, origin: Origin, begun: () => void): IncomingFiles {
-    const tuning = { ...LOG_TUNING, ...this.#limits };
+    const tuning = logTuningOf(this.#limits);
     const transfer = { ...origin, tuning, formatSteps: () => this.rewriter.formatSteps() };
     return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun, transfer);
   }

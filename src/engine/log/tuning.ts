@@ -213,3 +213,17 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   entryPiecesKept: 4,
   entryPlacesMax: 16,
 });
+
+/** The tuning of one log. Its buffers shrink to `bufferBytes`, which falls as the node's memory fills. */
+export function logTuningOf(limits: Partial<LogTuning> & { bufferBytes?(): number }): LogTuning {
+  const tuning = { ...LOG_TUNING, bufferBytes: () => Infinity, ...limits };
+  return {
+    ...tuning,
+    get rewriteMemoryBytes() {
+      return Math.min(tuning.rewriteMemoryBytes, tuning.bufferBytes());
+    },
+    get openedBytesMax() {
+      return Math.min(tuning.openedBytesMax, tuning.bufferBytes());
+    },
+  };
+}

@@ -47,7 +47,7 @@ export interface SealedWrite {
 export class TailBuffer {
   readonly #disk: Disk;
   readonly #slabBytes: number;
-  readonly #bytesMax: number;
+  readonly #bytesMax: () => number;
   #slabs: Slab[] = [];
   #bytes = 0;
   #turn = 0;
@@ -57,7 +57,7 @@ export class TailBuffer {
   foundEnd = 0;
 
   /** @param bytesMax Memory limit for the written buffers that are kept as a read cache. Pending writes may need more. */
-  constructor(disk: Disk, slabBytes: number, bytesMax: number) {
+  constructor(disk: Disk, slabBytes: number, bytesMax: () => number) {
     this.#disk = disk;
     this.#slabBytes = slabBytes;
     this.#bytesMax = bytesMax;
@@ -95,14 +95,17 @@ export class TailBuffer {
 
   /** Frees the oldest unused write buffers while over the memory limit. Returns one for reuse if it is large enough. */
   #evict(wanted: number): Slab | undefined {
-    while (this.#bytes + wanted > this.#bytesMax) {
+    const bytesMax = this.#bytesMax();
+    while (this.#bytes + wanted > bytesMax) {
       const oldest = this.#slabs.findIndex(
         (slab) => slab.pins === 0 && slab.freeFromTurn <= this.#turn,
       );
       if (oldest < 0) return undefined;
       const [slab] = this.#slabs.splice(oldest, 1);
       if (slab === undefined) return undefined;
-      if (slab.bytes.length >= wanted && slab.bytes.length === this.#slabBytes) {
+      // Writes under way take two buffers anyway.
+      const isSurplus = this.#bytes > Math.max(bytesMax, 2 * this.#slabBytes);
+      if (!isSurplus && slab.bytes.length >= wanted && slab.bytes.length === this.#slabBytes) {
         slab.used = 0;
         slab.extents.length = 0;
         this.#slabs.push(slab);

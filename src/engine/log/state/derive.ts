@@ -10,7 +10,7 @@ import { verifySegment } from "../format/segment-scan.ts";
 import type { DeriveJob, JobResult } from "../jobs.ts";
 import { LOG_TUNING } from "../tuning.ts";
 import { DeltaBuilder } from "./delta.ts";
-import type { KeyMemory } from "./key-items.ts";
+import type { KeyMemory } from "./ranged-items.ts";
 
 /** Runs the job that writes a sealed segment's offset index and its file of state changes. Throws `FileError` if the segment is damaged. */
 export function deriveSegment(files: Files, job: DeriveJob): JobResult {
@@ -25,9 +25,8 @@ export function deriveSegment(files: Files, job: DeriveJob): JobResult {
   return { hasKeys: delta.hasKeys };
 }
 
-/** The limit grows with a large segment, which would otherwise need a hundred passes. */
 const keyMemoryOf = (files: Files, job: DeriveJob): KeyMemory => ({
-  bytesMax: Math.max(job.deltaKeyBytes ?? LOG_TUNING.deltaKeyBytes, job.validBytes / 4),
+  bytesMax: job.deltaKeyBytes ?? LOG_TUNING.deltaKeyBytes,
   readAgain: (visit) => {
     const cursor = new CommandCursor();
     verifySegment(files, job, (bytes, view, at, header) => {

@@ -1,129 +1,63 @@
 // Collects the last change of each key in one segment, for the segment's file of state changes. There may be a million
 // keys, so their commands are in one buffer, with no object, string or view per key: that garbage would double the memory.
-// If they outgrow their limit, they are written one range of keys at a time, with a further pass over the segment for each.
 
 import { AddressTable } from "../../../base/lib/address-table.ts";
-import { ByteWriter, compareBytes, copyBytes, free } from "../../../base/lib/bytes.ts";
-import type { CommandCursor } from "../../../base/model/command-codec.ts";
+import { ByteWriter, compareBytes, copyBytes, free, viewOf } from "../../../base/lib/bytes.ts";
+import { CommandCursor } from "../../../base/model/command-codec.ts";
+import { type Collector, ITEM_OVERHEAD_BYTES, type KeyKind } from "./ranged-items.ts";
 import type { StateFileWriter } from "./state-file.ts";
 
-/** The fields of a row: the namespace or topic id, where the command is in the buffer, and where its key is. */
-const ROW = { id: 0, start: 1, end: 2, keyStart: 3, keyEnd: 4, fields: 5 } as const;
-/** A key's row, and its part of the hash table and of the sorted list. */
-const ROW_OVERHEAD_BYTES = 56;
-/** With so many samples, the size of a range is off by about a tenth. */
-const SAMPLES_IN_RANGE = 128;
+/** The fields of a row: where the command is in the buffer, and where its key is. */
+const ROW = { start: 0, end: 1, keyStart: 2, keyEnd: 3, fields: 4 } as const;
 
-/** The commands that a `KeyItems` collects, and where their keys begin and end in their bytes. */
-export interface KeyKind {
-  has(kind: number): boolean;
-  keyStart(item: CommandCursor): number;
-  keyEnd(item: CommandCursor): number;
-}
+/** The kind of command under which a later change replaces an earlier one; undefined if it does not. */
+type Merge = (later: CommandCursor, earlier: CommandCursor) => number | undefined;
 
-/** A limit for the memory of a segment's keys, and the means to keep to it. */
-export interface KeyMemory {
-  readonly bytesMax: number;
-  /** Visits all commands of the segment again, in log order. */
-  readAgain(visit: (item: CommandCursor) => void): void;
-}
-
-/** A key that stands for the `bytes` of commands since the sample before it. */
-interface Sample {
-  readonly id: number;
-  readonly key: Uint8Array;
-  readonly bytes: number;
-}
-
-/** Collects a segment's key-value changes or its keyed commands, and writes the last change of each key. */
-export class KeyItems {
-  readonly #kind: KeyKind;
-  readonly #memory: KeyMemory | undefined;
-  readonly #items = new ByteWriter(1 << 12);
+/** Collects a segment's key-value changes, its keyed commands or its groups' offsets. */
+export class KeyItems implements Collector {
+  readonly kind: KeyKind;
+  readonly #merge: Merge | undefined;
+  readonly #earlier = new CommandCursor();
+  #items = new ByteWriter();
   /** The position of each key's row. */
   readonly #places = new AddressTable();
   #rows = new Uint32Array(ROW.fields);
-  readonly #samples: Sample[] = [];
-  #unsampledBytes = 0;
-  #isOutgrown = false;
+  #ids: number[] = [];
 
-  /** @param memory Without it, all keys are collected at once. */
-  constructor(kind: KeyKind, memory?: KeyMemory) {
-    this.#kind = kind;
-    this.#memory = memory;
+  /** @param merge Without it, the last change counts. */
+  constructor(kind: KeyKind, merge?: Merge) {
+    this.kind = kind;
+    this.#merge = merge;
   }
 
-  /** Adds a change. Changes must come in log order. */
-  add(item: CommandCursor): void {
-    const bytesMax = this.#memory?.bytesMax ?? Number.POSITIVE_INFINITY;
-    this.#unsampledBytes += item.bodyEnd - item.start + ROW_OVERHEAD_BYTES;
-    if (this.#unsampledBytes >= bytesMax / SAMPLES_IN_RANGE) {
-      const key = new Uint8Array(
-        item.bytes.subarray(this.#kind.keyStart(item), this.#kind.keyEnd(item)),
-      );
-      this.#samples.push({ id: item.topicId, key, bytes: this.#unsampledBytes });
-      this.#unsampledBytes = 0;
-    }
-    if (this.#isOutgrown) return;
-    this.#keep(item);
-    this.#isOutgrown = this.#items.length + this.#places.size * ROW_OVERHEAD_BYTES > bytesMax;
+  get bytes(): number {
+    return this.#items.length + this.#places.size * ITEM_OVERHEAD_BYTES;
   }
 
-  /** Writes the changes to a state file, in its order. Call it once. */
-  write(writer: StateFileWriter): void {
-    if (this.#memory !== undefined && this.#isOutgrown) this.#writeRanges(writer, this.#memory);
-    else this.#writeKept(writer);
+  clear(): void {
     free(this.#items.bytes);
     free(this.#rows);
+    this.#places.clear();
+    [this.#items, this.#rows, this.#ids] = [new ByteWriter(), new Uint32Array(ROW.fields), []];
   }
 
-  #writeRanges(writer: StateFileWriter, memory: KeyMemory): void {
-    const bounds = this.#bounds(memory.bytesMax);
-    for (let range = 0; range <= bounds.length; range++) {
-      const [from, to] = [bounds[range - 1], bounds[range]];
-      this.#items.clear();
-      this.#places.clear();
-      this.#rows.fill(0);
-      memory.readAgain((item) => {
-        if (!this.#kind.has(item.kind)) return;
-        if (from !== undefined && this.#isBefore(item, from)) return;
-        if (to === undefined || this.#isBefore(item, to)) this.#keep(item);
-      });
-      this.#writeKept(writer);
-    }
-  }
-
-  /** The first keys of all ranges but the first, in order. */
-  #bounds(rangeBytes: number): readonly Sample[] {
-    const bounds: Sample[] = [];
-    let bytes = 0;
-    this.#samples.sort((left, right) => left.id - right.id || Buffer.compare(left.key, right.key));
-    for (const sample of this.#samples) {
-      if (bytes >= rangeBytes) {
-        bounds.push(sample);
-        bytes = 0;
-      }
-      bytes += sample.bytes;
-    }
-    return bounds;
-  }
-
-  #isBefore(item: CommandCursor, { id, key }: Sample): boolean {
-    if (item.topicId !== id) return item.topicId < id;
-    const start = this.#kind.keyStart(item);
-    return compareBytes(item.bytes, start, this.#kind.keyEnd(item), key, 0, key.length) < 0;
-  }
-
-  #keep(item: CommandCursor): void {
-    const keyStart = this.#kind.keyStart(item);
-    const keyEnd = this.#kind.keyEnd(item);
+  add(item: CommandCursor): void {
+    const keyStart = this.kind.keyStart(item);
+    const keyEnd = this.kind.keyEnd(item);
     const length = item.bodyEnd - item.start;
-    const row = this.#rowOf(item.topicId, item.bytes, keyStart, keyEnd);
+    const row = this.#rowOf(this.kind.id(item), item.bytes, keyStart, keyEnd);
     const known = this.#at(row + ROW.start);
-    const start = this.#at(row + ROW.end) - known >= length ? known : this.#items.reserve(length);
+    const knownEnd = this.#at(row + ROW.end);
+    let kind: number | undefined = item.kind;
+    if (this.#merge !== undefined && knownEnd > 0) {
+      this.#earlier.reset(this.#items.bytes, viewOf(this.#items.bytes), known, knownEnd).next();
+      kind = this.#merge(item, this.#earlier);
+      if (kind === undefined) return;
+    }
+    const start = knownEnd - known >= length ? known : this.#items.reserve(length);
     copyBytes(item.bytes, item.start, item.bodyEnd, this.#items.bytes, start);
+    this.#items.bytes[start] = kind;
     const rows = this.#rows;
-    rows[row + ROW.id] = item.topicId;
     rows[row + ROW.start] = start;
     rows[row + ROW.end] = start + length;
     rows[row + ROW.keyStart] = start + keyStart - item.start;
@@ -144,6 +78,7 @@ export class KeyItems {
     if (row === this.#rows.length)
       this.#rows = new Uint32Array(this.#rows.buffer.transfer(8 * row));
     places.insert(hash, row);
+    this.#ids.push(id);
     return row;
   }
 
@@ -151,7 +86,7 @@ export class KeyItems {
   #order(row: number, id: number, bytes: Uint8Array, start: number, end: number): number {
     const from = this.#at(row + ROW.keyStart);
     return (
-      this.#at(row + ROW.id) - id ||
+      (this.#ids[row / ROW.fields] as number) - id ||
       compareBytes(this.#items.bytes, from, this.#at(row + ROW.keyEnd), bytes, start, end)
     );
   }
@@ -159,13 +94,13 @@ export class KeyItems {
   readonly #compare = (left: number, right: number): number =>
     this.#order(
       left,
-      this.#at(right + ROW.id),
+      this.#ids[right / ROW.fields] as number,
       this.#items.bytes,
       this.#at(right + ROW.keyStart),
       this.#at(right + ROW.keyEnd),
     );
 
-  #writeKept(writer: StateFileWriter): void {
+  write(writer: StateFileWriter): void {
     const rows = new Uint32Array(this.#places.size);
     for (let i = 0; i < rows.length; i++) rows[i] = i * ROW.fields;
     rows.sort(this.#compare).forEach((row) => {

@@ -254,7 +254,7 @@ export function intactBase(files: ReadableFiles, sequence: number): string {
  * creation and deletion. The feature level comes first in every file, so that an old version of the program reads it
  * before anything that it does not know.
  */
-function keyKind(kind: number): number {
+export function keyKind(kind: number): number {
   if (kind === COMMAND.featureLevel) return 0;
   if (kind === COMMAND.topicDeleted) return COMMAND.topicCreated;
   if (kind === COMMAND.namespaceRemoved) return COMMAND.namespaceCreated;

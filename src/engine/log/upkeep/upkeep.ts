@@ -30,7 +30,7 @@ import { Reclaimer } from "../reclaim/reclaim.ts";
 import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
-import { LOG_TUNING, type LogTuning } from "../tuning.ts";
+import { type LogTuning, logTuningOf } from "../tuning.ts";
 import { Bases, type BasesOptions } from "./bases.ts";
 import { DeadKeys } from "./dead-keys.ts";
 import { DiskJobs } from "./disk-jobs.ts";
@@ -51,6 +51,8 @@ export interface LogLimits extends Partial<LogTuning> {
   readonly reserveBytes: number;
   readonly slabBytes: number;
   readonly tailBytes: number;
+  /** The most that one buffer or cache may take now. */
+  readonly bufferBytes?: () => number;
   /** Whether sealed files are compressed, once the feature level allows it. Compressed files are read in any case. */
   readonly compresses?: boolean;
   /** Whether scattered segments become archives, once the feature level allows it. */
@@ -112,7 +114,7 @@ export class Upkeep {
     const { disk, recovered, segments } = options;
     this.#files = disk.files;
     this.#limits = options.limits;
-    this.#tuning = { ...LOG_TUNING, ...options.limits };
+    this.#tuning = logTuningOf(options.limits);
     this.#sizes = new WriteSizes(this.#tuning);
     this.#segments = segments;
     this.#randomSalt = options.randomSalt;
@@ -484,7 +486,11 @@ export class Upkeep {
     const job: DiskJob = {
       kind: "derive_segment",
       pointSpacingBytes: this.#segments.pointSpacingBytes,
-      deltaKeyBytes: this.#tuning.deltaKeyBytes,
+      // The limit grows with a large segment, which would otherwise need a hundred passes.
+      deltaKeyBytes: Math.min(
+        Math.max(this.#tuning.deltaKeyBytes, segment.position / 4),
+        this.#limits.bufferBytes?.() ?? Infinity,
+      ),
       sequence,
       salt,
       clusterId: this.#clusterId,

@@ -84,7 +84,7 @@ test("entries contain all additions in order per partition, with a chunk per who
       let now = 1000;
       const batcher = new Batcher({
         now: () => ++now,
-        tail: new TailBuffer(disk, 1 << 14, 1 << 14),
+        tail: new TailBuffer(disk, 1 << 14, () => 1 << 14),
         chain: CHAIN_START,
         writeBytesMax: 1 << 22,
         consensus: { propose: () => ({ index: ++index, term: 1 }) },
@@ -225,7 +225,7 @@ test("a request is always one entry, and small requests share entries of up to o
   let index = 0;
   const batcher = new Batcher({
     now: () => 1,
-    tail: new TailBuffer(simDisk(), 1 << 22, 1 << 22),
+    tail: new TailBuffer(simDisk(), 1 << 22, () => 1 << 22),
     chain: CHAIN_START,
     writeBytesMax: 1 << 24,
     consensus: { propose: () => ({ index: ++index, term: 1 }) },
@@ -252,7 +252,7 @@ test("no write is larger than a new segment, even after a request that fills one
   const writeBytesMax = 100_001;
   const batcher = new Batcher({
     now: () => 1,
-    tail: new TailBuffer(simDisk(), 1 << 14, 1 << 14),
+    tail: new TailBuffer(simDisk(), 1 << 14, () => 1 << 14),
     chain: CHAIN_START,
     writeBytesMax,
     consensus: { propose: () => ({ index: ++index, term: 1 }) },

@@ -3,7 +3,18 @@
 import { expect, test } from "bun:test";
 import { ByteWriter, encodeText, viewOf } from "../../../../src/base/lib/bytes.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { CommandCursor, putCommand } from "../../../../src/base/model/command-codec.ts";
+import {
+  CommandCursor,
+  newRemembered,
+  putCommand,
+  putRemembered,
+} from "../../../../src/base/model/command-codec.ts";
+import {
+  putGroupCommitted,
+  putGroupDeleted,
+  putGroupPositioned,
+  putGroupReset,
+} from "../../../../src/base/model/group-commands.ts";
 import { KEYED_TABLE } from "../../../../src/base/model/keyed-commands.ts";
 import {
   kvKeyEnd,
@@ -11,9 +22,12 @@ import {
   putKvDeleted,
   putKvPut,
 } from "../../../../src/base/model/kv-codec.ts";
+import { newJob } from "../../../../src/base/model/queue.ts";
+import { HELD, putMessageHeld, putMessageSettled } from "../../../../src/base/model/queue-codec.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { deriveSegment } from "../../../../src/engine/log/state/derive.ts";
 import { KeyItems } from "../../../../src/engine/log/state/key-items.ts";
+import { RangedItems } from "../../../../src/engine/log/state/ranged-items.ts";
 import { StateFileWriter } from "../../../../src/engine/log/state/state-file.ts";
 import { CLUSTER_ID, SegmentBuilder } from "../../../support/log/segment-builder.ts";
 import { SimDirectory } from "../../../support/sim/directory.ts";
@@ -34,11 +48,36 @@ function putChange(writer: ByteWriter, random: Prng, cas: number): void {
   else putKvDeleted(writer, { namespaceId: id, key, cas }, false);
 }
 
-test.each([1, 2, 3])("a delta has the same bytes in ranges as in one piece, seed %d", (seed) => {
+/** Changes an offset, a job, a start offset or the idempotency keys. */
+function putOther(writer: ByteWriter, random: Prng): void {
+  const [topicId, partition, offset] = [1 + random.below(2), random.below(2), random.below(400)];
+  const [name, job] = [encodeText(random.below(200).toString(4)), newJob(partition, offset, 0, 0)];
+  const pick = <T>(choices: T[]): T => choices[random.below(choices.length)]!;
+  pick([
+    () => putGroupCommitted(writer, topicId, partition, offset, name),
+    () => pick([putGroupReset, putGroupPositioned])(writer, topicId, partition, offset, name, 0),
+    () => putGroupDeleted(writer, topicId, partition, name),
+    () => putMessageHeld(writer, topicId, job, HELD.first),
+    () => putMessageSettled(writer, topicId, job, 0),
+    () => putRemembered(writer, { ...newRemembered(), topicId }, name),
+    () =>
+      putCommand(writer, {
+        kind: "floorRaised",
+        topicId,
+        partition,
+        startOffset: offset,
+        bytesBelow: 0,
+      }),
+  ])();
+}
+
+const CASES = [1, 2, 3].flatMap((seed) => [putChange, putOther].map((put) => [seed, put] as const));
+
+test.each(CASES)("a delta has the same bytes in ranges as in one piece, case %#", (seed, put) => {
   const [random, segment] = [new Prng(seed), new SegmentBuilder(1, { fileBytes: 1 << 18 })];
   for (let entry = 0; entry < 30; entry++) {
     const commands = (writer: ByteWriter): void => {
-      for (let i = 1; i <= 100; i++) putChange(writer, random, 100 * entry + i);
+      for (let i = 1; i <= 100; i++) put(writer, random, 100 * entry + i);
     };
     segment.write([{ commands }]);
   }
@@ -58,7 +97,7 @@ test.each([1, 2, 3])("a delta has the same bytes in ranges as in one piece, seed
     read(name, 0, delta);
     return { delta, passes };
   };
-  const [whole, ranged] = [derive(1 << 20), derive(1)];
+  const [whole, ranged] = [derive(1 << 20), derive(validBytes / 4)];
   expect(whole.passes).toBe(1);
   expect(ranged.passes).toBeWithin(6, 12);
   expect(whole.delta.length).toBeGreaterThan(50_000);
@@ -78,8 +117,8 @@ function keysByPass(numberOf: (i: number) => number): readonly number[] {
     const cursor = new CommandCursor().reset(log.bytes, viewOf(log.bytes), 0, log.length);
     while (cursor.next()) visit(cursor);
   };
-  const kind = { has: (): boolean => true, keyStart: kvKeyStart, keyEnd: kvKeyEnd };
-  const items = new KeyItems(kind, { bytesMax: 200_000, readAgain });
+  const kind = { has: (): boolean => true, id: () => 1, keyStart: kvKeyStart, keyEnd: kvKeyEnd };
+  const items = new RangedItems(new KeyItems(kind), { bytesMax: 200_000, readAgain });
   readAgain((item) => items.add(item));
   const writer = new StateFileWriter(newFiles(), "delta");
   writer.item = (): void => void counts.push((counts.pop() ?? 0) + 1);

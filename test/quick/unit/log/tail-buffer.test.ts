@@ -6,7 +6,7 @@ import { TailBuffer } from "../../../../src/engine/log/read/tail-buffer.ts";
 import { simDisk } from "../../../support/sim/node.ts";
 
 const SLAB = 8192;
-const tail = (bytesMax: number): TailBuffer => new TailBuffer(simDisk(), SLAB, bytesMax);
+const tail = (bytesMax: number): TailBuffer => new TailBuffer(simDisk(), SLAB, () => bytesMax);
 
 test("a slab is used until the next write does not fit", () => {
   const buffer = tail(4 * SLAB);

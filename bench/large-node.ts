@@ -6,6 +6,7 @@
 import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Prng } from "../src/base/lib/prng.ts";
+import { shownLimit } from "../test/support/process/memory.ts";
 import { familyOf, megabytesOf, type OwnNode, startOwnNode, threadMs } from "./load/own-node.ts";
 import { circumstances, keepResult } from "./load/report.ts";
 import { benchDirectory, scratchDirectory } from "./load/servers.ts";
@@ -25,16 +26,7 @@ const { values } = parseArgs({
 const limitBytes = Number(values["limit-gib"]) * 2 ** 30;
 const random = new Prng(1);
 
-/** Shows the node the files of a control group with a memory limit, in a mount namespace of its own. */
-const CONTAINER = [
-  ...["unshare", "--mount", "--propagation", "private", "sh", "-c"],
-  `mount -t tmpfs none /sys/fs/cgroup && for group in / $(cut -d: -f3 /proc/self/cgroup); do
-     mkdir -p /sys/fs/cgroup$group /sys/fs/cgroup/memory$group
-     for file in $group/memory.max $group/memory.high /memory$group/memory.limit_in_bytes /memory$group/memory.soft_limit_in_bytes
-     do echo ${limitBytes} > /sys/fs/cgroup$file; done
-   done; exec "$@"`,
-  "sh",
-];
+const CONTAINER = shownLimit(limitBytes);
 
 /** Writes small records to random partitions of the first `topics` topics. */
 const writeQuiet = ({ call }: OwnNode, topics: number, count: number): Promise<string> =>

@@ -72,11 +72,11 @@ groups:
         annotations:
           summary: "A work queue has given up messages. Look at its dead-letter topic"
       - alert: AyderDeadJobsNearLimit
-        expr: sum without (topic, group) (ayder_queue_dead_kept_messages) >= 50000
+        expr: sum without (topic, group) (ayder_queue_dead_kept_messages) >= ignoring (table) ayder_share_allowed{table="dead_jobs"} / 2
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Beyond 100,000 dead jobs, queues forget the oldest. Retry or discard them, and set a dead-letter topic"
+          summary: "Beyond 100,000 dead jobs, or in full memory, queues forget the oldest. Retry or discard them, and set a dead-letter topic"
       - alert: AyderRetentionBlocked
         expr: (ayder_queue_retained_bytes >= 16777216) >= ignoring (topic, group) group_left () (ayder_disk_free_bytes - ayder_disk_reserve_bytes) / 10
         for: 15m
@@ -100,7 +100,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The node forgets idempotency keys before they expire, so a late retry may be stored twice. Raise RF_IDEMPOTENCY_KEYS_MAX"
+          summary: "The node forgets idempotency keys before they expire, so a late retry may be stored twice. Raise RF_IDEMPOTENCY_KEYS_MAX, or the memory if that is full"
       - alert: AyderDamageNotRepaired
         expr: ayder_ha_damaged_segments > 0
         for: 10m
@@ -149,6 +149,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queries find little memory, and the node may run out of it: ayder_memory_bytes shows what takes it"
+      - alert: AyderMemoryPoolFilling
+        expr: topk by (instance) (1, ayder_memory_pool_used_bytes) and ignoring (owner) sum without (owner) (ayder_memory_pool_used_bytes) > 0.75 * ayder_memory_pool_bytes
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The memory pool is over three quarters full, and a full one refuses new keys, timers and topics. The label names the largest owner"
       - alert: AyderSharedTableFull
         expr: topk by (instance, table) (1, ayder_share_used) and ignoring (scope) ayder_share_full == 1
         for: 10m

@@ -1,6 +1,6 @@
 // Turns the configuration into the options of a node.
 
-import { volumeBytes } from "../adapters/io/mod.ts";
+import { relieveMemory, volumeBytes } from "../adapters/io/mod.ts";
 import { ClusterTransport } from "../adapters/peers/mod.ts";
 import type { Config } from "../base/config/mod.ts";
 import { limits, openedBytesOf, rewriteBytesOf } from "../base/config/mod.ts";
@@ -69,6 +69,7 @@ export function createNode(
   const garbage = new GarbageLimit();
   const runTurn = (turn: () => void): void => {
     turn();
+    relieveMemory();
     const replica = node.live?.replica;
     if (replica !== undefined) garbage.look(replica.kv.changes + replica.state.schedules.changes);
   };
@@ -83,6 +84,7 @@ export function createNode(
       reserveBytes: reserveFor(config.segmentBytes, volumeBytes(config.dataDir)),
       slabBytes: Math.min(SLAB_BYTES, config.segmentBytes / 2),
       tailBytes: limits.TAIL_BUFFER_BYTES,
+      ...(shares && { bufferBytes: shares.pool.bufferBytes }),
       segmentsKept: config.segmentsKept,
       holdBytesMax: config.holdBytesMax,
       rewriteMemoryBytes: rewriteBytesOf(config),

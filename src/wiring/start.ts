@@ -2,8 +2,10 @@
 
 import { existsSync } from "node:fs";
 import {
+  collectWithin,
   Listener,
   loadCrc32c,
+  relieveMemory,
   reportStarted,
   systemClock,
   volumeBytes,
@@ -60,10 +62,12 @@ export async function startNode(
   for (const { level, event, fields } of notices) logger[level](event, fields);
 
   checkStart(config);
+  collectWithin(config.memoryBytes);
   const { lock, disk } = await openData(config, logger);
   const trace = new LoopTrace();
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
   const bucket = await openBucket(config, logger);
+  if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
   const every = sharedTimer(tickMsOf(config));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
@@ -109,6 +113,7 @@ export async function startNode(
   let isMeasured = false;
   const endTicks = every(tickMsOf(config), () => {
     trace.beat();
+    relieveMemory();
     node.tick();
     for (const listener of listeners) listener.tick();
     monitor.tick(performance.now(), Date.now());

@@ -70,6 +70,23 @@ export const size = numberKind(
   ", or such a size in KiB, MiB, GiB (steps of 1024) or kB, MB, GB (steps of 1000)",
 );
 
+/** Like an optional `size`, or `off`. */
+export const sizeOrOff = (
+  minimum: number,
+  description: string,
+): Field<number | "off" | undefined> =>
+  field(
+    v.pipe(
+      v.string(),
+      v.transform((text) =>
+        NO.includes(text.toLowerCase()) ? "off" : (sizeBytes(text) ?? Number(text)),
+      ),
+      v.check((value) => value === "off" || (Number.isSafeInteger(value) && value >= minimum)),
+    ),
+    description,
+    { range: `off, or a size of at least ${minimum} bytes, such as 512MiB` },
+  );
+
 /** Like `wholeNumber`, for milliseconds: it also takes `1h30m`. */
 export const duration = numberKind(durationMs, ", or such a duration in ms, s, m, h or d");
 

@@ -64,6 +64,8 @@ export interface Config {
   readonly httpThreadsFrom: number;
   /** Memory of the machine, or the memory limit of the container, in bytes. */
   readonly memoryBytes: number;
+  /** Whether a full memory pool ends growth. */
+  readonly refusesForMemory: boolean;
   readonly inflightBytesMax: number;
   /** Maximum number of long polls and streams that may wait for records at the same time. */
   readonly waitingReadersMax: number;
@@ -168,8 +170,13 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   const { hasKnownToken } = clients;
   const cert = fileOf(settings, "RF_TLS_CERT");
   const key = fileOf(settings, "RF_TLS_KEY");
-  const { memoryBytes = MEMORY_BYTES_DEFAULT, reportedMemoryBytes = 0 } = input;
-  const memoryBytesForKeys = Math.max(memoryBytes, reportedMemoryBytes);
+  const stated = settings.RF_MEMORY_BYTES;
+  const { memoryBytes: foundBytes = MEMORY_BYTES_DEFAULT, reportedMemoryBytes = 0 } = input;
+  const memoryBytes = typeof stated === "number" ? Math.min(stated, foundBytes) : foundBytes;
+  const memoryBytesForKeys = Math.max(
+    memoryBytes,
+    typeof stated === "number" ? 0 : reportedMemoryBytes,
+  );
   const keyBytesMax = settings.RF_KV_BYTES ?? Math.floor(memoryBytesForKeys / 4);
   const isText =
     settings.RF_LOG_FORMAT === "auto"
@@ -196,6 +203,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),
     httpThreadsFrom: settings.RF_HTTP_THREADS_FROM,
     memoryBytes,
+    refusesForMemory: stated !== "off",
     inflightBytesMax:
       settings.RF_INFLIGHT_BYTES ??
       Math.max(
@@ -241,7 +249,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   notices.push(
     ...tokenNotices(values["RF_BEARER_TOKENS"] ?? "", settings.RF_BEARER_TOKENS ?? []),
     ...secretlessNotices(config),
-    ...memoryNotices(config, settings.RF_QUERY_BYTES),
+    ...memoryNotices(config, (name) => (values[name] === undefined ? undefined : settings[name])),
   );
   if (problems.length > 0) return fail({ problems, notices });
   return succeed({ config: Object.freeze(config), notices });

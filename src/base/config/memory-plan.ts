@@ -1,6 +1,7 @@
-// Divides the memory of the machine or container into shares, and warns when the settings allow more than there is.
+// Sizes the memory pool, and lists the most that each owner can take of it. Warns about a setting that cannot fit.
 // Query processes have no fixed share: they get what the node leaves at each moment.
 
+import type { PoolSize } from "../model/memory-pool.ts";
 import { RESERVED_PART } from "../model/shares.ts";
 import type { ConfigNotice } from "./findings.ts";
 import {
@@ -17,13 +18,17 @@ import {
 } from "./limits.ts";
 
 const MIB = 1 << 20;
-/** The runtime, the metadata of topics, write batches, and background jobs such as merges of state files and compaction. */
-const RUNTIME_BYTES = 128 * MIB;
-const HTTP_THREAD_BYTES = 12 * MIB;
+/** The runtime with its compiled code, the disk's thread, and the smallest buffers. */
+const RUNTIME_BYTES = 72 * MIB;
+/** What a full pool leaves for work and garbage, and so for the next start: a base and a part of the memory, up to a limit. */
+const WORK = { bytes: 32 * MIB, part: 1 / 8, bytesMax: 256 * MIB };
+/** The pool of a node whose runtime alone takes most of the memory. */
+const POOL_PART_MIN = 1 / 3;
+const THREAD_BYTES = 12 * MIB;
 /** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 5 MiB for the blocks of compressed files. */
 const READ_BUFFER_BYTES = 36 * MIB;
-/** Two million held and one million foreseen messages of 100 bytes, and 100,000 dead jobs with their reasons. */
-const QUEUE_BYTES = 380_000_000;
+/** Two million held and one million foreseen messages of 100 bytes, 100,000 dead jobs with their reasons, and the cancel marks. */
+const QUEUE_BYTES = 440_000_000;
 /** 200,000 pairs of idempotent producer and partition, in a buffer that doubles, with their hash table. */
 const PRODUCER_BYTES = 32 * MIB;
 /** Kafka's open transactions (64 MiB), a million transactional ids (160), and two million ranges in arrays that double (96). */
@@ -43,6 +48,7 @@ const HOOK_EVENT_BYTES = 128;
 /** The part of the configuration that determines the shares. */
 interface MemorySettings {
   readonly memoryBytes: number;
+  readonly refusesForMemory: boolean;
   readonly segmentBytes: number;
   readonly keyBytesMax: number;
   readonly scheduleBytesMax: number;
@@ -77,6 +83,18 @@ export const waitingReadersOf = (memoryBytes: number): number =>
     Math.max(WAITING_READERS_MIN, Math.floor(memoryBytes / 20 / WAITING_READER_BYTES)),
   );
 
+const runtimeBytesOf = ({ httpThreads, bucket }: MemorySettings): number =>
+  RUNTIME_BYTES + (httpThreads + (bucket === undefined ? 0 : 1)) * THREAD_BYTES;
+
+/** Divides the memory between the runtime, the state and work. */
+export function poolSizeOf(config: MemorySettings): PoolSize {
+  const limitBytes = config.memoryBytes;
+  const workBytes = Math.min(WORK.bytesMax, WORK.bytes + Math.floor(limitBytes * WORK.part));
+  const leftBytes = limitBytes - runtimeBytesOf(config) - workBytes;
+  const poolBytes = Math.max(leftBytes, Math.floor(limitBytes * POOL_PART_MIN));
+  return { limitBytes, workBytes, poolBytes: config.refusesForMemory ? poolBytes : Infinity };
+}
+
 /** The memory of a node and its shares. */
 export interface MemoryPlan {
   /** Memory of the machine, or the memory limit of the container. */
@@ -89,7 +107,26 @@ export interface MemoryPlan {
 export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
   limitBytes: config.memoryBytes,
   shares: {
-    ...settableShares(config),
+    keys: withReserves(config, config.keyBytesMax),
+    rocket: config.rocket.bytesMax,
+    requests: withReserves(config, config.inflightBytesMax),
+    replies: withReserves(config, config.inflightBytesMax),
+    idempotency_keys:
+      config.idempotencyKeysMax *
+      (IDEMPOTENCY_KEY_BYTES + (hasScopes(config) ? KEY_OWNER_BYTES : 0)),
+    kafka_input:
+      config.kafka === undefined
+        ? 0
+        : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
+    kafka_waiting:
+      config.kafka === undefined
+        ? 0
+        : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
+    bucket: config.bucket?.memoryBytes ?? 0,
+    hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
+    tail_buffer: TAIL_BUFFER_BYTES,
+    read_buffers: READ_BUFFER_BYTES + (config.kafka === undefined ? 0 : openedBytesOf(config)),
+    other: runtimeBytesOf(config) + poolSizeOf(config).workBytes,
     groups: withReserves(
       config,
       GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
@@ -107,54 +144,33 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
   },
 });
 
-/**
- * Warns about settings that allow more memory than there is. Groups, queues, producers, transactions, rewrites and the key map are left out:
- * no setting lowers their limits, so the operator of a small node could not remove the warning. So are schedules
- * and waiting readers, of which most nodes have few.
- * @param queryBytes The value of `RF_QUERY_BYTES`, if it is set.
- */
+/** The settings that allow memory, each with the bytes of one of its units. */
+const UNIT_BYTES = {
+  RF_KV_BYTES: 1,
+  RF_SCHEDULE_BYTES: 1,
+  RF_ROCKET_BYTES: 1,
+  RF_INFLIGHT_BYTES: 1,
+  RF_QUERY_BYTES: 1,
+  RF_BUCKET_MEMORY_BYTES: 1,
+  RF_IDEMPOTENCY_KEYS_MAX: IDEMPOTENCY_KEY_BYTES,
+  RF_HOOK_EVENTS_MAX: HOOK_EVENT_BYTES,
+  RF_WAITING_READERS_MAX: WAITING_READER_BYTES,
+};
+
+/** Warns about each given setting that cannot fit even on an otherwise empty node. */
 export function memoryNotices(
   config: MemorySettings,
-  queryBytes: number | undefined,
+  given: (setting: keyof typeof UNIT_BYTES) => number | undefined,
 ): ConfigNotice[] {
-  const shares = settableShares(config);
-  const bytes = Object.values(shares).reduce((sum, share) => sum + share, 0);
-  const { keys, hooks, rocket, requests, replies, idempotency_keys: idempotency } = shares;
-  const memory = `the machine or container has ${inMib(config.memoryBytes)}`;
-  const messages: string[] = [];
-  if (bytes > config.memoryBytes)
-    messages.push(
-      `The settings let the node take ${inMib(bytes)}, but ${memory}. Add memory, or lower RF_KV_BYTES (${inMib(keys)}), RF_ROCKET_BYTES (${inMib(rocket)}), RF_INFLIGHT_BYTES (${inMib(requests + replies)} for requests and replies) or RF_IDEMPOTENCY_KEYS_MAX (${inMib(idempotency)})${hooks > 0 ? `, or RF_HOOK_EVENTS_MAX (${inMib(hooks)})` : ""}`,
-    );
-  if (queryBytes !== undefined && queryBytes + RUNTIME_BYTES > config.memoryBytes)
-    messages.push(
-      `RF_QUERY_BYTES allows ${inMib(queryBytes)}, but ${memory}: a query gets only the memory that the node leaves`,
-    );
-  return messages.map((message) => ({
-    level: "warn",
-    event: "memory_overcommitted",
-    fields: { message },
-  }));
+  const roomBytes = Math.max(0, config.memoryBytes - runtimeBytesOf(config));
+  return Object.entries(UNIT_BYTES).flatMap(([setting, unitBytes]) => {
+    const bytes = unitBytes * (given(setting as keyof typeof UNIT_BYTES) ?? 0);
+    const message = `${setting} allows ${inMib(bytes)}, but the runtime leaves only ${inMib(roomBytes)} of the node's ${inMib(config.memoryBytes)}`;
+    return bytes > roomBytes
+      ? { level: "warn", event: "memory_overcommitted", fields: { message } }
+      : [];
+  });
 }
-
-const settableShares = (config: MemorySettings) => ({
-  keys: withReserves(config, config.keyBytesMax),
-  rocket: config.rocket.bytesMax,
-  requests: withReserves(config, config.inflightBytesMax),
-  replies: withReserves(config, config.inflightBytesMax),
-  idempotency_keys:
-    config.idempotencyKeysMax * (IDEMPOTENCY_KEY_BYTES + (hasScopes(config) ? KEY_OWNER_BYTES : 0)),
-  kafka_input:
-    config.kafka === undefined ? 0 : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
-  kafka_waiting:
-    config.kafka === undefined ? 0 : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
-  bucket: config.bucket?.memoryBytes ?? 0,
-  hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
-  tail_buffer: TAIL_BUFFER_BYTES,
-  read_buffers: READ_BUFFER_BYTES + (config.kafka === undefined ? 0 : openedBytesOf(config)),
-  // The bodies of finished requests stay in memory until the next garbage collection.
-  other: RUNTIME_BYTES + config.inflightBytesMax + config.httpThreads * HTTP_THREAD_BYTES,
-});
 
 /** The memory for the records of whole Kafka batches that reads have opened. */
 export const openedBytesOf = ({

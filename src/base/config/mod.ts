@@ -16,7 +16,13 @@ export type { KafkaConfig } from "./kafka.ts";
 export * as limits from "./limits.ts";
 export { type ListenerConfig, shownAddress } from "./listeners.ts";
 export { type Config, compressesFiles, loadConfig } from "./load.ts";
-export { type MemoryPlan, memoryPlanOf, openedBytesOf, rewriteBytesOf } from "./memory-plan.ts";
+export {
+  type MemoryPlan,
+  memoryPlanOf,
+  openedBytesOf,
+  poolSizeOf,
+  rewriteBytesOf,
+} from "./memory-plan.ts";
 export { keysIn, type OidcConfig } from "./oidc.ts";
 export { cleanPem, readPem } from "./pem.ts";
 export { Renewal } from "./renewal.ts";

@@ -22,6 +22,7 @@ import {
   optionalWord,
   originList,
   size,
+  sizeOrOff,
   tokenList,
   topicName,
   webAddress,
@@ -306,6 +307,10 @@ export const ConfigSchema = v.object({
     1,
     4_000_000_000,
     "How many keys the key-value store can hold. Default: one for each 256 bytes of RF_KV_BYTES. Set the same value on all nodes of a cluster.",
+  ),
+  RF_MEMORY_BYTES: sizeOrOff(
+    64 * MIB,
+    "The memory of the node, where it cannot read its container's limit. Default: that limit, or the machine's memory. With `off`, full memory refuses and evicts nothing, and the kernel may kill the node.",
   ),
   RF_KV_BYTES: size(
     undefined,

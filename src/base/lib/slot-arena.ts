@@ -1,5 +1,5 @@
 // A slab allocator for tables of many small items. Slots of a few size classes lie in pages, so that a million slots take
-// a few hundred arrays, and no object each. A released slot is reused for the next item of its size. When a quarter of the
+// a few hundred arrays, and no object each. A released slot is reused for the next item of its size. When 1/32 of the
 // slots of a size class are free, the allocator tells its caller which slots to move, so that whole pages can be freed.
 // Size classes grow by a quarter at most: 48, 64, 80, 96, 112, 128, 160, 192, … An item too large for a shared page has its own page.
 
@@ -230,6 +230,6 @@ const positionOf = (address: number): number => address & (ADDRESS_SPAN - 1);
 const isFull = ({ free, fresh, size }: Page): boolean =>
   free === NO_SLOT && fresh === size.slotsPerPage * size.slotBytes;
 
-/** Whether a size class needs compaction: a quarter of its slots are free, and the used slots of any page fit into the other pages. */
+/** Whether a size class needs compaction: 1/32 of its slots are free, and the used slots of any page fit into the other pages. */
 const isSparse = ({ pages, slotsPerPage, used }: SlotSize): boolean =>
-  pages > 1 && pages * slotsPerPage - used >= slotsPerPage * (1 + pages / 4);
+  pages > 1 && pages * slotsPerPage - used >= slotsPerPage * (1 + pages / 32);

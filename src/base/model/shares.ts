@@ -1,7 +1,8 @@
 // Divides the tables and budgets that all tokens use among their scopes. Any scope may fill a table up to its limit. Beyond the
 // limit, each scope may still grow up to its reserve, which no other can take. Only a node that admits a request asks: what a
-// leader has accepted, every node applies.
+// leader has accepted, every node applies. A full memory pool ends a table's growth before its limit.
 
+import { type Allowance, MemoryPool, type PooledTable } from "./memory-pool.ts";
 import {
   ALL_TOPICS,
   covers,
@@ -23,16 +24,12 @@ export const RESERVE_PART_MAX = RESERVED_PART / RESERVES_MIN;
 const OWNERS_KEPT = 50_000;
 
 /** A table or a budget that all tokens use. */
-export interface SharedTable {
-  /** Its name in refusals and metrics, such as `members` or `request_bytes`. */
-  readonly name: string;
+export interface SharedTable extends PooledTable {
   readonly max: number;
   /** The setting that changes `max`, if there is one. */
   readonly setting?: string;
   /** Whether it is full in normal use, as a cache is. That is then no problem to report. */
   readonly isRolling?: boolean;
-  /** The amount in use. It must take constant time. What `parts` leaves out, such as unapplied entries, counts for whoever asks. */
-  total(): number;
   /** The part of `total` that the table frees before it refuses. */
   reclaimable?(): number;
   /** The amounts in use, each with a scope. Read only when the table is nearly full, and for metrics. */
@@ -81,6 +78,7 @@ function ranksOf(scopes: readonly Scope[]) {
 
 /** The scopes of a node's tokens, and the limits that they share. */
 export class Shares {
+  readonly pool: MemoryPool;
   /** Those that overlap the fewest others come first, so that a token for the topics of two teams does not join their shares. */
   #scopes: readonly Scope[] = [ALL_TOPICS];
   #given: ReadonlySet<Scope> = new Set();
@@ -91,7 +89,8 @@ export class Shares {
   #hosts: ReadonlyMap<Scope, Scope> = new Map();
   readonly #topics = new Map<Scope, Scope>();
 
-  constructor(scopes: readonly Scope[] = []) {
+  constructor(scopes: readonly Scope[] = [], pool = new MemoryPool()) {
+    this.pool = pool;
     this.configure(scopes);
   }
 
@@ -106,6 +105,7 @@ export class Shares {
     const ranked = ranksOf([...new Set(all)].filter((scope) => scope !== ALL_TOPICS).sort());
     ranked.sort((one, other) => one.overlaps - other.overlaps || other.wider - one.wider);
     this.#scopes = [...ranked.map(({ scope }) => scope), ALL_TOPICS];
+    this.pool.hasTeams = ranked.length > 0;
     this.#owners.clear();
   }
 
@@ -188,15 +188,25 @@ export class SharedLimit {
   readonly table: SharedTable;
   /** Number of `refused` calls, by owner. */
   readonly refusals = new Tally();
+  readonly allowance: Readonly<Allowance>;
   readonly #shares: Shares;
 
   constructor(shares: Shares, table: SharedTable) {
     this.#shares = shares;
     this.table = table;
+    this.allowance = shares.pool.allowanceOf(table);
   }
 
+  /** The table's limit, or the lower one that the memory sets now. */
+  get max(): number {
+    return Math.min(this.table.max, this.allowance.max);
+  }
+
+  /** The reserves of all scopes get the memory that is left at the table's limit, and at least one unit. */
   get reserve(): number {
-    return this.#shares.reserveOf(this.table.max);
+    const [{ max }, { allowance }] = [this.table, this];
+    const room = Math.max(allowance.unit, allowance.max - max);
+    return this.#shares.reserveOf(Math.min(max, room / RESERVED_PART));
   }
 
   /**
@@ -204,7 +214,7 @@ export class SharedLimit {
    * @param keptFree What must stay free below the limit, unless the scope takes from its reserve.
    */
   fits(scope: Scope, amount = 1, keptFree = 0): boolean {
-    return amount + keptFree <= this.#free || amount <= this.#reserveLeft(scope);
+    return amount <= this.#freeBelow(keptFree) || amount <= this.#reserveLeft(scope);
   }
 
   /** Like `fits`, and counts a refusal. For Kafka's errors, which have no message. */
@@ -219,7 +229,7 @@ export class SharedLimit {
     const reserves = new Map<Scope, number>();
     let taken = 0;
     return (scope, amount, keptFree = 0) => {
-      let fits = taken + amount + keptFree <= this.#free;
+      let fits = taken + amount <= this.#freeBelow(keptFree);
       if (!fits) {
         if (!reserves.has(scope)) reserves.set(scope, this.#reserveLeft(scope));
         fits = taken + amount <= (reserves.get(scope) ?? 0);
@@ -241,14 +251,21 @@ export class SharedLimit {
       amount <= this.#free || amount <= this.#reserveLeft(scope, remembered);
   }
 
-  /** How much more a scope may take. */
+  /** How much more a scope may take of the table's own limit, whatever the memory allows. */
   room(scope: Scope): number {
-    const free = this.#free;
-    return free >= this.reserve ? free : Math.max(free, this.#reserveLeft(scope));
+    const { max } = this.table;
+    const [free, reserve] = [max - this.table.total(), this.#shares.reserveOf(max)];
+    return free >= reserve
+      ? free
+      : Math.max(free, this.#reserveLeft(scope, undefined, reserve, free));
   }
 
   get #free(): number {
-    return this.table.max - this.table.total();
+    return this.#freeBelow(0);
+  }
+
+  #freeBelow(keptFree: number): number {
+    return Math.min(this.table.max - keptFree, this.allowance.max) - this.table.total();
   }
 
   #others(): OthersOf {
@@ -258,13 +275,17 @@ export class SharedLimit {
     return (owner) => all - (usage.get(owner) ?? 0);
   }
 
-  #reserveLeft(scope: Scope, othersOf?: OthersOf): number {
-    const { reserve } = this;
+  #reserveLeft(
+    scope: Scope,
+    othersOf?: OthersOf,
+    reserve = this.reserve,
+    free = this.#free,
+  ): number {
     if (reserve === 0) return Number.NEGATIVE_INFINITY;
     const owner = this.#shares.ownerOf(scope);
     const own = this.table.total() - (othersOf ?? this.#others())(owner);
     // The second bound holds the memory when a reload has replaced scopes whose reserves are in use.
-    return Math.min(reserve - own, this.#free + reserve * this.#shares.scopes.length);
+    return Math.min(reserve - own, free + reserve * this.#shares.scopes.length);
   }
 
   /** The amounts in use, by owner. */
@@ -296,15 +317,26 @@ export class SharedLimit {
   }
 
   /** Counts a refusal. Returns the fields that name its cause, and a sentence to append to its message, which may be empty. */
-  refused(scope: Scope) {
+  refused(scope: Scope, keptFree = 0) {
     const { name: limit, max, setting } = this.table;
     const owner = this.#shares.ownerOf(scope);
     const shown = shownScope(owner);
     this.refusals.add(owner, 1);
     const { reserve } = this;
+    const { limitBytes } = this.#shares.pool.size;
+    const isMemory = this.allowance.max < max - keptFree;
+    const memory = `. The node's memory of ${Math.round(limitBytes / 2 ** 20)} MiB is full before that limit: delete data, or give the node more memory`;
     return {
-      fields: { limit, max, scope: shown, ...(setting !== undefined && { setting }) },
-      sentence: reserve === 0 ? "" : `. The scope ${shown} has also used its reserve of ${reserve}`,
+      fields: {
+        limit,
+        max,
+        scope: shown,
+        ...(setting !== undefined && { setting }),
+        ...(isMemory && { memory_limit_bytes: limitBytes }),
+      },
+      sentence:
+        (isMemory ? memory : "") +
+        (reserve === 0 ? "" : `. The scope ${shown} has also used its reserve of ${reserve}`),
     };
   }
 }

@@ -163,10 +163,12 @@ export class HookReceiver {
       );
     const owner = this.#shares.ownerOfName(name);
     if (this.#limit.fits(owner)) return undefined;
-    this.#limit.refused(owner);
+    const { memory_limit_bytes } = this.#limit.refused(owner).fields;
     // The sender has no token, so it learns nothing of other scopes.
     const message = `Hooks remember ${this.#tuning.hookEventsMax} events, the limit of RF_HOOK_EVENTS_MAX`;
-    return refuse("overloaded", message, { retry_after: 60 });
+    return memory_limit_bytes === undefined
+      ? refuse("overloaded", message, { retry_after: 60 })
+      : refuse("overloaded", "The node's memory is full", { retry_after: 60, memory_limit_bytes });
   }
 
   /** Writes the removals of some expired events. */

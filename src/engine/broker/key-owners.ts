@@ -37,11 +37,11 @@ export class KeyOwners {
   readonly #outcome = newRemembered();
   #newestMs = 0;
 
-  constructor(replica: Replica, shares: Shares) {
+  constructor(replica: Replica, shares: Shares, keysMax: number) {
     this.#replica = replica;
     this.#shares = shares;
     this.scopes = shares.scopes;
-    this.keysMax = replica.state.idempotencyKeysMax;
+    this.keysMax = keysMax;
     this.#places = new Uint16Array(this.keysMax + 1);
     this.#owners = this.scopes.map((scope, place) => {
       const times = new Float64Array(shares.reserveOf(this.keysMax));

@@ -1,11 +1,11 @@
 // Protects idempotency keys from eviction by the writes of others. Every node evicts the oldest key first; this file does not
 // change that rule. But before a key is evicted, the leader logs it again with its original time, if its topic has less than half
 // of a fair share of the keys, or if it is within the reserve of its scope. With scopes, each request with a key does a part of that
-// work first, so that no burst outruns it.
+// work first, so that no burst outruns it. When the memory pool is full, the leader lowers the limit of keys through the log.
 
 import { newRemembered, putRemembered } from "../../base/model/command-codec.ts";
 import { ALL_TOPICS } from "../../base/model/scopes.ts";
-import type { Shares } from "../../base/model/shares.ts";
+import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import type { Pending, Replica } from "../replica/mod.ts";
 import type { KeyCursor } from "../topics/mod.ts";
 import { type KeyGuard, rememberedBytes } from "./idempotency.ts";
@@ -23,6 +23,10 @@ export class KeyShares implements KeyGuard {
   /** Its weight is the number of keys in unapplied entries, each of which will evict one. Counted only with scopes. */
   readonly #underWay: Pending<undefined>;
   #owners: KeyOwners | undefined;
+  readonly #limit: SharedLimit;
+  /** The limit that the memory asks for, while it differs from the applied one. */
+  #nextMax: number | undefined;
+  readonly #proposed: Pending<true>;
   /** Number of idempotency keys that this node has rewritten to the log to protect them from eviction. */
   renewed = 0;
 
@@ -31,12 +35,14 @@ export class KeyShares implements KeyGuard {
     this.#tuning = tuning;
     this.#shares = shares;
     this.#underWay = replica.leadership.pending();
-    // Renewals that were not committed may be lost.
+    this.#proposed = replica.leadership.pending();
     replica.leadership.onEnd(() => {
+      this.#nextMax = undefined;
+      // Renewals that were not committed may be lost.
       if (this.#owners !== undefined) this.#cursor = { number: 0, address: 0 };
     });
     const { state } = replica;
-    shares.limit({
+    this.#limit = shares.limit({
       name: "idempotency_keys",
       get max() {
         return state.idempotencyKeysMax;
@@ -44,12 +50,36 @@ export class KeyShares implements KeyGuard {
       setting: "RF_IDEMPOTENCY_KEYS_MAX",
       isRolling: true,
       total: () => state.keys.size,
+      bytes: () => state.keys.usedBytes,
       parts: () => this.#owners?.parts() ?? [[ALL_TOPICS, state.keys.size]],
     });
   }
 
   tick(): void {
-    this.#protect(this.#tuning.leavingKeysPerLookMax);
+    const { gate, settings, writes } = this.#replica;
+    const mayPropose = this.#proposed.size === 0 && gate.refusal === undefined;
+    if (mayPropose) this.#nextMax = this.#fittingMax();
+    // The keys that a lower limit would evict too early are renewed before it.
+    const isProtected = this.#protect(this.#tuning.leavingKeysPerLookMax);
+    if (!mayPropose || !isProtected || this.#nextMax === undefined) return;
+    const wanted = { ...settings.wanted, idempotencyKeysMax: this.#nextMax };
+    this.#proposed.set("", true, writes.propose([{ kind: "settings", ...wanted }]));
+  }
+
+  /** Undefined if the applied limit will do. A small difference is not worth a log entry. */
+  #fittingMax(): number | undefined {
+    const { state, settings } = this.#replica;
+    const [applied, configured] = [state.idempotencyKeysMax, settings.wanted.idempotencyKeysMax];
+    const allowed = Math.max(1, this.#limit.allowance.max);
+    const step = allowed / this.#tuning.leavingKeysShare / 4;
+    if (allowed >= configured) return applied < configured ? configured : undefined;
+    const isNear = state.keys.size + step >= Math.min(allowed, applied);
+    if (!isNear || Math.abs(allowed - applied) <= step) return undefined;
+    return Math.abs(allowed - (this.#nextMax ?? 0)) <= step ? this.#nextMax : allowed;
+  }
+
+  get #keysMax(): number {
+    return Math.min(this.#replica.state.idempotencyKeysMax, this.#nextMax ?? Infinity);
   }
 
   beforeKeys(count: number): void {
@@ -66,30 +96,31 @@ export class KeyShares implements KeyGuard {
 
   #currentOwners(): KeyOwners | undefined {
     const { scopes } = this.#shares;
-    const keysMax = this.#replica.state.idempotencyKeysMax;
+    const keysMax = this.#keysMax;
     if (scopes.length === 1 || keysMax === 0) return undefined;
     const isCurrent = this.#owners?.scopes === scopes && this.#owners.keysMax === keysMax;
-    return isCurrent ? this.#owners : new KeyOwners(this.#replica, this.#shares);
+    return isCurrent ? this.#owners : new KeyOwners(this.#replica, this.#shares, keysMax);
   }
 
-  /** Checks each idempotency key that is close to eviction once, and logs it again if it is to be kept. */
-  #protect(looksMax: number, coming = 0): void {
+  /** Checks each idempotency key that is close to eviction once, and logs it again if it is to be kept. False: more are to be checked. */
+  #protect(looksMax: number, coming = 0): boolean {
     const replica = this.#replica;
     const tuning = this.#tuning;
     const owners = this.#currentOwners();
     this.#owners = owners;
     owners?.follow(looksMax);
-    const { keys, idempotencyKeysMax, idempotencyTtlMs } = replica.state;
+    const { keys, idempotencyTtlMs } = replica.state;
+    const idempotencyKeysMax = this.#keysMax;
     const soon =
       keys.size + coming - idempotencyKeysMax + idempotencyKeysMax / tuning.leavingKeysShare;
-    if (soon + this.#underWay.weight < 1 || !replica.isLeading || replica.log.isFull) return;
-    if (replica.gate.refusal !== undefined) return;
+    if (soon + this.#underWay.weight < 1 || !replica.isLeading || replica.log.isFull) return true;
+    if (replica.gate.refusal !== undefined) return true;
     const share = idempotencyKeysMax / keys.scopeCount / 2;
     const expiredMs = replica.time.now() - idempotencyTtlMs;
     const outcome = this.#outcome;
     for (let left = looksMax; left > 0; left--) {
       const key = keys.pass(this.#cursor, soon + this.#underWay.weight, outcome);
-      if (key === undefined) return;
+      if (key === undefined) return true;
       if (outcome.timestampMs <= expiredMs) continue;
       if (keys.sizeOf(outcome.topicId) >= share && !owners?.isReserved(key, outcome)) continue;
       // An earlier leader may have renewed it.
@@ -101,5 +132,6 @@ export class KeyShares implements KeyGuard {
       this.renewed += 1;
       left -= tuning.looksPerRenewal - 1;
     }
+    return false;
   }
 }

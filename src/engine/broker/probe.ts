@@ -103,24 +103,14 @@ export class NodeProbe {
   }
 
   /** The node's memory usage in bytes, by component. */
-  memory() {
-    const { disk, kv, state, log } = this.#broker.replica;
+  memory(): Readonly<Record<string, number>> {
+    const { disk, log } = this.#broker.replica;
     return {
-      keys: kv.memoryBytes - kv.tombstoneBytes,
-      tombstones: kv.tombstoneBytes,
-      idempotency_keys: state.keys.memoryBytes,
-      groups: this.groupCounts().memoryBytes + this.#broker.newReaders.memoryBytes,
-      queues: this.#broker.queues.memoryBytes,
-      schedules: state.schedules.memoryBytes,
-      producers: this.#broker.sequences.memoryBytes,
-      transactions: this.kafkaTransactions().bytes,
-      hooks: this.#broker.hooks.usage.bytes,
-      topic_settings: state.keyed.memoryBytes,
+      ...Object.fromEntries(this.#broker.shares.pool.owners()),
       tail_buffer: log.tail.bytes,
       read_buffers: log.reader.buffers.bytes + log.reader.opened.bytes + disk.memoryBytes,
       key_map: log.keys.mapBytes,
       rewrite: log.rewriter.memoryBytes,
-      rocket: this.#broker.rocket.counts.bytes,
     };
   }
 

@@ -19,7 +19,7 @@ export class ClusterSettings {
   readonly #consensus: Consensus;
   readonly #state: TopicsState;
   readonly #writes: Writes;
-  readonly #wanted: ReplicaOptions["settings"];
+  readonly wanted: ReplicaOptions["settings"];
   /** Version of the data format that `meta.json` states. */
   #format: number;
   /** Log entries up to this index may raise the feature level, and must be applied before it is raised again. */
@@ -35,7 +35,7 @@ export class ClusterSettings {
     this.#consensus = consensus;
     this.#state = state;
     this.#writes = writes;
-    this.#wanted = wanted;
+    this.wanted = wanted;
     this.#format = consensus.identity.meta.format;
   }
 
@@ -92,7 +92,7 @@ export class ClusterSettings {
   propose(): void {
     const { membership, raft, self } = this.#consensus;
     const { featureLevel, idempotencyKeysMax, idempotencyTtlMs } = this.#state;
-    const wanted = this.#wanted;
+    const wanted = this.wanted;
     const changes: ControlCommand[] = [];
     if (
       idempotencyTtlMs !== wanted.idempotencyTtlMs ||

@@ -13,6 +13,7 @@ import type { Remembered } from "../../base/model/command-codec.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 const FIXED_BYTES = 44;
+const TABLE_OVERHEAD_BYTES = 24;
 
 /** A cursor over idempotency keys: the number of keys ever added before its position, and its memory address. Both are 0 initially. */
 export interface KeyCursor {
@@ -77,6 +78,11 @@ export class KeyWindow {
   /** Bytes of memory that the idempotency keys take, including free space. */
   get memoryBytes(): number {
     return this.#pages.length * this.#pageBytes + this.#table.bytes;
+  }
+
+  /** Bytes of the keys and their typical part of the hash table. Unlike `memoryBytes`, it makes no steps. */
+  get usedBytes(): number {
+    return this.#tail - this.#head + this.size * TABLE_OVERHEAD_BYTES;
   }
 
   /** Tag (append time or Raft index) of the oldest idempotency key. The window must not be empty. */

@@ -32,7 +32,7 @@ import { TrackedJobs } from "./tracked-jobs.ts";
 import type { TopicsTuning } from "./tuning.ts";
 
 /** Memory of a dead job besides its reason. */
-const DEAD_OVERHEAD_BYTES = 160;
+const DEAD_OVERHEAD_BYTES = 240;
 /** Memory of a cancel mark. */
 const MARK_OVERHEAD_BYTES = 120;
 
@@ -129,9 +129,13 @@ export class QueueTable {
 
   /** Bytes of memory that the unsettled jobs of all work queues take. */
   get memoryBytes(): number {
-    let bytes = this.#table.memoryBytes + DEAD_OVERHEAD_BYTES * this.dead.size + this.dead.chars;
+    let bytes = this.#table.memoryBytes + this.deadBytes;
     for (const { tracked } of this.#byId.values()) bytes += tracked.heapBytes;
     return bytes + MARK_OVERHEAD_BYTES * this.cancelMarkCount;
+  }
+
+  get deadBytes(): number {
+    return DEAD_OVERHEAD_BYTES * this.dead.size + this.dead.chars;
   }
 
   byName(topicId: number, group: string): Queue | undefined {

@@ -1,7 +1,7 @@
 // Metrics of the memory budget: what each owner takes and may take, and the total of the node and its query processes.
 
 import type { Metric } from "prom-client";
-import { limits, type MemoryPlan } from "../../base/config/mod.ts";
+import type { MemoryPlan } from "../../base/config/mod.ts";
 import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
@@ -28,7 +28,7 @@ export const memoryMetrics = ({
   memoryPlan,
 }: MemorySources): Metric[] => [
   gauges("ayder_memory_bytes", "Memory by use.", () => {
-    const { replyBytes, inflightBytes, queries, longPolls, tailReaders } = http.probe;
+    const { replyBytes, inflightBytes, queries } = http.probe;
     const { nodeBytes, bytes } = queries.memory();
     const { cacheBytes = 0, roundBytes = 0, backupBytes = 0 } = bucket?.status ?? {};
     const counted = {
@@ -36,7 +36,6 @@ export const memoryMetrics = ({
       replies: replyBytes,
       requests: inflightBytes,
       bucket: cacheBytes + roundBytes + backupBytes,
-      waiting_readers: (longPolls + tailReaders) * limits.WAITING_READER_BYTES,
       kafka_input: kafka?.parkedBytes ?? 0,
       kafka_buffers: kafka?.idleBytes() ?? 0,
       kafka_waiting: kafka?.keptBytes() ?? 0,

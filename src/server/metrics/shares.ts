@@ -4,7 +4,7 @@ import type { Metric } from "prom-client";
 import { shownScope } from "../../base/model/scopes.ts";
 import { isFull, SCOPES_SHOWN_MAX, usesOf } from "../../base/model/share-usage.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
-import { counters, gauges } from "./series.ts";
+import { counters, gauge, gauges } from "./series.ts";
 
 /** Creates the metrics of all tables that have shares. */
 export function shareMetrics(shares: Shares): Metric[] {
@@ -29,6 +29,19 @@ export function shareMetrics(shares: Shares): Metric[] {
       "ayder_share_limit",
       "The limit of a shared table.",
       byTable(({ table }) => table.max),
+    ),
+    gauges(
+      "ayder_share_allowed",
+      "That limit, or the lower one that the memory sets now.",
+      byTable(({ max }) => max),
+    ),
+    gauge(
+      "ayder_memory_pool_bytes",
+      "The memory of the state at which its growth ends.",
+      () => shares.pool.fullBytes,
+    ),
+    gauges("ayder_memory_pool_used_bytes", "What an owner has of the memory pool.", () =>
+      shares.pool.owners().map(([owner, value]) => ({ value, labels: { owner } })),
     ),
     gauges(
       "ayder_share_reserve",

@@ -15,6 +15,7 @@ import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
 import { problemsOfHooks } from "./hook-problems.ts";
 import { problemsOfListeners } from "./listener-problems.ts";
+import { problemsOfMemory } from "./memory-problems.ts";
 import {
   problem,
   problemsOfClock,
@@ -222,6 +223,11 @@ export class Monitor {
           damagedFiles,
           hasTooManyKeys,
         }),
+        ...problemsOfMemory(
+          node,
+          survey.broker.shares.pool,
+          this.resourcesOf(survey.leaderId ?? "")?.memoryBytesMax,
+        ),
         ...problemsOfShares(node, survey.broker.shares),
         ...problemsOfDuplicates(node, survey.broker),
         ...problemsOfClock(node, survey.broker),

@@ -1,6 +1,6 @@
 // Long polls: a request waits until there is data, the wait times out, the client disconnects, or the node stops.
 
-import type { Config } from "../../base/config/mod.ts";
+import { type Config, limits } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
@@ -43,6 +43,9 @@ export class LongPolls {
     this.#readers = new Budget(parts.shares, { name: "waiting_readers", max, setting: SETTING });
     const streams = { name: "streams", max: Math.ceil(max / 2), setting: SETTING };
     this.#streams = new Budget(parts.shares, streams);
+    parts.shares.pool.count({
+      waiting_readers: () => this.#readers.total * limits.WAITING_READER_BYTES,
+    });
   }
 
   /** Number of open tails and watches. */
@@ -72,6 +75,13 @@ export class LongPolls {
     const { limit } = this.#streams;
     if (this.isCrowded())
       return overloaded(limit, scope, "The node keeps its last connections for other requests");
+    const readers = this.#readers.limit;
+    if (readers.max < readers.table.max && !readers.fits(scope, 1 + this.streams / 8))
+      return overloaded(
+        readers,
+        scope,
+        `${this.streams} tails and watches are open, and the last of ${readers.table.max} places are for other readers`,
+      );
     if (limit.fits(scope)) return this.refusalOf(scope);
     return overloaded(limit, scope, `More than ${limit.table.max} tails and watches are open`);
   }

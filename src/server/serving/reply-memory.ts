@@ -28,7 +28,6 @@ interface Holder {
 
 /** Counts and limits the memory of all HTTP replies that clients have not read yet. */
 export class ReplyMemory {
-  readonly bytesMax: number;
   readonly #alarms: Pick<Alarms, "after">;
   /** The replies that hold memory, ordered by the time of their client's last read: the most inactive client comes first. */
   readonly #holders = new Set<Holder>();
@@ -42,7 +41,6 @@ export class ReplyMemory {
   cutOff = 0;
 
   constructor(bytesMax: number, alarms: Pick<Alarms, "after">, shares: Shares) {
-    this.bytesMax = bytesMax;
     this.#alarms = alarms;
     this.#shares = shares;
     this.#budget = new Budget(shares, {
@@ -50,6 +48,11 @@ export class ReplyMemory {
       max: bytesMax,
       setting: "RF_INFLIGHT_BYTES",
     });
+  }
+
+  /** It shrinks as the memory pool fills. */
+  get bytesMax(): number {
+    return Math.min(this.#budget.limit.max, this.#shares.pool.bufferBytes());
   }
 
   get bytes(): number {

@@ -1,7 +1,8 @@
 // Creates what the listeners of a node share, and ends it when the node stops.
 
-import { type Config, type Holder, holdersOf, limits } from "../../base/config/mod.ts";
+import { type Config, type Holder, holdersOf, limits, poolSizeOf } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";
+import { MemoryPool } from "../../base/model/memory-pool.ts";
 import { Shares } from "../../base/model/shares.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 import type { QueryProcesses } from "../../query/runner/mod.ts";
@@ -57,7 +58,7 @@ export class Serving implements ServingParts {
   readonly issuer: OidcIssuer | undefined;
   readonly audit: Audit;
   readonly hooks: Hooks;
-  readonly shares = new Shares();
+  readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
   readonly replyMemory: ReplyMemory;
@@ -70,17 +71,19 @@ export class Serving implements ServingParts {
   readonly reading = new ReadTurns(() => this.completions.waitingWrites > 0);
   readonly traffic = new Traffic();
   readonly queries: QueryProcesses;
-  readonly runningQueries = new Budget(this.shares, {
-    name: "queries",
-    max: limits.STREAM_REQUESTS_MAX,
-    isRolling: true,
-  });
+  readonly runningQueries: Budget;
 
   /** The broker and the query processes come from outside, so that HTTP threads can import this module without loading them. */
   constructor(config: Config, broker: BrokerApi, queries: QueryProcesses, logger: Logger) {
     this.broker = broker;
     this.queries = queries;
     this.config = config;
+    this.shares = new Shares([], new MemoryPool(poolSizeOf(config)));
+    this.runningQueries = new Budget(this.shares, {
+      name: "queries",
+      max: limits.STREAM_REQUESTS_MAX,
+      isRolling: true,
+    });
     this.issuer = config.oidc && new OidcIssuer(config.oidc, config.dataDir, logger);
     this.authority = new Authority(holdersOf(config), undefined, [], this.issuer?.tokens);
     this.audit = new Audit(logger, this.alarms);

@@ -141,7 +141,10 @@ export class Clients {
 
   /** Whether nodes may forget idempotency keys that clients still use. */
   get hasSmallWindow(): boolean {
-    return this.#world.plan.settings.some(({ idempotencyKeysMax }) => idempotencyKeysMax < 100);
+    return (
+      this.#world.pools !== undefined ||
+      this.#world.plan.settings.some(({ idempotencyKeysMax }) => idempotencyKeysMax < 100)
+    );
   }
 
   get nextMs(): number {

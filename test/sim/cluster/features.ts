@@ -30,6 +30,7 @@ export const CLUSTER_FEATURES = {
   upgrade: 0.3,
   recovery: 0.3,
   small: 0.35,
+  pool: 0.3,
 } satisfies Chances<string>;
 
 export type ClusterFeature = keyof typeof CLUSTER_FEATURES;
@@ -83,6 +84,7 @@ export function usedIn(world: ClusterWorld): ClusterFeature[] {
     hooks: some(world.hooks?.ledger.counts),
     rockets: served("rockets"),
     bucket: some(world.backup?.counts),
+    pool: world.pools?.wasShort === true,
     limits: served("limits"),
     upgrade: world.nodes.some(({ featureLevelMax }) => featureLevelMax === plan.upgrade?.to),
     recovery: world.recovery.counts.returns > 0,

@@ -5,6 +5,7 @@ import { assert } from "../../../src/base/lib/assert.ts";
 import type { Logger } from "../../../src/base/lib/logger.ts";
 import type { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE_LEVEL } from "../../../src/base/model/features.ts";
+import { Shares } from "../../../src/base/model/shares.ts";
 import type { Broker } from "../../../src/engine/broker/mod.ts";
 import { type LiveNode, Node } from "../../../src/engine/lifecycle/mod.ts";
 import type { Configuration } from "../../../src/engine/raft/mod.ts";
@@ -287,7 +288,7 @@ export class ClusterNode {
       tuning: plan.tuning,
       settings,
       featureLevelMax: this.featureLevelMax,
-      brokerLimits: plan.brokerLimits,
+      brokerLimits: { ...plan.brokerLimits, shares: new Shares([], this.#world.pools?.create()) },
       randomId: this.randomId,
       randomSalt: () => this.#prng.u32(),
       onReplaced: () => {

@@ -59,6 +59,7 @@ function* dueOn({ broker }: ClusterNode, replica: Replica): Iterable<Due> {
     // These are retried: a full table, a wait for the bucket, and a job that this node has chosen in an earlier term.
     const isRetried =
       queueMessagesMax < BROKER_TUNING.queueMessagesMax ||
+      broker.shares.pool.fullBytes < Infinity ||
       topic.packedEnd.some((end) => end > 0) ||
       elections > 1;
     const progress = `${queue.tracked.size} ${topic.nextOffset.map((_, at) => queue.nextOf(at))}`;

@@ -73,7 +73,8 @@ export class QueueCalls {
     new FairnessJudge(ledger, {
       workers: plan.clients,
       limitMax: Infinity,
-      tuning: plan.tuning.broker,
+      // A small pool can be the limit of tracked jobs at any time.
+      tuning: { ...plan.tuning.broker, ...(plan.features.pool && { queueMessagesMax: 0 }) },
       isUpgraded: plan.upgrade !== undefined,
       mayStall: (topicId, partition) =>
         (ledger.state.byId(topicId)?.packedEnd[partition] ?? 0) > 0 ||
@@ -104,6 +105,7 @@ export class QueueCalls {
     if (queue !== undefined && this.steering.begin(client, queue)) return;
     const act = this.#prng.below(100);
     ledger.queues.verbs.mayForget =
+      this.#world.pools !== undefined ||
       (this.#world.plan.tuning.broker?.deadJobsMax ?? Infinity) < 1000;
     if (ledger.deadLettersId === undefined) this.#createDeadLetters(client);
     else if (queue === undefined || act < 3) this.#set(client, topic, group);

@@ -35,6 +35,7 @@ import { MemberClient } from "./members.ts";
 import { ClusterNode, DISK_BYTES, urlOf } from "./node.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
+import { Pools } from "./pools.ts";
 import { IdempotentProducers } from "./producers.ts";
 import { Promptness } from "./promptness.ts";
 import { Recovery } from "./recovery.ts";
@@ -94,6 +95,7 @@ export class ClusterWorld {
   readonly schedules: ScheduleCalls | undefined;
   readonly hooks: HookCalls | undefined;
   readonly compressed: CompressedFiles | undefined;
+  readonly pools: Pools | undefined;
   readonly sorts: Sorts;
   readonly sets: SetReads;
   readonly watches: Watches;
@@ -164,6 +166,7 @@ export class ClusterWorld {
       ? new CompactedCalls(this, prng.fork("compaction"))
       : undefined;
     if (features.schedules) this.schedules = new ScheduleCalls(this, prng.fork("schedules"));
+    if (features.pool) this.pools = new Pools(this, prng.fork("pools"));
     if (features.hooks) this.hooks = new HookCalls(this, prng.fork("hooks"));
     if (features.zstd) this.compressed = new CompressedFiles(this, prng.fork("compressed"));
     this.sorts = new Sorts(this, prng.fork("sorts"));
@@ -513,7 +516,9 @@ export class ClusterWorld {
       "A transaction stays in the state",
     );
     const isDrained = (): boolean => this.clients.queues.isDrained();
+    if (this.pools) this.pools.isDraining = true;
     this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
+    if (this.pools) this.pools.isDraining = false;
     const hasNoMarks = (): boolean => isDrained() && this.ledger.state.queues.cancelMarkCount === 0;
     this.until(hasNoMarks, SETTLE_MS_MAX, "A drained queue keeps a cancel mark");
   }

@@ -89,7 +89,7 @@ export class GroupCommits {
     if (added === 0) return undefined;
     const scope = this.#scopeOf(topicId);
     if (this.#offsets.fits(scope, added, this.#keptFree(topicId))) return undefined;
-    const { fields, sentence } = this.#offsets.refused(scope);
+    const { fields, sentence } = this.#offsets.refused(scope, this.#keptFree(topicId));
     return refuse(
       "limit_exceeded",
       `Cannot create another group: the limit is ${fields.max} groups of all topics, counted per partition, and one topic may have at most as many as are still free${sentence}. Delete groups that are not used any more (DELETE /broker/groups/{topic}/{group}), or let idle ones expire sooner (RF_GROUP_IDLE_MS)`,

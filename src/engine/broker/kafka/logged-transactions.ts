@@ -246,10 +246,9 @@ export class LoggedTransactions {
     const topic = replica.state.byId(topicId);
     const scope = shares.ownerOfName(topic?.name ?? "");
     if (this.#rangeLimit.fits(scope)) return undefined;
-    const { table, reserve } = this.#rangeLimit;
+    const { table, max, reserve } = this.#rangeLimit;
     const isSmall = topic !== undefined && rangeCountOf(topic) < this.#tuning.topicRangesReserved;
-    if (isSmall && table.total() < table.max + (reserve || table.max * RESERVE_PART_MAX))
-      return undefined;
+    if (isSmall && table.total() < max + (reserve || max * RESERVE_PART_MAX)) return undefined;
     const { fields, sentence } = this.#rangeLimit.refused(scope);
     const message = `Open and aborted transactions have ${fields.max} ranges of offsets, which is the limit${sentence}. Retention, compaction and delete-before free those of aborted ones`;
     return refuse("limit_exceeded", message, fields);

@@ -155,7 +155,7 @@ export class Sequences {
   /** If there are too many producers, loads the oldest one of the scope that has most into `#oldest`. */
   #findSurplus(): boolean {
     const limit = this.#limit;
-    if (limit.table.total() <= limit.table.max) return false;
+    if (limit.table.total() <= limit.max) return false;
     return this.#findOldest(limit.reserve === 0 ? undefined : limit.heaviest());
   }
 

@@ -163,7 +163,7 @@ export class KeyBudget {
    * @param isInUse Whether an empty namespace must stay.
    */
   release(isInUse: (namespace: Namespace) => boolean): void {
-    const free = Math.max(0, this.limits.bytesMax - this.#keyBytes);
+    const free = Math.max(0, this.#shared.bytes.max - this.#keyBytes);
     const roomBytes = Math.min(this.#shareBytes, free);
     const keptMax = Math.min(this.#tuning.tombstonesMin, roomBytes / 2 / EMPTY_NAMESPACE_BYTES);
     if (this.#replica.state.featureLevel >= FEATURE.namespaceRemoval)

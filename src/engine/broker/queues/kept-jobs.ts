@@ -88,6 +88,7 @@ export class KeptJobs {
       name: "dead_jobs",
       max: tuning.deadJobsMax,
       total: () => state.queues.dead.size,
+      bytes: () => state.queues.deadBytes,
       parts: partsByName(
         shares,
         () => replica.appliedIndex,
@@ -131,7 +132,7 @@ export class KeptJobs {
   limitNear(queue: Queue): DeadLimit | undefined {
     const { replica, shares } = this.#parts;
     const { state, appliedIndex: index } = replica;
-    const [used, max] = [state.queues.dead.size, this.#tuning.deadJobsMax];
+    const [used, max] = [state.queues.dead.size, this.#limit.max];
     if (queue.dead.size === 0 || used < max * this.#tuning.deadJobsWarnedPart) return undefined;
     if (this.#firstToForget?.index !== index) {
       const teams = useByTeam(state.queues.all(), shares, ({ dead }) => dead.size);
@@ -155,7 +156,7 @@ export class KeptJobs {
     const { queues } = replica.state;
     const total = queues.dead.size - this.#removed.size;
     this.#allowed = Math.max(this.#tuning.deadJobsMax, Math.min(this.#allowed, total));
-    const surplus = total - this.#allowed;
+    const surplus = total - Math.min(this.#allowed, this.#limit.allowance.max);
     if (surplus <= 0) return;
     const removed = Map.groupBy(this.#removed.keys(), (name) => this.#removed.get(name));
     const sizeOf = (queue: Queue): number => queue.dead.size - (removed.get(queue)?.length ?? 0);

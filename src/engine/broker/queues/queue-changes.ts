@@ -13,6 +13,7 @@ import {
   putMessageSettled,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { abortedCountOf, type Queue, type Topic } from "../../topics/mod.ts";
@@ -48,6 +49,8 @@ export class QueueChanges {
   readonly #marks: Pending<{ readonly queue: Queue } & PartitionOffset>;
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
+  /** The last delayed job of each queue that found no room. */
+  readonly #unadmitted = new WeakMap<Queue, TrackedJob>();
   /** When each queue last had a job done, by the monotonic clock. */
   readonly #doneMs = new WeakMap<Queue, number>();
   /** For queues with `leasedMax`: where unapplied log entries leave the end of each changed job's lease. */
@@ -118,9 +121,32 @@ export class QueueChanges {
    * Number of further jobs that a work queue can track. It may track at most as many as remain free for its
    * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
-  roomFor({ tracked, topicId }: Queue): number {
-    const owner = this.#shares.ownerOfName(this.#replica.state.byId(topicId)?.name ?? "");
-    return Math.max(0, Math.ceil((this.#limit.room(owner) - tracked.size) / 2));
+  roomFor(queue: Queue): number {
+    const { allowance, table } = this.#limit;
+    const fairPart = (free: number): number => Math.ceil((free - queue.tracked.size) / 2);
+    // Leases have two units of memory in reserve: one for any queue, and one that a queue cannot fill with its retries.
+    const unit = Math.ceil(allowance.unit);
+    const free = allowance.max + unit - table.total();
+    const inMemory = Math.max(free, fairPart(free + unit));
+    return Math.max(0, Math.min(inMemory, fairPart(this.#limit.room(this.#ownerOf(queue)))));
+  }
+
+  /** Whether a delayed job can be tracked after `before` others, without the reserve of leases. If not, its partition waits. */
+  admitsDelayed(queue: Queue, job: TrackedJob, before: number): boolean {
+    const fits = this.#limit.fits(this.#ownerOf(queue), before + 1);
+    if (!fits) this.#unadmitted.set(queue, job);
+    return fits;
+  }
+
+  /** Whether a queue has no room for its next job. */
+  isFull(queue: Queue): boolean {
+    const job = this.#unadmitted.get(queue);
+    const isWaiting = job !== undefined && queue.nextOf(job.partition) <= job.offset;
+    return this.roomFor(queue) === 0 || (isWaiting && !this.#limit.fits(this.#ownerOf(queue)));
+  }
+
+  #ownerOf({ topicName }: Queue): Scope {
+    return this.#shares.ownerOfName(topicName);
   }
 
   /** Whether an unapplied entry makes a job of a queue ready, which jobs of later queues must not overtake. */

@@ -68,7 +68,7 @@ export class QueueStatuses {
 
   of(queue: Queue, topic: Topic): QueueStatus {
     const { changes, counts, workers, deadLetters } = this.#parts;
-    const isFull = changes.roomFor(queue) === 0;
+    const isFull = changes.isFull(queue);
     return {
       ...counts.of(queue, topic),
       dead: deadCountOf(queue),

@@ -61,7 +61,7 @@ export class UnreadScan {
 
   /** Leases the first jobs of a partition that can run, until the entry has `limit` leases. */
   lease(partition: number, limit: number): void {
-    const { replica, readAhead, tuning } = this.#parts;
+    const { replica, changes, readAhead, tuning } = this.#parts;
     const entry = this.#entry;
     const { queue, topic } = entry;
     const end = topic.nextOffset[partition] ?? 0;
@@ -71,12 +71,14 @@ export class UnreadScan {
       entry.leasedCount < limit && this.#unleased < tuning.queueStepJobsMax;
     let windowEnd: number | undefined;
     void this.#walk({ partition, end, mayRead, wantsMore }, (offset, record) => {
+      const job = jobOf(partition, offset, record, replica.writes.entryMs);
+      if (job.readyMs > 0 && !changes.admitsDelayed(queue, job, entry.newCount)) return false;
       // A later record may replace this one, and only tracked jobs can be merged.
       if (queue.settings.isCoalescing && record.keyHash !== 0 && offset + 1 < end) {
         windowEnd = Math.min(end, mergeWindowEnd(topic, offset, tuning));
         return false;
       }
-      this.#add(jobOf(partition, offset, record, replica.writes.entryMs), true);
+      this.#add(job, true);
       return true;
     });
     if (windowEnd !== undefined) void this.trackAhead(partition, windowEnd);

@@ -217,7 +217,7 @@ export class RocketRing {
     for (;;) {
       const spare = this.#spare.get(bytes)?.pop();
       if (spare !== undefined) return spare;
-      if (this.bytes + bytes <= this.#limits.bytesMax) {
+      if (this.bytes === 0 || this.bytes + bytes <= this.#limit.max) {
         this.bytes += bytes;
         return new RocketPage(bytes);
       }
@@ -263,13 +263,10 @@ export class RocketRing {
     this.#listOf(partition).unlink(page);
     const size = page.bytes.length;
     const isUsual = size <= this.#pageBytesMax && (size & (size - 1)) === 0;
-    if (!isUsual) {
-      this.bytes -= size;
-      return;
-    }
-    const pages = this.#spare.get(size) ?? [];
-    this.#spare.set(size, pages);
-    pages.push(page);
+    const pages = isUsual ? this.#spare.getOrInsert(size, []) : undefined;
+    // One spare page serves a steady flow. More would keep the memory of deleted records from other owners.
+    if (pages?.length === 0) pages.push(page);
+    else this.bytes -= size;
   }
 
   /**

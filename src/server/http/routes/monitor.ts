@@ -1,7 +1,7 @@
 // Routes that show what the monitor has found: problems, the last hour, the nodes and busiest topics, and shared limits.
 
 import { succeed } from "../../../base/lib/result.ts";
-import { covers, type Scope, shownScope } from "../../../base/model/scopes.ts";
+import { ALL_TOPICS, covers, type Scope, shownScope } from "../../../base/model/scopes.ts";
 import { isFull, usesOf } from "../../../base/model/share-usage.ts";
 import { HISTORY_STEP_MS, PROBLEMS_MAX } from "../../monitor/mod.ts";
 import type { Grant } from "../../serving/mod.ts";
@@ -106,7 +106,9 @@ export const monitorRoutes = (services: HttpServices): readonly Route[] => [
     succeed(jsonReply({ ok: true, ...nodesOf(services), ...topicsOf(services, grant) })),
   ),
   guarded(services, SHARES, ({ grant }) =>
-    succeed(jsonReply({ ok: true, tables: tablesOf(services, grant) })),
+    succeed(
+      jsonReply({ ok: true, tables: tablesOf(services, grant), memory: memoryOf(services, grant) }),
+    ),
   ),
 ];
 
@@ -119,6 +121,12 @@ const tablesOf = ({ shares }: HttpServices, grant: Grant) =>
     const used = scopes.reduce((sum, one) => sum + one.used, 0);
     return { name, max, setting, reserve: limit.reserve, full: isFull(limit), used, scopes };
   });
+
+function memoryOf({ shares: { pool } }: HttpServices, grant: Grant) {
+  if (!sees(grant, ALL_TOPICS)) return undefined;
+  const owners = pool.owners().flatMap(([owner, bytes]) => (bytes > 0 ? { owner, bytes } : []));
+  return { used_bytes: pool.usedBytes, max_bytes: pool.fullBytes, owners };
+}
 
 function nodesOf({ broker, monitor }: HttpServices) {
   const { nodes: members, leaderId, term } = broker.membership();

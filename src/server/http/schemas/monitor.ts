@@ -57,6 +57,18 @@ export const SharesReply = v.strictObject({
       scopes: v.array(v.strictObject({ scope: v.string(), used: count, refusals: count })),
     }),
   ),
+  memory: v.optional(
+    v.pipe(
+      v.strictObject({
+        used_bytes: count,
+        max_bytes: v.nullable(
+          v.pipe(count, v.description("Where growth ends. Null with `RF_MEMORY_BYTES=off`.")),
+        ),
+        owners: v.array(v.strictObject({ owner: v.string(), bytes: count })),
+      }),
+      v.description("The memory pool. Only for a token that reads all topics."),
+    ),
+  ),
 });
 
 const known = v.nullable(count);

@@ -46,8 +46,17 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     {
       'ayder_queue_dead_kept_messages{topic="a"}': "30000",
       'ayder_queue_dead_kept_messages{topic="b"}': "20000",
+      'ayder_share_allowed{table="dead_jobs"}': "100000",
     },
-    { ayder_queue_dead_kept_messages: "49999" },
+    { ayder_queue_dead_kept_messages: "49999", 'ayder_share_allowed{table="dead_jobs"}': "100000" },
+  ],
+  AyderMemoryPoolFilling: [
+    {
+      'ayder_memory_pool_used_bytes{owner="keys"}': "50",
+      'ayder_memory_pool_used_bytes{owner="queues"}': "26",
+      ayder_memory_pool_bytes: "100",
+    },
+    { 'ayder_memory_pool_used_bytes{owner="keys"}': "75", ayder_memory_pool_bytes: "100" },
   ],
   AyderRetentionBlocked: [
     {

@@ -9,6 +9,7 @@ import { Figure, Figures, Page, Shown } from "../../parts/layout.tsx";
 import { useMay, WHOLE_NODE } from "../../rights.ts";
 import { Charts } from "./charts.tsx";
 import { Busiest, Nodes } from "./lists.tsx";
+import { Memory } from "./memory.tsx";
 import "./overview.css";
 import { Problems } from "./problems.tsx";
 import { Shares } from "./shares.tsx";
@@ -59,6 +60,7 @@ export function OverviewView(_: Address): VNode {
               <Nodes nodes={data.nodes} call={OVERVIEW} />
               <Busiest topics={data.busiest_topics} call={OVERVIEW} />
             </div>
+            <Memory />
             <Shares />
           </>
         )}

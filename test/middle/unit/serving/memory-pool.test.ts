@@ -1,0 +1,226 @@
+// A node whose memory pool is full: what it refuses, what goes on, and who is told.
+
+import { expect, setDefaultTimeout, test } from "bun:test";
+import { DRAWS } from "../../../../src/base/model/memory-pool.ts";
+import { problemsOfMemory } from "../../../../src/server/monitor/memory-problems.ts";
+import { commit, joining, member, startScene } from "../../../suites/shares/scene.ts";
+import { transactor } from "../../../support/kafka-transactor.ts";
+import { waitUntil } from "../../../support/process/node.ts";
+
+setDefaultTimeout(60_000);
+const MIB = 1 << 20;
+const range = <T>(length: number, make: (i: number) => T) =>
+  Array.from({ length }, (_, i) => make(i));
+const QUEUE = { topic: "a.t", group: "q" };
+const until = (isSo: () => unknown) =>
+  waitUntil(`${isSo}`, async () => (await isSo()) || undefined);
+
+/** A node of 64 MiB, whose unit of reserves has 85 KiB. `leave` lets another owner take all but so many bytes. */
+async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }) {
+  const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env } });
+  const { pool } = scene.node.serving.shares;
+  let ballast = 0;
+  pool.count({ ballast: () => ballast });
+  const leave = (bytes: number) => {
+    pool.look();
+    ballast += pool.fullBytes - pool.usedBytes - bytes;
+    pool.look();
+  };
+  const ask = async (method: string, path: string, body?: string | object) =>
+    (await scene.http("dev", method, path, body)).json;
+  const post = (path: string, body: string | object) => ask("POST", `/broker/${path}`, body);
+  const send = (count: number, more = "", topic = "a.t") =>
+    post(`topics/${topic}/produce-ndjson?partition=0${more}`, "1\n".repeat(count));
+  const lease = async (queue = QUEUE): Promise<string[]> =>
+    (await post("lease", { ...queue, limit: 500, wait_ms: 200 })).messages.map(
+      (job: { lease: string }) => job.lease,
+    );
+  const keyed = (topic: string, from: number, count: number, length = 0) =>
+    post(`topics/${topic}/produce-batch`, {
+      records: range(count, (i) => ({
+        value: 1,
+        partition: 0,
+        idempotency_key: `${from + i}`.padEnd(length, "x"),
+      })),
+    });
+  for (const topic of ["a.t", "b.t"])
+    await ask("PUT", `/broker/groups/${topic}/q`, { mode: "queue" });
+  const { state } = scene.node.broker.replica;
+  const parts = { scene, pool, state, leave, ask, post, send, lease, keyed };
+  return { ...parts, [Symbol.asyncDispose]: scene[Symbol.asyncDispose] };
+}
+
+test("growth gets the refusal of its own budget, and the rest goes on", async () => {
+  await using node = await start();
+  const { ask, post, scene } = node;
+  const timer = { topic: "a.t", name: "t", at_ms: Date.now() + 1e6, value: "v" };
+  const grow = async () => [
+    await ask("PUT", "/kv/n/new", "v"),
+    await post("txn", { schedule: [timer] }),
+    await post("topics", { name: "c" }),
+    await ask("PUT", "/broker/groups/a.t/other", { mode: "queue" }),
+  ];
+  await ask("PUT", "/kv/n/old", "v");
+  node.leave(-100_000);
+
+  const memory = {
+    memory_limit_bytes: 64 * MIB,
+    message: expect.stringContaining("64 MiB is full"),
+  };
+  expect(await grow()).toMatchObject([
+    { ...memory, error: "overloaded", setting: "RF_KV_BYTES", limit: "key_bytes" },
+    { ...memory, error: "limit_exceeded", setting: "RF_SCHEDULE_BYTES", max: 64 * MIB },
+    { ...memory, error: "limit_exceeded", limit: "topics", max: 10_000 },
+    { ...memory, error: "limit_exceeded", limit: "queues" },
+  ]);
+  const others = [
+    await ask("PUT", "/kv/n/old", "w"),
+    await ask("DELETE", "/kv/n/old"),
+    await node.send(1),
+  ];
+  expect(others.map(({ ok }) => ok)).toEqual([true, true, true]);
+  const kafka = await scene.kafka("dev");
+  const { self } = await member(kafka, joining("app", ["a.t"]));
+  const producer = await transactor(() => kafka, "id");
+  expect([
+    await commit(kafka, self, "a.t", { metadata: "m" }),
+    await producer.open("a.t"),
+    await producer.send(0, "v", 0, "a.t"),
+    await producer.end(true),
+  ]).toEqual([0, 0, 0, 0]);
+
+  node.leave(10 * MIB);
+  expect((await grow()).map(({ ok }) => ok)).toEqual([true, true, true, true]);
+  const tables = Array.from(scene.node.serving.shares.limits(), ({ table }) => table.name);
+  expect(tables).toEqual(expect.arrayContaining(Object.keys(DRAWS)));
+});
+
+test("delayed jobs and another queue's retries leave the reserve of leases", async () => {
+  await using node = await start();
+  const [other, failing] = [
+    { topic: "b.t", group: "q" },
+    { topic: "b.t", group: "failing" },
+  ];
+  await node.ask("PUT", "/broker/groups/b.t/failing", { mode: "queue" });
+  const troubleOf = async ({ topic, group }: typeof QUEUE) =>
+    JSON.stringify(await node.ask("GET", `/broker/groups/${topic}/${group}`)).includes(
+      "too_many_messages",
+    );
+  node.leave(-MIB);
+  await node.send(3000, "&delay_ms=1000000");
+  await node.send(1);
+  await node.send(3000, "", "b.t");
+
+  await until(async () => (await node.lease()).length === 0 && troubleOf(QUEUE));
+  for (
+    let leases = await node.lease(failing);
+    leases.length > 0;
+    leases = await node.lease(failing)
+  )
+    await node.post("settle", {
+      ...failing,
+      retry: leases.map((lease) => ({ lease, delay_ms: 1e6 })),
+    });
+  expect(await troubleOf(failing)).toBe(true);
+  let done = 0;
+  await until(async () => {
+    const ack = await node.lease(other);
+    if (ack.length > 0) await node.post("settle", { ...other, ack });
+    done += ack.length;
+    return done === 3000;
+  });
+
+  node.leave(5 * MIB);
+  await until(async () => (await node.lease()).length === 1);
+  expect(await troubleOf(QUEUE)).toBe(false);
+});
+
+test("dead jobs are announced, and forgotten only for further dead jobs", async () => {
+  await using node = await start();
+  const kill = async (count: number) => {
+    await node.send(count);
+    for (let left = count; left > 0; ) {
+      const reject = (await node.lease()).map((lease) => ({ lease, reason: "x".repeat(100) }));
+      if (reject.length > 0) await node.post("settle", { ...QUEUE, reject });
+      left -= reject.length;
+    }
+  };
+  const codes = async () =>
+    (await node.ask("GET", "/admin/problems")).problems.map(({ code }: { code: string }) => code);
+  await kill(1000);
+  node.leave(200_000);
+  await until(async () => (await codes()).includes("dead_jobs_near_limit"));
+  node.leave(-MIB);
+  await until(async () => (await codes()).includes("memory_full"));
+  expect(node.state.queues.dead.size).toBe(1000);
+
+  await kill(500);
+  await until(() => node.state.queues.dead.size === 1000);
+});
+
+test("idempotency keys are evicted through the log, and spare a quiet team", async () => {
+  await using node = await start({});
+  const { state, keyed } = node;
+  await keyed("a.t", 0, 10);
+  for (let from = 0; from < 8000; from += 1000) await keyed("b.t", from, 1000);
+  node.leave(-MIB);
+  await until(() => state.idempotencyKeysMax < 9000);
+  expect(state.keysDroppedEarly).toBe(0);
+  const bytes = state.keys.usedBytes;
+
+  // Longer keys take the place of several short ones.
+  for (let from = 0; from < 10_000; from += 100)
+    expect((await keyed("b.t", from, 100, 200)).ok).toBe(true);
+  await until(
+    async () => (await keyed("b.t", Math.random(), 1, 200)) && state.keys.usedBytes < 1.1 * bytes,
+  );
+  await keyed("a.t", 0, 10);
+  expect(state.byName("a.t")?.nextOffset[0]).toBe(10);
+
+  const { size } = state.keys;
+  node.leave(5 * MIB);
+  await until(() => state.idempotencyKeysMax > 2 * size);
+  await node.scene.restart();
+  expect(node.scene.node.broker.replica.state.keys.size).toBe(size);
+});
+
+test("in-memory records leave room for keys, and give their memory back", async () => {
+  await using node = await start();
+  await node.post("topics", { name: "r", partitions: 1, mode: "rocket" });
+  node.leave(2 * MIB);
+  for (let i = 0; i < 40; i++)
+    expect((await node.post("topics/r/produce", "x".repeat(100_000))).ok).toBe(true);
+  const { rocket } = node.scene.node.broker;
+  expect(rocket.counts.bytes).toBeWithin(MIB, 1.5 * MIB);
+  expect((await node.ask("PUT", "/kv/n/k", "v")).ok).toBe(true);
+  await node.ask("DELETE", "/broker/topics/r");
+  expect(rocket.counts.bytes).toBeLessThan(MIB / 2);
+});
+
+test("a team has its reserve in a full pool, and sees no other's memory", async () => {
+  await using node = await start({});
+  const put = async (key: string) => (await node.ask("PUT", `/kv/${key}`, "v".repeat(10_000))).ok;
+  node.leave(-1);
+  expect([await put("b.n/1"), await put("b.n/2"), await put("a.n/1")]).toEqual([true, false, true]);
+  expect((await node.ask("GET", "/admin/shares")).memory.owners[0].owner).toBe("ballast");
+  expect((await node.scene.http("a", "GET", "/admin/shares")).json.memory).toBeUndefined();
+});
+
+test("the operator is told at three quarters, and of a larger leader", async () => {
+  await using node = await start();
+  const told = (leaderMib = 65) => [...problemsOfMemory("n", node.pool, leaderMib * MIB)];
+  expect(told()).toEqual([]);
+  expect(told(128)).toMatchObject([{ code: "memory_below_leader" }]);
+  node.leave(4 * MIB);
+  expect(told()).toMatchObject([
+    { code: "memory_filling", message: expect.stringContaining("16 MiB of 20 MiB: ballast") },
+  ]);
+});
+
+test("RF_MEMORY_BYTES=off refuses nothing", async () => {
+  await using node = await start({ RF_MEMORY_BYTES: "off" });
+  node.pool.count({ ballast: () => 2 ** 40 });
+  node.pool.look();
+  expect((await node.post("topics", { name: "c", partitions: 256 })).ok).toBe(true);
+  expect((await node.ask("GET", "/admin/shares")).memory.max_bytes).toBeNull();
+});

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import type { ConfigInput } from "./sources.ts";
 
 const ROOT = "/sys/fs/cgroup";
+const INHERITED_LIMIT = /^hierarchical_memory_limit (\d+)$/m;
 
 /** The limits of a container or service. Infinity: there is no limit. */
 export interface ContainerLimits {
@@ -23,6 +24,8 @@ export function containerLimits(readFile: ConfigInput["readFile"]): ContainerLim
     ...read("", "memory.max"),
     ...read("", "memory.high"),
     ...read("memory", "memory.limit_in_bytes"),
+    // Includes the limits of parents above the mount point, such as a task of ECS.
+    ...read("memory", "memory.stat").map((text) => INHERITED_LIMIT.exec(text)?.[1] ?? ""),
   ].filter((text) => text !== "");
   const periods = read("cpu", "cpu.cfs_period_us");
   const quotas = [

@@ -23,6 +23,16 @@ test("cgroup v1 as in Docker: the hard limit and the quota count, and the soft l
   expect(limits).toEqual({ memoryBytes: 2048 * MIB, processors: 2 });
 });
 
+test("cgroup v1 as in ECS: the limit of a parent that is not mounted counts", () => {
+  const limits = limitsOf("4:memory:/ecs/task/a\n", {
+    "memory/memory.limit_in_bytes": "9223372036854771712\n",
+    "memory/memory.stat":
+      "rss 4096\nhierarchical_memory_limit 536870912\nhierarchical_memsw_limit 1073741824\n",
+  });
+
+  expect(limits.memoryBytes).toBe(512 * MIB);
+});
+
 test("cgroup v2: the lowest limit of the group and its parents counts", () => {
   const limits = limitsOf("0::/a.slice/b.service\n", {
     "a.slice/b.service/memory.max": "max\n",

@@ -10,9 +10,6 @@
 x-node: &node
   build: .
   volumes: [data:/data]
-  ulimits:
-    # One descriptor per connection.
-    nofile: 65536
   # A stop finishes requests in flight and closes the log.
   stop_grace_period: 30s
   restart: unless-stopped

@@ -1,6 +1,7 @@
 # Ayder on Debian. The binary is built in the first stage, liburing for it too; the second holds little else.
 #   docker build -t ayder .
-#   docker run -p 1109:1109 -v ayder:/data -e RF_BEARER_TOKENS=... ayder
+#   docker run -d --name ayder -p 1109:1109 -v ayder:/data ayder
+#   docker exec ayder cat /data/generated-token      prints its token; -e RF_BEARER_TOKENS=... sets your own
 # To try it on this machine with the token `dev`, publish the port on 127.0.0.1 only:
 #   docker run -p 127.0.0.1:1109:1109 -e RF_HTTP_INSECURE=1 ayder
 # Docker's default seccomp profile forbids io_uring: Ayder then writes through a worker thread, and says so in its log.
@@ -35,8 +36,8 @@ LABEL org.opencontainers.image.title="ayder" \
 COPY --from=build /usr/local/bin/ayder /usr/local/bin/ayder
 COPY --from=build /notices /usr/share/doc/ayder
 USER ayder
-# Outside its container nobody reaches 127.0.0.1. Without RF_BEARER_TOKENS the node therefore needs RF_HTTP_INSECURE=1.
-ENV RF_HTTP_ADDR=0.0.0.0 RF_DATA_DIR=/data AYDER_DOCS_URL_DEFAULT=/docs
+# Outside its container nobody reaches 127.0.0.1. Without RF_BEARER_TOKENS the node therefore generates a token.
+ENV RF_HTTP_ADDR=0.0.0.0 RF_GENERATE_TOKEN=1 RF_DATA_DIR=/data AYDER_DOCS_URL_DEFAULT=/docs
 VOLUME /data
 # 9092 is for Kafka clients, with RF_KAFKA_ADDR=9092.
 EXPOSE 1109 9092

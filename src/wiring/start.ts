@@ -30,6 +30,7 @@ import type { NodeListener } from "../server/serving/mod.ts";
 import { Serving } from "../server/serving/mod.ts";
 import { greetingOf } from "../tools/cli/mod.ts";
 import { BUILD } from "./build.ts";
+import { withGeneratedToken } from "./generated-token.ts";
 import { lazyMetrics } from "./lazy-metrics.ts";
 import { die, say } from "./logging.ts";
 import { createNode, openTransport, tickMsOf } from "./node-options.ts";
@@ -48,7 +49,7 @@ type Listeners = readonly [HttpServer] | readonly [HttpServer, NodeListener];
 
 /** Starts a node and its listeners. Resolves when they serve. */
 export async function startNode(
-  config: Config,
+  loaded: Config,
   logger: Logger,
   notices: readonly ConfigNotice[],
   argv: readonly string[],
@@ -56,14 +57,15 @@ export async function startNode(
   const startedMs = performance.now();
   const { version, commit } = BUILD;
   // Install signal handlers first: the kernel ignores signals without a handler for the first process of a container.
-  const signals = handleSignals(config, logger);
-  logger.info("starting", { version, commit, data: config.dataDir, pid: process.pid });
+  const signals = handleSignals(loaded, logger);
+  logger.info("starting", { version, commit, data: loaded.dataDir, pid: process.pid });
   if (process.platform === "darwin") logger.warn("development_build");
   for (const { level, event, fields } of notices) logger[level](event, fields);
 
-  checkStart(config);
-  collectWithin(config.memoryBytes);
-  const { lock, disk } = await openData(config, logger);
+  checkStart(loaded);
+  collectWithin(loaded.memoryBytes);
+  const { lock, disk } = await openData(loaded, logger);
+  const config = withGeneratedToken(loaded, logger);
   const trace = new LoopTrace();
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
   const bucket = await openBucket(config, logger);

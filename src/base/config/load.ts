@@ -9,6 +9,7 @@ import { FEATURE_LEVEL } from "../model/features.ts";
 import { type BucketConfig, bucketOf } from "./bucket.ts";
 import { type ClusterConfig, clusterOf } from "./cluster.ts";
 import type { ConfigNotice, ConfigProblem, Findings } from "./findings.ts";
+import { generatedTokenHint, generatedTokenPathOf } from "./generated-token.ts";
 import { type Hook, hooksOf } from "./hooks.ts";
 import { type KafkaConfig, kafkaOf } from "./kafka.ts";
 import {
@@ -36,6 +37,8 @@ export interface Config {
   readonly bucket: BucketConfig | undefined;
   readonly dataDir: string;
   readonly tokens: readonly Token[];
+  /** The file of the token that the node generates, and adds to `tokens` at its start. Undefined: it uses none. */
+  readonly generatedTokenPath: string | undefined;
   readonly users: readonly User[];
   /** Settings of OpenID Connect. Undefined: it is off. */
   readonly oidc: OidcConfig | undefined;
@@ -266,20 +269,24 @@ const queriesOf = (
   schemasTopic: settings.RF_SCHEMAS_TOPIC,
 });
 
-/** The tokens and the users. Without either, the known token is valid. */
+/** The tokens and the users. Without either, the known token or a generated one is valid. */
 function clientsOf(
   settings: Settings,
   values: Readonly<Record<string, string>>,
   { readFile }: ConfigInput,
   found: Findings,
-): Pick<Config, "tokens" | "users" | "oidc" | "hasKnownToken"> {
+): Pick<Config, "tokens" | "generatedTokenPath" | "users" | "oidc" | "hasKnownToken"> {
   const own = acceptedTokens(values["RF_BEARER_TOKENS"] ?? "", settings.RF_BEARER_TOKENS ?? []);
   const users = usersOf(values["RF_USERS"], own, readFile, found);
-  const tokens =
-    settings.RF_BEARER_TOKENS === undefined && users.length === 0 ? DEFAULT_TOKENS : own;
+  const hasNone = settings.RF_BEARER_TOKENS === undefined && users.length === 0;
+  const generatedTokenPath = hasNone ? generatedTokenPathOf(settings) : undefined;
+  const message = generatedTokenPath && generatedTokenHint(generatedTokenPath);
+  if (message) found.notices.push({ level: "warn", event: "generated_token", fields: { message } });
+  const tokens = hasNone && generatedTokenPath === undefined ? DEFAULT_TOKENS : own;
   const oidc = oidcOf(settings, users, readFile, found);
   return {
     tokens,
+    generatedTokenPath,
     users,
     oidc,
     hasKnownToken: tokens.some(({ secret }) => secret === KNOWN_TOKEN),

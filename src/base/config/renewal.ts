@@ -191,7 +191,9 @@ export class Renewal {
 
   #takeTokens({ config: next, notices }: LoadedConfig): boolean {
     const { config, logger, users } = this.#options;
-    const tokens = JSON.stringify(holdersOf(next));
+    // Only a start reads the generated token.
+    const isGenerated = next.generatedTokenPath && config.generatedTokenPath;
+    const tokens = JSON.stringify(holdersOf(isGenerated ? config : next));
     if (tokens === this.#tokens) return true;
     if (!this.#isTaken(needsRestart(config, next))) return false;
     this.#tokens = tokens;
@@ -224,6 +226,8 @@ function needsRestart(started: Config, next: Config): readonly ConfigProblem[] {
   const problem = (range: string): ConfigProblem[] => [
     { variable: "RF_BEARER_TOKENS", value: "(not shown)", range },
   ];
+  if (next.generatedTokenPath !== undefined)
+    return problem("tokens of your own: restart the node to use a generated token");
   if (next.hasKnownToken !== started.hasKnownToken)
     return problem(
       "tokens that include dev only if those at the start did: restart the node to change that",

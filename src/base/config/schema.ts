@@ -107,7 +107,7 @@ export const ConfigSchema = v.object({
     "--data",
   ),
   RF_BEARER_TOKENS: tokenList(
-    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The word of a scope cannot be a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
+    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The word of a scope cannot be a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
   ),
   RF_USERS: field(
     v.string(),
@@ -129,6 +129,10 @@ export const ConfigSchema = v.object({
   RF_HTTP_INSECURE: onOff(
     false,
     "`1` allows a node to listen on a network address although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
+  ),
+  RF_GENERATE_TOKEN: onOff(
+    false,
+    "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](deployment.md#the-generated-token) instead of refusing to start. The container images set this.",
   ),
   RF_CORS_ORIGINS: originList(
     "The origins of web pages that may use this node, separated by commas: `https://shop.example`. `*`: every page; this needs tokens of your own.",

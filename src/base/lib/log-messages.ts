@@ -60,7 +60,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   disk_has_space: "The disk has enough free space again",
   disk_too_small: "The disk has no room for a re-sync or a repair, which waits until it has",
   feature_level_raised: "All members support newer features: enabling them",
-  few_descriptors: "The limit on open files allows only a few connections: raise it with ulimit -n",
+  few_descriptors:
+    "The limit on open files allows only a few connections: raise it with ulimit -n, or Docker's --ulimit nofile",
   files_declined: "Discarded a snapshot from the leader: this node already has its entries",
   files_installed: "Replaced the log with a snapshot from the leader",
   flag_ignored: "A command-line flag has no effect",
@@ -137,6 +138,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   stopping: "The node is stopping",
   tail_cut_off: "Closed the live stream of a topic because its client stopped reading",
   hooks_renewed: "Loaded new hooks",
+  token_written: "Generated a new access token",
   tokens_renewed: "Loaded new access tokens",
   torn_tail_cut: "Removed an incomplete, unacknowledged write from the end of the log",
   transactional_id_taken:

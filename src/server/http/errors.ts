@@ -1,6 +1,7 @@
 // The table of errors: every code with its status, its message and the page in the docs that explains it.
 // Only this file creates replies with `"ok": false`.
 
+import { generatedTokenHint } from "../../base/config/mod.ts";
 import type { ErrorCode, Refusal } from "../../base/model/errors.ts";
 import { looksExpired } from "../serving/mod.ts";
 import { targetOf } from "./target.ts";
@@ -88,17 +89,21 @@ export class ErrorReplies {
   readonly #docsUrl: string;
   readonly #redirectStatus: 307 | 308 | "never";
   readonly #onFailedLogin: ((request: Request, why: string) => void) | undefined;
+  readonly #loginHint: string;
 
   /**
    * @param docsUrl Base URL of the `docs` links, without a slash at the end.
    * @param redirectStatus Status of redirects to the leader. `never`: clients are asked to repeat the request instead.
    * @param onFailedLogin Told of each request whose token is refused, unless it has only expired: that is how clients learn to renew it.
+   * @param tokenPath The file of the generated token, which each refusal of a token then names.
    */
   constructor(
     docsUrl: string,
     redirectStatus: 307 | 308 | "never" = 307,
     onFailedLogin?: (request: Request, why: string) => void,
+    tokenPath?: string,
   ) {
+    this.#loginHint = tokenPath === undefined ? "" : `. ${generatedTokenHint(tokenPath)}`;
     this.#onFailedLogin = onFailedLogin;
     this.#docsUrl = docsUrl;
     this.#redirectStatus = redirectStatus;
@@ -124,6 +129,7 @@ export class ErrorReplies {
     };
     if (refusal.code === "unauthorized" && !isExpired && request?.headers.has("authorization"))
       this.#onFailedLogin?.(request, body.message);
+    if (refusal.code === "unauthorized") body.message += this.#loginHint;
     if (refusal.code === "redirect_to_leader") {
       const { leader_url: leaderUrl } = refusal.fields ?? {};
       // Do not redirect when the leader's address is unknown: the client would be sent to this node again and again.

@@ -83,6 +83,7 @@ export class HttpServer implements NodeListener {
           address: this.#first?.requestIP(request)?.address,
           why,
         }),
+      config.generatedTokenPath,
     );
     const sendContinue = (request: Request): void => {
       const client = config.tls === undefined ? this.#first?.requestIP(request) : undefined;

@@ -16,13 +16,16 @@ export function greetingOf({
   /** The addresses of the Kafka listeners, if there are any. */
   readonly kafka?: string | undefined;
   readonly elapsedMs: number;
-  readonly config: Pick<Config, "dataDir" | "hasKnownToken" | "cluster">;
+  readonly config: Pick<Config, "dataDir" | "hasKnownToken" | "generatedTokenPath" | "cluster">;
 }): string {
   const token = config.hasKnownToken ? "dev" : "$AYDER_TOKEN";
+  const source = config.generatedTokenPath
+    ? `in ${config.generatedTokenPath}`
+    : "one of RF_BEARER_TOKENS";
   const where = config.cluster === undefined ? "" : `  Node      ${config.cluster.nodeId}\n`;
   return `Ayder ${version}, ready in ${elapsedMs} ms
 ${where}  Address   ${url}
-${kafka === undefined ? "" : `  Kafka     ${kafka}\n`}  Token     ${config.hasKnownToken ? "dev (works on this machine only; set your own with RF_BEARER_TOKENS)" : "one of RF_BEARER_TOKENS"}
+${kafka === undefined ? "" : `  Kafka     ${kafka}\n`}  Token     ${config.hasKnownToken ? "dev (works on this machine only; set your own with RF_BEARER_TOKENS)" : source}
   Console   ${url}
   Docs      ${url}/docs, and to try requests: ${url}/swagger
   Data      ${resolve(config.dataDir)}

@@ -16,6 +16,7 @@ import {
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { attempt, LOCK_NAME, lockDirectory, NodeFiles } from "../../adapters/io/mod.ts";
+import { GENERATED_TOKEN_FILE } from "../../base/config/mod.ts";
 import { crc32 } from "../../base/lib/checksum.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
 import type { Bucket } from "../../engine/bucket/mod.ts";
@@ -23,8 +24,8 @@ import { copyOf, META_FILE, RESTORE_FOLDER } from "../../engine/log/mod.ts";
 
 const MAKE_DIRECTORY = { recursive: true, mode: 0o700 } as const;
 const REMOVE = { recursive: true, force: true } as const;
-/** ext4 creates it in the root of every file system. It does not count as content, and is never deleted. */
-const FILE_SYSTEM_DIRECTORY = "lost+found";
+/** These do not count as content, and are never deleted. ext4 creates the first in the root of every file system. */
+const KEPT_NAMES = ["lost+found", GENERATED_TOKEN_FILE];
 /** With less free space the downloaded objects are given up, so that they never take the room of the data. */
 const FREE_BYTES_MIN = 1 << 30;
 
@@ -53,7 +54,7 @@ export class RestoreSite {
       return readdirSync(directory);
     });
     const own = names.includes(RESTORE_FOLDER) ? [RESTORE_FOLDER, LOCK_NAME, ...this.#moved()] : [];
-    if (names.some((name) => name !== FILE_SYSTEM_DIRECTORY && !own.includes(name)))
+    if (names.some((name) => !KEPT_NAMES.includes(name) && !own.includes(name)))
       throw new FatalError("data_unusable", `Cannot restore into ${directory}: it is not empty`);
     attempt(`make ${this.#work}`, () => mkdirSync(this.#objects, MAKE_DIRECTORY));
     this.#release = lockDirectory(directory).release;

@@ -24,6 +24,7 @@ import { transactions } from "./client/transactions.ts";
 import { completionOf, isShell } from "./completion.ts";
 import { exportRecords } from "./export.ts";
 import { reportFailure } from "./failure.ts";
+import { withOwnToken } from "./generated-token.ts";
 import { healthcheck } from "./healthcheck.ts";
 import { helpOf, overview } from "./help.ts";
 import { importFiles } from "./import/command.ts";
@@ -83,7 +84,7 @@ async function run(
   }
   const surroundings = { env: input.env, version };
   const given = <Name extends CommandName>(of: Name, words: readonly string[]): Given<Name> =>
-    noted(givenTo(of, words, input.env), voice);
+    noted(givenTo(of, words, input), voice);
   const client = <Read extends Parameters<typeof runPlan>[1] & Noted>(
     read: Read,
     planOf: (read: Read) => Plan,
@@ -129,35 +130,35 @@ async function run(
     case "certs":
       return certs(given(name, argv), voice);
     case "topics":
-      return client(givenTo(name, argv, input.env), topics);
+      return client(givenTo(name, argv, input), topics);
     case "produce":
-      return client(givenTo(name, argv, input.env), produce);
+      return client(givenTo(name, argv, input), produce);
     case "import":
-      return client(givenTo(name, argv, input.env), importFiles);
+      return client(givenTo(name, argv, input), importFiles);
     case "reload":
-      return client(givenTo(name, argv, input.env), reload);
+      return client(givenTo(name, argv, input), reload);
     case "consume":
-      return client(givenTo(name, argv, input.env), consume);
+      return client(givenTo(name, argv, input), consume);
     case "tail":
-      return client(givenTo(name, argv, input.env), tail);
+      return client(givenTo(name, argv, input), tail);
     case "transactions":
-      return client(givenTo(name, argv, input.env), transactions);
+      return client(givenTo(name, argv, input), transactions);
     case "claim":
-      return client(givenTo(name, argv, input.env), claim);
+      return client(givenTo(name, argv, input), claim);
     case "groups":
-      return client(givenTo(name, argv, input.env), groups);
+      return client(givenTo(name, argv, input), groups);
     case "kv":
-      return client(givenTo(name, argv, input.env), keys);
+      return client(givenTo(name, argv, input), keys);
     case "schedules":
-      return client(givenTo(name, argv, input.env), schedules);
+      return client(givenTo(name, argv, input), schedules);
     case "queue":
-      return client(givenTo(name, argv, input.env), queue);
+      return client(givenTo(name, argv, input), queue);
     case "sql":
-      return client(givenTo(name, argv, input.env), sql);
+      return client(givenTo(name, argv, input), sql);
     case "cluster":
-      return client(givenTo(name, argv, input.env), cluster);
+      return client(givenTo(name, argv, input), cluster);
     case "status":
-      return client(givenTo(name, argv, input.env), status);
+      return client(givenTo(name, argv, input), status);
     default:
       return assertNever(name);
   }
@@ -175,11 +176,11 @@ function noted<Read extends Noted>(read: Read, voice: Voice): Read {
 function givenTo<Name extends CommandName>(
   name: Name,
   argv: readonly string[],
-  env: ConfigInput["env"],
+  input: Omit<ConfigInput, "argv">,
 ): Given<Name> {
-  const read = parseArguments(name, argv, env);
+  const read = parseArguments(name, argv, input.env);
   if (!read.ok) throw new FatalError("invalid_arguments", read.error);
-  return read.value;
+  return withOwnToken(name, read.value, input);
 }
 
 async function versionCommand(

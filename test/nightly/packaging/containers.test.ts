@@ -27,6 +27,12 @@ const canRunMusl = (): boolean =>
 const DOCKERFILES = { Dockerfile: true, "Dockerfile.musl": canBuild && canRunMusl() };
 const SETUPS = [
   { name: "the node of Compose", specs: composeContainers(), token: "dev", isRun: true },
+  {
+    name: "a container without settings",
+    specs: composeContainers().map((spec) => ({ ...spec, env: {} })),
+    token: undefined,
+    isRun: true,
+  },
   { name: "Kubernetes", specs: kubernetesContainers(SECRET), token: SECRET, isRun: true },
   {
     name: "the cluster of Compose",
@@ -73,8 +79,9 @@ for (const [dockerfile, isBuilt] of Object.entries(DOCKERFILES))
           expect(status).toMatch(/^Uid:\t[1-9].*^CapBnd:\t0+$.*^NoNewPrivs:\t1$/ms);
           expect((await exec(["sh", "-c", "echo >/file"])).text).toContain("Read-only file system");
 
-          await ayder(["import", "prices", "-", "--token", token], "item,price\npen,3\nink,4\n");
-          const sql = ["sql", "select sum(value->>'price') * 111 from prices", "--token", token];
+          const login = token === undefined ? [] : ["--token", token];
+          await ayder(["import", "prices", "-", ...login], "item,price\npen,3\nink,4\n");
+          const sql = ["sql", "select sum(value->>'price') * 111 from prices", ...login];
           // A follower may be behind.
           await waitUntil(
             "SQL sees the rows",

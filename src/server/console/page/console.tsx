@@ -57,7 +57,7 @@ function TokenForm({ done }: { readonly done: () => void }): VNode {
             name="token"
             type="password"
             isRequired
-            hint="A token of RF_BEARER_TOKENS, or a user's secret. This browser keeps it."
+            hint="A token of RF_BEARER_TOKENS, a user's secret, or the text of a container's /data/generated-token. This browser keeps it."
           />
           {error !== "" && (
             <p class="notice" role="alert">

@@ -100,6 +100,7 @@ export class HttpThread {
       config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
       (request, why) =>
         audit.loginFailed("http", { address: this.#server?.requestIP(request)?.address, why }),
+      config.generatedTokenPath,
     );
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);

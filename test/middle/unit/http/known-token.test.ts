@@ -51,3 +51,14 @@ test("a node with its own tokens accepts any host name", async () => {
 
   expect((await fetch(`${server.url}/broker/topics`, { headers })).status).toBe(200);
 });
+
+test("a node that generates its token refuses dev, and says how to print the token", async () => {
+  await using server = await startHttpNode({ RF_GENERATE_TOKEN: "1", RF_HTTP_ADDR: "0.0.0.0:0" });
+
+  const reply = await fetch(`http://127.0.0.1:${new URL(server.url).port}/broker/topics`, {
+    headers: { authorization: "Bearer dev" },
+  });
+
+  expect(reply.status).toBe(401);
+  expect(await reply.text()).toMatch(/docker exec CONTAINER cat \S+generated-token/);
+});

@@ -44,8 +44,9 @@ function renewal(env: Readonly<Record<string, string>>, isShown: unknown = true)
   };
   const loaded = loadConfig(input);
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
+  const { config } = loaded.value;
   return new Renewal({
-    config: loaded.value.config,
+    config: config.generatedTokenPath ? { ...config, tokens: [{ secret: "generated" }] } : config,
     input,
     now: () => nowMs,
     logger: createLogger({
@@ -207,4 +208,16 @@ test.each([
   expect(taken).toEqual([]);
   expect(lines).toMatchObject([{ event: "renewal_refused" }]);
   expect(JSON.stringify(lines)).not.toContain(LONG[0] as string);
+});
+
+test("a generated token outlasts a reload, ends with configured tokens, and does not come back", () => {
+  put(FILE, "");
+  const subject = renewal({ RF_HTTP_ADDR: "0.0.0.0", RF_GENERATE_TOKEN: "1" });
+  for (const text of ["# no tokens yet", `bearer_tokens = "${LONG[0]}"`, ""]) {
+    put(FILE, text);
+    subject.look(true);
+  }
+
+  expect(taken).toEqual([[LONG[0]]]);
+  expect(lines).toMatchObject([{ event: "tokens_renewed" }, { event: "renewal_refused" }]);
 });

@@ -147,13 +147,16 @@ export const CREATE_TOPICS = atLeader({
     const { broker, version } = call;
     const nodes = broker.kafkaNumbers().brokers.length;
     const encode = encoderAhead(NEW_SETTING, { version, isFlexible: true });
+    // Topics without settings of their own all show the same.
+    const usual = encode(shownWith(call, {}));
     return {
       topics: await new Pace().map(topics, (topic, i) => {
         const { name } = topic;
-        const { outcome, ...verdict } = verdicts[i] ?? (DONE as (typeof verdicts)[number]);
-        if (outcome === undefined || version < 5) return { name, ...verdict };
+        const { outcome, error, message } = verdicts[i] ?? (DONE as (typeof verdicts)[number]);
+        if (outcome === undefined || version < 5) return { name, error, message };
         const { topicId, partitions } = outcome;
         const replicas = Math.min(nodes, factorOf(topic) ?? nodes);
+        const isUsual = topic.settings.length === 0;
         if (isDryRun) {
           const own = topic.settings.flatMap((one) =>
             one.value === null ? [] : [[one.name, one.value.trim()]],
@@ -162,10 +165,10 @@ export const CREATE_TOPICS = atLeader({
             name,
             partitions,
             replicas,
-            settings: encode(shownWith(call, Object.fromEntries(own))),
+            settings: isUsual ? usual : encode(shownWith(call, Object.fromEntries(own))),
           };
         }
-        const settings = encode(shownSettings(call, topicId));
+        const settings = isUsual ? usual : encode(shownSettings(call, topicId));
         return { name, id: topicIdOf(broker, topicId), partitions, replicas, settings };
       }),
     };

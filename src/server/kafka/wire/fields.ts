@@ -204,13 +204,14 @@ export function encoderAhead<T>(
   form: Form,
 ): (items: readonly Given<T>[]) => readonly Given<T>[] {
   const [write, writer] = [item.encoder(form), new WireWriter()];
+  let last: EncodedItems | undefined;
   return (items) => {
     writer.length = 0;
     for (const one of items) write(writer, one);
-    return new EncodedItems(
-      items.length,
-      new Uint8Array(writer.written()),
-    ) as unknown as typeof items;
+    // Most topics have the same settings.
+    if (last?.length !== items.length || !writer.written().equals(last.bytes))
+      last = new EncodedItems(items.length, new Uint8Array(writer.written()));
+    return last as unknown as typeof items;
   };
 }
 

@@ -4,8 +4,17 @@
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
-import { type Account, type Budget, type Held, laneOf, PUBLIC_GRANT } from "../serving/mod.ts";
+import {
+  type Account,
+  type Budget,
+  FREE_WORK_BYTES,
+  type Held,
+  laneOf,
+  PUBLIC_GRANT,
+  type WorkClaim,
+} from "../serving/mod.ts";
 import { ANSWERS_ITSELF } from "./api.ts";
+import { chargeOf } from "./charge.ts";
 import { Exchange, type Line, type Shared } from "./exchange.ts";
 import { FETCH } from "./fetch.ts";
 import { Input } from "./input.ts";
@@ -74,7 +83,11 @@ export class Connection implements Line {
   #batches = 0;
   #parkedBytes = 0;
   /** Memory that is reserved for the next or the running request. */
-  #reserved: { readonly account: Account; readonly bytes: number } | undefined;
+  #reserved: { readonly account: Account; readonly bytes: number; accounted: number } | undefined;
+  /** The memory for what the next or the running request decodes to. */
+  #claim: WorkClaim | undefined;
+  /** The request whose claim has had to wait. It is decoded again in its turn. */
+  #deferred: Buffer | undefined;
   /** What the running request keeps while it waits. */
   #keptBytes = 0;
   /** How far the next request has come on its way in. */
@@ -113,7 +126,8 @@ export class Connection implements Line {
   /** Whether a client without flexible versions has used the connection, and waits for nothing on it. */
   get isIdleOldClient(): boolean {
     const isAnswered = this.#exchanges.length === 0 && this.#unsent === undefined;
-    return this.#isOldClient && this.#isInUse && isAnswered && this.#input.nextSize === undefined;
+    const hasNext = this.#deferred !== undefined || this.#input.nextSize !== undefined;
+    return this.#isOldClient && this.#isInUse && isAnswered && !hasNext;
   }
 
   get signal(): AbortSignal {
@@ -137,7 +151,10 @@ export class Connection implements Line {
       this.#sitDown();
       while (this.#isFree() && this.#admit()) this.#begin();
       // A connection that cannot use its turn must not hold up the line.
-      if (!this.#isFree()) this.shared.memory.leave(this);
+      if (!this.#isFree()) {
+        this.shared.memory.leave(this);
+        if (this.#deferred !== undefined) this.#dropClaim();
+      }
     } catch (error) {
       this.close(error);
     }
@@ -145,8 +162,8 @@ export class Connection implements Line {
     this.#input.trim();
     this.#park();
     const isDone = this.#exchanges.length === 0 && this.#unsent === undefined;
-    if (isDone && (this.#state === "leaving" || (this.#state === "gone" && !this.#input.isWhole)))
-      this.close();
+    const hasNext = this.#deferred !== undefined || this.#input.isWhole;
+    if (isDone && (this.#state === "leaving" || (this.#state === "gone" && !hasNext))) this.close();
   }
 
   readonly #retry = (): void => this.pump();
@@ -174,6 +191,7 @@ export class Connection implements Line {
 
   /** Takes the next request through its checks. Returns whether it is whole and may begin. */
   #admit(): boolean {
+    if (this.#deferred !== undefined) return this.#claim?.state !== "waiting";
     const input = this.#input;
     const { serving, writes, memory, longLists } = this.shared;
     const size = input.nextSize;
@@ -204,7 +222,7 @@ export class Connection implements Line {
         const bytes = isProduce ? size : Math.min(admission.bytesMax, size * tuning.DECODED_FACTOR);
         const account = admission.of(this.scope);
         if (!memory.reserve(this, account, bytes)) return this.#wait();
-        this.#reserved = { account, bytes };
+        this.#reserved = { account, bytes, accounted: bytes };
         this.#hasMoved = true;
         input.collect(isProduce);
       }
@@ -256,8 +274,18 @@ export class Connection implements Line {
 
   #begin(): void {
     const { session, shared } = this;
-    const isProduce = this.#input.nextKey === PRODUCE.key;
-    const size = this.#input.take(reader);
+    const deferred = this.#deferred;
+    const isProduce = (deferred?.readInt16BE(0) ?? this.#input.nextKey) === PRODUCE.key;
+    if (deferred !== undefined) {
+      // An earlier batch has failed meanwhile, which this one must not overtake.
+      if (isProduce && !this.#takesBatches) {
+        this.hangUp();
+        return;
+      }
+      reader.reset(deferred);
+      this.#deferred = undefined;
+    }
+    const size = deferred?.length ?? this.#input.take(reader);
     this.#stage = "new";
     this.#afterReply = undefined;
     this.#hasMoved = true;
@@ -276,6 +304,8 @@ export class Connection implements Line {
             "unauthenticated",
             `${api.name} needs a login, such as SASL PLAIN with a valid token as the password`,
           );
+    // A request that needs no login does nothing with its items.
+    if (api.isOpen !== true && !this.#charge(api.name, size)) return;
     const exchange = new Exchange(this, decoded, grant ?? PUBLIC_GRANT, this.#pace.waitedMs);
     this.#clientId = decoded.clientId;
     this.#isOldClient &&= !decoded.dialect.isFlexible;
@@ -286,7 +316,33 @@ export class Connection implements Line {
     const reply = api.handle(decoded.request, exchange);
     if (reply !== ANSWERS_ITSELF) awaitReply(exchange, reply);
     if (api.isOpen === true) this.#sitDown();
-    else if (!isProduce && this.#reserved !== undefined) this.keep(this.#reserved.bytes);
+    else if (!isProduce && this.#reserved !== undefined) this.#keep(this.#reserved.bytes);
+  }
+
+  /** Claims the memory for the request that was just decoded. Returns false if it must wait. Throws `Dismissed`. */
+  #charge(name: string, size: number): boolean {
+    const bytes = chargeOf(name, reader);
+    if (bytes <= FREE_WORK_BYTES) return true;
+    const { workMemory } = this.shared.serving;
+    const refusal = workMemory.refusal(bytes);
+    // A reply with an error for each item would take much of that memory.
+    if (refusal !== undefined) throw new Dismissed("memory", `${name}: ${refusal.message}`);
+    this.#claim ??= workMemory.claim(bytes, this.#retry);
+    const reserved = this.#reserved;
+    if (reserved !== undefined) {
+      // The claim replaces the guess by size, whose memory writes need.
+      reserved.account.release(reserved.accounted - size);
+      reserved.accounted = size;
+    }
+    if (this.#claim.state !== "waiting") return true;
+    this.#deferred = reader.message();
+    this.#keep(size);
+    return false;
+  }
+
+  #dropClaim(): void {
+    if (this.#claim !== undefined) this.shared.serving.workMemory.release(this.#claim);
+    this.#claim = undefined;
   }
 
   /** Answers a message of SASL after version 0 of the handshake, which has no way to report a refusal. */
@@ -304,6 +360,12 @@ export class Connection implements Line {
   }
 
   keep(bytes: number): boolean {
+    const isKept = this.#keep(bytes);
+    if (isKept) this.#dropClaim();
+    return isKept;
+  }
+
+  #keep(bytes: number): boolean {
     const { kept } = this.shared;
     const more = bytes - this.#keptBytes;
     if (this.isClosed) return false;
@@ -311,7 +373,7 @@ export class Connection implements Line {
       kept.limit.refused(this.scope);
       return false;
     }
-    this.#release();
+    this.#releaseBytes();
     this.#keptBytes = bytes;
     kept.add(this.scope, bytes);
     return true;
@@ -326,6 +388,7 @@ export class Connection implements Line {
   }
 
   answered(exchange: Exchange): void {
+    if (exchange === this.#running) this.#dropClaim();
     if (exchange.dialect.api !== PRODUCE)
       this.#pace.answered(exchange.dialect.api.name, exchange.reply);
     if (this.#exchanges[0] === exchange) this.shared.flushSoon(this);
@@ -335,15 +398,25 @@ export class Connection implements Line {
     if (this.#running !== exchange) return;
     exchange.batches = Math.max(1, batches);
     this.#batches += exchange.batches;
-    this.#running = undefined;
     this.#input.reuse();
-    this.#release();
+    this.#releaseBytes();
+    // So many batches keep their memory until the log has them.
+    if (batches > 0 && this.#claim?.state === "inTurn") return;
+    this.#running = undefined;
+    this.#dropClaim();
     this.pump();
   }
 
   #release(): void {
+    this.#dropClaim();
+    this.#releaseBytes();
+  }
+
+  #releaseBytes(): void {
+    const reserved = this.#reserved;
     const { memory, kept } = this.shared;
-    if (this.#reserved !== undefined) memory.release(this.#reserved.account, this.#reserved.bytes);
+    if (reserved !== undefined)
+      memory.release(reserved.account, reserved.bytes, reserved.accounted);
     if (this.#keptBytes > 0) kept.add(this.scope, -this.#keptBytes);
     this.#reserved = undefined;
     this.#keptBytes = 0;
@@ -488,6 +561,7 @@ export class Connection implements Line {
     this.shared.memory.leave(this);
     this.shared.seats.leave(this);
     this.#dropUnsent();
+    this.#deferred = undefined;
     this.#input.clear();
     this.#exchanges.length = 0;
     this.#park();

@@ -189,6 +189,8 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
       return finished();
     }
     const ends = wanted.filter(isFound).filter((one) => one.offset >= one.nextOffset);
+    // Others must not wait for its memory while it waits for the bucket.
+    if (lane === "wide") call.keep(wait.keptBytes);
     await cold.next(
       ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })),
       leftMs === Infinity ? undefined : (wake) => call.serving.alarms.after(leftMs, wake),

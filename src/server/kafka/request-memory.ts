@@ -37,9 +37,9 @@ export class RequestMemory {
     return heldBytes === 0 || heldBytes + bytes <= share;
   }
 
-  /** Releases the bytes of one `reserve`. */
-  release(account: Account, bytes: number): void {
-    account.release(bytes);
+  /** Releases the bytes of one `reserve`. @param accounted What the account still has of them. */
+  release(account: Account, bytes: number, accounted = bytes): void {
+    account.release(accounted);
     this.#count(bytes, -1);
   }
 

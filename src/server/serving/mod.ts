@@ -61,4 +61,5 @@ export {
 export { TopicTraffic, Traffic } from "./traffic.ts";
 export { abortRefusal, viewerOf } from "./transaction-rights.ts";
 export { WaitingLine } from "./waiting-line.ts";
+export { FREE_WORK_BYTES, parsedBytes, type WorkClaim } from "./work-memory.ts";
 export { notConfirmed, WriteDeadlines } from "./write-deadlines.ts";

@@ -18,6 +18,7 @@ import type { Permits } from "./permits.ts";
 import type { ReadTurns } from "./read-turns.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
+import type { WorkMemory } from "./work-memory.ts";
 import type { WriteDeadlines } from "./write-deadlines.ts";
 
 /** What the rules of this module need of a node. */
@@ -31,6 +32,7 @@ export interface ServingParts {
   readonly shares: Shares;
   readonly alarms: Alarms;
   readonly admission: Admission;
+  readonly workMemory: WorkMemory;
   readonly replyMemory: ReplyMemory;
   readonly completions: Completions;
   readonly deadlines: WriteDeadlines;

@@ -22,6 +22,7 @@ import { Permits } from "./permits.ts";
 import { ReadTurns } from "./read-turns.ts";
 import { ReplyMemory } from "./reply-memory.ts";
 import { Traffic } from "./traffic.ts";
+import { WorkMemory } from "./work-memory.ts";
 import { WriteDeadlines } from "./write-deadlines.ts";
 
 /** Serves the clients of one protocol. */
@@ -61,6 +62,9 @@ export class Serving implements ServingParts {
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
+  /** The memory that all requests in flight may take now: their bodies, and what those decode to. */
+  workBytes: () => number = () => Infinity;
+  readonly workMemory: WorkMemory;
   readonly replyMemory: ReplyMemory;
   readonly completions = new Completions();
   readonly deadlines: WriteDeadlines;
@@ -91,6 +95,11 @@ export class Serving implements ServingParts {
     this.shares.configure(this.authority.sharers);
     this.longPolls = new LongPolls(this, config);
     this.admission = new Admission(config, this.shares);
+    this.workMemory = new WorkMemory(
+      config.memoryBytes,
+      () => this.workBytes(),
+      () => this.admission.bytes,
+    );
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
     this.traffic.topicIds = () => Array.from(this.broker.topics(), ({ id }) => id);

@@ -7,7 +7,7 @@ import { type JsonShape, type MeasuredJson, measureJson } from "../../../base/li
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { TRANSACTION_PARTS_MAX } from "../../../base/model/transaction.ts";
-import { tooLarge } from "../../serving/mod.ts";
+import { FREE_WORK_BYTES, parsedBytes, tooLarge } from "../../serving/mod.ts";
 import { bodyAsUtf8, parseBody } from "../schemas/body-text.ts";
 import { checkParsed } from "../schemas/check.ts";
 import { jsonLimitsOf, shapeRefusal } from "../schemas/json-limits.ts";
@@ -44,13 +44,16 @@ interface Cut extends MeasuredJson {
   readonly start: number;
 }
 
-/** Reads and validates the body of a transaction. It yields when other work should have a turn; a small body never yields. */
+/**
+ * Reads and validates the body of a transaction. It yields when other work should have a turn; a small body never yields. A
+ * yielded number is the memory that the next step needs.
+ */
 export function* readTransaction(
   saved: Uint8Array,
   recordBytesMax: number,
   warnings?: string[],
   stringBytesMax = recordBytesMax,
-): Generator<undefined, TransactionRead> {
+): Generator<number | undefined, TransactionRead> {
   const utf8 = bodyAsUtf8(saved);
   if (!utf8.ok) return utf8;
   const bytes = utf8.value;
@@ -79,6 +82,9 @@ export function* readTransaction(
         ...refusal,
         fields: { ...(name !== undefined && { failed: { [name]: at } }), ...refusal.fields },
       });
+    // Writing the value as text takes as much again.
+    const workBytes = 2 * parsedBytes(cut);
+    if (workBytes > FREE_WORK_BYTES) yield workBytes;
     const read = parseBody(bytes.subarray(cut.start, cut.end), parseValue);
     if (!read.ok) return read;
     if (part === undefined) continue;
@@ -196,5 +202,9 @@ function valueRefusal(cut: Cut, recordBytesMax: number): Refusal | undefined {
 /** Parses a value with all digits of its numbers. A list or an object becomes text at once, which takes far less memory. */
 function parseValue(text: string): Json {
   const value = parseExactJson(text);
-  return isContainer(value) ? writeJson(value) : value;
+  if (!isContainer(value)) return value;
+  const written = writeJson(value);
+  // A native call joins the pieces of a concatenated text, which take up to fifty times its memory.
+  Buffer.byteLength(written);
+  return written;
 }

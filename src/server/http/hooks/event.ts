@@ -3,10 +3,13 @@
 import { createHash } from "node:crypto";
 import { type Hook, limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/bytes.ts";
+import { measureJson } from "../../../base/lib/json-shape.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
 import type { HookEvent } from "../../../engine/broker/mod.ts";
 import { HOOK_KEY_FIXED_BYTES } from "../../../engine/topics/mod.ts";
+import { parsedBytes } from "../../serving/mod.ts";
 import { type HeaderPair, headerText } from "../record-headers.ts";
+import { ANY_SHAPE } from "../schemas/body-text.ts";
 import { jsonOf, textAt } from "./fields.ts";
 import { senderOf } from "./senders.ts";
 import type { Verified } from "./verifier.ts";
@@ -15,6 +18,15 @@ import type { Verified } from "./verifier.ts";
 export const HOOK_HEADER = "ayder-hook";
 const HEADER_CHARS_MAX = 512;
 
+const idPathOf = (hook: Hook): readonly string[] | undefined =>
+  hook.scheme === "hmac" ? hook.id : senderOf(hook).idPath;
+
+/** The memory that `eventOf` needs for a body; 0 if that is too little to be worth measuring. */
+export const eventWorkBytes = (hook: Hook, body: Uint8Array): number =>
+  body.length > limits.SMALL_BODY_BYTES_MAX && (idPathOf(hook) ?? hook.key)
+    ? parsedBytes(measureJson(body, 0, ANY_SHAPE))
+    : 0;
+
 /** The event of a request. A body that is not JSON, or lacks a path, has no key and is known by its hash. */
 export function eventOf(
   hook: Hook,
@@ -22,7 +34,7 @@ export function eventOf(
   { body, id: signedId }: Omit<Verified, "key">,
 ): HookEvent {
   const sender = senderOf(hook);
-  const idPath = hook.scheme === "hmac" ? hook.id : sender.idPath;
+  const idPath = idPathOf(hook);
   const json = (idPath ?? hook.key) && jsonOf(body, sender.sendsForms);
   const id = signedId ?? textAt(json, idPath);
   const digest = digestOf(`${hook.name} ${id === undefined ? "body" : "id"} `, id ?? body);

@@ -10,7 +10,7 @@ import type { HookEvent, Received } from "../../../engine/broker/mod.ts";
 import { createOnDemand } from "../../serving/mod.ts";
 import { LEADER_CHANGED } from "../errors.ts";
 import { FORWARDED_BY } from "../forward/heads.ts";
-import { eventOf } from "../hooks/event.ts";
+import { eventOf, eventWorkBytes } from "../hooks/event.ts";
 import { jsonOf } from "../hooks/fields.ts";
 import { echo, senderOf } from "../hooks/senders.ts";
 import { type Verified, Verifier } from "../hooks/verifier.ts";
@@ -122,12 +122,15 @@ async function receive(
   request: Request,
   verified: Verified,
 ): Promise<Received> {
-  const { admission, alarms, config, lifecycle, shares } = services;
+  const { admission, alarms, config, lifecycle, shares, workMemory } = services;
+  const workBytes = eventWorkBytes(hook, verified.body);
+  const tooMuch = workMemory.refusal(workBytes);
+  if (tooMuch !== undefined) return fail(tooMuch);
   const account = admission.of(shares.ownerOfName(hook.topic));
   const bytes = verified.body.buffer.byteLength + limits.HOOK_REQUEST_BYTES;
   if (!account.reserve(bytes)) return fail(account.overloaded());
   try {
-    const event = eventOf(hook, request.headers, verified);
+    const event = await workMemory.run(workBytes, () => eventOf(hook, request.headers, verified));
     const untilMs = request.headers.has(FORWARDED_BY)
       ? 0
       : performance.now() + config.writeTimeoutMs;

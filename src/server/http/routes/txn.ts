@@ -67,7 +67,7 @@ class Transactor implements WriteHandler {
   readonly bodyName = "Request body";
   readonly #services: HttpServices;
   /** Large bodies that are being read, or have been: `take` runs again after each pause, and after a missing topic. */
-  readonly #large = new WeakMap<Request, Generator<undefined, TransactionRead> | TransactionRead>();
+  readonly #large = new WeakMap<Request, ReturnType<typeof readTransaction> | TransactionRead>();
 
   constructor(services: HttpServices) {
     this.#services = services;
@@ -75,7 +75,7 @@ class Transactor implements WriteHandler {
   }
 
   take(slot: number, { request, body, grant, again }: WriteCall): Refusal | "later" | undefined {
-    const { broker, config, waiters } = this.#services;
+    const { broker, config, waiters, workMemory } = this.#services;
     const query = checkQuery(TransactionQuery, request.url);
     if (!query.ok) return query.error;
     const misspelt = urlWarnings(request.url, TransactionQuery, true);
@@ -86,6 +86,11 @@ class Transactor implements WriteHandler {
     if (read === undefined) {
       setImmediate(again);
       return "later";
+    }
+    if (typeof read === "number") {
+      const tooMuch = workMemory.refusal(read);
+      if (tooMuch === undefined) setImmediate(() => void workMemory.run(read, again));
+      return tooMuch ?? "later";
     }
     if (!read.ok) return read.error;
     const { ack, timing = false, timeout_ms: timeoutMs } = query.value;
@@ -130,16 +135,16 @@ class Transactor implements WriteHandler {
     });
   }
 
-  /** Reads the next step of a request's body. Undefined: there is more to read. */
-  #read(request: Request, body: Uint8Array): TransactionRead | undefined {
+  /** Reads the next step of a request's body. Undefined, or the memory for the next step: there is more to read. */
+  #read(request: Request, body: Uint8Array): TransactionRead | number | undefined {
     const begun = this.#large.get(request);
     if (begun !== undefined && "ok" in begun) return begun;
     const warnings = warningsFor(request);
     if (!warnings.ok) return warnings;
     const { recordBytesMax, messageBytesMax } = this.#services.config;
     const reader = begun ?? readTransaction(body, recordBytesMax, warnings.value, messageBytesMax);
-    const { value: read } = reader.next();
-    if (begun !== undefined || read === undefined) this.#large.set(request, read ?? reader);
+    const { value: read, done } = reader.next();
+    if (begun !== undefined || !done) this.#large.set(request, done ? read : reader);
     return read;
   }
 

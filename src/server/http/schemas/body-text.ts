@@ -62,7 +62,8 @@ export function repeatedMembers(bytes: Uint8Array): string[] {
   return Array.from(repeated, (name) => `Parameter ${name} is repeated: only the last one counts`);
 }
 
-const ANY_SHAPE: JsonShape = {
+/** Limits that all JSON is within. */
+export const ANY_SHAPE: JsonShape = {
   depth: Infinity,
   items: Infinity,
   containers: Infinity,

@@ -6,8 +6,8 @@ import type { RelayedRequest } from "../../../base/model/relayed.ts";
 import { NO_TOPICS } from "../../../base/model/scopes.ts";
 import { Grant, type ServingParts, tokenRights } from "../../serving/mod.ts";
 import type { Api, Call, ConnectionCall } from "../api.ts";
+import { chargeOf } from "../charge.ts";
 import { CODE } from "../codes.ts";
-import { Pace } from "../steps.ts";
 import type { Field, Form, Given } from "../wire/fields.ts";
 import { ITEMS_MAX, WireReader } from "../wire/reader.ts";
 import { WireWriter } from "../wire/writer.ts";
@@ -50,7 +50,7 @@ export function atLeader<Request, Reply>(
   return { ...declared, handle: (request, call) => carryOut(declared, request, call) };
 }
 
-/** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request. */
+/** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request, or lacks the memory. */
 export async function serveRelayed(
   serving: ServingParts,
   { key, version, body, rights, access, topics }: RelayedRequest,
@@ -70,8 +70,15 @@ export async function serveRelayed(
     signal: new AbortController().signal,
   };
   const form = formOf(declared, version);
-  const reply = await declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
-  const encoded = encode(declared.reply, form, reply);
+  const reader = new WireReader();
+  const read = (): unknown => decode(declared.request, form, body, ITEMS_MAX, reader);
+  // The first reading only counts, so that a request keeps no objects while it waits.
+  read();
+  const bytes = chargeOf(declared.name, reader);
+  if (serving.workMemory.refusal(bytes) !== undefined) return undefined;
+  const encoded = await serving.workMemory.run(bytes, async () =>
+    encode(declared.reply, form, await declared.handle(read(), call)),
+  );
   return encoded.length <= REPLY_LENGTH_MAX ? encoded : undefined;
 }
 
@@ -83,25 +90,26 @@ async function carryOut<Request, Reply>(
   const { config, lifecycle, longPolls } = call.serving;
   const version = Math.min(call.version, declared.relayedVersionMax ?? Infinity);
   const form = formOf(declared, version);
-  // Ids are views of the connection's input, so each attempt takes them from a copy.
-  const pace = new Pace();
-  const body = encode(declared.request, form, given as Given<Request>);
-  if (pace.isOver(Infinity)) await pace.rest();
-  const here = (): Promise<Given<Reply>> =>
-    declared.handle(decode(declared.request, form, body, ITEMS_MAX), call);
+  const here = (): Promise<Given<Reply>> => declared.handle(given, call);
   const { level, refusals } = declared.isCoordinated ? COORDINATOR : CONTROLLER;
-  if (call.broker.featureLevel < level || body.length > REQUEST_LENGTH_MAX) return here();
+  if (call.broker.featureLevel < level) return here();
   const { timeoutMs = 0 } = given as { readonly timeoutMs?: number };
   const waitMs = timeoutMs > 0 ? Math.min(timeoutMs, SEARCH_MS_MAX) : config.writeTimeoutMs;
   const untilMs = performance.now() + waitMs;
   const leftMs = (): number => untilMs - performance.now();
-  const there = async (): Promise<Given<Reply> | undefined> => {
+  const there = async (body: string): Promise<Given<Reply> | undefined> => {
     const reply = await askLeader(call, { key: declared.key, version, body }, leftMs());
     return reply === undefined ? reply : (decode(declared.reply, form, reply) as Given<Reply>);
   };
   let reply: Given<Reply> | undefined;
+  let body: string | undefined;
   do {
-    reply = await (call.broker.leaderGate() === undefined ? here() : there());
+    if (call.broker.leaderGate() === undefined) reply = await here();
+    else {
+      body ??= encode(declared.request, form, given as Given<Request>);
+      if (body.length > REQUEST_LENGTH_MAX) return here();
+      reply = await there(body);
+    }
     const errors = (reply && declared.verdictsOf(reply))?.map(({ error }) => error ?? CODE.none);
     // A request that is done in part is not repeated: that would report the done part as an error.
     const isRefused =
@@ -168,7 +176,13 @@ function encode<T>(field: Field<T>, form: Form, value: Given<T>): string {
   return writer.written().toString("base64");
 }
 
-function decode<T>(field: Field<T>, form: Form, text: string, itemsMax = Infinity): T {
+function decode<T>(
+  field: Field<T>,
+  form: Form,
+  text: string,
+  itemsMax = Infinity,
+  reader = new WireReader(),
+): T {
   const bytes = Buffer.from(text, "base64");
-  return field.decoder(form)(new WireReader().reset(bytes, 0, bytes.length, itemsMax));
+  return field.decoder(form)(reader.reset(bytes, 0, bytes.length, itemsMax));
 }

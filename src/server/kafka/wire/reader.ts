@@ -12,10 +12,14 @@ const TWO_32 = 2 ** 32;
 
 /** A position in one message. */
 export class WireReader {
+  /** The list items, and the bytes of texts, that were read of this message. */
+  items = 0;
+  textBytes = 0;
   #bytes: Buffer = Buffer.alloc(0);
+  #start = 0;
   #at = 0;
   #end = 0;
-  #itemsLeft = 0;
+  #itemsMax = 0;
   /** The last short text in ASCII. Most requests name the same topic as the one before. */
   #lastText = "";
 
@@ -24,8 +28,16 @@ export class WireReader {
     this.#bytes = bytes;
     this.#at = start;
     this.#end = end;
-    this.#itemsLeft = itemsMax;
+    this.#start = start;
+    this.#itemsMax = itemsMax;
+    this.items = 0;
+    this.textBytes = 0;
     return this;
+  }
+
+  /** The whole message, without a copy. */
+  message(): Buffer {
+    return this.#bytes.subarray(this.#start, this.#end);
   }
 
   /** Passes `count` bytes, and returns the position of the first. */
@@ -74,6 +86,7 @@ export class WireReader {
   text(count: number): string {
     const at = this.skip(count);
     const bytes = this.#bytes;
+    this.textBytes += count;
     const last = this.#lastText;
     let isSame = count === last.length;
     for (let i = 0; isSame && i < count; i++) isSame = bytes[at + i] === last.charCodeAt(i);
@@ -85,8 +98,9 @@ export class WireReader {
 
   /** Counts the items of a list before they are read. */
   expectItems(count: number): void {
-    this.#itemsLeft -= count;
-    if (this.#itemsLeft < 0) throw new Malformed(`Message has more than ${ITEMS_MAX} list items`);
+    this.items += count;
+    if (this.items > this.#itemsMax)
+      throw new Malformed(`Message has more than ${ITEMS_MAX} list items`);
   }
 
   /** Passes the tagged fields at the end of a structure. This node needs none of them. */

@@ -82,8 +82,8 @@ test("readTransaction() gives the values and errors of a parse of the whole body
       `{"topic":"t","headers":{"value":${text(random)}},"${name()}"${space(random)}:${json(random, 3)}}`;
     const bytes = damaged(random, `{"produce":[${some(random, part)}]}`);
     const reader = readTransaction(bytes, 1 << 20);
-    let read: TransactionRead | undefined;
-    while (read === undefined) read = reader.next().value;
+    let read: TransactionRead | number | undefined;
+    while (typeof read !== "object") read = reader.next().value;
 
     const whole = checkJson(TransactionBody, bytes, parseExactJson);
     expect([seed, outcome(read)]).toEqual([seed, outcome(whole)]);

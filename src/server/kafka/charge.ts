@@ -1,0 +1,36 @@
+// Estimates the memory that a request takes from its decoding to its reply. The figures are peaks of the process under a memory
+// limit, for the requests of `bench/growth.ts`.
+
+import { limits } from "../../base/config/mod.ts";
+import type { WireReader } from "./wire/reader.ts";
+
+/** Bytes for each item of a request's lists, by the kind of request. */
+const ITEM_BYTES: ReadonlyMap<string, number> = new Map([
+  ["AddPartitionsToTxn", 150],
+  ["OffsetDelete", 150],
+  ["DescribeProducers", 200],
+  ["FindCoordinator", 250],
+  ["TxnOffsetCommit", 250],
+  ["Fetch", 320],
+  ["AlterPartitionReassignments", 350],
+  ["ElectLeaders", 350],
+  ["DeleteRecords", 400],
+  ["OffsetForLeaderEpoch", 450],
+  ["DeleteGroups", 1000],
+  ["Produce", 1000],
+  ["CreateTopics", 1200],
+]);
+const USUAL_ITEM_BYTES = 700;
+/** The replies to these show all settings of each topic that exists. */
+const WITH_SETTINGS: ReadonlySet<string> = new Set(["CreateTopics", "DescribeConfigs"]);
+const SETTINGS_BYTES = 3200;
+/** A text is decoded, and mostly repeated in the reply. Records stay in the request's own bytes. */
+const TEXT_FACTOR = 4;
+
+/** The charge for the request that `reader` has just read. */
+export const chargeOf = (name: string, { items, textBytes }: WireReader): number =>
+  Math.max(
+    items * (ITEM_BYTES.get(name) ?? USUAL_ITEM_BYTES),
+    textBytes * TEXT_FACTOR,
+    WITH_SETTINGS.has(name) ? Math.min(items, limits.TOPICS_MAX) * SETTINGS_BYTES : 0,
+  );

@@ -105,11 +105,17 @@ export class MemoryPool {
   }
 
   /** What the state leaves to requests, buffers and background work. */
-  readonly spareBytes = (): number =>
-    this.size.workBytes + Math.max(0, this.size.poolBytes - this.usedBytes);
+  get #spareBytes(): number {
+    return this.size.workBytes + Math.max(0, this.size.poolBytes - this.usedBytes);
+  }
+
+  /** The most that all requests in flight may take of that. */
+  requestBytes(): number {
+    return this.#spareBytes - this.size.workBytes / 2;
+  }
 
   /** The most that one buffer or cache may take of that. */
-  readonly bufferBytes = (): number => Math.floor(this.spareBytes() * BUFFER_PART);
+  readonly bufferBytes = (): number => Math.floor(this.#spareBytes * BUFFER_PART);
 
   /** Adds owners, each with a cheap count of its bytes. They replace earlier ones of their names. */
   count(owners: Readonly<Record<string, () => number>>): void {

@@ -7,7 +7,6 @@ import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { KvWrite } from "../../base/model/kv.ts";
-import { DRAWS } from "../../base/model/memory-pool.ts";
 import type { EncodedBatch, ProduceRequest } from "../../base/model/produce.ts";
 import { logIdOf } from "../../base/model/repair-commands.ts";
 import { Shares } from "../../base/model/shares.ts";
@@ -44,6 +43,7 @@ import { KeyChanges } from "./kv/key-changes.ts";
 import { KeyReads } from "./kv/key-reads.ts";
 import { KeyValues } from "./kv/key-values.ts";
 import { membershipOf } from "./membership-view.ts";
+import { memoryOwnersOf } from "./memory-owners.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
 import { jobsKeptMs } from "./queues/job-retention.ts";
@@ -160,33 +160,8 @@ export class Broker {
     const relay = new Relay(replica);
     this.relay = relay;
     replica.events = this.#eventsFor(members, queues, relay);
-    shares.pool.count(this.#memoryOwners());
+    shares.pool.count(memoryOwnersOf(this));
     replica.leadership.onBegin(() => shares.pool.look(true));
-  }
-
-  /** The bytes of the state, by the names that metrics show. */
-  #memoryOwners(): Readonly<Record<string, () => number>> {
-    const { kv, state } = this.replica;
-    return {
-      keys: () => kv.memoryBytes - kv.tombstoneBytes,
-      tombstones: () => kv.tombstoneBytes,
-      idempotency_keys: () => state.keys.memoryBytes,
-      groups: () =>
-        state.groups.memoryBytes +
-        state.groupRows.memoryBytes +
-        this.kafkaGroups.counts().bytes +
-        this.newReaders.memoryBytes,
-      queues: () => this.queues.memoryBytes + state.queues.size * DRAWS.queues.itemBytes,
-      schedules: () => state.schedules.memoryBytes,
-      producers: () => this.sequences.memoryBytes,
-      transactions: () => this.kafkaTransactions.counts().bytes,
-      hooks: () => this.hooks.usage.bytes,
-      topics: () =>
-        state.topicCount * DRAWS.topics.itemBytes +
-        state.partitionCount * DRAWS.partitions.itemBytes,
-      topic_settings: () => state.keyed.memoryBytes,
-      rocket: () => this.rocket.counts.bytes,
-    };
   }
 
   /** Passes the events of the replica on to the services that act on them. */

@@ -147,6 +147,7 @@ export class HttpServer implements NodeListener {
       waitingWrites: services.completions.waitingWrites + services.deadlines.size,
       /** Bytes of request bodies in flight, on all threads. */
       inflightBytes: services.admission.bytes,
+      decodedBytes: services.workMemory.bytes,
       /** Bytes of replies that clients have not read yet. */
       replyBytes: replyMemory.bytes,
       /** Number of slow clients that were disconnected to free memory for the replies to other clients. */

@@ -28,13 +28,13 @@ export const memoryMetrics = ({
   memoryPlan,
 }: MemorySources): Metric[] => [
   gauges("ayder_memory_bytes", "Memory by use.", () => {
-    const { replyBytes, inflightBytes, queries } = http.probe;
+    const { replyBytes, inflightBytes, decodedBytes, queries } = http.probe;
     const { nodeBytes, bytes } = queries.memory();
     const { cacheBytes = 0, roundBytes = 0, backupBytes = 0 } = bucket?.status ?? {};
     const counted = {
       ...node().memory(),
       replies: replyBytes,
-      requests: inflightBytes,
+      requests: inflightBytes + decodedBytes,
       bucket: cacheBytes + roundBytes + backupBytes,
       kafka_input: kafka?.parkedBytes ?? 0,
       kafka_buffers: kafka?.idleBytes() ?? 0,

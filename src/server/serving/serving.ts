@@ -62,8 +62,6 @@ export class Serving implements ServingParts {
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
-  /** The memory that all requests in flight may take now: their bodies, and what those decode to. */
-  workBytes: () => number = () => Infinity;
   readonly workMemory: WorkMemory;
   readonly replyMemory: ReplyMemory;
   readonly completions = new Completions();
@@ -97,7 +95,7 @@ export class Serving implements ServingParts {
     this.admission = new Admission(config, this.shares);
     this.workMemory = new WorkMemory(
       config.memoryBytes,
-      () => this.workBytes(),
+      () => this.shares.pool.requestBytes(),
       () => this.admission.bytes,
     );
     this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);

@@ -71,7 +71,7 @@ function fullListener() {
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
   const { config } = loaded.value;
   const serving = new Serving(config, WAITING_BROKER, undefined as never, silentLogger);
-  serving.workBytes = () => 4 * MIB;
+  serving.shares.pool.requestBytes = () => 4 * MIB;
   const listener = new KafkaListener(serving, config.kafka!, {
     logger: silentLogger,
     connectionsMax: () => 100,

@@ -1,0 +1,38 @@
+// Tells the memory pool who owns the bytes of a broker's state.
+
+import { DRAWS } from "../../base/model/memory-pool.ts";
+import type { Replica } from "../replica/mod.ts";
+
+type Counted = { readonly bytes: number };
+type Owners = Readonly<
+  Record<"queues" | "sequences" | "newReaders", { readonly memoryBytes: number }> &
+    Record<"kafkaGroups" | "kafkaTransactions", { counts(): Counted }> & {
+      replica: Replica;
+      hooks: { usage: Counted };
+      rocket: { counts: Counted };
+    }
+>;
+
+/** The bytes of the state, by the names that metrics show. */
+export function memoryOwnersOf(broker: Owners): Readonly<Record<string, () => number>> {
+  const { kv, state } = broker.replica;
+  return {
+    keys: () => kv.memoryBytes - kv.tombstoneBytes,
+    tombstones: () => kv.tombstoneBytes,
+    idempotency_keys: () => state.keys.memoryBytes,
+    groups: () =>
+      state.groups.memoryBytes +
+      state.groupRows.memoryBytes +
+      broker.kafkaGroups.counts().bytes +
+      broker.newReaders.memoryBytes,
+    queues: () => broker.queues.memoryBytes + state.queues.size * DRAWS.queues.itemBytes,
+    schedules: () => state.schedules.memoryBytes,
+    producers: () => broker.sequences.memoryBytes,
+    transactions: () => broker.kafkaTransactions.counts().bytes,
+    hooks: () => broker.hooks.usage.bytes,
+    topics: () =>
+      state.topicCount * DRAWS.topics.itemBytes + state.partitionCount * DRAWS.partitions.itemBytes,
+    topic_settings: () => state.keyed.memoryBytes,
+    rocket: () => broker.rocket.counts.bytes,
+  };
+}

@@ -1,11 +1,12 @@
 // Turns the configuration into the options of a node.
 
-import { relieveMemory, volumeBytes } from "../adapters/io/mod.ts";
+import { volumeBytes } from "../adapters/io/mod.ts";
 import { ClusterTransport } from "../adapters/peers/mod.ts";
 import type { Config } from "../base/config/mod.ts";
 import { limits, openedBytesOf, rewriteBytesOf } from "../base/config/mod.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import type { LoopTrace } from "../base/lib/loop-trace.ts";
+import { relieveMemory } from "../base/lib/memory-pressure.ts";
 import type { Shares } from "../base/model/shares.ts";
 import type { NodeOptions } from "../engine/lifecycle/mod.ts";
 import { Node } from "../engine/lifecycle/mod.ts";

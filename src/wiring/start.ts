@@ -2,10 +2,8 @@
 
 import { existsSync } from "node:fs";
 import {
-  collectWithin,
   Listener,
   loadCrc32c,
-  relieveMemory,
   reportStarted,
   systemClock,
   volumeBytes,
@@ -17,6 +15,7 @@ import { assert } from "../base/lib/assert.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import { LoopTrace } from "../base/lib/loop-trace.ts";
+import { collectWithin, relieveMemory } from "../base/lib/memory-pressure.ts";
 import { type Every, sharedTimer } from "../base/lib/periodic.ts";
 import type { HttpWay } from "../base/model/cluster.ts";
 import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";

@@ -19,11 +19,11 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import { FileError, type Files, type RoomPurpose } from "../../engine/log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
-import { relieveMemory } from "./memory-pressure.ts";
 import { platform } from "./platform.ts";
 
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */

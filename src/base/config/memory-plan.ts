@@ -20,8 +20,9 @@ import {
 const MIB = 1 << 20;
 /** The runtime with its compiled code, the disk's thread, and the smallest buffers. */
 const RUNTIME_BYTES = 72 * MIB;
-/** What a full pool leaves for work and garbage, and so for the next start: a base and a part of the memory, up to a limit. */
-const WORK = { bytes: 32 * MIB, part: 1 / 8, bytesMax: 256 * MIB };
+/** What a full pool leaves for work and garbage, and so for the next start. A larger node needs a smaller part. */
+const workBytesOf = (limitBytes: number): number =>
+  Math.floor(Math.min(limitBytes / 4, 96 * MIB + limitBytes / 16, 1024 * MIB));
 /** The pool of a node whose runtime alone takes most of the memory. */
 const POOL_PART_MIN = 1 / 3;
 const THREAD_BYTES = 12 * MIB;
@@ -89,7 +90,7 @@ const runtimeBytesOf = ({ httpThreads, bucket }: MemorySettings): number =>
 /** Divides the memory between the runtime, the state and work. */
 export function poolSizeOf(config: MemorySettings): PoolSize {
   const limitBytes = config.memoryBytes;
-  const workBytes = Math.min(WORK.bytesMax, WORK.bytes + Math.floor(limitBytes * WORK.part));
+  const workBytes = workBytesOf(limitBytes);
   const leftBytes = limitBytes - runtimeBytesOf(config) - workBytes;
   const poolBytes = Math.max(leftBytes, Math.floor(limitBytes * POOL_PART_MIN));
   return { limitBytes, workBytes, poolBytes: config.refusesForMemory ? poolBytes : Infinity };
@@ -126,7 +127,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
     hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
     tail_buffer: TAIL_BUFFER_BYTES,
     read_buffers: READ_BUFFER_BYTES + (config.kafka === undefined ? 0 : openedBytesOf(config)),
-    other: runtimeBytesOf(config) + poolSizeOf(config).workBytes,
+    other: runtimeBytesOf(config) + workBytesOf(config.memoryBytes),
     groups: withReserves(
       config,
       GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),

@@ -12,6 +12,10 @@ const ROLLING_UNITS = 8;
 /** What lives only as long as a client may go so far beyond, so that clients can come back to a full pool. */
 const PASSING_UNITS = 8;
 const BUFFER_PART = 1 / 8;
+/** The part of `workBytes` that stays for buffers and garbage, however large a request is. */
+const GARBAGE_PART = 0.6;
+/** Each further feature in use has the runtime compile its code, and scatters the heap. That takes as much as its state, up to this. */
+const CODE_BYTES_MAX = 7 * MIB;
 
 /** How a shared table draws from the pool. */
 interface Draw {
@@ -111,7 +115,7 @@ export class MemoryPool {
 
   /** The most that all requests in flight may take of that. */
   requestBytes(): number {
-    return this.#spareBytes - this.size.workBytes / 2;
+    return this.#spareBytes - this.size.workBytes * GARBAGE_PART;
   }
 
   /** The most that one buffer or cache may take of that. */
@@ -125,6 +129,11 @@ export class MemoryPool {
   /** The bytes of each owner now, the largest first. */
   owners(): (readonly [owner: string, bytes: number])[] {
     const owners = Array.from(this.#owners, ([name, bytes]) => [name, bytes()] as const);
+    const code = owners.reduce(
+      (sum, [, bytes]) => sum + Math.min(Math.max(0, bytes), CODE_BYTES_MAX),
+      0,
+    );
+    owners.push(["code", Math.max(0, code - CODE_BYTES_MAX)]);
     return owners.sort(([, one], [, other]) => other - one);
   }
 
@@ -146,8 +155,7 @@ export class MemoryPool {
   /** @param isNewLeader Whether another node has admitted what the tables have. They may then keep it. */
   look(isNewLeader = false): void {
     const hadRoom = this.usedBytes < this.fullBytes;
-    this.usedBytes = 0;
-    for (const bytes of this.#owners.values()) this.usedBytes += bytes();
+    this.usedBytes = this.owners().reduce((sum, [, bytes]) => sum + bytes, 0);
     const [free, unit] = [this.fullBytes - this.usedBytes, this.#unitBytes];
     for (const one of this.#tables.values()) {
       const { itemBytes, reserve = 0, kind } = one.draw;

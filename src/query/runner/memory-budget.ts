@@ -10,6 +10,8 @@ const RESERVE_BYTES_MAX = 64 << 20;
 /** How fast a process is assumed to fill new memory: 2 GB a second. */
 const GROWTH_BYTES_PER_MS = 2_000_000;
 const LOOK_MS_MIN = 4;
+/** What a query process takes before its first record. */
+export const PROCESS_BYTES = 12 << 20;
 /** Memory that must be free for one more query to begin beside others: a new process and its first records. */
 const START_BYTES = 48 << 20;
 

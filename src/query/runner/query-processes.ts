@@ -9,7 +9,7 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SchemasSource } from "./decode-request.ts";
-import { MemoryBudget, privateBytes, sum } from "./memory-budget.ts";
+import { MemoryBudget, PROCESS_BYTES, privateBytes, sum } from "./memory-budget.ts";
 import { MemoryRelease } from "./memory-release.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
 import { QueryProcess } from "./query-process.ts";
@@ -296,6 +296,12 @@ export class QueryProcesses {
   /** Assigns a child process to a query. Waits when no process is free, or no memory. */
   async #takeProcess(run: Run): Promise<void> {
     if (this.#isStopped) run.interruption ??= "node_stopping";
+    const roomBytes = this.#size === 0 ? this.#budget().bytesFor(1) : Infinity;
+    // The start of a process alone could have the node killed.
+    if (roomBytes < PROCESS_BYTES) {
+      run.bytesMax = roomBytes;
+      run.interruption ??= "memory_bytes";
+    }
     if (run.interruption !== undefined) return;
     this.#waiting.add(run);
     this.#admit();

@@ -1,6 +1,7 @@
 // Works through the long lists of a request in steps, between which the node serves others. The node's state can change between
 // two steps, as during any wait.
 
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import { STEP_MS } from "./tuning.ts";
 
 /** Reading the clock takes about as long as a light item does. */
@@ -22,6 +23,7 @@ export class Pace {
   /** Resolves in the next pass of the event loop, in which the next step begins. */
   async rest(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve));
+    relieveMemory();
     this.#endMs = performance.now() + STEP_MS;
   }
 

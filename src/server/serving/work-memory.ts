@@ -1,8 +1,8 @@
 // Shares the memory for what requests decode to, which can be a hundred times their bytes. Requests get it in the order of their
 // arrival. One that holds it must wait neither for a client nor for more of it, so the line always moves.
 
-import { fullGC } from "bun:jsc";
 import type { JsonShape } from "../../base/lib/json-shape.ts";
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 
 /** A request that needs no more is not charged, and never waits. */
@@ -28,8 +28,6 @@ export class WorkMemory {
   readonly #bodyBytes: () => number;
   readonly #line = new Set<WorkClaim>();
   readonly #held = { inTurn: 0, passing: 0 };
-  /** What large requests have given back since the last collection: it is free only after the next. */
-  #garbageBytes = 0;
 
   /** @param roomBytes What all requests may take now, including the `bodyBytes` in flight. */
   constructor(limitBytes: number, roomBytes: () => number, bodyBytes: () => number) {
@@ -66,8 +64,6 @@ export class WorkMemory {
   release(claim: WorkClaim): void {
     const { state } = claim;
     if (state === "inTurn" || state === "passing") this.#held[state] -= claim.bytes;
-    if (state === "inTurn" && claim.bytes > this.#roomBytes() * PASSING_SHARE)
-      this.#garbageBytes += claim.bytes;
     claim.state = "ended";
     this.#line.delete(claim);
     // The caller still refers to what it has decoded.
@@ -100,10 +96,8 @@ export class WorkMemory {
     else return false;
     held[claim.state] += claim.bytes;
     this.#line.delete(claim);
-    if (claim.state === "inTurn" && this.#garbageBytes > Math.max(0, room - this.bytes)) {
-      this.#garbageBytes = 0;
-      fullGC();
-    }
+    // What earlier requests have given back is free only after a collection.
+    relieveMemory();
     return true;
   }
 }

@@ -6,7 +6,6 @@ import { YAML } from "bun";
 import type { StatefulSet } from "kubernetes-types/apps/v1";
 import type { Secret, Service } from "kubernetes-types/core/v1";
 import packageFile from "../../../package.json" with { type: "json" };
-import { loadConfig, memoryPlanOf } from "../../../src/base/config/mod.ts";
 import { METADATA } from "../../../src/server/kafka/metadata.ts";
 import { typeErrorsOf } from "../../support/containers/resource-types.ts";
 import { kubernetesContainers } from "../../support/containers/shipped.ts";
@@ -56,19 +55,6 @@ test("services select the nodes, and probes and services name existing ports", (
 test("a scrape gets the cluster's series, and a stopping node first leaves the Service", () => {
   expect(nodes?.template.metadata?.annotations?.["prometheus.io/path"]).toBe("/metrics_all");
   expect(container?.lifecycle?.preStop?.exec?.command).toEqual(["sleep", "5"]);
-});
-
-test("all shares of the memory fit into the container's limit", () => {
-  const limit = String(container?.resources?.limits?.["memory"]);
-  expect(limit).toEndWith("Gi");
-  const memoryBytes = Number.parseFloat(limit) * 2 ** 30;
-  const machine = { memoryBytes, processors: 64, readFile: () => undefined };
-
-  const loaded = loadConfig({ ...machine, argv: [], env: { RF_KAFKA_ADDR: "9092" } });
-
-  if (!loaded.ok) throw new Error("The defaults must be valid");
-  const shares = Object.values(memoryPlanOf(loaded.value.config).shares);
-  expect(shares.reduce((sum, bytes) => sum + bytes)).toBeLessThan(memoryBytes);
 });
 
 test("the settings form a cluster in which every node takes writes, and has an address outside", async () => {

@@ -4,6 +4,7 @@
 import { limits } from "../../../base/config/mod.ts";
 import { decodeLatin1, decodeText, sameBytes } from "../../../base/lib/bytes.ts";
 import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
+import { relieveMemory } from "../../../base/lib/memory-pressure.ts";
 import { nearOf } from "../../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { timeInText } from "../../../base/lib/time-text.ts";
@@ -188,6 +189,7 @@ class BatchReader {
 
   /** Reads `header_list`. Few records have one, so `JSON.parse` is fast enough. */
   #headerList(): readonly Header[] | undefined {
+    relieveMemory();
     const isList = this.#json.peek() === OPEN_LIST;
     const text = this.#value();
     const mayFit = isList && text.length <= LIST_JSON_BYTES_MAX;

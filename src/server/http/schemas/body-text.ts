@@ -1,6 +1,7 @@
 // Turns the bytes of a JSON body into a value, and says why when that fails.
 
 import { type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
+import { relieveMemory } from "../../../base/lib/memory-pressure.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { asUtf8 } from "../../../base/lib/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -22,6 +23,7 @@ export function parseBody(
   bytes: Uint8Array,
   parse: (text: string) => unknown,
 ): Result<unknown, Refusal> {
+  relieveMemory();
   const text = decoder.decode(bytes);
   try {
     return succeed(parse(text));

@@ -19,7 +19,7 @@ const until = (isSo: () => unknown) =>
 async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }) {
   const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env } });
   const { pool } = scene.node.serving.shares;
-  let ballast = 0;
+  let ballast = 7 * MIB;
   pool.count({ ballast: () => ballast });
   const leave = (bytes: number) => {
     pool.look();
@@ -89,7 +89,7 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
     await producer.end(true),
   ]).toEqual([0, 0, 0, 0]);
 
-  node.leave(10 * MIB);
+  node.leave(8 * MIB);
   expect((await grow()).map(({ ok }) => ok)).toEqual([true, true, true, true]);
   const tables = Array.from(scene.node.serving.shares.limits(), ({ table }) => table.name);
   expect(tables).toEqual(expect.arrayContaining(Object.keys(DRAWS)));
@@ -187,7 +187,7 @@ test("idempotency keys are evicted through the log, and spare a quiet team", asy
 test("in-memory records leave room for keys, and give their memory back", async () => {
   await using node = await start();
   await node.post("topics", { name: "r", partitions: 1, mode: "rocket" });
-  node.leave(2 * MIB);
+  node.leave(3.2 * MIB);
   for (let i = 0; i < 40; i++)
     expect((await node.post("topics/r/produce", "x".repeat(100_000))).ok).toBe(true);
   const { rocket } = node.scene.node.broker;

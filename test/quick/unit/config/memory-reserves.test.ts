@@ -13,8 +13,8 @@ function sharesWith(tokens: string) {
 test("a token with a scope adds a quarter to the shares that have reserves", () => {
   const [plain, scoped] = [sharesWith("dev"), sharesWith("dev,a@write=a.*")];
 
-  expect(plain).toMatchObject({ keys: 4 << 20, queues: 380e6, rocket: 256 << 20 });
-  expect(scoped).toMatchObject({ keys: 5 << 20, queues: 475e6, rocket: 256 << 20 });
+  expect(plain).toMatchObject({ keys: 4 << 20, queues: 440e6, rocket: 256 << 20 });
+  expect(scoped).toMatchObject({ keys: 5 << 20, queues: 550e6, rocket: 256 << 20 });
 });
 
 test.each([

@@ -2,7 +2,13 @@
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { type ConfigInput, containerLimits, loadConfig } from "../../../../src/base/config/mod.ts";
+import {
+  type ConfigInput,
+  containerLimits,
+  loadConfig,
+  poolSizeOf,
+} from "../../../../src/base/config/mod.ts";
+import { collector } from "../../../../src/base/lib/memory-pressure.ts";
 
 const MIB = 1 << 20;
 const NONE = Number.POSITIVE_INFINITY;
@@ -77,17 +83,26 @@ function load(memoryMib: number, env: ConfigInput["env"] = {}, more: Partial<Con
   return { config, warnings: warnings.map(({ fields }) => fields["message"]) };
 }
 
-test.each([1024, 2048, 65_536])("the defaults fit into %d MiB", (memoryMib) => {
+test.each([256, 1024, 65_536])("the defaults fit into %d MiB", (memoryMib) => {
   expect(load(memoryMib).warnings).toEqual([]);
 });
 
-test("settings that exceed the memory get a warning, which lower settings remove", () => {
-  const lower = { RF_ROCKET_BYTES: String(64 * MIB), RF_IDEMPOTENCY_KEYS_MAX: "100000" };
+test("RF_MEMORY_BYTES states a hidden limit, and raises none", () => {
+  const sizeWith = (mib: number, value: string) =>
+    poolSizeOf(load(mib, { RF_MEMORY_BYTES: value }).config);
 
-  expect(load(512).warnings).toEqual([
-    expect.stringContaining("take 798 MiB, but the machine or container has 512 MiB"),
-  ]);
-  expect(load(512, lower).warnings).toEqual([]);
+  expect(load(8192, { RF_MEMORY_BYTES: "512MiB" }).config).toEqual(load(512).config);
+  expect(sizeWith(512, "1GiB")).toEqual({
+    limitBytes: 512 * MIB,
+    poolBytes: 312 * MIB,
+    workBytes: 128 * MIB,
+  });
+  expect(sizeWith(512, "OFF").poolBytes).toBe(NONE);
+  expect(() => sizeWith(512, "512")).toThrow("such as 512MiB");
+});
+
+test("only a setting that cannot fit gets a warning", () => {
+  expect(load(512, { RF_ROCKET_BYTES: "300MiB", RF_KV_BYTES: "300MiB" }).warnings).toEqual([]);
   expect(load(2048, { RF_QUERY_BYTES: String(4096 * MIB) }).warnings).toEqual([
     expect.stringContaining("RF_QUERY_BYTES allows 4096 MiB"),
   ]);
@@ -98,4 +113,22 @@ test("a limit that the runtime misses neither lowers nor refuses the limit of th
 
   expect(load(1024, {}, reported).config.keyBytesMax).toBe(2048 * MIB);
   expect(load(1024, { RF_KV_BYTES: String(4096 * MIB) }, reported).warnings).toHaveLength(1);
+});
+
+test.each([
+  [100, 185],
+  [400, 425],
+  [510, 516],
+])("garbage beside %d of 512 MiB is collected below %d", (alive, most) => {
+  let [used, peak, collections] = [alive, 0, 0];
+  const collect = () => {
+    [used, collections] = [alive, collections + 1];
+  };
+  const look = collector(512 * MIB, () => used * MIB, collect);
+  for (let ms = 0; ms < 1000; ms++, used++) {
+    peak = Math.max(peak, used);
+    look(ms);
+  }
+  expect(peak).toBeWithin(most - 3, most + 2);
+  expect(collections).toBeLessThan(1000 / (most - 3 - alive));
 });

@@ -1,0 +1,38 @@
+// Holds the counts of the memory pool against the memory of a real process, whose limit only a setting states.
+
+import { expect, test } from "bun:test";
+import { send } from "../../../bench/growth/subject.ts";
+import { mibByOwner, startLimited } from "../../../bench/memory/limited.ts";
+import { OWNERS } from "../../../bench/memory/owners.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+
+const start = (dataDir: string) =>
+  startLimited(256, {
+    dataDir,
+    wrapper: [],
+    env: { RF_MEMORY_BYTES: "256MiB", RF_DISK: "worker" },
+  });
+
+test("a node with a full pool stays within 256 MiB, and so does its next start", async () => {
+  const dataDir = testDirectory();
+  {
+    await using node = await start(dataDir);
+    const { delayed, ...owners } = OWNERS;
+    for (const owner of Object.values(OWNERS)) await owner.prepare?.(node);
+    for (let round = 0; round < 5; round++) await delayed!.add(node, round);
+    for (let round = 0; (await OWNERS["keys"]!.add(node, -1 - round)) > 0; round++)
+      for (const owner of Object.values(owners)) await owner.add(node, round);
+    expect(node.peak.mib).toBeWithin(150, 256);
+    // What no owner counts fits into the runtime's 72 MiB and the 64 for work.
+    expect((await mibByOwner(node.url))["other"]).toBeLessThan(136);
+  }
+  await using again = await start(dataDir);
+  expect(again.peak.mib).toBeWithin(80, 256);
+}, 300_000);
+
+test("without io_uring, large writes leave nothing in memory", async () => {
+  await using node = await start(testDirectory());
+  const body = `"${"x".repeat(500_000)}"\n`.repeat(12);
+  for (let i = 0; i < 50; i++) await send(node, "POST", "/broker/topics/t/produce-ndjson", body);
+  expect(node.peak.mib).toBeWithin(40, 256);
+}, 120_000);

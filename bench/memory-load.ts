@@ -50,7 +50,9 @@ const leader = () =>
   waitUntil(
     "n0 leads",
     async () =>
-      (await get(nodes[0]!, "/admin/overview")).nodes[0].role === "leader" ? nodes[0] : undefined,
+      (await get(nodes[0]!, "/admin/overview")).nodes[0].role === "leader"
+        ? { ...nodes[0]!, kafka: await nodes[0]!.connect() }
+        : undefined,
     120_000,
   );
 let node = await leader();

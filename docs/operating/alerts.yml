@@ -154,7 +154,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The memory pool is over three quarters full, and a full one refuses new keys, timers and topics. The label names the largest owner"
+          summary: "The memory pool is over three quarters full, and a full one refuses new keys, timers and topics, and forgets dead jobs early. The label names the largest owner"
       - alert: AyderSharedTableFull
         expr: topk by (instance, table) (1, ayder_share_used) and ignoring (scope) ayder_share_full == 1
         for: 10m

@@ -79,7 +79,7 @@ export const sizeOrOff = (
     v.pipe(
       v.string(),
       v.transform((text) =>
-        NO.includes(text.toLowerCase()) ? "off" : (sizeBytes(text) ?? Number(text)),
+        /^(off|false)$/i.test(text) ? "off" : (sizeBytes(text) ?? Number(text)),
       ),
       v.check((value) => value === "off" || (Number.isSafeInteger(value) && value >= minimum)),
     ),

@@ -22,7 +22,7 @@ const MIB = 1 << 20;
 const RUNTIME_BYTES = 72 * MIB;
 /** What a full pool leaves for work and garbage, and so for the next start. A larger node needs a smaller part. */
 const workBytesOf = (limitBytes: number): number =>
-  Math.floor(Math.min(limitBytes / 4, 96 * MIB + limitBytes / 16, 1024 * MIB));
+  Math.floor(Math.min((3 * limitBytes) / 16, 128 * MIB + limitBytes / 16, 1024 * MIB));
 /** The pool of a node whose runtime alone takes most of the memory. */
 const POOL_PART_MIN = 1 / 3;
 const THREAD_BYTES = 12 * MIB;
@@ -163,10 +163,11 @@ export function memoryNotices(
   config: MemorySettings,
   given: (setting: keyof typeof UNIT_BYTES) => number | undefined,
 ): ConfigNotice[] {
-  const roomBytes = Math.max(0, config.memoryBytes - runtimeBytesOf(config));
+  const { poolBytes, workBytes } = poolSizeOf({ ...config, refusesForMemory: true });
   return Object.entries(UNIT_BYTES).flatMap(([setting, unitBytes]) => {
+    const roomBytes = poolBytes + (setting === "RF_QUERY_BYTES" ? workBytes : 0);
     const bytes = unitBytes * (given(setting as keyof typeof UNIT_BYTES) ?? 0);
-    const message = `${setting} allows ${inMib(bytes)}, but the runtime leaves only ${inMib(roomBytes)} of the node's ${inMib(config.memoryBytes)}`;
+    const message = `${setting} allows ${inMib(bytes)}, but it can get only ${inMib(roomBytes)} of the node's ${inMib(config.memoryBytes)}`;
     return bytes > roomBytes
       ? { level: "warn", event: "memory_overcommitted", fields: { message } }
       : [];

@@ -8,14 +8,15 @@ const UNIT_BYTES_MAX = 2 * MIB;
 /** What ordinary growth leaves of the pool for the reserves of tables, and again for those of teams. */
 const RESERVED_UNITS = 16;
 /** Tables that are full in normal use stop so far short, or nothing else could ever grow beside them. */
-const ROLLING_UNITS = 8;
+const ROLLING_UNITS = 32;
 /** What lives only as long as a client may go so far beyond, so that clients can come back to a full pool. */
 const PASSING_UNITS = 8;
+const FILLING_PART = 0.75;
 const BUFFER_PART = 1 / 8;
 /** The part of `workBytes` that stays for buffers and garbage, however large a request is. */
 const GARBAGE_PART = 0.6;
 /** Each further feature in use has the runtime compile its code, and scatters the heap. That takes as much as its state, up to this. */
-const CODE_BYTES_MAX = 7 * MIB;
+const CODE_BYTES_MAX = 10 * MIB;
 
 /** How a shared table draws from the pool. */
 interface Draw {
@@ -39,7 +40,7 @@ export const DRAWS = {
   hook_events: { itemBytes: 128, reserve: 1 },
   transactional_ids: { itemBytes: 200, reserve: 0.25 },
   transaction_ranges: { itemBytes: 48, reserve: 0.25 },
-  dead_jobs: { itemBytes: 400, reserve: 2 },
+  dead_jobs: { itemBytes: 400, reserve: 4 },
   producers: { itemBytes: 160, reserve: 1 },
   idempotency_keys: { itemBytes: 128, reserve: 4, kind: "rolling" },
   rocket_bytes: { itemBytes: 1, reserve: 2, kind: "rolling" },
@@ -101,6 +102,11 @@ export class MemoryPool {
   /** The use at which growth ends: the pool without its reserves. */
   get fullBytes(): number {
     return this.size.poolBytes - (this.hasTeams ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
+  }
+
+  /** Whether it is time to tell the operator. */
+  get isFilling(): boolean {
+    return this.usedBytes >= FILLING_PART * this.fullBytes;
   }
 
   /** Whether growth is refused, or is about to be. */

@@ -325,7 +325,7 @@ export class SharedLimit {
     const { reserve } = this;
     const { limitBytes } = this.#shares.pool.size;
     const isMemory = this.allowance.max < max - keptFree;
-    const memory = `. The node's memory of ${Math.round(limitBytes / 2 ** 20)} MiB is full before that limit: delete data, or give the node more memory`;
+    const memory = `. The node's memory of ${Math.round(limitBytes / 2 ** 20)} MiB is full before that limit: GET /admin/problems names its largest owners`;
     return {
       fields: {
         limit,

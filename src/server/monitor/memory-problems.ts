@@ -4,7 +4,11 @@ import type { MemoryPool } from "../../base/model/memory-pool.ts";
 import type { Problem } from "../../base/model/vitals.ts";
 import { problem, size } from "./problems.ts";
 
-const FILLING_PART = 0.75;
+/** What lowers the owners that nobody can delete. */
+const SETTINGS: Readonly<Record<string, string>> = {
+  idempotency_keys: " (RF_IDEMPOTENCY_KEYS_MAX)",
+  rocket: " (RF_ROCKET_BYTES)",
+};
 /** Machines of one type differ a little. */
 const EQUAL_PART = 0.95;
 const OWNERS_NAMED = 3;
@@ -25,13 +29,15 @@ export function* problemsOfMemory(
     const message = `Node ${node} has ${size(limitBytes)} of memory, and must store all that the leader accepts in its ${size(leaderBytes)}. Give all nodes the same, or set RF_MEMORY_BYTES to the smallest on all.`;
     yield problem("memory_below_leader", { node }, message);
   }
-  if (usedBytes < FILLING_PART * fullBytes) return;
+  if (!pool.isFilling) return;
   const largest = pool
     .owners()
     .slice(0, OWNERS_NAMED)
     .filter(([, bytes]) => bytes > usedBytes / 100);
-  const owners = largest.map(([owner, bytes]) => `${owner} ${size(bytes)}`).join(", ");
-  const effect = `${isFull ? "It is full, so" : "Once it is full,"} new keys, timers and topics are refused`;
+  const owners = largest
+    .map(([owner, bytes]) => `${owner} ${size(bytes)}${SETTINGS[owner] ?? ""}`)
+    .join(", ");
+  const effect = `${isFull ? "It is full, so" : "Once it is full,"} new keys, timers and topics are refused, and new dead jobs and idempotency keys evict old ones`;
   const message = `The memory pool of ${node} holds ${size(usedBytes)} of ${size(fullBytes)}: ${owners}. ${effect}.`;
   yield problem(isFull ? "memory_full" : "memory_filling", { node }, message);
 }

@@ -12,13 +12,13 @@ const RETAINED_SHARE_MIN = 0.1;
 export function deadLimitInWords(queue: QueueFinding): string | undefined {
   const { topic, name, deadKept, deadLimit, hasDeadLetterTopic } = queue;
   if (deadLimit === undefined) return undefined;
-  const { used, max } = deadLimit;
+  const { used, max, isExposed } = deadLimit;
   const names = `${topic} ${shellWord(name)}`;
   const advice = hasDeadLetterTopic
     ? `Run \`ayder queue retry ${names}\` or discard them, and give all queues a dead-letter topic`
     : `Run \`ayder queue create ${names} --dead-letter ${topic}.dead\` to keep further ones in a topic`;
   const use = `${Math.floor((100 * used) / max)}% of the limit of ${counted(max, "job")}`;
-  return `keeps ${counted(deadKept, "dead job")}. All queues together are at ${use}, beyond which the oldest are forgotten. ${advice}`;
+  return `keeps ${counted(deadKept, "dead job")}. All queues together are at ${use}, beyond which the oldest are forgotten. ${isExposed ? "The limit falls as the memory fills. " : ""}${advice}`;
 }
 
 /** The text of `retention_blocked`; undefined if the queue does not have that problem. */

@@ -35,7 +35,7 @@ const TROUBLES = {
   disk_full: "the disk is full",
   records_damaged: "its records are damaged",
   bucket_unavailable: "the bucket with its records cannot be read",
-  too_many_messages: "it holds too many unsettled jobs",
+  too_many_messages: "it holds too many unsettled jobs, or the memory is full",
 } as const;
 
 /** A topic's records per second. Writes are those of the cluster, unless `isRocket`; reads are those of this node. */

@@ -169,7 +169,8 @@ export class JobChoice {
       return undefined;
     }
     // Unreadable later records must not hold the job back either: it then merges with those that are tracked.
-    const reading = this.#scan.trackAhead(partition, step.trackBelow)?.catch(() => {
+    const room = this.#parts.changes.roomAheadFor(queue);
+    const reading = this.#scan.trackAhead(partition, step.trackBelow, room)?.catch(() => {
       search.ends[partition] = 0;
     });
     this.#unfinished = { reading };

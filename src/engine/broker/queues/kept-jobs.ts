@@ -47,6 +47,8 @@ export interface Taken {
 
 /** How many dead jobs all queues keep, and how many they may. */
 export interface DeadLimit {
+  /** Set if other owners of the memory may soon lower the limit. */
+  readonly isExposed?: boolean;
   readonly used: number;
   readonly max: number;
 }
@@ -133,12 +135,17 @@ export class KeptJobs {
     const { replica, shares } = this.#parts;
     const { state, appliedIndex: index } = replica;
     const [used, max] = [state.queues.dead.size, this.#limit.max];
-    if (queue.dead.size === 0 || used < max * this.#tuning.deadJobsWarnedPart) return undefined;
+    // Other owners can take the last memory at once, and leave only the reserve.
+    const isExposed = shares.pool.isFilling && used >= this.#limit.allowance.unit;
+    const isNear = isExposed || used >= max * this.#tuning.deadJobsWarnedPart;
+    if (queue.dead.size === 0 || !isNear) return undefined;
     if (this.#firstToForget?.index !== index) {
       const teams = useByTeam(state.queues.all(), shares, ({ dead }) => dead.size);
       this.#firstToForget = { index, queues: firstToForget(teams, this.#limit.reserve) };
     }
-    return this.#firstToForget.queues.has(queue) ? { used, max } : undefined;
+    return this.#firstToForget.queues.has(queue)
+      ? { used, max, ...(isExposed && { isExposed }) }
+      : undefined;
   }
 
   /** Forgets the jobs beyond the limit, and corrects the counts that an older version has left. */

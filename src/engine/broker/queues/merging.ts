@@ -73,7 +73,7 @@ export class Merging {
     const window = windowOf(topic, this.#tuning);
     const end = search.ends[partition] ?? 0;
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
-    if (isBehind && changes.roomFor(queue) > queueStepJobsMax)
+    if (isBehind && changes.roomAheadFor(queue) > queueStepJobsMax)
       return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };
     // One entry must take them all.
     const max = Math.min(queueChainMax, replica.log.writeBytesMax / (8 * MESSAGE_HELD_BYTES));

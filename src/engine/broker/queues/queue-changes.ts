@@ -13,7 +13,6 @@ import {
   putMessageSettled,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
-import type { Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
 import { abortedCountOf, type Queue, type Topic } from "../../topics/mod.ts";
@@ -122,31 +121,36 @@ export class QueueChanges {
    * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
   roomFor(queue: Queue): number {
-    const { allowance, table } = this.#limit;
-    const fairPart = (free: number): number => Math.ceil((free - queue.tracked.size) / 2);
-    // Leases have two units of memory in reserve: one for any queue, and one that a queue cannot fill with its retries.
-    const unit = Math.ceil(allowance.unit);
-    const free = allowance.max + unit - table.total();
-    const inMemory = Math.max(free, fairPart(free + unit));
-    return Math.max(0, Math.min(inMemory, fairPart(this.#limit.room(this.#ownerOf(queue)))));
+    // Leases have two units of memory in reserve: one for any queue, and one that no queue can fill with its retries.
+    return this.#roomWithin(queue, 2);
   }
 
-  /** Whether a delayed job can be tracked after `before` others, without the reserve of leases. If not, its partition waits. */
-  admitsDelayed(queue: Queue, job: TrackedJob, before: number): boolean {
-    const fits = this.#limit.fits(this.#ownerOf(queue), before + 1);
-    if (!fits) this.#unadmitted.set(queue, job);
-    return fits;
+  /** Like `roomFor`, for jobs that are tracked without a lease: delayed ones, and those ahead of a merge. */
+  roomAheadFor(queue: Queue): number {
+    return this.#roomWithin(queue, 0);
+  }
+
+  /** A queue may take all memory up to so many units beyond the allowance, and its fair part of one more. */
+  #roomWithin(queue: Queue, units: number): number {
+    const { allowance, table } = this.#limit;
+    const fairPart = (free: number): number => Math.ceil((free - queue.tracked.size) / 2);
+    const unit = Math.ceil(allowance.unit);
+    const free = allowance.max + units * unit - table.total();
+    const owner = this.#shares.ownerOfName(queue.topicName);
+    const inMemory = Math.max(free, fairPart(free + unit));
+    return Math.max(0, Math.min(inMemory, fairPart(this.#limit.room(owner))));
+  }
+
+  /** Notes that a partition waits at a delayed job for which there is no room. */
+  noteUnadmitted(queue: Queue, job: TrackedJob): void {
+    this.#unadmitted.set(queue, job);
   }
 
   /** Whether a queue has no room for its next job. */
   isFull(queue: Queue): boolean {
     const job = this.#unadmitted.get(queue);
     const isWaiting = job !== undefined && queue.nextOf(job.partition) <= job.offset;
-    return this.roomFor(queue) === 0 || (isWaiting && !this.#limit.fits(this.#ownerOf(queue)));
-  }
-
-  #ownerOf({ topicName }: Queue): Scope {
-    return this.#shares.ownerOfName(topicName);
+    return (isWaiting ? this.roomAheadFor(queue) : this.roomFor(queue)) === 0;
   }
 
   /** Whether an unapplied entry makes a job of a queue ready, which jobs of later queues must not overtake. */

@@ -69,10 +69,14 @@ export class UnreadScan {
     const mayRead = !this.#isScattered || readAhead.isStraggler(queue, partition);
     const wantsMore = (): boolean =>
       entry.leasedCount < limit && this.#unleased < tuning.queueStepJobsMax;
+    const roomAhead = changes.roomAheadFor(queue);
     let windowEnd: number | undefined;
     void this.#walk({ partition, end, mayRead, wantsMore }, (offset, record) => {
       const job = jobOf(partition, offset, record, replica.writes.entryMs);
-      if (job.readyMs > 0 && !changes.admitsDelayed(queue, job, entry.newCount)) return false;
+      if (job.readyMs > 0 && this.#unleased >= roomAhead) {
+        changes.noteUnadmitted(queue, job);
+        return false;
+      }
       // A later record may replace this one, and only tracked jobs can be merged.
       if (queue.settings.isCoalescing && record.keyHash !== 0 && offset + 1 < end) {
         windowEnd = Math.min(end, mergeWindowEnd(topic, offset, tuning));
@@ -81,13 +85,15 @@ export class UnreadScan {
       this.#add(job, true);
       return true;
     });
-    if (windowEnd !== undefined) void this.trackAhead(partition, windowEnd);
+    if (windowEnd !== undefined)
+      void this.trackAhead(partition, windowEnd, Math.max(roomAhead, this.#unleased + 1));
     this.isBehind ||= this.#positionOf(partition) < end;
   }
 
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */
-  trackAhead(partition: number, end: number): Promise<void> | undefined {
-    const wantsMore = (): boolean => this.#unleased < this.#parts.tuning.queueTrackedAheadMax;
+  trackAhead(partition: number, end: number, room = Infinity): Promise<void> | undefined {
+    const wantsMore = (): boolean =>
+      this.#unleased < Math.min(room, this.#parts.tuning.queueTrackedAheadMax);
     const nowMs = this.#parts.replica.writes.entryMs;
     return this.#walk({ partition, end, mayRead: true, wantsMore }, (offset, record) => {
       this.#add(jobOf(partition, offset, record, nowMs), false);

@@ -19,7 +19,7 @@ const until = (isSo: () => unknown) =>
 async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }) {
   const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env } });
   const { pool } = scene.node.serving.shares;
-  let ballast = 7 * MIB;
+  let ballast = 10 * MIB;
   pool.count({ ballast: () => ballast });
   const leave = (bytes: number) => {
     pool.look();
@@ -135,6 +135,30 @@ test("delayed jobs and another queue's retries leave the reserve of leases", asy
   expect(await troubleOf(QUEUE)).toBe(false);
 });
 
+test("a queue's merges leave room for another's leases and for its few delayed jobs", async () => {
+  await using node = await start();
+  const merging = { topic: "b.t", group: "merging" };
+  await node.ask("PUT", "/broker/groups/b.t/merging", {
+    mode: "queue",
+    order: "key",
+    coalesce: true,
+  });
+  node.leave(-MIB);
+  const records = range(5000, (i) => ({
+    value: 1,
+    partition: 0,
+    key: `${i}`,
+    ...(i > 0 && { delay_ms: 1e6 }),
+  }));
+  await node.post("topics/b.t/produce-batch", { records });
+  await until(async () => (await node.lease(merging)).length === 1);
+  await node.lease(merging);
+
+  await node.send(10, "&delay_ms=1000000");
+  await node.send(500);
+  expect(await node.lease()).toHaveLength(500);
+});
+
 test("dead jobs are announced, and forgotten only for further dead jobs", async () => {
   await using node = await start();
   const kill = async (count: number) => {
@@ -147,15 +171,15 @@ test("dead jobs are announced, and forgotten only for further dead jobs", async 
   };
   const codes = async () =>
     (await node.ask("GET", "/admin/problems")).problems.map(({ code }: { code: string }) => code);
-  await kill(1000);
-  node.leave(200_000);
+  await kill(1200);
+  node.leave(4 * MIB);
   await until(async () => (await codes()).includes("dead_jobs_near_limit"));
   node.leave(-MIB);
   await until(async () => (await codes()).includes("memory_full"));
-  expect(node.state.queues.dead.size).toBe(1000);
+  expect(node.state.queues.dead.size).toBe(1200);
 
   await kill(500);
-  await until(() => node.state.queues.dead.size === 1000);
+  await until(() => node.state.queues.dead.size === 1200);
 });
 
 test("idempotency keys are evicted through the log, and spare a quiet team", async () => {
@@ -187,11 +211,11 @@ test("idempotency keys are evicted through the log, and spare a quiet team", asy
 test("in-memory records leave room for keys, and give their memory back", async () => {
   await using node = await start();
   await node.post("topics", { name: "r", partitions: 1, mode: "rocket" });
-  node.leave(3.2 * MIB);
+  node.leave(5.2 * MIB);
   for (let i = 0; i < 40; i++)
     expect((await node.post("topics/r/produce", "x".repeat(100_000))).ok).toBe(true);
   const { rocket } = node.scene.node.broker;
-  expect(rocket.counts.bytes).toBeWithin(MIB, 1.5 * MIB);
+  expect(rocket.counts.bytes).toBeWithin(MIB, 2.7 * MIB);
   expect((await node.ask("PUT", "/kv/n/k", "v")).ok).toBe(true);
   await node.ask("DELETE", "/broker/topics/r");
   expect(rocket.counts.bytes).toBeLessThan(MIB / 2);

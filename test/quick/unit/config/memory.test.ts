@@ -94,11 +94,11 @@ test("RF_MEMORY_BYTES states a hidden limit, and raises none", () => {
   expect(load(8192, { RF_MEMORY_BYTES: "512MiB" }).config).toEqual(load(512).config);
   expect(sizeWith(512, "1GiB")).toEqual({
     limitBytes: 512 * MIB,
-    poolBytes: 312 * MIB,
-    workBytes: 128 * MIB,
+    poolBytes: 344 * MIB,
+    workBytes: 96 * MIB,
   });
   expect(sizeWith(512, "OFF").poolBytes).toBe(NONE);
-  expect(() => sizeWith(512, "512")).toThrow("such as 512MiB");
+  expect(() => sizeWith(512, "0")).toThrow("such as 512MiB");
 });
 
 test("only a setting that cannot fit gets a warning", () => {

@@ -29,9 +29,9 @@ test("a slab in use is never reused, even if this exceeds the memory limit", () 
 
   expect(new Set(pinned).size).toBe(5);
   expect(buffer.bytes).toBe(5 * SLAB);
-  const [first] = pinned;
-  if (first !== undefined) first.pins = 0;
-  expect(buffer.slabFor(SLAB)).toBe(first as (typeof pinned)[number]);
+  for (const slab of pinned) slab.pins = 0;
+  expect(pinned).toContain(buffer.slabFor(SLAB));
+  expect(buffer.bytes).toBe(2 * SLAB);
 });
 
 test("the oldest slab is reused first, and its content can no longer be found", () => {

@@ -67,6 +67,8 @@ export async function startNode(
   const config = withGeneratedToken(loaded, logger);
   const trace = new LoopTrace();
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
+  // A body is copied when it is read, logged and replicated.
+  serving.queries.promisedBytes = () => 3 * serving.admission.bytes + serving.workMemory.bytes;
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);

@@ -139,6 +139,7 @@ const BROKER: Choices<BrokerTuning> = {
   emptyGroupsPerScan: [],
   groupNotesBytesMax: [],
   queuesMax: [],
+  queueOwnJobs: [1, 3],
   queueMessagesMax: [5, 50],
   cancelMarksMax: [1, 5],
   queueFreshPerRound: [2, 8],

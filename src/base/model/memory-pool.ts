@@ -23,24 +23,28 @@ interface Draw {
   readonly itemBytes: number;
   /** The units that it may always have. */
   readonly reserve?: number;
+  /** The units that the reserves of all teams have in a full pool; half of one by default. */
+  readonly teams?: number;
   readonly kind?: "rolling" | "passing";
 }
 
 /** The tables that draw from the pool, by the name of their shared limit. */
 export const DRAWS = {
-  key_bytes: { itemBytes: 1.25 },
-  schedule_bytes: { itemBytes: 1 },
+  key_bytes: { itemBytes: 1.25, teams: 4 },
+  schedule_bytes: { itemBytes: 1, teams: 2 },
   topics: { itemBytes: 3000 },
   partitions: { itemBytes: 200 },
-  queues: { itemBytes: 8000 },
+  // With the jobs that each queue can always track, which also serve as the reserve of its team.
+  queues: { itemBytes: 28_000 },
   groups: { itemBytes: 100, reserve: 0.5 },
   offset_metadata_bytes: { itemBytes: 1, reserve: 0.25 },
-  queue_messages: { itemBytes: 100, reserve: 1 },
+  queue_messages: { itemBytes: 100, reserve: 1, teams: 0 },
   cancel_marks: { itemBytes: 120, reserve: 0.25 },
   hook_events: { itemBytes: 128, reserve: 1 },
   transactional_ids: { itemBytes: 200, reserve: 0.25 },
   transaction_ranges: { itemBytes: 48, reserve: 0.25 },
-  dead_jobs: { itemBytes: 400, reserve: 4 },
+  // A reserve that shrank would have a team lose its dead jobs to those of another.
+  dead_jobs: { itemBytes: 400, reserve: 4, teams: Infinity },
   producers: { itemBytes: 160, reserve: 1 },
   idempotency_keys: { itemBytes: 128, reserve: 4, kind: "rolling" },
   rocket_bytes: { itemBytes: 1, reserve: 2, kind: "rolling" },
@@ -76,6 +80,8 @@ export interface Allowance {
   max: number;
   /** So much of its `total` takes one unit of the reserves. */
   readonly unit: number;
+  /** So much of it the reserves of all teams have at least. */
+  readonly forTeams: number;
 }
 
 const UNLIMITED: PoolSize = { limitBytes: Infinity, poolBytes: Infinity, workBytes: 0 };
@@ -146,14 +152,10 @@ export class MemoryPool {
   /** The allowance of a table, which each look updates. It has no end for a table that does not draw from the pool. */
   allowanceOf(table: PooledTable): Readonly<Allowance> {
     const draw: Draw | undefined = Reflect.get(DRAWS, table.name);
-    if (draw === undefined) return { max: Infinity, unit: 0 };
-    const allowance = {
-      max: Infinity,
-      unit: this.#unitBytes / draw.itemBytes,
-      table,
-      draw,
-      bytes: 0,
-    };
+    if (draw === undefined) return { max: Infinity, unit: 0, forTeams: 0 };
+    const unit = this.#unitBytes / draw.itemBytes;
+    const forTeams = unit * (draw.teams ?? 0.5);
+    const allowance = { max: Infinity, unit, forTeams, table, draw, bytes: 0 };
     this.#tables.set(table.name, allowance);
     return allowance;
   }

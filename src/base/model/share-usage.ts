@@ -25,8 +25,9 @@ export function usesOf(limit: SharedLimit): readonly ScopeUse[] {
 /** A table of bytes refuses before its last byte is used. */
 const FULL_PART = 0.95;
 
-/** Whether a table is nearly full, although that is not usual for it. */
-export const isFull = ({ table }: SharedLimit): boolean =>
+/** Whether a table is nearly full, although that is not usual for it. Full memory counts once the table has refused. */
+export const isFull = ({ table, max, refusals }: SharedLimit): boolean =>
   table.isRolling !== true &&
   table.max > 0 &&
-  table.total() - (table.reclaimable?.() ?? 0) >= FULL_PART * table.max;
+  table.total() - (table.reclaimable?.() ?? 0) >=
+    FULL_PART * (refusals.total() > 0 ? max : table.max);

@@ -202,10 +202,10 @@ export class SharedLimit {
     return Math.min(this.table.max, this.allowance.max);
   }
 
-  /** The reserves of all scopes get the memory that is left at the table's limit, and at least one unit. */
+  /** The reserves of all scopes get the memory that is left at the table's limit, and at least what the pool keeps for them. */
   get reserve(): number {
     const [{ max }, { allowance }] = [this.table, this];
-    const room = Math.max(allowance.unit, allowance.max - max);
+    const room = Math.max(allowance.forTeams, allowance.max - max);
     return this.#shares.reserveOf(Math.min(max, room / RESERVED_PART));
   }
 

@@ -116,6 +116,8 @@ export interface BrokerTuning {
   /** Maximum number of tracked jobs in all work queues together, and of their cancel marks. */
   readonly queueMessagesMax: number;
   readonly cancelMarksMax: number;
+  /** In full memory, each queue can still track so many delayed jobs, and as many leased ones. At least 1. */
+  readonly queueOwnJobs: number;
   /** Most fresh jobs that a queue starts while it serves each of its due jobs once. At least 1. */
   readonly queueFreshPerRound: number;
   /** Most discards that run at one time, and most redrives. */
@@ -320,6 +322,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queuesMax: 1000,
   queueMessagesMax: 2_000_000,
   cancelMarksMax: 500_000,
+  queueOwnJobs: 100,
   queueFreshPerRound: 250,
   queueRunsMax: 10_000,
   queueStepJobsMax: 250,

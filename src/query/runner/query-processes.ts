@@ -92,6 +92,8 @@ export class QueryProcesses {
   /** The timer of the next `#look`. */
   #watch: { readonly atMs: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
   #isStopped = false;
+  /** The memory that the node is about to take for the requests that it has admitted. */
+  promisedBytes = (): number => 0;
   /** Number of queries since the node started. */
   #queries = 0;
   /** Number of queries that ended early, by reason. */
@@ -153,7 +155,7 @@ export class QueryProcesses {
   }
 
   #budget(): MemoryBudget {
-    return new MemoryBudget(this.#limitBytes, this.#nodeBytes());
+    return new MemoryBudget(this.#limitBytes, this.#nodeBytes() + this.promisedBytes());
   }
 
   /** Whether there is memory for one more query. A query that would run alone always begins. */
@@ -404,7 +406,7 @@ export class QueryProcesses {
   #watchMemory(): void {
     if (this.#size === 0 || this.#isStopped) return;
     const running = bytesOf(this.#alive);
-    const lookMs = running.length === 0 ? limits.QUERY_LOOK_MS : this.#budget().lookMs(running);
+    const lookMs = this.#budget().lookMs(running);
     const atMs = performance.now() + lookMs;
     if (this.#watch !== undefined && this.#watch.atMs <= atMs) return;
     clearTimeout(this.#watch?.timer);

@@ -21,16 +21,22 @@ const ITEM_BYTES: ReadonlyMap<string, number> = new Map([
   ["CreateTopics", 1200],
 ]);
 const USUAL_ITEM_BYTES = 700;
-/** The replies to these show all settings of each topic that exists. */
-const WITH_SETTINGS: ReadonlySet<string> = new Set(["CreateTopics", "DescribeConfigs"]);
+/** The replies to these show all settings of each topic that exists, which this list of the request names. */
+const WITH_SETTINGS: Readonly<Record<string, string>> = {
+  CreateTopics: "topics",
+  DescribeConfigs: "resources",
+};
 const SETTINGS_BYTES = 3200;
 /** A text is decoded, and mostly repeated in the reply. Records stay in the request's own bytes. */
 const TEXT_FACTOR = 4;
 
 /** The charge for the request that `reader` has just read. */
-export const chargeOf = (name: string, { items, textBytes }: WireReader): number =>
-  Math.max(
+export function chargeOf(name: string, request: unknown, { items, textBytes }: WireReader): number {
+  const list = WITH_SETTINGS[name];
+  const topics: number = list === undefined ? 0 : Reflect.get(request as object, list).length;
+  return Math.max(
     items * (ITEM_BYTES.get(name) ?? USUAL_ITEM_BYTES),
     textBytes * TEXT_FACTOR,
-    WITH_SETTINGS.has(name) ? Math.min(items, limits.TOPICS_MAX) * SETTINGS_BYTES : 0,
+    Math.min(topics, limits.TOPICS_MAX) * SETTINGS_BYTES,
   );
+}

@@ -305,7 +305,7 @@ export class Connection implements Line {
             `${api.name} needs a login, such as SASL PLAIN with a valid token as the password`,
           );
     // A request that needs no login does nothing with its items.
-    if (api.isOpen !== true && !this.#charge(api.name, size)) return;
+    if (api.isOpen !== true && !this.#charge(api.name, decoded.request, size)) return;
     const exchange = new Exchange(this, decoded, grant ?? PUBLIC_GRANT, this.#pace.waitedMs);
     this.#clientId = decoded.clientId;
     this.#isOldClient &&= !decoded.dialect.isFlexible;
@@ -320,8 +320,8 @@ export class Connection implements Line {
   }
 
   /** Claims the memory for the request that was just decoded. Returns false if it must wait. Throws `Dismissed`. */
-  #charge(name: string, size: number): boolean {
-    const bytes = chargeOf(name, reader);
+  #charge(name: string, request: unknown, size: number): boolean {
+    const bytes = chargeOf(name, request, reader);
     if (bytes <= FREE_WORK_BYTES) return true;
     const { workMemory } = this.shared.serving;
     const refusal = workMemory.refusal(bytes);

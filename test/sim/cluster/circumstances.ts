@@ -55,6 +55,11 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
     tuning: { ...plan.tuning, replica: { listPieceBytes: 2 * KIB, ...plan.tuning.replica } },
   };
   if (features.limits) plan = withLimits(plan, prng.fork("limits"));
+  if (features.pool)
+    plan = {
+      ...plan,
+      tuning: { ...plan.tuning, broker: { queueOwnJobs: 2, ...plan.tuning.broker } },
+    };
   if (features.small) plan = withSmallDisks(plan, prng.fork("small disks"));
   return features.recovery ? withRecovery(plan, prng.fork("recovery plan")) : plan;
 }

@@ -51,9 +51,10 @@ export class CompressedFiles {
       if (job.kind === "finish_blocks") {
         this.counts.compressed += 1;
         // A node that catches up goes by the level of its cluster, and at level 4 by what all members support.
-        const { ledger, members, nodes } = this.#world;
+        const { ledger, members, nodes, plan } = this.#world;
         const levels = nodes.filter((one) => members.has(one)).map((one) => one.featureLevelMax);
-        const isDue = Math.min(...levels) === FEATURE.compressedFiles;
+        // The last member of that level may be upgraded while a file is being compressed.
+        const isDue = [Math.min(...levels), plan.upgrade?.from].includes(FEATURE.compressedFiles);
         claim(
           ledger.featureLevel >= FEATURE.compressedFiles || isDue,
           `${node.id} compresses too early`,

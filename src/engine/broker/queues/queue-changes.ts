@@ -48,6 +48,7 @@ export class QueueChanges {
   readonly #marks: Pending<{ readonly queue: Queue } & PartitionOffset>;
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
+  readonly #ownJobs: number;
   /** The last delayed job of each queue that found no room. */
   readonly #unadmitted = new WeakMap<Queue, TrackedJob>();
   /** When each queue last had a job done, by the monotonic clock. */
@@ -69,6 +70,7 @@ export class QueueChanges {
     this.#marks = replica.leadership.pending();
     this.#shares = shares;
     const { state } = replica;
+    this.#ownJobs = tuning.queueOwnJobs;
     this.#limit = shares.limit({
       name: "queue_messages",
       max: tuning.queueMessagesMax,
@@ -121,24 +123,20 @@ export class QueueChanges {
    * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
   roomFor(queue: Queue): number {
-    // Leases have two units of memory in reserve: one for any queue, and one that no queue can fill with its retries.
-    return this.#roomWithin(queue, 2);
+    return this.#roomWithin(queue, 2 * this.#ownJobs, Math.ceil(2 * this.#limit.allowance.unit));
   }
 
   /** Like `roomFor`, for jobs that are tracked without a lease: delayed ones, and those ahead of a merge. */
   roomAheadFor(queue: Queue): number {
-    return this.#roomWithin(queue, 0);
+    return this.#roomWithin(queue, this.#ownJobs, 0);
   }
 
-  /** A queue may take all memory up to so many units beyond the allowance, and its fair part of one more. */
-  #roomWithin(queue: Queue, units: number): number {
+  /** In full memory a queue may still have `own` jobs, for which it has paid at its creation, or take of `shared` further ones. */
+  #roomWithin({ tracked, topicName }: Queue, own: number, shared: number): number {
     const { allowance, table } = this.#limit;
-    const fairPart = (free: number): number => Math.ceil((free - queue.tracked.size) / 2);
-    const unit = Math.ceil(allowance.unit);
-    const free = allowance.max + units * unit - table.total();
-    const owner = this.#shares.ownerOfName(queue.topicName);
-    const inMemory = Math.max(free, fairPart(free + unit));
-    return Math.max(0, Math.min(inMemory, fairPart(this.#limit.room(owner))));
+    const inMemory = Math.max(own - tracked.size, allowance.max + shared - table.total());
+    const free = this.#limit.room(this.#shares.ownerOfName(topicName));
+    return Math.max(0, Math.min(inMemory, Math.ceil((free - tracked.size) / 2)));
   }
 
   /** Notes that a partition waits at a delayed job for which there is no room. */

@@ -73,8 +73,7 @@ export async function serveRelayed(
   const reader = new WireReader();
   const read = (): unknown => decode(declared.request, form, body, ITEMS_MAX, reader);
   // The first reading only counts, so that a request keeps no objects while it waits.
-  read();
-  const bytes = chargeOf(declared.name, reader);
+  const bytes = chargeOf(declared.name, read(), reader);
   if (serving.workMemory.refusal(bytes) !== undefined) return undefined;
   const encoded = await serving.workMemory.run(bytes, async () =>
     encode(declared.reply, form, await declared.handle(read(), call)),

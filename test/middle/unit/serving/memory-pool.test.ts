@@ -159,6 +159,20 @@ test("a queue's merges leave room for another's leases and for its few delayed j
   expect(await node.lease()).toHaveLength(500);
 });
 
+test("however many queues hold their leases, another has its own", async () => {
+  await using node = await start();
+  const groups = range(16, (i) => `g${i}`);
+  for (const group of groups)
+    await node.ask("PUT", `/broker/groups/b.t/${group}`, { mode: "queue" });
+  node.leave(-MIB);
+  await node.send(500, "", "b.t");
+  for (const group of groups) await node.lease({ topic: "b.t", group });
+
+  await node.send(100, "&delay_ms=1000000");
+  await node.send(500);
+  expect(await node.lease()).toHaveLength(100);
+});
+
 test("dead jobs are announced, and forgotten only for further dead jobs", async () => {
   await using node = await start();
   const kill = async (count: number) => {
@@ -223,9 +237,12 @@ test("in-memory records leave room for keys, and give their memory back", async 
 
 test("a team has its reserve in a full pool, and sees no other's memory", async () => {
   await using node = await start({});
-  const put = async (key: string) => (await node.ask("PUT", `/kv/${key}`, "v".repeat(10_000))).ok;
+  const put = async (key: string) => (await node.ask("PUT", `/kv/${key}`, "v".repeat(40_000))).ok;
   node.leave(-1);
   expect([await put("b.n/1"), await put("b.n/2"), await put("a.n/1")]).toEqual([true, false, true]);
+  const { tables } = await node.ask("GET", "/admin/shares");
+  expect(tables).toContainEqual(expect.objectContaining({ name: "key_bytes", full: true }));
+  expect(tables).toContainEqual(expect.objectContaining({ name: "dead_jobs", reserve: 6250 }));
   expect((await node.ask("GET", "/admin/shares")).memory.owners[0].owner).toBe("ballast");
   expect((await node.scene.http("a", "GET", "/admin/shares")).json.memory).toBeUndefined();
 });

@@ -5,6 +5,7 @@ import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { readTransaction } from "../../../../src/server/http/body/transaction-reader.ts";
+import { chargeOf } from "../../../../src/server/kafka/charge.ts";
 import { Connection } from "../../../../src/server/kafka/connection.ts";
 import { DELETE_GROUPS } from "../../../../src/server/kafka/groups/directory.ts";
 import { KafkaListener } from "../../../../src/server/kafka/mod.ts";
@@ -138,4 +139,9 @@ test("a connection that is refused, or closes while it waits, keeps nothing", as
 
   expect([...node.closed]).toEqual([["memory", 1]]);
   expect(node.held()).toEqual([0, 0, 0]);
+});
+
+test("the names of settings are not charged as topics", () => {
+  const reader = { items: 10_000, textBytes: 0 } as never;
+  expect(chargeOf("DescribeConfigs", { resources: { length: 2000 } }, reader)).toBe(7_000_000);
 });

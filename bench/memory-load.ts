@@ -55,6 +55,8 @@ const leader = () =>
         : undefined,
     120_000,
   );
+// A cluster that is still forming closes Kafka's connections.
+if (count > 1) await leader().then(() => Bun.sleep(10_000));
 let node = await leader();
 
 async function report(stage: string): Promise<void> {

@@ -57,6 +57,7 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
       ayder_memory_pool_bytes: "100",
     },
     { 'ayder_memory_pool_used_bytes{owner="keys"}': "75", ayder_memory_pool_bytes: "100" },
+    { owner: "keys" },
   ],
   AyderRetentionBlocked: [
     {

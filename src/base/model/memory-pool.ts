@@ -32,8 +32,9 @@ interface Draw {
 export const DRAWS = {
   key_bytes: { itemBytes: 1.25, teams: 4 },
   schedule_bytes: { itemBytes: 1, teams: 2 },
-  topics: { itemBytes: 3000 },
-  partitions: { itemBytes: 200 },
+  // A first produce creates its topic.
+  topics: { itemBytes: 3000, reserve: 0.25 },
+  partitions: { itemBytes: 200, reserve: 0.25 },
   // With the jobs that each queue can always track, which also serve as the reserve of its team.
   queues: { itemBytes: 28_000 },
   groups: { itemBytes: 100, reserve: 0.5 },

@@ -57,7 +57,7 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
   const grow = async () => [
     await ask("PUT", "/kv/n/new", "v"),
     await post("txn", { schedule: [timer] }),
-    await post("topics", { name: "c" }),
+    await post("topics", { name: "c", partitions: 256 }),
     await ask("PUT", "/broker/groups/a.t/other", { mode: "queue" }),
   ];
   await ask("PUT", "/kv/n/old", "v");
@@ -76,7 +76,7 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
   const others = [
     await ask("PUT", "/kv/n/old", "w"),
     await ask("DELETE", "/kv/n/old"),
-    await node.send(1),
+    await node.send(1, "", "new"),
   ];
   expect(others.map(({ ok }) => ok)).toEqual([true, true, true]);
   const kafka = await scene.kafka("dev");

@@ -4,8 +4,9 @@
 //   client.js    the library as one ES module, for browsers and bundlers
 //   client.cjs   the library as CommonJS
 //   node.js      what `import` loads on Node and Bun: a copy of client.cjs without imports, which a page can load too
+//   worker.js    the command `ayder-worker`
 
-import { copyFile, rm } from "node:fs/promises";
+import { chmod, copyFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { $ } from "bun";
 import packageFile from "../package.json" with { type: "json" };
@@ -47,12 +48,20 @@ async function shareClasses(out: string): Promise<void> {
   );
 }
 
-/** Replaces the folder `out` by the three forms of the library. This needs only Bun. */
+/** Replaces the folder `out` by the three forms of the library, and the command. This needs only Bun. */
 export async function buildClientCode(out: string): Promise<void> {
   await rm(out, { recursive: true, force: true });
   await Bun.build({ ...BUNDLE, outdir: out, naming: "client.js" });
   await buildBothForms(BUNDLE, out, "client.cjs", "node.js");
   await shareClasses(out);
+  await Bun.build({
+    entrypoints: [join(ROOT, "src/client/client/command/main.ts")],
+    target: "node",
+    banner: "#!/usr/bin/env node",
+    outdir: out,
+    naming: "worker.js",
+  });
+  await chmod(join(out, "worker.js"), 0o755);
 }
 
 /** Writes `types/`, without the folders of the layers: tsc copies these paths into the declarations of users' libraries. */
@@ -83,6 +92,7 @@ export async function buildClient(out: string): Promise<void> {
     description: "The client library of Ayder, for Node, Bun and browsers",
     license: packageFile.license,
     type: "module",
+    bin: { "ayder-worker": "worker.js" },
     // For tools that do not read `exports`.
     main: "./client.cjs",
     module: "./client.js",

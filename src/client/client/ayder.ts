@@ -14,7 +14,6 @@ import { Queues } from "./queues.ts";
 import { Schedules } from "./schedules.ts";
 import { type SqlOptions, type SqlResult, sql } from "./sql.ts";
 import { type TailOptions, tail } from "./tail.ts";
-import { GROUP } from "./tasks/record.ts";
 import { Tasks, type TasksOptions } from "./tasks/tasks.ts";
 import { Tokens } from "./tokens.ts";
 import { Topics } from "./topics.ts";
@@ -111,13 +110,7 @@ export class Ayder {
 
   /** A set of named tasks. Its topics and its keys have names that begin with `name` and a dot. */
   tasks(name: string, options?: TasksOptions): Tasks {
-    return new Tasks(
-      this,
-      name,
-      (topics, ...rest) =>
-        new Worker(new QueueSet(this.cluster, topics, GROUP), this.#tracing, ...rest),
-      options,
-    );
+    return new Tasks(this, name, this.#tracing, options);
   }
 
   /** Joins a group whose members share the partitions of a topic. What the handler adds to `txn` is stored exactly once. */

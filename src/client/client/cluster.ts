@@ -8,6 +8,7 @@ import {
   isKeysFull,
   isUntrusted,
 } from "./errors.ts";
+import type { LateReplies } from "./late-replies.ts";
 import { bodyOf } from "./messages.ts";
 import type { Warn } from "./options.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
@@ -62,6 +63,8 @@ export interface Call extends CallOptions {
   readonly isOptional?: boolean | undefined;
   /** Called after an attempt whose outcome is unknown. */
   readonly onDoubt?: (() => void) | undefined;
+  /** Takes over the requests that `text` or `json` gives up. */
+  readonly late?: LateReplies | undefined;
 }
 
 /** A reply whose body arrives in pieces. Reading fails with `unreachable` when the node is lost. */
@@ -268,15 +271,16 @@ export class Cluster {
     attempt.isSent = true;
     const headers: Record<string, string> = { ...call.headers, authorization: `Bearer ${token}` };
     if (this.#wantsForward) headers["ayder-forward"] = "1";
-    const send = (): Promise<Response> =>
+    const request = (signal: AbortSignal): Promise<Response> =>
       this.#fetch(node + call.path, {
         method: methodOf(call),
         headers,
         body: (call.body ?? null) as string | null,
         // `fetch` would not send the token to another node.
         redirect: "manual",
-        signal: control.signal,
+        signal,
       });
+    const send = () => call.late?.read(request, control.signal) ?? request(control.signal);
     const reply = await (call.waitMs ? untraced(send) : send());
     watch.heard();
     return reply;

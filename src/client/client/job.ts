@@ -46,8 +46,7 @@ export class Hold {
   readonly job: Job;
   readonly arrivedMs = performance.now();
   readonly queueLimitMs: number;
-  /** Whether the attempt before has expired, so that this job may have crashed its worker. */
-  readonly isSuspect: boolean;
+  readonly wire: WireJob;
   /** When the handler began. */
   beganMs: number | undefined;
   /** Ends the wait for the handler. Set while that runs. */
@@ -69,7 +68,7 @@ export class Hold {
     this.job = new Job(topic, group, wire, this);
     this.renewedMs = renewedMs;
     this.queueLimitMs = wire.timeout_ms ?? Infinity;
-    this.isSuspect = wire.expired === true;
+    this.wire = wire;
   }
 
   decide(verdict: Verdict): void {
@@ -91,6 +90,9 @@ export class Hold {
   }
 }
 
+/** What the worker knows about a job. Programs do not see it. */
+export let holdOf: (job: Job) => Hold;
+
 /** A job. `retry`, `reject` and `release` take effect when the handler ends; the last call counts. */
 export class Job extends Message {
   readonly topic: string;
@@ -103,6 +105,10 @@ export class Job extends Message {
   /** Whether it was dead, and a redrive has brought it back. */
   readonly isRedriven: boolean;
   readonly #hold: Hold;
+
+  static {
+    holdOf = (job) => job.#hold;
+  }
 
   constructor(topic: string, group: string, wire: WireJob, hold: Hold) {
     super(wire);
@@ -117,7 +123,7 @@ export class Job extends Message {
 
   /** Whether the attempt before has ended because its lease expired. */
   get hasExpired(): boolean {
-    return this.#hold.isSuspect;
+    return this.#hold.wire.expired === true;
   }
 
   /** Whether `retry`, `reject` or `release` was called, or the attempt was aborted. */
@@ -181,7 +187,7 @@ export function reasonOf(reason: unknown): string | undefined {
 }
 
 /** An error with its stack trace and its causes, or a long text. Undefined if `reasonOf` says all. */
-function traceOf(reason: unknown): string | undefined {
+export function traceOf(reason: unknown): string | undefined {
   if (typeof reason === "string")
     return reason.length > TEXT_CHARS_MAX ? cut(reason, REASON_CHARS_MAX) : undefined;
   try {

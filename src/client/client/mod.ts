@@ -40,8 +40,10 @@ export type { SqlOptions, SqlResult } from "./sql.ts";
 export type { TailOptions } from "./tail.ts";
 export type { Death, TaskHandler, TaskJob, TaskOptions } from "./tasks/definition.ts";
 export type { TaskHandle, TaskState } from "./tasks/handle.ts";
+export type { TaskHook, TaskRun, TaskSend } from "./tasks/hooks.ts";
 export type { InlineHandle } from "./tasks/inline.ts";
-export type { Priority } from "./tasks/record.ts";
+export type { Priority, TaskId } from "./tasks/record.ts";
+export type { TaskCounts } from "./tasks/steering.ts";
 export type {
   SendOptions,
   SendWithin,

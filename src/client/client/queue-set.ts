@@ -3,6 +3,7 @@
 import type { Cluster } from "./cluster.ts";
 import { needing } from "./errors.ts";
 import { Hold, type WireJob } from "./job.ts";
+import type { LateReplies } from "./late-replies.ts";
 import { optionCheck, refuse } from "./options.ts";
 import { Queue, type QueueSettings, type Result, type Terms } from "./queue.ts";
 
@@ -51,6 +52,7 @@ interface Member {
   readonly source: WorkSource;
   /** With weights, all queues have rank 0. */
   readonly rank: number;
+  attemptsMax?: number;
 }
 
 type Named = Pick<Result, "topic" | "group">;
@@ -83,8 +85,11 @@ export class QueueSet {
   /** Opens each queue. Returns the terms that are safe for all: the longest lease, and the fewest attempts. */
   async open(settings: QueueSettings | false | undefined, signal: AbortSignal): Promise<Terms> {
     const all: Terms[] = [];
-    for (const { queue, source } of this.#members)
-      all.push(await queue.open(source.queue ?? settings, { signal }));
+    for (const member of this.#members) {
+      const terms = await member.queue.open(member.source.queue ?? settings, { signal });
+      member.attemptsMax = terms.max_attempts;
+      all.push(terms);
+    }
     return {
       lease_ms: Math.max(...all.map((terms) => terms.lease_ms)),
       max_attempts: Math.min(...all.map((terms) => terms.max_attempts)),
@@ -101,6 +106,7 @@ export class QueueSet {
   lease(
     { acks, limit, leaseMs, waitMs, above }: LeaseRequest,
     signal: AbortSignal,
+    late: LateReplies,
   ): Promise<Leased> {
     const members = this.#members.slice(0, above);
     const send = (fields: object): Promise<Leased> => {
@@ -111,7 +117,14 @@ export class QueueSet {
         wait_ms: waitMs,
         encoding: "b64",
       });
-      return this.cluster.json({ path: "/broker/lease", body, isRepeatable: true, waitMs, signal });
+      return this.cluster.json({
+        path: "/broker/lease",
+        body,
+        isRepeatable: true,
+        waitMs,
+        signal,
+        late,
+      });
     };
     if (members.length === 1) {
       const { topic, group } = this.#memberOf({}).queue;
@@ -133,6 +146,20 @@ export class QueueSet {
     const hold = new Hold(queue.topic, queue.group, wire, renewedMs);
     hold.rank = rank;
     return hold;
+  }
+
+  /** Whether a job is in one of the last two attempts of its queue, but not in its first. */
+  isLast({ job }: Hold): boolean {
+    return job.attempt > 1 && job.attempt >= (this.#memberOf(job).attemptsMax ?? Infinity) - 1;
+  }
+
+  /** Gives back the jobs of one reply, which have not begun. */
+  async release(holds: readonly Hold[], signal: AbortSignal): Promise<void> {
+    for (const { queue } of this.#members) {
+      const own = holds.filter(({ job }) => this.queueOf(job) === queue);
+      for (const hold of own) hold.verdict ??= { kind: "release" };
+      if (own.length > 0) await queue.settle(own, [], 0, signal);
+    }
   }
 
   /** The queue of a job or a result. */

@@ -140,7 +140,7 @@ export function wireRecord(
     key_b64: typeof name === "object" ? toBase64(name) : undefined,
     partition,
     headers: refuseOpaque(headers),
-    delay_ms: delayMs,
+    delay_ms: typeof delayMs === "number" && delayMs > 0 ? Math.ceil(delayMs) : delayMs,
   };
 }
 
@@ -176,6 +176,21 @@ export class Transaction {
   constructor(warn: Warn, stamp?: Stamp) {
     this.#warn = warn;
     this.#stamp = stamp;
+  }
+
+  /** The reverse of `toJSON`, for an empty transaction. */
+  static fill(txn: Transaction, body: object): void {
+    const { expect, produce, commit, settle, kv, schedule, unschedule } = body as Partial<
+      Record<string, never[]>
+    >;
+    for (const one of expect ?? []) txn.#expect.push(one);
+    for (const one of produce ?? []) txn.#produce.push(one);
+    for (const one of commit ?? []) txn.#commit.push(one);
+    for (const one of settle ?? []) txn.#settle.push(one);
+    for (const one of kv ?? []) txn.#keys.set(one["key"], one);
+    const idOf = ({ topic, name }: never): string => JSON.stringify([topic, name]);
+    for (const one of schedule ?? []) txn.#schedule.set(idOf(one), one);
+    for (const one of unschedule ?? []) txn.#unschedule.set(idOf(one), one);
   }
 
   /** Stores nothing unless the key has this `cas`; 0: unless it does not exist. */

@@ -40,6 +40,8 @@ export interface Policy {
   /** Runs before the queues are opened. */
   prepare(): Promise<void>;
   limitMs?(job: Job): number | undefined;
+  /** Whether a crash would be the end of this job. Undefined: its queue decides. */
+  isLast?(job: Job): boolean | undefined;
   /** Gets each verdict `retry`. */
   afterFailure?(job: Job, verdict: Verdict): Verdict;
   /** Runs before a rejection is sent, while the worker still has the job. */

@@ -4,9 +4,11 @@
 
 import { AyderError, cancelled, chainOf, isTransient, stopped, timedOut } from "./errors.ts";
 import type { Hold, Job, Verdict, WireJob } from "./job.ts";
+import { LastAttempts } from "./last-attempts.ts";
+import { LateReplies } from "./late-replies.ts";
 import { checkMs, type StopOptions } from "./options.ts";
 import type { JobOutcome, Queue, Result } from "./queue.ts";
-import type { QueueSet } from "./queue-set.ts";
+import type { Leased, QueueSet } from "./queue-set.ts";
 import type { Tracing } from "./tracing.ts";
 import { storeCreating, Transaction } from "./transaction.ts";
 import { afterUnless, orAbort, pause } from "./waiting.ts";
@@ -26,6 +28,8 @@ const WAIT_MS = 1000;
 const PAUSE_MS = 500;
 /** When the time of a stop is over, the last settlements get this long. */
 const GIVE_BACK_MS = 2000;
+/** For so long after its end, a worker still gives back what a stalled node hands out. */
+const LATE_MS = 5000;
 /** The most jobs of one request, the most that are not acknowledged, and the most characters of their reasons. */
 const BATCH_MAX = 1000;
 const OTHERS_MAX = 100;
@@ -46,7 +50,7 @@ export class Worker {
   readonly #handler: JobHandler;
   readonly #options: WorkOptions;
   readonly #policy: Policy | undefined;
-  readonly #concurrency: number;
+  #concurrency: number;
   readonly #stopping = new AbortController();
   /** Ends a request for jobs that outlasts the stop, because no node answers. */
   readonly #leaving = new AbortController();
@@ -57,10 +61,16 @@ export class Worker {
   readonly #running = new Set<Hold>();
   readonly #acks: Hold[] = [];
   readonly #others: Hold[] = [];
-  /** A job whose last attempt has expired, while it waits or runs. It runs alone, so that another crash costs no other job. */
-  #suspect: Hold | undefined;
-  /** Whether the last jobs had a suspect. The worker then asks for one job, and only when it holds none. */
-  #isWary = false;
+  readonly #last = new LastAttempts((holds) => this.#release(holds));
+  readonly #late = new LateReplies(
+    (text) =>
+      this.#release(
+        (JSON.parse(text) as Leased).messages.map((wire) => this.#queues.hold(wire, 0)),
+      ),
+    () => this.#leaseMs,
+  );
+  /** False in a cluster that is too old to release a job with a delay. */
+  #mayPostpone = true;
   #leaseMs = 0;
   #attemptsMax = 0;
   #isLeasing = false;
@@ -102,6 +112,19 @@ export class Worker {
   /** Whether the worker takes jobs, or waits for a node to do so. False once it stops, by `stop`, `untilEmpty` or a failure. */
   get isAlive(): boolean {
     return !this.#stopping.signal.aborted;
+  }
+
+  /** How many handlers run at once. A change ends none that has begun, and with 0 none begins. */
+  get concurrency(): number {
+    return this.#concurrency;
+  }
+
+  set concurrency(count: number) {
+    if (!Number.isInteger(count) || count < 0)
+      throw new TypeError("concurrency must be a whole number, at least 0");
+    this.#concurrency = count;
+    this.#begin();
+    this.#stepSoon();
   }
 
   /** Finishes and settles the jobs that have begun, and gives the others back. A handler must not await it. */
@@ -154,6 +177,8 @@ export class Worker {
       this.#step();
     });
     clearInterval(ticking);
+    this.#late.endIn(LATE_MS);
+    this.#finish = undefined;
     this.#stopping.abort();
     if (this.#failure !== undefined) throw this.#failure.error;
   }
@@ -176,38 +201,38 @@ export class Worker {
     const isStopping = this.#stopping.signal.aborted;
     const isDrained = this.#isEmpty && this.#options.untilEmpty === true;
     if (isStopping) this.#giveBack(this.#waiting.splice(0));
-    this.#tendSuspect();
     const free = this.#concurrency - this.#running.size - this.#waiting.length;
-    const room = this.#isWary ? 1 : Math.min(BATCH_MAX, free + this.#ahead());
+    const room = Math.min(BATCH_MAX, free + this.#ahead());
     // Failed jobs that wait for their request count too, or they could pile up without limit.
     const mayLease =
       !(this.#isLeasing || isStopping || isDrained) &&
       this.#others.length < BATCH_MAX &&
-      (!this.#isWary || (this.#suspect === undefined && this.#isIdle));
+      !this.#last.isReleasing;
     if (mayLease && (this.#acks.length > 0 ? room : free) > 0)
       void (this.#restMs > 0 ? this.#sitOut() : this.#lease(room));
     this.#watchHigher();
     if (!this.#isSettling) void this.#settle();
-    const isBusy = this.#isLeasing || !this.#isIdle || this.#suspect !== undefined;
+    const isBusy = this.#isLeasing || !this.#isIdle || this.#last.isReleasing;
     if (!isBusy && (isStopping || isDrained)) this.#finish();
   }
 
-  /** Whether the worker holds no job but a suspect and the acknowledgements that the next lease would carry. */
+  /** Whether the worker holds no job but the acknowledgements that the next lease would carry. */
   get #isIdle(): boolean {
     return this.#running.size + this.#others.length === 0 && !this.#isSettling && !this.#isWatching;
   }
 
-  /** Begins the suspect when the node has confirmed the end of all other jobs, or gives it back. */
-  #tendSuspect(): void {
-    const hold = this.#suspect;
-    if (hold === undefined || hold.beganMs !== undefined) return;
-    const isLost = hold.isOver || performance.now() >= hold.renewedMs + this.#leaseMs;
-    if (isLost || !this.isAlive || this.#restMs > 0) {
-      this.#suspect = undefined;
-      this.#giveBack([hold]);
-    } else if (this.#isIdle && !this.#isLeasing && this.#acks.length === 0) {
-      this.#running.add(hold);
-      void this.#perform(hold);
+  /** Gives jobs back in a request of their own. Resolves to whether the node has confirmed that. */
+  async #release(holds: readonly Hold[]): Promise<boolean> {
+    try {
+      await this.#queues.release(holds, this.#abandoning.signal);
+      return true;
+    } catch (error) {
+      if (isTooOld(error)) this.#mayPostpone = false;
+      else this.report(error);
+      this.#giveBack(holds);
+      return false;
+    } finally {
+      setTimeout(() => this.#stepSoon(), 0);
     }
   }
 
@@ -246,14 +271,21 @@ export class Worker {
     const { signal } = this.#leaving;
     try {
       const request = { acks, limit, leaseMs: this.#leaseMs, waitMs };
-      const { messages, results = [], rate_left: left } = await this.#queues.lease(request, signal);
+      const {
+        messages,
+        results = [],
+        rate_left: left,
+      } = await this.#queues.lease(request, signal, this.#late);
       if ((left ?? 0) + messages.length > (this.#rateLeft ?? 0)) this.#rateWasted = 0;
       this.#rateLeft = left;
       // The node looks for jobs before the acknowledgements take effect, and each of those can free the next job of its key.
       const isNone = messages.length === 0 && acks.length === 0;
       // A rate, or the limit of leases, may hold ready jobs back.
       this.#isHeldBack =
-        untilEmpty && isNone && (await this.#queues.hasReady(signal).catch(() => true));
+        untilEmpty &&
+        isNone &&
+        (this.#last.hasPostponed(sentMs) ||
+          (await this.#queues.hasReady(signal).catch(() => true)));
       this.#isEmpty = isNone && !this.#isHeldBack && settlements === this.#settlements;
       if (messages.length === 0) this.#streak = 0;
       this.#conclude(acks, this.#queues.finder(results));
@@ -269,13 +301,13 @@ export class Worker {
   /** Keeps a poll open on the queues above the jobs that wait. It is short, as their wait is. */
   #watchHigher(): void {
     const above = this.#waiting.at(0)?.rank ?? 0;
-    if (above === 0 || this.#isWatching) return;
+    if (above === 0 || this.#isWatching || this.#concurrency === 0) return;
     this.#isWatching = true;
     const [sentMs, limit] = [performance.now(), Math.min(BATCH_MAX, this.#concurrency)];
     const request = { acks: [], limit, leaseMs: this.#leaseMs, waitMs: WAITING_MS_MAX, above };
     const { signal } = this.#leaving;
     void this.#queues
-      .lease(request, signal)
+      .lease(request, signal, this.#late)
       .then(({ messages }) => this.#take(messages, this.#renewedMs(sentMs)))
       .catch((error: unknown) => (signal.aborted ? undefined : this.#failed(error)))
       .then(() => {
@@ -291,22 +323,15 @@ export class Worker {
 
   #take(messages: readonly WireJob[], renewedMs: number): void {
     const holds = messages.map((wire) => this.#queues.hold(wire, renewedMs));
-    const suspect = holds.find((hold) => hold.isSuspect);
-    if (suspect !== undefined || this.#suspect !== undefined) this.#isolate(holds, suspect);
-    else if (holds.length > 0) this.#lineUp(holds);
-  }
-
-  /** Gives back all jobs that have not begun, but one suspect. */
-  #isolate(holds: readonly Hold[], suspect: Hold | undefined): void {
-    this.#isWary = true;
-    // The time limit of a queue would run out while the suspect waits for the handlers.
-    const mayWait = this.#running.size === 0 || suspect?.queueLimitMs === Infinity;
-    if (mayWait) this.#suspect ??= suspect;
-    this.#giveBack([...this.#waiting.splice(0), ...holds.filter((hold) => hold !== this.#suspect)]);
+    const isLast = (hold: Hold): boolean =>
+      isAgain(hold) &&
+      this.#mayPostpone &&
+      (this.#policy?.isLast?.(hold.job) ?? this.#queues.isLast(hold));
+    const kept = this.#last.admit(holds, isLast);
+    if (kept.length > 0) this.#lineUp(kept);
   }
 
   #lineUp(holds: readonly Hold[]): void {
-    this.#isWary = false;
     // Lower jobs yield, because the higher queue may have more than this reply has brought.
     const lower = this.#waiting.findIndex(({ rank }) => rank > (holds[0] as Hold).rank);
     const streak = this.#streak;
@@ -316,7 +341,7 @@ export class Worker {
     // A crash costs each waiting job an attempt. So only first attempts wait, and never a last one.
     if (holds.some(isAgain)) {
       this.#waiting.sort((a, b) => a.rank - b.rank || Number(isAgain(b)) - Number(isAgain(a)));
-      const beyond = this.#waiting.splice(this.#concurrency - this.#running.size);
+      const beyond = this.#waiting.splice(Math.max(0, this.#concurrency - this.#running.size));
       const again = beyond.filter(isAgain);
       const rankMax = again[0]?.rank ?? Infinity;
       this.#waiting.push(...beyond.filter((hold) => !isAgain(hold) && hold.rank <= rankMax));
@@ -355,6 +380,15 @@ export class Worker {
   }
 
   async #perform(hold: Hold): Promise<void> {
+    const gate = this.#last.gateOf(hold);
+    if (gate !== undefined && !((await gate) && this.isAlive && !hold.job.signal.aborted)) {
+      this.#running.delete(hold);
+      return this.#giveBack([hold]);
+    }
+    return this.#attempt(hold);
+  }
+
+  async #attempt(hold: Hold): Promise<void> {
     const { job } = hold;
     const { cluster } = this.#queues;
     const span = this.#tracing?.working(job);
@@ -399,7 +433,7 @@ export class Worker {
       await this.#policy?.beforeReject?.(job, hold.verdict);
     // The release frees the key of a cancelled job, so it waits for the end of the handler.
     if (hold.isCancelled && !isStored) hold.verdict = { kind: "release" };
-    if (hold === this.#suspect) this.#suspect = undefined;
+    if (isStored) this.#last.ended(hold);
     this.#handlerMs +=
       (performance.now() - beganMs - this.#handlerMs) / Math.min(8, ++this.#streak);
     this.#running.delete(hold);
@@ -435,8 +469,6 @@ export class Worker {
       !hold.isOver && nowMs - hold.renewedMs > this.#leaseMs / 3;
     const due: Hold[] = [];
     for (const hold of this.#running) if (isDue(hold)) due.push(hold);
-    if (this.#suspect && !this.#running.has(this.#suspect) && isDue(this.#suspect))
-      due.push(this.#suspect);
     due.sort((a, b) => a.renewedMs - b.renewedMs).splice(BATCH_MAX - OTHERS_MAX);
     const ended = this.#others.splice(0, countThatFits(this.#others));
     ended.push(...this.#acks.splice(0, BATCH_MAX - ended.length - due.length));
@@ -470,25 +502,27 @@ export class Worker {
     } catch (error) {
       await this.#failed(error);
       // An older cluster has refused the delay of a release. That stops the worker, but must not cost the jobs an attempt.
-      const isTooOld = error instanceof AyderError && "feature" in error.reply;
-      for (const hold of isTooOld ? ended : [])
+      for (const hold of isTooOld(error) ? ended : [])
         if (hold.verdict?.kind === "release") hold.verdict = { kind: "release" };
-      this.#others.push(...(isTooOld ? ended : this.#worthAnotherCall(ended, error)));
+      this.#others.push(...(isTooOld(error) ? ended : this.#worthAnotherCall(ended, error)));
     }
   }
 
   /** The settlements of a failed call that are worth another. The others are reported, because their jobs may run again. */
   #worthAnotherCall(holds: readonly Hold[], error: unknown): Hold[] {
-    return holds.filter(({ job, beganMs, renewedMs }) => {
+    return holds.filter((hold) => {
+      const { job, beganMs, renewedMs } = hold;
       const isWorth =
         !this.#stopping.signal.aborted && performance.now() < renewedMs + this.#leaseMs;
       if (!isWorth && beganMs !== undefined) this.report(error, job);
+      if (!isWorth) this.#last.ended(hold);
       return isWorth;
     });
   }
 
   #conclude(ended: readonly Hold[], resultOf: (hold: Hold) => Result | undefined): void {
     for (const hold of ended) {
+      this.#last.ended(hold);
       if (hold.beganMs === undefined) continue;
       const result = resultOf(hold);
       const isCancelled = hold.isCancelled || result?.cancelled === true;
@@ -530,6 +564,9 @@ export class Worker {
     }
   }
 }
+
+const isTooOld = (error: unknown): boolean =>
+  error instanceof AyderError && "feature" in error.reply;
 
 const isAgain = ({ job }: Hold): boolean => job.attempt > 1;
 

@@ -39,8 +39,8 @@ test.if(hasTools("node"))(
     const address = await readUntil(node.stderr, /127\.0\.0\.1:[1-9]\d*(?=\D)/);
     const blocks = blocksOf(await Bun.file(join(ROOT, "README.md")).text());
     const program = blocks.find(({ kind }) => kind === "js")?.body ?? "";
-    await Bun.write(join(clone, "example.js"), program.replace("localhost:1109", address));
-    const example = stack.use(Bun.spawn(["node", "example.js"], { cwd: clone }));
+    await Bun.write(join(clone, "example.mjs"), program.replace("localhost:1109", address));
+    const example = stack.use(Bun.spawn(["node", "example.mjs"], { cwd: clone }));
 
     expect(await readUntil(example.stdout, /.*\n/)).toBe("{ item: 'pen' }\n");
   },

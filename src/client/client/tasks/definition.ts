@@ -99,7 +99,7 @@ export function afterFailure(
 
 /** Why a task is dead before its handler runs; undefined if it is not. */
 export function refusalOf({ attempts, expiresMs }: Definition, job: Job): string | undefined {
-  // The crash may have been another job's, so the task gets one attempt alone.
+  // The crash may have been another job's, so the task gets one more attempt.
   if (job.attempt > attempts + 1)
     return `Its worker crashed or lost it in ${job.attempt - 1} attempts`;
   if (expiresMs === undefined || job.isRedriven) return undefined;

@@ -1,24 +1,24 @@
 // What the sender of a task can learn of it, and do to it.
 
 import type { CallOptions } from "../cluster.ts";
-import { AyderError, isTransient, unless } from "../errors.ts";
+import { AyderError, isTransient } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
 import { checkMs } from "../options.ts";
 import { groupPathOf } from "../paths.ts";
 import { after, onAbort, orAbort, pause } from "../waiting.ts";
 import {
-  type Client,
-  DAY_MS,
   GROUP,
   type Outcome,
   type Place,
   resultOf,
+  stateOf,
   stemOf,
+  type TaskState,
 } from "./record.ts";
-import type { Results } from "./results.ts";
+import { cancelAt, type Shared } from "./steering.ts";
 
-/** `ended`: it is over, and no outcome is stored. */
-export type TaskState = "waiting" | "running" | "done" | "failed" | "cancelled" | "ended";
+// The declarations of users' libraries name this type by this file.
+export type { TaskState };
 
 /** One send of a task. `String(handle)` is what `tasks.handle` takes, in any process and either language. */
 export interface TaskHandle<Result = unknown> {
@@ -33,13 +33,6 @@ export interface TaskHandle<Result = unknown> {
   toJSON(): string;
 }
 
-/** What the handles of one set share. */
-export interface Shared {
-  readonly ayder: Client;
-  readonly set: string;
-  readonly results: Results;
-}
-
 type Look = { readonly state: TaskState; readonly outcome?: Outcome };
 
 const LOOK_MS_MIN = 250;
@@ -49,19 +42,13 @@ const RUNNING: Partial<Record<JobState, TaskState>> = {
   delayed: "waiting",
   leased: "running",
 };
-const STATES = {
-  task_failed: "failed",
-  cancelled: "cancelled",
-  result_unavailable: "done",
-} as const;
-
-/** The state of a task with an outcome. */
-export const stateOf = ({ error }: Outcome): TaskState => (error ? STATES[error.code] : "done");
 
 /** The handle of a task in a cluster. */
 export class Handle<Result> implements TaskHandle<Result> {
   readonly #shared: Shared;
   readonly #place: Place;
+  /** The end that it has reported. The end of a later send with its id must not replace that. */
+  #end: Look | undefined;
 
   constructor(shared: Shared, place: Place) {
     this.#shared = shared;
@@ -81,7 +68,23 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   async state(): Promise<TaskState> {
-    return (await this.#look(true)).state;
+    return this.#keep(await this.#look(true)).state;
+  }
+
+  /** A failure is not kept, since a dead task can be run again. */
+  #keep(look: Look): Look {
+    if (this.#place.id !== undefined && ["done", "cancelled", "ended"].includes(look.state))
+      this.#end = look;
+    return look;
+  }
+
+  /** Whether the first outcome at or after this send is its own, as far as anything tells. */
+  #isOwn(at: number, outcome: Outcome): boolean {
+    const { offset } = this.#place;
+    const { from, begun } = outcome.error ? outcome : {};
+    if ((from ?? at) <= offset) return true;
+    // Only a send that has begun can have taken the place of earlier ones.
+    return this.#end === undefined && (from === undefined || begun === true);
   }
 
   async progress<T>(): Promise<T | undefined> {
@@ -90,6 +93,7 @@ export class Handle<Result> implements TaskHandle<Result> {
 
   /** @param isThorough Whether a task without an outcome is looked up in its queue. */
   async #look(isThorough: boolean, signal?: AbortSignal): Promise<Look> {
+    if (this.#end?.outcome !== undefined) return this.#end;
     const { results } = this.#shared;
     const { offset, id } = this.#place;
     const read = () => results.read<Outcome>("r", this.#place, signal);
@@ -98,11 +102,12 @@ export class Handle<Result> implements TaskHandle<Result> {
     // A worker stores an outcome before the job is settled, or with it. So once the job is, no earlier outcome can appear.
     if (found?.offset !== offset) {
       const job = await this.#job(offset, signal);
-      const state = RUNNING[((id !== undefined && !found && job.successor) || job).state];
+      const state =
+        RUNNING[((id !== undefined && !found && !this.#end && job.successor) || job).state];
       if (state !== undefined) return { state };
       found = await read();
     }
-    if (!found) return { state: "ended" };
+    if (!found || !this.#isOwn(found.offset, found.value)) return { state: "ended" };
     // An error counts only while its job is dead.
     const isFailed = found.value.error?.code === "task_failed";
     const again = isFailed ? RUNNING[(await this.#job(found.offset, signal)).state] : undefined;
@@ -159,6 +164,7 @@ export class Handle<Result> implements TaskHandle<Result> {
       const look = await results
         .inTurn(() => this.#look(isThorough, signal))
         .catch(unlessTransient);
+      if (look && (look.outcome || wasEnded)) this.#keep(look);
       if (look?.outcome !== undefined) return look.outcome;
       // A cancellation stores its outcome after it has ended the task.
       if (wasEnded && look?.state === "ended") {
@@ -173,25 +179,8 @@ export class Handle<Result> implements TaskHandle<Result> {
     }
   }
 
-  async cancel(): Promise<boolean> {
-    const { ayder, results } = this.#shared;
-    const { partition, offset, name, id } = this.#place;
-    const topic = id === undefined ? undefined : await ayder.topics.get(this.#topic);
-    const end = topic?.partitions[partition]?.nextOffset ?? 0;
-    const which = id === undefined ? { partition, offset } : { key: `${name}/${id}` };
-    let count = 0;
-    for (let more = true; more; ) {
-      const reply = await ayder.queues.cancel(this.#topic, GROUP, which);
-      count += reply.discarded + reply.cancelled;
-      more = reply.more;
-    }
-    // At the last offset, it is the first outcome for each send that had none, and for no later one.
-    const last = { ...this.#place, offset: Math.max(offset, end - 1) };
-    const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
-    // Without room for that, the task is `ended`.
-    if (count > 0)
-      await results.put("r", last, { error }, DAY_MS, id === undefined).catch(unless("overloaded"));
-    return count > 0;
+  cancel(): Promise<boolean> {
+    return cancelAt(this.#shared, this.#place);
   }
 }
 

@@ -5,8 +5,9 @@ import { bytesOf, toBase64 } from "../messages.ts";
 import type { Warn } from "../options.ts";
 import { Transaction } from "../transaction.ts";
 import { afterFailure, type Definition, outcomeText } from "./definition.ts";
-import { stateOf, type TaskHandle } from "./handle.ts";
-import { GROUP, type Outcome, type recordOf, resultOf } from "./record.ts";
+import type { TaskHandle } from "./handle.ts";
+import { around, type TaskHook, type TaskRun } from "./hooks.ts";
+import { GROUP, type Outcome, type recordOf, resultOf, stateOf } from "./record.ts";
 
 /** The handle of a task that has run inline. */
 export interface InlineHandle<Result = unknown> extends TaskHandle<Result> {
@@ -29,6 +30,7 @@ export async function runInline<Result>(
   definition: Definition,
   { topic, id, record, text }: Sent,
   warn: Warn,
+  hooks: readonly TaskHook<TaskRun>[],
 ): Promise<InlineHandle<Result>> {
   const encoded = (content: string): string => toBase64(bytesOf(content));
   const { value, key, headers } = record;
@@ -48,9 +50,13 @@ export async function runInline<Result>(
   for (let runs = 1; outcome === undefined; runs++) {
     const hold = new Hold(topic, GROUP, { ...wire, attempt }, 0);
     const job = Object.assign(hold.job, { id, progress });
+    const hooked = (isOnDead: boolean, act: (args: object) => unknown): Promise<unknown> => {
+      const run = { name: headers.task, id, args: JSON.parse(value), job, txn, isOnDead };
+      return around(hooks, run, () => act(run.args));
+    };
     let result: unknown;
     try {
-      result = await definition.handler(JSON.parse(value), job, txn);
+      result = await hooked(false, (args) => definition.handler(args, job, txn));
     } catch (error) {
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });
     }
@@ -64,7 +70,10 @@ export async function runInline<Result>(
     if (verdict.kind === "retry") attempt += 1;
     if (verdict.kind !== "reject" && runs < RUNS_MAX) continue;
     const reason = verdict.trace ?? verdict.reason ?? "";
-    await definition.onDead?.(JSON.parse(value), { reason, attempts: attempt, id }, txn);
+    if (definition.onDead)
+      await hooked(true, (args) =>
+        definition.onDead?.(args, { reason, attempts: attempt, id }, txn),
+      );
     outcome = { error: { code: "task_failed", message: reason } };
   }
   const ended = outcome;

@@ -53,7 +53,22 @@ export type Outcome =
         readonly code: "task_failed" | "cancelled" | "result_unavailable";
         readonly message: string;
       };
+      /** The lowest offset that a cancellation has taken, and whether that send had begun. */
+      readonly from?: number;
+      readonly begun?: boolean;
     };
+
+/** `ended`: it is over, and no outcome is stored. */
+export type TaskState = "waiting" | "running" | "done" | "failed" | "cancelled" | "ended";
+
+const STATES = {
+  task_failed: "failed",
+  cancelled: "cancelled",
+  result_unavailable: "done",
+} as const;
+
+/** The state of a task with an outcome. */
+export const stateOf = ({ error }: Outcome): TaskState => (error ? STATES[error.code] : "done");
 
 const isName = (name: unknown): name is string =>
   typeof name === "string" && name !== "" && name.length <= NAME_CHARS_MAX && !name.includes("/");
@@ -65,6 +80,23 @@ export function checkName(name: string): void {
   if (!isName(name))
     throw new TypeError(`The name of a task must have 1 to ${NAME_CHARS_MAX} characters, and no /`);
 }
+
+/** An id as programs give it. */
+export type TaskId = string | number | bigint;
+
+/** The text of a numeric id. Anything else stays, for `recordOf` to judge. */
+export const idOf = <Other>(id: TaskId | Other): string | Other =>
+  typeof id === "bigint" || Number.isSafeInteger(id) ? `${id}` : (id as Other);
+
+/** The names of an id's timers. That of a debounce begins with a slash, so that it replaces no schedule. */
+export const timersOf = (name: string, id: string) => ({
+  debounce: `/${name}/${id}`,
+  schedule: `${name}/${id}`,
+});
+
+/** The key that exists while an id is throttled. */
+export const throttleKeyOf = (set: string, name: string, id: string): string =>
+  `${set}.results/t/${encodeURIComponent(name)}/${encodeURIComponent(id)}`;
 
 /** The record of a send. Throws `TypeError` for a wrong part. */
 export function recordOf(name: string, args: unknown, id: string | undefined, priority: Priority) {
@@ -85,9 +117,14 @@ export function recordOf(name: string, args: unknown, id: string | undefined, pr
 }
 
 /** The task in a record, or why it is none. */
-export function taskIn(
-  message: Message,
-): { readonly name: string; readonly id: string | undefined; readonly args: object } | string {
+export function taskIn(message: Message):
+  | {
+      readonly name: string;
+      readonly id: string | undefined;
+      readonly args: object;
+      readonly json: string;
+    }
+  | string {
   const [name, { key }] = [message.headers["task"], message];
   if (!isName(name)) return `${NO_TASK}it has no header "task" with a name`;
   const id = key?.startsWith(`${name}/`) ? key.slice(name.length + 1) : undefined;
@@ -96,7 +133,7 @@ export function taskIn(
   try {
     const args: unknown = message.bytes.length === 0 ? {} : message.json();
     if (typeof args === "object" && args !== null && !Array.isArray(args))
-      return { name, id, args };
+      return { name, id, args, json: message.text() };
   } catch {
     // The next line names the fault.
   }

@@ -3,10 +3,12 @@
 import { AyderError, isKeysFull } from "../errors.ts";
 import { type Job, reasonOf, type Verdict } from "../job.ts";
 import type { Transaction } from "../transaction.ts";
-import type { Policy, Store } from "../work-options.ts";
+import type { JobHandler, Policy, Store } from "../work-options.ts";
 import { afterFailure, type Definition, jittered, outcomeText, refusalOf } from "./definition.ts";
-import type { Shared } from "./handle.ts";
+import { around, type TaskHook, type TaskRun } from "./hooks.ts";
 import { DAY_MS, keyOf, NO_TASK, type Place, type Priority, taskIn } from "./record.ts";
+import type { Shared } from "./steering.ts";
+import { warnOfRounding } from "./warnings.ts";
 
 const UNKNOWN = "Unknown task ";
 /** The most unknown jobs that are remembered, and how long one that does not come back is. */
@@ -18,6 +20,9 @@ const PROGRESS_MS = 1000;
 
 interface Parts extends Shared {
   readonly definitions: ReadonlyMap<string, Definition>;
+  readonly hooks: readonly TaskHook<TaskRun>[];
+  /** Has another process call `run`. */
+  readonly elsewhere?: JobHandler | undefined;
   readonly unknownMs: number;
   readonly report: (error: unknown, job?: Job) => void;
 }
@@ -60,6 +65,11 @@ export class Runner implements Omit<Policy, "prepare"> {
     return this.#definitionOf(job)?.timeoutMs;
   }
 
+  isLast(job: Job): boolean | undefined {
+    if (this.#parts.elsewhere !== undefined) return false;
+    return this.#isLetter(job) ? undefined : job.attempt - 1 === this.#definitionOf(job)?.attempts;
+  }
+
   afterFailure(job: Job, verdict: Verdict): Verdict {
     if (this.#isLetter(job)) return { ...verdict, delayMs: 1000 * 4 ** (job.attempt - 1) };
     const definition = this.#definitionOf(job);
@@ -77,17 +87,23 @@ export class Runner implements Omit<Policy, "prepare"> {
     const refusal = refusalOf(definition, job);
     if (refusal !== undefined) return job.reject(refusal);
     const place = this.#placeOf(job, task);
+    const { elsewhere, hooks, ayder } = this.#parts;
+    const { resultTtlMs: ttlMs } = definition;
+    const kept = ttlMs === undefined ? undefined : { key: this.#outcomeKey(place), ttlMs };
+    if (kept !== undefined) this.#results.set(job, kept);
+    if (elsewhere !== undefined) return void (await elsewhere(job, txn));
+    warnOfRounding(name, task.json, ayder.cluster.warn);
     // An earlier attempt may have stored an error, which no longer holds.
-    if (job.isRedriven || job.hasExpired)
-      await this.#parts.ayder.keys
+    if (job.isRedriven || job.hasExpired || job.attempt > definition.attempts)
+      await ayder.keys
         .delete(this.#outcomeKey(place))
         .catch((error: unknown) => this.#parts.report(error, job));
     const progress = this.#progressOf(job, place);
-    const result = await definition.handler(args, Object.assign(job, { id, progress }), txn);
-    const { resultTtlMs: ttlMs } = definition;
-    if (ttlMs === undefined || job.isDecided) return;
-    const key = this.#outcomeKey(place);
-    this.#results.set(job, { key, ttlMs });
+    const handle = () => definition.handler(args, taskJob, txn);
+    const taskJob = Object.assign(job, { id, progress });
+    const result = await around(hooks, { name, id, args, job, txn, isOnDead: false }, handle);
+    if (kept === undefined || job.isDecided) return;
+    const { key } = kept;
     try {
       txn.put(key, outcomeText(result), { ttlMs });
     } catch (error) {
@@ -127,16 +143,21 @@ export class Runner implements Omit<Policy, "prepare"> {
     // Another worker may have its `onDead`.
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
-    await definition?.onDead?.(
-      task.args,
-      { reason: trace, attempts: Number(attempts), id: task.id },
-      txn,
-    );
+    if (!definition?.onDead) return;
+    const [{ elsewhere, hooks }, { name, id, args }] = [this.#parts, task];
+    const act = () =>
+      definition.onDead?.(args, { reason: trace, attempts: Number(attempts), id }, txn);
+    await (elsewhere?.(letter, txn) ??
+      around(hooks, { name, id, args, job: letter, txn, isOnDead: true }, act));
   }
 
   /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */
   #postpone(job: Job): boolean {
     const [name, nowMs] = [`${job.topic}/${job.partition}/${job.offset}`, performance.now()];
+    const { ayder, set } = this.#parts;
+    ayder.cluster.warn(
+      `This worker postpones the unknown task ${JSON.stringify(job.headers["task"])}: all workers of ${set} should know the same tasks`,
+    );
     const strangers = this.#strangers;
     const known = strangers.get(name) ?? { firstMs: nowMs, lastMs: nowMs };
     strangers.delete(name);

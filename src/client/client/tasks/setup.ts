@@ -5,6 +5,8 @@ import { groupPathOf, queryOf, segmentOf } from "../paths.ts";
 import type { QueueSettings } from "../queue.ts";
 import { type Client, DAY_MS, GROUP, PRIORITIES } from "./record.ts";
 
+/** For how long a new set keeps its finished tasks. */
+export const RETENTION_MS = 7 * DAY_MS;
 /** Unlike 0, this also overrides a rule for all topics. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 const DEAD: QueueSettings = { maxAttempts: 5, backoffMs: [0], retain: true };
@@ -38,7 +40,7 @@ export async function setUp(ayder: Client, set: string): Promise<void> {
       if (isMissing && !isDead) await forgetOutcomes(ayder, set, part);
       if (isMissing)
         await ayder.topics.create(topic, { partitions: 1 }).catch(unless("topic_exists"));
-      const rule = isDead ? { ttl_ms: NO_LIMIT, max_bytes: NO_LIMIT } : { ttl_ms: 7 * DAY_MS };
+      const rule = isDead ? { ttl_ms: NO_LIMIT, max_bytes: NO_LIMIT } : { ttl_ms: RETENTION_MS };
       await ayder.cluster.text({
         path: "/broker/retention",
         body: { topic, ...rule },
@@ -54,9 +56,12 @@ export async function setUp(ayder: Client, set: string): Promise<void> {
 }
 
 /** A new topic begins at offset 0 again, so the keys of an earlier one would be taken for its own. */
-async function forgetOutcomes({ cluster }: Client, set: string, priority: string): Promise<void> {
-  for (const kind of ["r", "p"]) {
-    const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix: `${kind}/${priority}/` })}`;
-    while ((await cluster.json<{ truncated: boolean }>({ method: "DELETE", path })).truncated);
-  }
+async function forgetOutcomes(ayder: Client, set: string, priority: string): Promise<void> {
+  for (const kind of ["r", "p"]) await deleteKeys(ayder, set, `${kind}/${priority}/`);
+}
+
+/** Deletes the keys of a set that have a prefix. */
+export async function deleteKeys({ cluster }: Client, set: string, prefix: string): Promise<void> {
+  const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix })}`;
+  while ((await cluster.json<{ truncated: boolean }>({ method: "DELETE", path })).truncated);
 }

@@ -1,33 +1,61 @@
 // Named tasks on three work queues, one for each priority. The node knows nothing of them.
 
 import { unless } from "../errors.ts";
-import type { Job } from "../job.ts";
+import { holdOf, type Job } from "../job.ts";
 import { checkMs, optionCheck, refuse } from "../options.ts";
 import type { OutboxConnection } from "../outbox.ts";
-import type { WorkTopics } from "../queue-set.ts";
+import { QueueSet } from "../queue-set.ts";
+import type { Tracing } from "../tracing.ts";
 import {
   type ScheduleSettings,
-  type Transaction,
+  store,
+  Transaction,
   WRITE_OPTIONS,
   type WriteOptions,
 } from "../transaction.ts";
-import type { JobHandler, Policy, WorkOptions } from "../work-options.ts";
-import type { Worker } from "../worker.ts";
+import type { WorkOptions } from "../work-options.ts";
+import { Worker } from "../worker.ts";
 import { type Definition, definitionOf, type TaskHandler, type TaskOptions } from "./definition.ts";
-import { Handle, type Shared, type TaskHandle } from "./handle.ts";
+import {
+  type Begun,
+  begin,
+  delegating,
+  type Elsewhere,
+  FOR_COMMAND,
+  type Order,
+} from "./elsewhere.ts";
+import { Handle, type TaskHandle } from "./handle.ts";
+import { around, type TaskHook, type TaskRun, type TaskSend } from "./hooks.ts";
 import { runInline } from "./inline.ts";
 import {
   type Client,
   checkName,
+  GROUP,
+  idOf,
   PRIORITIES,
   type Priority,
   placeIn,
   recordOf,
   stemOf,
+  type TaskId,
+  type TaskState,
+  throttleKeyOf,
+  timersOf,
 } from "./record.ts";
 import { Results } from "./results.ts";
 import { Runner } from "./runner.ts";
 import { setUp } from "./setup.ts";
+import {
+  cancelId,
+  countsOf,
+  eachTopic,
+  emptySet,
+  retryDead,
+  type Shared,
+  stateOfId,
+  type TaskCounts,
+} from "./steering.ts";
+import { delayCheck, warnOfNonFinite } from "./warnings.ts";
 
 /** How a set of tasks works. */
 export interface TasksOptions {
@@ -38,7 +66,7 @@ export interface TasksOptions {
 /** How a task is sent. */
 export interface SendOptions extends WriteOptions {
   /** Sends with one id and priority that wait together run once, with the newest arguments. */
-  readonly id?: string | undefined;
+  readonly id?: TaskId | undefined;
   /** Default: `normal`. */
   readonly priority?: Priority | undefined;
   readonly delayMs?: number | undefined;
@@ -63,7 +91,7 @@ export interface TaskWorkOptions extends Omit<WorkOptions, "queue"> {
 }
 
 /** A running worker of tasks. */
-export type TaskWorker = Pick<Worker, "done" | "isAlive" | "stop" | "rest">;
+export type TaskWorker = Pick<Worker, "done" | "isAlive" | "stop" | "rest" | "concurrency">;
 
 // biome-ignore lint/suspicious/noExplicitAny: a handler without annotations may take any argument apart.
 type Untyped = Record<string, any>;
@@ -80,19 +108,33 @@ export interface Task<Args = object, Result = unknown> {
   send(args: Args, options: SendWithin): Promise<undefined>;
   send(...given: Given<Args, SendOptions>): Promise<TaskHandle<Result>>;
   /** Sends the task once `delayMs` have passed without another call with this id. */
-  debounce(id: string, delayMs: number, ...given: Given<Args, Prioritized>): Promise<void>;
+  debounce(id: TaskId, delayMs: number, ...given: Given<Args, Prioritized>): Promise<void>;
+  /** Runs the task once, `ms` after the first call and with its arguments. Resolves to false for the calls in between. */
+  throttle(id: TaskId, ms: number, ...given: Given<Args, Prioritized>): Promise<boolean>;
+  /** As `tasks.cancel` and `tasks.state`. */
+  cancel(id: TaskId): Promise<boolean>;
+  state(id: TaskId): Promise<TaskState>;
   /** Sends the task again and again, with this id. The same call again changes nothing. */
-  schedule(id: string, when: Recurrence, ...given: Given<Args, Prioritized>): Promise<void>;
+  schedule(id: TaskId, when: Recurrence, ...given: Given<Args, Prioritized>): Promise<void>;
   /** Ends a schedule or a debounce. Resolves to whether there was one. */
-  unschedule(id: string, options?: Prioritized): Promise<boolean>;
+  unschedule(id: TaskId, options?: Prioritized): Promise<boolean>;
 }
 
-type Work = (
-  topics: WorkTopics,
-  handler: JobHandler,
-  options: WorkOptions,
-  policy: Policy,
-) => Worker;
+/** What `ayder-worker` uses of a set. */
+export interface CommandPort {
+  readonly set: string;
+  work(options: TaskWorkOptions, elsewhere?: Elsewhere): TaskWorker;
+  /** Returns what runs the orders of another process's worker. */
+  serve(report: (error: unknown) => void): (order: Order) => Begun;
+  /** The time since a job has begun. */
+  elapsedMs(job: Job): number;
+}
+
+type TaskRecord = ReturnType<typeof recordOf>;
+type Sending = Omit<TaskSend, "headers" | "args"> & { readonly args: object | undefined };
+
+const UNKNOWN_MS = 3_600_000;
+const NO_TASKS: TaskCounts = { waiting: 0, running: 0, scheduled: 0, dead: 0, isPaused: false };
 
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
 const checkSend = optionCheck<SendOptions & Within>("send", {
@@ -108,20 +150,49 @@ const checkSend = optionCheck<SendOptions & Within>("send", {
 /** A set of tasks that share their queues and workers. */
 export class Tasks {
   readonly #shared: Shared;
-  readonly #work: Work;
+  readonly #tracing: Tracing | undefined;
+  readonly #sendHooks: TaskHook<TaskSend>[] = [];
+  readonly #runHooks: TaskHook<TaskRun>[] = [];
+  readonly #checkDelay: ReturnType<typeof delayCheck>;
   readonly #definitions = new Map<string, Definition>();
   /** In inline mode, the handles by their strings. */
   readonly #inline: Map<string, TaskHandle> | undefined;
   #ready: Promise<unknown> | undefined;
   #sent = 0;
 
-  constructor(ayder: Client, set: string, work: Work, options: TasksOptions = {}) {
+  constructor(
+    ayder: Client,
+    set: string,
+    tracing: Tracing | undefined,
+    options: TasksOptions = {},
+  ) {
     checkTasks(options, refuse);
     if (typeof set !== "string" || !/^[\w.-]{1,200}$/.test(set))
       throw new TypeError("The name of a set of tasks must have only letters, digits, _, . and -");
     this.#shared = { ayder, set, results: new Results(ayder, set) };
-    this.#work = work;
+    this.#tracing = tracing;
+    this.#checkDelay = delayCheck(ayder.cluster);
     this.#inline = options.inline === true ? new Map() : undefined;
+    const port: CommandPort = {
+      set,
+      work: (given, elsewhere) => this.#work(given, elsewhere),
+      serve: (report) => {
+        const { run } = new Runner({ ...this.#runnerParts, unknownMs: UNKNOWN_MS, report });
+        return (order) => begin(order, run, tracing, ayder.cluster.warn);
+      },
+      elapsedMs: (job) => performance.now() - (holdOf(job).beganMs ?? 0),
+    };
+    Object.defineProperty(this, FOR_COMMAND, { value: port });
+  }
+
+  /** Adds a hook around each send, throttle and debounce. */
+  aroundSend(hook: TaskHook<TaskSend>): void {
+    this.#sendHooks.push(hook);
+  }
+
+  /** Adds a hook around each handler and `onDead`, in the process that runs it. */
+  aroundRun(hook: TaskHook<TaskRun>): void {
+    this.#runHooks.push(hook);
   }
 
   /** Creates the topics and queues that are missing, which needs `admin`. The first send or worker does that by itself. */
@@ -150,47 +221,89 @@ export class Tasks {
     if (this.#definitions.has(name)) throw new TypeError(`The task ${name} is defined already`);
     this.#definitions.set(name, definitionOf(handler, options));
     const { ayder, set } = this.#shared;
+    const sending = (
+      id: TaskId,
+      args?: object,
+      { priority = "normal" }: Prioritized = {},
+    ): Sending => ({ name, id: idOf<never>(id ?? ""), args, priority });
     const task = {
       name,
       send: (args?: object, more?: SendOptions) => this.send(name, args, more),
-      debounce: async (id: string, delayMs: number, args?: object, more?: Prioritized) => {
+      debounce: async (id: TaskId, delayMs: number, args?: object, more?: Prioritized) => {
         checkMs("delayMs", delayMs);
-        if (this.#inline) await this.send(name, args, { ...more, id });
-        else
-          await this.#schedule(
-            `/${name}/${id}`,
-            name,
-            id,
-            { at: Date.now() + delayMs },
-            args,
-            more,
-          );
+        if (this.#inline) return void (await this.send(name, args, { ...more, id }));
+        const send = sending(id, args, more);
+        await this.#hooked(send, (record) =>
+          this.#schedule("debounce", send, { ...record, at: Date.now() + delayMs }),
+        );
       },
-      schedule: (id: string, when: Recurrence, args?: object, more?: Prioritized) =>
-        this.#schedule(`${name}/${id}`, name, id, when, args, more),
-      unschedule: async (id: string, { priority = "normal" }: Prioritized = {}) => {
-        const timers = this.#inline ? [] : [`${name}/${id}`, `/${name}/${id}`];
+      throttle: (id: TaskId, ms: number, args?: object, more?: Prioritized) =>
+        this.#throttle(sending(id, args, more), ms),
+      schedule: async (id: TaskId, when: Recurrence, args?: object, more?: Prioritized) => {
+        const send = sending(id, args, more);
+        await this.#schedule("schedule", send, { ...when, ...this.#recordOf(send) });
+      },
+      unschedule: async (id: TaskId, { priority = "normal" }: Prioritized = {}) => {
+        const timers = this.#inline ? [] : Object.values(timersOf(name, `${id}`));
         const ending = timers.map((timer) => ayder.schedules.delete(`${set}.${priority}`, timer));
         return (await Promise.all(ending)).includes(true);
       },
+      cancel: (id: TaskId) => this.cancel(name, id),
+      state: (id: TaskId) => this.state(name, id),
     };
     return task as unknown as Task<Args, Awaited<Result>>;
   }
 
-  /** @param timer Its name. That of a debounce begins with a slash, so that it replaces no schedule. */
+  #recordOf({ name, args, id, priority }: Sending): TaskRecord {
+    const record = recordOf(name, args, id, priority);
+    warnOfNonFinite(name, args, record.value, this.#shared.ayder.cluster.warn);
+    return record;
+  }
+
+  /** Writes the record of a send, inside the hooks and with their headers. */
+  #hooked<T>(given: Sending, write: (record: TaskRecord) => Promise<T>): Promise<T> {
+    const record = this.#recordOf(given);
+    if (this.#sendHooks.length === 0) return write(record);
+    const send = { ...given, args: given.args ?? {}, headers: {} };
+    return around(this.#sendHooks, send, () =>
+      write({ ...record, headers: { ...send.headers, ...record.headers } }),
+    );
+  }
+
   async #schedule(
-    timer: string,
-    name: string,
-    id: string,
-    when: ScheduleSettings,
-    args: object | undefined,
-    { priority = "normal" }: Prioritized = {},
+    kind: "debounce" | "schedule",
+    { name, id = "", priority }: Sending,
+    settings: ScheduleSettings,
   ): Promise<void> {
     const { ayder, set } = this.#shared;
-    const record = recordOf(name, args, id ?? "", priority);
     if (this.#inline) return;
     await this.#prepared();
-    await ayder.schedules.put(`${set}.${priority}`, timer, { ...when, ...record });
+    await ayder.schedules.put(`${set}.${priority}`, timersOf(name, id)[kind], settings);
+  }
+
+  async #throttle(send: Sending, ms: number): Promise<boolean> {
+    checkMs("ms", ms ?? Number.NaN);
+    const [
+      { name, id = "", args, priority },
+      {
+        ayder: { cluster },
+        set,
+      },
+    ] = [send, this.#shared];
+    if (this.#inline) return Boolean(await this.send(name, args, { id, priority }));
+    const [topic, delayMs] = [`${set}.${priority}`, Math.max(1, Math.ceil(ms))];
+    return this.#hooked(send, async ({ value, ...record }) => {
+      const key = throttleKeyOf(set, name, id);
+      const txn = new Transaction(cluster.warn, this.#tracing?.stamp());
+      txn
+        .expect(key, 0)
+        .put(key, "1", { ttlMs: delayMs })
+        .produce(topic, value, { ...record, delayMs });
+      await this.#prepared();
+      const stored = await store(cluster, txn).catch(unless("cas_mismatch"));
+      await this.#checkDelay(topic, delayMs);
+      return stored !== undefined;
+    });
   }
 
   /** Sends a task, which this program need not define. Resolves when it is durable. Concurrent sends share a request. */
@@ -207,32 +320,100 @@ export class Tasks {
   ): Promise<TaskHandle | undefined> {
     checkSend(options, refuse);
     const { ayder, set } = this.#shared;
-    const { id, priority = "normal", delayMs, at, txn, outbox, ...write } = options;
+    const { id: givenId, priority = "normal", delayMs, at, txn, outbox, ...write } = options;
+    const id = idOf<undefined>(givenId);
     // A missing connection must not send the task outside its transaction.
     if ((txn ?? outbox) === undefined && ("txn" in options || "outbox" in options))
       throw new TypeError("txn or outbox is undefined: leave it out to send the task now");
     if ((txn ?? outbox) !== undefined && Object.values(write).some((one) => one !== undefined))
       throw new TypeError("A send with txn or outbox takes no idempotencyKey, signal or timeoutMs");
-    const record = recordOf(name, args, id, priority);
-    const [topic, { value, key }] = [`${set}.${priority}`, record];
-    const parts = { key, headers: { ...record.headers, ...timeHeader(at, delayMs) }, delayMs };
-    // It must be in the transaction when this call returns, awaited or not.
-    if (txn !== undefined) {
-      txn.produce(topic, value, parts);
-      return void (await this.#prepared());
-    }
-    if (this.#inline) {
-      const definition = this.#definitions.get(name);
-      if (definition === undefined) throw new TypeError(`The task ${name} is not defined`);
-      const text = `${set}/${stemOf({ priority, partition: 0, offset: 0, name, id })}${this.#sent++}`;
-      const handle = await runInline(definition, { topic, id, record, text }, ayder.cluster.warn);
-      this.#inline.set(text, handle);
-      return handle;
-    }
-    if (outbox !== undefined) return void (await ayder.outbox.produce(outbox, topic, value, parts));
+    const [topic, time] = [`${set}.${priority}`, timeHeader(at, delayMs)];
+    const handle = await this.#hooked({ name, id, args, priority }, async (record) => {
+      const { value, key } = record;
+      const parts = { key, headers: { ...record.headers, ...time }, delayMs };
+      // It must be in the transaction when this call returns, awaited or not.
+      if (txn !== undefined) {
+        txn.produce(topic, value, parts);
+        return void (await this.#prepared());
+      }
+      if (this.#inline) {
+        const definition = this.#definitions.get(name);
+        if (definition === undefined) throw new TypeError(`The task ${name} is not defined`);
+        const text = `${set}/${stemOf({ priority, partition: 0, offset: 0, name, id })}${this.#sent++}`;
+        const ran = await runInline(
+          definition,
+          { topic, id, record, text },
+          ayder.cluster.warn,
+          this.#runHooks,
+        );
+        this.#inline.set(text, ran);
+        return ran;
+      }
+      if (outbox !== undefined)
+        return void (await ayder.outbox.produce(outbox, topic, value, parts));
+      await this.#prepared();
+      const { partition, offset } = await ayder.produce(topic, value, { ...write, ...parts });
+      return new Handle(this.#shared, { priority, partition, offset, name, id });
+    });
+    if (this.#inline) return handle;
+    const checking = this.#checkDelay(
+      topic,
+      delayMs ?? Number(time["not-before-ms"] ?? 0) - Date.now(),
+    );
+    // An open transaction of the application must not wait for the node.
+    if (checking && handle) await checking;
+    return handle;
+  }
+
+  /** Ends the timers and the unfinished sends of an id, in all priorities. Resolves to whether there was any. */
+  cancel(name: string, id: TaskId): Promise<boolean> {
+    return this.#steer(false, (shared) => cancelId(shared, name, checkedId(name, id)));
+  }
+
+  /** The state of an id's unfinished sends and timers, in all priorities; or else its newest stored outcome. */
+  state(name: string, id: TaskId): Promise<TaskState> {
+    const isIts = (text: string): boolean => {
+      const place = placeIn(this.#shared.set, text);
+      return place.name === name && place.id === `${id}`;
+    };
+    const inline = [...(this.#inline ?? [])].findLast(([text]) => isIts(text));
+    return (
+      inline?.[1].state() ??
+      this.#steer("ended", (shared) => stateOfId(shared, name, checkedId(name, id)))
+    );
+  }
+
+  counts(): Promise<TaskCounts> {
+    return this.#steer(NO_TASKS, countsOf);
+  }
+
+  /** No worker gets a further task until `resume`. */
+  async pause(): Promise<void> {
+    await this.#steer([], (shared) =>
+      eachTopic(shared, (topic) => shared.ayder.queues.pause(topic, GROUP)),
+    );
+  }
+
+  async resume(): Promise<void> {
+    await this.#steer([], (shared) =>
+      eachTopic(shared, (topic) => shared.ayder.queues.resume(topic, GROUP)),
+    );
+  }
+
+  /** Drops the waiting, delayed and debounced tasks, and resolves to their number. Schedules stay. */
+  empty(): Promise<number> {
+    return this.#steer(0, emptySet);
+  }
+
+  /** Runs the dead tasks again, and resolves to their number. */
+  retryDead(): Promise<number> {
+    return this.#steer(0, retryDead);
+  }
+
+  /** @param inline The answer in inline mode, where no task ever waits. */
+  async #steer<T>(inline: T, act: (shared: Shared) => Promise<T>): Promise<T> {
     await this.#prepared();
-    const { partition, offset } = await ayder.produce(topic, value, { ...write, ...parts });
-    return new Handle(this.#shared, { priority, partition, offset, name, id });
+    return this.#inline ? inline : act(this.#shared);
   }
 
   /** Rebuilds a handle from its string. */
@@ -242,15 +423,23 @@ export class Tasks {
   }
 
   /** Runs the tasks that are defined, the highest priority first, and handles the dead ones. */
-  work({ unknownMs = 3_600_000, ...options }: TaskWorkOptions = {}): TaskWorker {
+  work(options: TaskWorkOptions = {}): TaskWorker {
+    return this.#work(options);
+  }
+
+  get #runnerParts() {
+    return { ...this.#shared, definitions: this.#definitions, hooks: this.#runHooks };
+  }
+
+  #work({ unknownMs = UNKNOWN_MS, ...options }: TaskWorkOptions, elsewhere?: Elsewhere): Worker {
     checkMs("unknownMs", unknownMs);
     if (this.#inline)
       throw new TypeError("Inline tasks run when they are sent, and have no worker");
     const { set } = this.#shared;
     const report = (error: unknown, job?: Job): void => worker.report(error, job);
     const runner = new Runner({
-      ...this.#shared,
-      definitions: this.#definitions,
+      ...this.#runnerParts,
+      elsewhere: elsewhere && delegating(elsewhere),
       unknownMs,
       report,
     });
@@ -258,9 +447,25 @@ export class Tasks {
     const onSettled: WorkOptions["onSettled"] = (job, ...more) =>
       job.topic === topics[0] ? undefined : options.onSettled?.(job, ...more);
     const policy = Object.assign(runner, { prepare: () => this.setup() });
-    const worker = this.#work(topics, runner.run, { ...options, onSettled, queue: false }, policy);
+    const queues = new QueueSet(this.#shared.ayder.cluster, topics, GROUP);
+    // A span belongs to the process of its handler.
+    const tracing = elsewhere ? undefined : this.#tracing;
+    const worker = new Worker(
+      queues,
+      tracing,
+      runner.run,
+      { ...options, onSettled, queue: false },
+      policy,
+    );
     return worker;
   }
+}
+
+/** Throws `TypeError` for a name or an id that no task can have. */
+function checkedId(name: string, given: TaskId): string {
+  const id = idOf<never>(given ?? "");
+  recordOf(name, undefined, id, "normal");
+  return id;
 }
 
 function timeHeader(

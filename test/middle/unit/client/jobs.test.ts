@@ -125,64 +125,30 @@ test("queues and jobs are listed beyond one page, and by a key of any bytes", as
   ]);
 });
 
-test.each([null, 60_000])(
-  "an expired job runs while its worker holds no other, with the time limit %p",
-  async (timeoutMs) => {
+test.each([
+  [5, 5],
+  [3, 1],
+])(
+  "with %d attempts, %d expired jobs run at once, beside a long one",
+  async (maxAttempts, most) => {
     await using world = await started();
     const { ayder, queues } = world;
-    await queues.put("in", "w", { backoffMs: [0], timeoutMs });
-    await world.fill("in", 40);
+    await queues.put("in", "w", { backoffMs: [0], maxAttempts });
+    await world.fill("in", 6);
     await world.crash("in", 5);
-    const runs: string[] = [];
+    const attempts: number[] = [];
+    let [running, peak] = [0, 0];
     const handler = async ({ offset, attempt }: Job) => {
-      const { leased } = await queues.get("in", "w");
-      runs.push(offset < 5 ? `attempt ${attempt} of ${leased} leased` : `attempt ${attempt}`);
+      if (offset === 5) return waitUntil("the others have run", () => attempts.length === 5);
+      peak = Math.max(peak, ++running);
+      await queues.get("in", "w");
+      running -= 1;
+      return attempts.push(attempt);
     };
 
     await ayder.work("in", "w", handler, { ...DRAIN, concurrency: 8 }).done;
 
-    expect(runs.sort()).toEqual([
-      ...Array(35).fill("attempt 1"),
-      ...Array(5).fill("attempt 2 of 1 leased"),
-    ]);
-  },
-);
-
-test.each([null, 60_000])(
-  "an expired job waits for a running handler at no cost, with the time limit %p",
-  async (timeoutMs) => {
-    const bodies: string[] = [];
-    await using world = await started({
-      fetch: (url, init) => {
-        bodies.push(`${init.body}`);
-        return fetch(url, init);
-      },
-    });
-    const { ayder, queues } = world;
-    await queues.put("in", "w", { backoffMs: [0], timeoutMs });
-    await world.fill("in", 2);
-    await ayder.cluster.json({
-      path: "/broker/lease",
-      body: { topic: "in", group: "w", limit: 1, lease_ms: 500 },
-    });
-    const events: string[] = [];
-    // The worker extends the expired job while it waits, or releases it if it has a time limit.
-    const isMet = (body: string) =>
-      (timeoutMs ? /"release":\["0\.0\./ : /"extend":.*"0\.0\./).test(body);
-    const worker = ayder.work(
-      "in",
-      "w",
-      async ({ offset, attempt }) => {
-        if (offset === 1)
-          await waitUntil("the worker has met the other job", () => bodies.some(isMet));
-        events.push(`${offset} in attempt ${attempt}`);
-      },
-      { concurrency: 4, leaseMs: 1500 },
-    );
-
-    await waitUntil("both have run", () => events.length === 2);
-    await worker.stop();
-    expect(events).toEqual(["1 in attempt 1", "0 in attempt 2"]);
+    expect([peak, attempts]).toEqual([most, [2, 2, 2, 2, 2]]);
   },
 );
 

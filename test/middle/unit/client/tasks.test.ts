@@ -13,15 +13,23 @@ const codeOf = (handle) => handle.result(SOON).catch(({ code }) => code);
 async function started(brokerLimits = {}) {
   const node = await startHttpNode({}, undefined, undefined, { brokerLimits });
   const requests: string[] = [];
+  const warnings: string[] = [];
   const ayder = new Ayder({
     nodes: [node.url],
+    onWarning: (text) => warnings.push(text),
     silenceMs: 60_000,
     fetch: (url, init) => {
       requests.push(`${url}`);
       return fetch(url, init);
     },
   });
-  return { ayder, requests, tasks: ayder.tasks("mail"), [Symbol.asyncDispose]: node.stop };
+  return {
+    ayder,
+    requests,
+    warnings,
+    tasks: ayder.tasks("mail"),
+    [Symbol.asyncDispose]: node.stop,
+  };
 }
 
 test("sends with one id run once with the newest arguments, by priority, and the id is free afterwards", async () => {
@@ -89,7 +97,7 @@ test("a task has its own attempts and time limit, and its death reaches the hand
   expect([deaths, await handles[0].state()]).toEqual([[[{ n: 1 }, 2, "x"]], "failed"]);
 });
 
-test("a task whose workers crash gets one attempt alone, and is dead after that", async () => {
+test("a task whose workers crash gets one more attempt, and is dead after that", async () => {
   await using world = await started();
   const { ayder, tasks } = world;
   const once = tasks.define("once", () => "ran", { ...KEPT, attempts: 1 });
@@ -254,4 +262,113 @@ test("inline tasks need no node", async () => {
 
   expect(await Promise.all(handles.map(codeOf))).toEqual([3, "task_failed"]);
   await expect(flaky.send([1])).rejects.toThrow("must be one object");
+});
+
+test("an id is throttled, found and cancelled in all priorities and timers", async () => {
+  await using world = await started();
+  const task = world.tasks.define("t", () => undefined);
+  expect([await task.throttle(7, 1e5), await task.throttle("7", 1e5)]).toEqual([true, false]);
+  const low = await task.send({}, { id: 7, priority: "low", delayMs: 0.5 });
+  await task.debounce(8, 1e5, {}, { priority: "high" });
+  const all = (verb: "state" | "cancel") => Promise.all([7, 8, 9].map((id) => task[verb](id)));
+
+  expect(await all("state")).toEqual(["waiting", "waiting", "ended"]);
+  expect(await all("cancel")).toEqual([true, true, false]);
+  expect([...(await all("state")), await low.state()]).toEqual([
+    "cancelled",
+    "ended",
+    "ended",
+    "cancelled",
+  ]);
+  expect(await task.throttle(7, 1e5)).toBe(true);
+});
+
+test("a set is counted, paused, retried and emptied, and a worker's concurrency changes", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const gate = Promise.withResolvers<void>();
+  const task = tasks.define("t", (_, job) => gate.promise.then(() => job.reject("no")));
+  for (const priority of ["high", "normal", "low"] as const) await task.send({}, { priority });
+  const worker = tasks.work(DRAIN);
+  await waitUntil("one runs", async () => (await tasks.counts()).running === 1);
+  worker.concurrency = 3;
+  await waitUntil("all run", async () => (await tasks.counts()).running === 3);
+  gate.resolve();
+  await worker.done;
+  await waitUntil("all are dead", async () => (await tasks.counts()).dead === 3);
+
+  await tasks.pause();
+  expect(await tasks.retryDead()).toBe(3);
+  await task.throttle("a", 1e5);
+  await task.debounce("b", 1e5);
+  expect(await tasks.counts()).toEqual({
+    waiting: 3,
+    running: 0,
+    scheduled: 1,
+    dead: 0,
+    isPaused: true,
+  });
+  expect(await tasks.empty()).toBe(5);
+  await tasks.resume();
+  expect(await tasks.counts()).toMatchObject({ waiting: 0, scheduled: 0, isPaused: false });
+  expect(await task.throttle("a", 1e5)).toBe(true);
+});
+
+test("a later send's end is not that of a success", async () => {
+  await using world = await started();
+  const { tasks } = world;
+  const task = tasks.define("t", ({ isBad }, job) => isBad && job.reject("no"));
+  const [seen, unseen] = [await task.send({}, { id: "a" }), await task.send({}, { id: "b" })];
+  await tasks.work(DRAIN).done;
+  expect(await seen.state()).toBe("ended");
+
+  const merged = await task.send({}, { id: "a" });
+  await task.send({ isBad: true }, { id: "a" });
+  await (await task.send({}, { id: "b" })).cancel();
+  await tasks.work(DRAIN).done;
+  expect(await Promise.all([seen, unseen, merged].map((one) => one.state()))).toEqual([
+    "ended",
+    "ended",
+    "failed",
+  ]);
+});
+
+test("hooks carry a header to the run, and cannot hide a failure", async () => {
+  const tasks = new Ayder().tasks("mail", { inline: true });
+  const seen: string[] = [];
+  tasks.aroundSend(
+    ({ headers }, next) => Object.assign(headers, { user: "u", task: "x" }) && next(),
+  );
+  tasks.aroundRun(({ job, name, isOnDead }, next) =>
+    next()
+      .catch(() => seen.push("error"))
+      .then(() => seen.push(`${name} ${job.headers["user"]} ${isOnDead}`)),
+  );
+  const task = tasks.define("t", () => Promise.reject("no"), {
+    attempts: 1,
+    onDead: () => undefined,
+  });
+
+  expect(await (await task.send()).state()).toBe("failed");
+  expect(seen).toEqual(["error", "t u false", "t u true"]);
+});
+
+test("changed numbers, an unknown task and a delay beyond the retention each warn once", async () => {
+  await using world = await started();
+  const { ayder, tasks, warnings } = world;
+  const task = tasks.define("t", () => undefined);
+  await task.send({ a: null, b: '\\"12345678901234567891', c: 0.1 + 0.2, d: 2 ** 53 });
+  await task.send({}, { delayMs: 6 * 86_400_000 });
+  await tasks.work(DRAIN).done;
+  expect(warnings).toEqual([]);
+
+  for (let i = 0; i < 2; i++) {
+    await task.send({ a: [Number.NaN] }, { delayMs: 8 * 86_400_000 });
+    await ayder.produce("mail.high", '{"a":9007199254740993}', { headers: { task: "t" } });
+    await tasks.send("other");
+  }
+  await tasks.work(DRAIN).done;
+  expect(warnings).toEqual(
+    [/NaN/, /retention/, /rounded/, /unknown/].map((text) => expect.stringMatching(text)),
+  );
 });

@@ -1,6 +1,7 @@
 // Finds and steers tasks without a handle: those of one id, or a whole set.
 
 import { unless } from "../errors.ts";
+import type { Entry } from "../keys.ts";
 import type { ListedJob } from "../listed-jobs.ts";
 import {
   type Client,
@@ -120,15 +121,24 @@ export async function stateOfId(shared: Shared, name: string, id: string): Promi
     return job?.state ?? (timers.some((timer) => timer?.nextMs.length) ? "delayed" : undefined);
   });
   if (states.some(Boolean)) return states.includes("leased") ? "running" : "waiting";
-  let newest: { readonly cas: number; json(): Outcome } | undefined;
+  let newest: { readonly sentMs: number; readonly outcome: Outcome } | undefined;
   await eachTopic(shared, async (topic, priority) => {
     for (const partition of (await ayder.topics.get(topic)).partitions.keys()) {
       const stem = stemOf({ priority, partition, offset: 0, name, id });
-      for await (const entry of ayder.keys.list(`${results.namespace}/r/${stem}`))
-        if (entry.cas > (newest?.cas ?? 0)) newest = entry;
+      let last: Entry | undefined;
+      for await (last of ayder.keys.list(`${results.namespace}/r/${stem}`));
+      if (last === undefined) continue;
+      // Offsets of different topics have no order, but the times of their records do.
+      const { timestampMs: sentMs = 0 } = await ayder.queues.job(
+        topic,
+        GROUP,
+        partition,
+        Number(/\d+$/.exec(last.key)),
+      );
+      if (sentMs >= (newest?.sentMs ?? 0)) newest = { sentMs, outcome: last.json() };
     }
   });
-  return newest === undefined ? "ended" : stateOf(newest.json());
+  return newest === undefined ? "ended" : stateOf(newest.outcome);
 }
 
 /** Adds up the queues of a set. */

@@ -1,7 +1,7 @@
 """The Python client of Ayder. `Ayder` blocks, and `AsyncAyder` is for asyncio."""
 
-from ._asyncio import AsyncAyder, AsyncConsumer, AsyncRelay, AsyncWorker
-from ._blocking import Ayder, Consumer, Relay, Worker
+from ._asyncio import AsyncAyder, AsyncConsumer, AsyncRelay
+from ._blocking import Ayder, Consumer, Relay
 from ._consumer import Page
 from ._errors import AyderError
 from ._iterators import AsyncStream, Stream
@@ -10,11 +10,13 @@ from ._jobs import JobInfo, Moved
 from ._keys import Entry, KeyEvent
 from ._queues import QueueSettings, QueueStatus, RetainingJob
 from ._records import Content, Message, Produced, Record
+from ._running import AsyncWorker, Worker
 from ._schedules import Schedule
-from ._task import DeadTask, Prepared
-from ._task_handle import TaskStatus
-from ._task_run import TaskRun
-from ._tasks import AsyncHandle, AsyncTask, AsyncTasks, Handle, Task, Tasks
+from ._tasks.api import AsyncTask, AsyncTasks, Task, Tasks
+from ._tasks.definition import DeadTask, Prepared
+from ._tasks.handle import AsyncHandle, Handle
+from ._tasks.outcomes import TaskStatus
+from ._tasks.run import TaskRun
 from ._topics import SqlResult, Topic
 from ._transaction import Transaction, TransactionResult
 

@@ -14,24 +14,22 @@ from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import AsyncStream
 from ._job import Job, QueueTopics, WorkOptions
-from ._log import log
 from ._outbox import AsyncOutbox, Relaying
 from ._producer import prepare
-from ._records import Duration, Produced, Record, RecordOptions, seconds_of
-from ._runtime import in_thread, runtime
-from ._service import Handler, Service, in_handler
-from ._signals import stopping_on_signals
-from ._task_space import Space
-from ._tasks import AsyncTasks
+from ._records import Produced, Record, RecordOptions
+from ._running import AsyncRunning, AsyncWorker
+from ._runtime import runtime
+from ._service import Handler
+from ._tasks.api import AsyncTasks
+from ._tasks.space import Space
 from ._transaction import Transaction
 from ._worker import Working
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Unpack
 
 P = ParamSpec("P")
 T = TypeVar("T")
-S = TypeVar("S", bound=Service)
 
 
 def _call(
@@ -105,72 +103,7 @@ class AsyncSchedules(Facade[Cluster]):
     delete = _call(_schedules.delete)
 
 
-_guards: set[asyncio.Task[None]] = set()
-
-
-class _Running(Facade[S]):
-    def __init__(self, core: S) -> None:
-        super().__init__(core)
-        core.start()
-        self._guard = asyncio.create_task(self._stop_with_loop())
-        _guards.add(self._guard)
-        self._guard.add_done_callback(_guards.discard)
-
-    async def _stop_with_loop(self) -> None:
-        """`asyncio.run` cancels the tasks that are left. No handler can run after that."""
-        try:
-            await self._ended()
-        except asyncio.CancelledError:
-            self._core.stop(0)
-            await self._ended()
-
-    async def _ended(self) -> BaseException | None:
-        return await asyncio.wrap_future(self._core.ended)
-
-    @property
-    def is_alive(self) -> bool:
-        """Whether it runs in this process, and has not begun to stop, for whatever reason."""
-        return self._core.is_alive
-
-    async def wait(self) -> bool:
-        """Waits for `stop`, Ctrl-C or SIGTERM, and returns whether it was a signal.
-
-        Raises the error after which it could not go on.
-        """
-        with stopping_on_signals() as stopped:
-            await self._join()
-        for end in stopped:
-            await asyncio.wrap_future(end)
-        return bool(stopped)
-
-    async def stop(self, timeout: Duration | None = None) -> None:
-        """Finishes what has begun, and gives the rest back. In a handler it returns at once.
-
-        After `timeout`, or `stop_timeout`, it gives back the work of running handlers too.
-        """
-        self._core.stop(None if timeout is None else seconds_of(timeout))
-        if not in_handler.get():
-            await runtime().defer(self._core.join(), self._core.timeout)
-            await self._join()
-
-    async def _join(self) -> None:
-        failure = await self._ended()
-        await in_thread(log.flush)
-        if failure is not None:
-            raise failure
-
-    async def __aenter__(self) -> Self:
-        return self
-
-    async def __aexit__(self, *_: object) -> None:
-        await self.stop()
-
-
-class AsyncWorker(_Running[Service]):
-    """A running worker. As a context manager it stops at the end of the block."""
-
-
-class AsyncConsumer(_Running[Consuming]):
+class AsyncConsumer(AsyncRunning[Consuming]):
     """A running consumer. As a context manager it stops at the end of the block."""
 
     pause = _call(Consuming.pause)
@@ -178,7 +111,7 @@ class AsyncConsumer(_Running[Consuming]):
     seek = _call(Consuming.seek)
 
 
-class AsyncRelay(_Running[Relaying]):
+class AsyncRelay(AsyncRunning[Relaying]):
     """A running relay of an outbox. As a context manager it stops at the end of the block."""
 
 

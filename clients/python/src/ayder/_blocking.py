@@ -13,24 +13,22 @@ from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import Stream
 from ._job import Job, QueueTopics, WorkOptions
-from ._log import log
 from ._outbox import Outbox, Relaying
 from ._producer import prepare
-from ._records import Duration, Produced, Record, RecordOptions, seconds_of
+from ._records import Produced, Record, RecordOptions
+from ._running import Running, Worker
 from ._runtime import runtime
-from ._service import Handler, Service, in_handler
-from ._signals import stopping_on_signals
-from ._task_space import Space
-from ._tasks import Tasks
+from ._service import Handler
+from ._tasks.api import Tasks
+from ._tasks.space import Space
 from ._transaction import Transaction
 from ._worker import Working
 
 if TYPE_CHECKING:
-    from typing_extensions import Self, Unpack
+    from typing_extensions import Unpack
 
 P = ParamSpec("P")
 T = TypeVar("T")
-S = TypeVar("S", bound=Service)
 
 
 def _call(
@@ -104,55 +102,7 @@ class Schedules(Facade[Cluster]):
     delete = _call(_schedules.delete)
 
 
-class _Running(Facade[S]):
-    def __init__(self, core: S) -> None:
-        super().__init__(core)
-        core.start()
-
-    @property
-    def is_alive(self) -> bool:
-        """Whether it runs in this process, and has not begun to stop, for whatever reason."""
-        return self._core.is_alive
-
-    def wait(self) -> bool:
-        """Waits for `stop`, Ctrl-C or SIGTERM, and returns whether it was a signal.
-
-        Raises the error after which it could not go on.
-        """
-        with stopping_on_signals() as stopped:
-            self._join()
-        for end in stopped:
-            end.result()
-        return bool(stopped)
-
-    def stop(self, timeout: Duration | None = None) -> None:
-        """Finishes what has begun, and gives the rest back. In a handler it returns at once.
-
-        After `timeout`, or `stop_timeout`, it gives back the work of running handlers too.
-        """
-        self._core.stop(None if timeout is None else seconds_of(timeout))
-        if not in_handler.get():
-            runtime().block(self._core.join(), self._core.timeout)
-            self._join()
-
-    def _join(self) -> None:
-        failure = self._core.ended.result()
-        log.flush()
-        if failure is not None:
-            raise failure
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.stop()
-
-
-class Worker(_Running[Service]):
-    """A running worker. As a context manager it stops at the end of the block."""
-
-
-class Consumer(_Running[Consuming]):
+class Consumer(Running[Consuming]):
     """A running consumer. As a context manager it stops at the end of the block."""
 
     pause = _call(Consuming.pause)
@@ -160,7 +110,7 @@ class Consumer(_Running[Consuming]):
     seek = _call(Consuming.seek)
 
 
-class Relay(_Running[Relaying]):
+class Relay(Running[Relaying]):
     """A running relay of an outbox. As a context manager it stops at the end of the block."""
 
 

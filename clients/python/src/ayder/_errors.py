@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from typing import Any
 
 TRACE_CHARS_MAX = 4000
+_OWN_PACKAGES = (__package__, f"{__package__}._tasks")
 
 
 class AyderError(Exception):
@@ -91,7 +92,7 @@ def _trace_of(reason: object) -> str:
     if not isinstance(reason, BaseException):
         return head
     frames = reason.__traceback__
-    while frames and frames.tb_frame.f_globals.get("__package__") == __package__:
+    while frames and frames.tb_frame.f_globals.get("__package__") in _OWN_PACKAGES:
         frames = frames.tb_next
     if frames is None:
         return head

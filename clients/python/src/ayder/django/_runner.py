@@ -9,13 +9,13 @@ from secrets import token_hex
 from time import time
 from typing import Any
 
-from .._blocking import Worker
 from .._errors import AyderError
 from .._job import Job
 from .._log import log
 from .._records import Wire, dumps
-from .._task import DAY
-from .._task_worker import TaskWorkOptions
+from .._running import Worker
+from .._tasks.definition import DAY
+from .._tasks.worker import TaskWorkOptions
 from ._framework import base, normalize_json, signals
 from ._lookup import find_task
 from ._results import Call, History, Place, as_enqueued, result_of

@@ -12,10 +12,10 @@ from .._blocking import Ayder
 from .._errors import AyderError
 from .._records import Duration, Message, Wire
 from .._runtime import runtime
-from .._task import DAY, GROUP, Definition
-from .._task import Place as Sent
-from .._task_handle import TaskStatus, look
-from .._tasks import Tasks
+from .._tasks.api import Tasks
+from .._tasks.definition import DAY, GROUP, Definition
+from .._tasks.definition import Place as Sent
+from .._tasks.outcomes import TaskStatus, look
 from ._results import Call, History, Place
 
 # The client would repeat a put for its whole timeout while the keys are full.

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
 
-from .._blocking import Worker
 from .._errors import AyderError
 from .._records import Wire
-from .._task import Priority, is_name
-from .._task_handle import TaskStatus
-from .._task_worker import TaskWorkOptions
+from .._running import Worker
+from .._tasks.definition import Priority, is_name
+from .._tasks.outcomes import TaskStatus
+from .._tasks.worker import TaskWorkOptions
 from ._framework import BaseTaskBackend, InvalidTask, exceptions, normalize_json, signals
 from ._lookup import find_task
 from ._results import QUEUE_NAME, Call, History, Place, as_enqueued, result_of

@@ -8,12 +8,12 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Any, Generic, Literal, NamedTuple
 
-from . import _jobs, _keys, _topics
-from ._cluster import Cluster, group_path, optional_keys
-from ._errors import AyderError, is_transient, unless
-from ._records import Content, Wire
-from ._runtime import runtime
-from ._task import DAY, GROUP, Place, R_co, error_outcome
+from .. import _jobs, _keys, _topics
+from .._cluster import Cluster, group_path, optional_keys
+from .._errors import AyderError, is_transient, unless
+from .._records import Content, Wire
+from .._runtime import runtime
+from .definition import DAY, GROUP, Place, R_co, error_outcome
 
 State = Literal["waiting", "running", "done", "failed", "cancelled", "ended"]
 

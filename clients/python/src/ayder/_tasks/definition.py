@@ -14,8 +14,8 @@ from typing import Any, Generic, Literal, NamedTuple, TypedDict, TypeVar
 from urllib.parse import quote, unquote
 from uuid import UUID
 
-from ._records import Duration, Encoder, Message, Record, Wire, seconds_of, time_ms
-from ._transaction import Transaction, check_names
+from .._records import Duration, Encoder, Message, Record, Wire, seconds_of, time_ms
+from .._transaction import Transaction, check_names
 
 R_co = TypeVar("R_co", covariant=True)
 

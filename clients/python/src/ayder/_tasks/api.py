@@ -24,12 +24,13 @@ from typing import (
     overload,
 )
 
-from . import _schedules, _task_handle
-from ._errors import AyderError
-from ._outbox import AsyncOutbox, Outbox
-from ._records import Duration, Wire, seconds_of
-from ._runtime import runtime
-from ._task import (
+from .. import _schedules
+from .._outbox import AsyncOutbox, Outbox
+from .._records import Duration, Wire, seconds_of
+from .._running import AsyncWorker, Worker
+from .._runtime import runtime
+from .._transaction import Transaction, check_names
+from .definition import (
     Definition,
     Id,
     Place,
@@ -40,17 +41,14 @@ from ._task import (
     checked_id,
     checked_options,
 )
-from ._task_handle import State, TaskStatus
-from ._task_run import Caller, Inline, TaskRun, current, finish, run_inline
-from ._task_space import Space
-from ._task_worker import Crew, TaskWorkOptions
-from ._transaction import Transaction, check_names
+from .handle import AsyncHandle, Handle
+from .outcomes import TaskStatus
+from .run import Caller, Inline, TaskRun, current, finish, run_inline
+from .space import Space
+from .worker import Crew, TaskWorkOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack
-
-    from ._asyncio import AsyncWorker
-    from ._blocking import Worker
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -95,100 +93,6 @@ def _row_of(send: Prepared[Any]) -> Any:
     if send.idempotency_key is not None:
         raise TypeError("A send with outbox takes no idempotency_key: its row has one")
     return {"key": send.key, "headers": send.headers, "delay": send.delay}
-
-
-class _Handle(Generic[R_co]):
-    def __init__(self, space: Space, sent: Place | Inline) -> None:
-        self._space, self._cluster = space, space.cluster
-        self._inline = sent if isinstance(sent, Inline) else None
-        self._place = sent.place if isinstance(sent, Inline) else sent
-        self.name, self.id = self._place.name, self._place.id
-        self.txn = self._inline.txn if self._inline else None
-        """In the inline mode: the changes that the task, or its `on_dead`, would have stored."""
-
-    def __str__(self) -> str:
-        return str(self._place)
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self}>"
-
-    async def _status(self) -> TaskStatus[R_co]:
-        if self._inline:
-            return self._inline.status
-        return await _task_handle.describe_task(self._cluster, self._place)
-
-    async def _state(self) -> State:
-        if self._inline:
-            return self._inline.status.state
-        return (await _task_handle.look(self._cluster, self._place)).state
-
-    async def _progress(self) -> Any:
-        if self._inline:
-            return self._inline.progress
-        found = await _task_handle.read(self._cluster, self._place, "p")
-        return None if found is None else found.value
-
-    async def _result(self, timeout: Duration | None) -> R_co:
-        seconds = None if timeout is None else seconds_of(timeout)
-        if self._inline:
-            status = self._inline.status
-        else:
-            status = await self._space.waiting.outcome(self._place, seconds)
-        if status.state == "ended":
-            why = "it has no result_ttl, or that has passed"
-            raise AyderError("result_unavailable", f"The task {self} has left no result: {why}")
-        if status.error is not None:
-            raise status.error
-        return cast("R_co", status.result)
-
-    async def _cancel(self) -> bool:
-        return not self._inline and await _task_handle.cancel(self._cluster, self._place)
-
-
-class Handle(_Handle[R_co]):
-    """A task that was sent. `tasks.handle(str(handle))` rebuilds it in any process."""
-
-    def status(self) -> TaskStatus[R_co]:
-        """Its state and attempts, with the result or the error if it has one."""
-        return runtime().block(self._status(), self._cluster.timeout)
-
-    def state(self) -> State:
-        return runtime().block(self._state(), self._cluster.timeout)
-
-    def progress(self) -> Any:
-        """What its handler has last reported, or None."""
-        return runtime().block(self._progress(), self._cluster.timeout)
-
-    def result(self, timeout: Duration | None = None) -> R_co:
-        """Waits. Raises `task_failed`, `cancelled`, `result_unavailable` or `timed_out`."""
-        return runtime().block(self._result(timeout), self._cluster.timeout)
-
-    def cancel(self) -> bool:
-        """Cancels it, and with an id all its sends. Returns whether one was waiting or running."""
-        return runtime().block(self._cancel(), self._cluster.timeout)
-
-
-class AsyncHandle(_Handle[R_co]):
-    """A task that was sent. `tasks.handle(str(handle))` rebuilds it in any process."""
-
-    async def status(self) -> TaskStatus[R_co]:
-        """Its state and attempts, with the result or the error if it has one."""
-        return await runtime().defer(self._status(), self._cluster.timeout)
-
-    async def state(self) -> State:
-        return await runtime().defer(self._state(), self._cluster.timeout)
-
-    async def progress(self) -> Any:
-        """What its handler has last reported, or None."""
-        return await runtime().defer(self._progress(), self._cluster.timeout)
-
-    async def result(self, timeout: Duration | None = None) -> R_co:
-        """Waits. Raises `task_failed`, `cancelled`, `result_unavailable` or `timed_out`."""
-        return await runtime().defer(self._result(timeout), self._cluster.timeout)
-
-    async def cancel(self) -> bool:
-        """Cancels it, and with an id all its sends. Returns whether one was waiting or running."""
-        return await runtime().defer(self._cancel(), self._cluster.timeout)
 
 
 class Enlisted(Protocol[P, N_co]):
@@ -400,7 +304,7 @@ class AsyncDecorator(Protocol):
     def __call__(self, function: Callable[P, T], /) -> AsyncTask[P, T]: ...
 
 
-class Tasks(_Tasks["Worker"]):
+class Tasks(_Tasks[Worker]):
     """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
 
     def _do(self, coroutine: Later[T]) -> T:
@@ -490,7 +394,7 @@ def _at_once(coroutine: Later[T]) -> T:
     raise AssertionError("The coroutine has waited")
 
 
-class AsyncTasks(_Tasks["AsyncWorker"]):
+class AsyncTasks(_Tasks[AsyncWorker]):
     """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
 
     async def _do(self, coroutine: Later[T]) -> T:

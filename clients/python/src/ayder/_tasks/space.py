@@ -9,16 +9,16 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Any
 
-from . import _topics
-from ._cluster import Cluster, query_of
-from ._errors import AyderError
-from ._producer import Pending, Producer, prepare
-from ._queues import describe, set_up
-from ._records import Wire
-from ._runtime import Runtime, runtime
-from ._task import DAY, GROUP, PRIORITIES, Definition, Place, Prepared
-from ._task_handle import Waiting
-from ._tracing import Tracing
+from .. import _topics
+from .._cluster import Cluster, query_of
+from .._errors import AyderError
+from .._producer import Pending, Producer, prepare
+from .._queues import describe, set_up
+from .._records import Wire
+from .._runtime import Runtime, runtime
+from .._tracing import Tracing
+from .definition import DAY, GROUP, PRIORITIES, Definition, Place, Prepared
+from .outcomes import Waiting
 
 NO_LIMIT = 2**53 - 1
 

@@ -9,14 +9,16 @@ from collections.abc import Awaitable, Callable
 from time import monotonic, time
 from typing import Any, Protocol, TypedDict
 
-from ._cluster import optional_keys
-from ._errors import AyderError, is_transient
-from ._job import RELEASE, Hold, Job, Verdict, delay_ms_of
-from ._log import log
-from ._records import Duration, Wire, seconds_of
-from ._runtime import in_thread, unless_set, wait_for
-from ._service import Handler, Service
-from ._task import (
+from .._cluster import optional_keys
+from .._errors import AyderError, is_transient
+from .._job import RELEASE, Hold, Job, Verdict, delay_ms_of
+from .._log import log
+from .._records import Duration, Wire, seconds_of
+from .._runtime import in_thread, unless_set, wait_for
+from .._service import Handler, Service
+from .._transaction import Transaction, check_names, store
+from .._worker import PAUSE_SECONDS, Ending, Working
+from .definition import (
     DAY,
     GROUP,
     HOUR,
@@ -29,11 +31,9 @@ from ._task import (
     is_name,
     number_of,
 )
-from ._task_handle import put_error
-from ._task_run import TaskRun, current, encode_result, finish, unavailable
-from ._task_space import Space
-from ._transaction import Transaction, check_names, store
-from ._worker import PAUSE_SECONDS, Ending, Working
+from .outcomes import put_error
+from .run import TaskRun, current, encode_result, finish, unavailable
+from .space import Space
 
 MEETINGS_MAX = 10_000
 MEETING_SECONDS = 600

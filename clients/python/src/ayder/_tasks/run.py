@@ -14,17 +14,17 @@ from threading import Event
 from time import time
 from typing import Any
 
-from . import _django, _keys
-from ._cluster import optional_keys
-from ._errors import AyderError, failure_of, reason_of
-from ._job import Job
-from ._log import log
-from ._records import Wire
-from ._runtime import runtime, wait_for
-from ._task import ATTEMPTS_MAX, DAY, DeadTask, Definition, Place, Prepared, error_outcome
-from ._task_handle import TaskStatus, status_of
-from ._task_space import Space
-from ._transaction import Transaction
+from .. import _django, _keys
+from .._cluster import optional_keys
+from .._errors import AyderError, failure_of, reason_of
+from .._job import Job
+from .._log import log
+from .._records import Wire
+from .._runtime import runtime, wait_for
+from .._transaction import Transaction
+from .definition import ATTEMPTS_MAX, DAY, DeadTask, Definition, Place, Prepared, error_outcome
+from .outcomes import TaskStatus, status_of
+from .space import Space
 
 PROGRESS_SECONDS = 1
 

@@ -1,0 +1,1 @@
+"""Named tasks, on top of work queues and keys."""

@@ -15,8 +15,10 @@ from ._schedules import Schedule
 from ._tasks.api import AsyncTask, AsyncTasks, Task, Tasks
 from ._tasks.definition import DeadTask, Prepared
 from ._tasks.handle import AsyncHandle, Handle
+from ._tasks.hooks import RunInfo, SendInfo
 from ._tasks.outcomes import TaskStatus
 from ._tasks.run import TaskRun
+from ._tasks.verbs import TaskCounts
 from ._topics import SqlResult, Topic
 from ._transaction import Transaction, TransactionResult
 
@@ -49,10 +51,13 @@ __all__ = [
     "Record",
     "Relay",
     "RetainingJob",
+    "RunInfo",
     "Schedule",
+    "SendInfo",
     "SqlResult",
     "Stream",
     "Task",
+    "TaskCounts",
     "TaskRun",
     "TaskStatus",
     "Tasks",

@@ -55,6 +55,8 @@ class Call:
     unsent_until: float = math.inf
     """An earlier deadline, which holds while no attempt can have been stored."""
     may_be_stored: bool = False
+    on_given_up: Callable[[asyncio.Future[httpx.Response]], None] | None = None
+    """Takes over each request that is given up without a reply, which then stays open."""
 
 
 _is_optional = ContextVar("is_optional", default=False)
@@ -218,7 +220,7 @@ class Cluster:
         exchange = links.connections.open_stream if is_stream else links.connections.exchange
         try:
             with untraced() if in_background.get() else nullcontext():
-                response = await self._watched(node, exchange(request), end)
+                response = await self._watched(node, exchange(request), end, call.on_given_up)
         except (httpx.TransportError, OSError) as cause:
             raise _lost(node, cause, not isinstance(cause, httpx.ConnectError)) from cause
         if response.is_success:
@@ -244,7 +246,13 @@ class Cluster:
             message = f"No token from the token function: {cause!r}"
             raise with_outcome(AyderError("unreachable", message), False) from cause
 
-    async def _watched(self, node: str, awaitable: Awaitable[T], end: float) -> T:
+    async def _watched(
+        self,
+        node: str,
+        awaitable: Awaitable[T],
+        end: float,
+        on_given_up: Callable[[asyncio.Future[T]], None] | None = None,
+    ) -> T:
         """Waits for a node. Only its health tells a long poll from a machine that is lost."""
         task = asyncio.ensure_future(awaitable)
         try:
@@ -257,13 +265,18 @@ class Cluster:
                     await asyncio.wait([task, probe], timeout=left, return_when="FIRST_COMPLETED")
                     is_alive = not probe.done() or probe.result()
                 if task.done():
-                    return task.result()
+                    break
                 if not is_alive:
                     raise TimeoutError("The node has gone silent")
                 if monotonic() >= end:
                     raise TimeoutError("The deadline of the call has passed")
-        finally:
-            task.cancel()
+        except (TimeoutError, asyncio.CancelledError):
+            if on_given_up is None:
+                task.cancel()
+            else:
+                on_given_up(task)
+            raise
+        return task.result()
 
     def _probe(self, node: str) -> asyncio.Task[bool]:
         links = self._links

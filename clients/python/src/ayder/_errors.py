@@ -44,6 +44,14 @@ class AyderError(Exception):
         return self.code == "unreachable" or self.status in (307, 308, 429, 502, 503, 504)
 
 
+class ChildFailure(Exception):
+    """A failure in a worker's child, as `failure_of` has described it there."""
+
+    def __init__(self, fields: dict[str, str]) -> None:
+        super().__init__(fields.get("stack_trace", fields["reason"]))
+        self.fields = fields
+
+
 def with_outcome(error: AyderError, may_be_stored: bool) -> AyderError:
     """The last error of a call, with what is known about all its attempts together."""
     outcome = "unknown" if may_be_stored else "not_written"
@@ -73,6 +81,8 @@ def unless(*codes: str) -> Iterator[None]:
 
 def reason_of(reason: object) -> str:
     """A short text for whatever a handler raises or gives as a reason."""
+    if isinstance(reason, ChildFailure):
+        return reason.fields["reason"]
     try:
         name = f"{type(reason).__name__}: " if isinstance(reason, BaseException) else ""
         return f"{name}{reason}"[:1000].encode(errors="replace").decode()
@@ -82,6 +92,8 @@ def reason_of(reason: object) -> str:
 
 def failure_of(reason: object) -> dict[str, Any]:
     """The fields by which a settlement says why an attempt has failed."""
+    if isinstance(reason, ChildFailure):
+        return dict(reason.fields)
     head, trace = reason_of(reason), _trace_of(reason)
     return {"reason": head} if trace == head else {"reason": head, "stack_trace": trace}
 

@@ -34,12 +34,15 @@ class Job(Message):
         self.attempt: int = wire["attempt"]
         """How often the job was handed out, now included."""
         self.has_expired: bool = wire.get("expired", False)
+        """Whether its last attempt ended by expiry, as in a crash."""
         self.is_redriven: bool = wire.get("redriven", False)
-        """Whether its last attempt ended by expiry, as in a crash. It then runs alone."""
         self.aborted = threading.Event()
         """Set when it is cancelled, its lease is lost or its time is over."""
         self.is_cancelled = False
         self._verdict: Verdict | None = None
+        # How the attempt went, for the log of the command.
+        self._seconds = 0.0
+        self._reason: str | None = None
 
     def retry(self, reason: object = "", *, delay: Duration | None = None) -> None:
         """Fails this attempt. The next one comes after `delay`, or after the queue's backoff."""
@@ -108,6 +111,8 @@ class Hold:
         self.verdict: Verdict | None = None
         """Final. What the handler decides after the worker has ended the attempt does not count."""
         self.is_over = False
+        self.is_lapsed = False
+        """Whether no node has confirmed the lease for its whole length."""
 
     def cut(self, verdict: Verdict, error: BaseException) -> None:
         if self.attempt is not None and self.attempt.cut(error):

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
+import logging
 from typing import TYPE_CHECKING, TypeVar
 
 from ._client import Facade
 from ._log import log
 from ._records import Duration, seconds_of
 from ._runtime import in_thread, runtime
-from ._service import Service, in_handler
+from ._service import Service, Workforce, in_handler, running
 from ._signals import stopping_on_signals
 
 if TYPE_CHECKING:
@@ -18,9 +20,36 @@ if TYPE_CHECKING:
 S = TypeVar("S", bound=Service)
 
 
+def _warn_if_unattended(service: Service) -> None:
+    if service.is_unattended and service.is_alive:
+        # The log's own thread cannot start while the interpreter ends.
+        text = "%s ends with its program, which has not waited for it: call wait() or stop()"
+        logging.getLogger("ayder").warning(text, service._name)
+
+
+@atexit.register
+def _warn_at_exit() -> None:
+    for service in list(running):
+        _warn_if_unattended(service)
+
+
+class _Resizable(Facade[Workforce]):
+    @property
+    def concurrency(self) -> int:
+        """How many handlers run at once. Lowering it ends none, and at 0 none begins."""
+        return self._core.concurrency
+
+    @concurrency.setter
+    def concurrency(self, value: int) -> None:
+        if int(value) != value or value < 0:
+            raise ValueError("concurrency must be a whole number, at least 0")
+        self._core.resize(int(value))
+
+
 class Running(Facade[S]):
     def __init__(self, core: S) -> None:
         super().__init__(core)
+        core.is_unattended = isinstance(core, Workforce)
         core.start()
 
     @property
@@ -33,6 +62,7 @@ class Running(Facade[S]):
 
         Raises the error after which it could not go on.
         """
+        self._core.is_unattended = False
         with stopping_on_signals() as stopped:
             self._join()
         for end in stopped:
@@ -62,7 +92,7 @@ class Running(Facade[S]):
         self.stop()
 
 
-class Worker(Running[Service]):
+class Worker(Running[Workforce], _Resizable):
     """A running worker. As a context manager it stops at the end of the block."""
 
 
@@ -72,6 +102,7 @@ _guards: set[asyncio.Task[None]] = set()
 class AsyncRunning(Facade[S]):
     def __init__(self, core: S) -> None:
         super().__init__(core)
+        core.is_unattended = isinstance(core, Workforce)
         core.start()
         self._guard = asyncio.create_task(self._stop_with_loop())
         _guards.add(self._guard)
@@ -82,6 +113,7 @@ class AsyncRunning(Facade[S]):
         try:
             await self._ended()
         except asyncio.CancelledError:
+            _warn_if_unattended(self._core)
             self._core.stop(0)
             await self._ended()
 
@@ -98,6 +130,7 @@ class AsyncRunning(Facade[S]):
 
         Raises the error after which it could not go on.
         """
+        self._core.is_unattended = False
         with stopping_on_signals() as stopped:
             await self._join()
         for end in stopped:
@@ -127,5 +160,5 @@ class AsyncRunning(Facade[S]):
         await self.stop()
 
 
-class AsyncWorker(AsyncRunning[Service]):
+class AsyncWorker(AsyncRunning[Workforce], _Resizable):
     """A running worker. As a context manager it stops at the end of the block."""

@@ -21,6 +21,9 @@ in_handler = contextvars.ContextVar("ayder_in_handler", default=False)
 # When the time of a stop is over, the last requests get this long.
 GIVE_BACK_SECONDS = 2
 
+Offload = Callable[[Callable[[], None]], None]
+"""Has another thread call a function."""
+
 
 class Unusable(Exception):
     """The handler cannot run at all, so no job or record is to blame. Its cause says why."""
@@ -74,8 +77,13 @@ class Attempt:
 class Handler:
     """Runs the application's handler: a function in a thread, a coroutine on the loop `home`."""
 
-    def __init__(self, function: Callable[..., object], home: asyncio.AbstractEventLoop | None):
-        self._function, self._home = function, home
+    def __init__(
+        self,
+        function: Callable[..., object],
+        home: asyncio.AbstractEventLoop | None,
+        offload: Offload | None = None,
+    ):
+        self._function, self._home, self._offload = function, home, offload
         self._context = contextvars.copy_context()
         self._is_async = inspect.iscoroutinefunction(function)
         if not callable(function):
@@ -122,7 +130,7 @@ class Handler:
             )
         else:
             attempt.has_begun = True
-            owner.offload(lambda: self._context.copy().run(call))
+            (self._offload or owner.offload)(lambda: self._context.copy().run(call))
 
     def _finish(self, attempt: Attempt, result: object) -> None:
         """A function that returns a coroutine or a generator has not done its work yet."""
@@ -163,6 +171,8 @@ class Service:
         self._stop_seconds = None if stop_timeout is None else seconds_of(stop_timeout)
         self._told = threading.Event()
         """`_stopping` for the handlers."""
+        self.is_unattended = False
+        """Whether it is a worker that the program has neither waited for nor stopped."""
         self._stopping = asyncio.Event()
         self._failure: BaseException | None = None
         self._runtime = runtime()
@@ -221,6 +231,7 @@ class Service:
         return self._ended
 
     def stop(self, seconds: float | None) -> None:
+        self.is_unattended = False
         if not self.ended.done():
             self._runtime.loop.call_soon_threadsafe(self._stop, seconds)
 
@@ -234,6 +245,18 @@ class Service:
                 self._abandon()
             self._runtime.loop.call_later(seconds, self._abandon)
             self._runtime.loop.call_later(seconds + GIVE_BACK_SECONDS, self._task.cancel)
+
+
+class Workforce(Service):
+    """A worker, of jobs or of tasks."""
+
+    @property
+    def concurrency(self) -> int:
+        raise NotImplementedError
+
+    def resize(self, concurrency: int) -> None:
+        """Any thread may call it."""
+        raise NotImplementedError
 
 
 running: set[Service] = set()

@@ -18,13 +18,16 @@ Ends = list[Future[BaseException | None]]
 _former: dict[int, Any] = {}
 _waits: dict[object, Ends] = {}
 _pid = os.getpid()
+# The time limits of the stops that the next signals ask for, if more than one does.
+_limits: list[float | None] = []
 
 
 @contextmanager
-def stopping_on_signals() -> Iterator[Ends]:
+def stopping_on_signals(second_hurries: bool = False) -> Iterator[Ends]:
     """Yields a list that gets the ends of the services that a signal has stopped.
 
-    Only the main thread can take signals. A second one does what it did before.
+    Only the main thread can take signals. A second one does what it did before, or with
+    `second_hurries` gives back the work of running handlers.
     """
     wait = object()
     ends: Ends = []
@@ -36,6 +39,8 @@ def stopping_on_signals() -> Iterator[Ends]:
     for number in () if _former else (signal.SIGINT, signal.SIGTERM):
         if signal.getsignal(number) is not None:
             _former[number] = signal.signal(number, _stop)
+    if second_hurries:
+        _limits[:] = None, 0
     _waits[wait] = ends
     try:
         yield ends
@@ -50,9 +55,11 @@ def _stop(number: int, frame: FrameType | None) -> None:
         _after_fork()
         return signal.raise_signal(number)
     own = _former.get(number)
-    _restore()
+    limit = _limits.pop(0) if _limits else None
+    if not _limits:
+        _restore()
     for service in list(running):
-        service.stop(None)
+        service.stop(limit)
         for ends in _waits.values():
             ends.append(service.ended)
     # Python's and asyncio's own handlers of Ctrl-C would abort the jobs that have begun.
@@ -62,6 +69,7 @@ def _stop(number: int, frame: FrameType | None) -> None:
 
 
 def _restore() -> None:
+    _limits.clear()
     while _former:
         number, former = _former.popitem()
         # A handler that the application has set meanwhile stays.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, Literal, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 from uuid import uuid4
 
 from ._cluster import Cluster, segment_of
@@ -135,6 +135,14 @@ class Transaction:
         """Cancels a schedule or a timer, if it exists."""
         self._schedules[topic, name] = None
         return self
+
+    def _dump(self) -> list[Any]:
+        """Its changes as JSON, for `_load` in another process."""
+        return [self._expect, self._produce, self._keys, list(self._schedules.items())]
+
+    def _load(self, dump: list[Any]) -> None:
+        self._expect, self._produce, self._keys, schedules = dump
+        self._schedules = {(topic, name): wire for (topic, name), wire in schedules}
 
     def _parts(self) -> Wire:
         named = [({"topic": at[0], "name": at[1]}, it) for at, it in self._schedules.items()]

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import math
+import random
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterable
 from time import monotonic
@@ -18,11 +19,12 @@ from . import _django
 from ._cluster import Call, Cluster
 from ._errors import AyderError, failure_of, is_transient, unsupported
 from ._job import RELEASE, Hold, Job, QueueTopics, Verdict, WorkOptions, weights_of
+from ._late import LateLeases
 from ._log import log
 from ._queues import describe, has_ready, is_old, open_queue, wire_settings
 from ._records import Wire, dumps, given, ms_of, seconds_of
 from ._runtime import unless_set, wait_for
-from ._service import Attempt, Handler, Service, Unusable, fatal_of, in_handler
+from ._service import Attempt, Handler, Unusable, Workforce, fatal_of, in_handler
 from ._tracing import Tracing
 from ._transaction import Transaction, check_names, store_creating
 
@@ -38,12 +40,14 @@ AHEAD_SECONDS = 0.02
 WAITING_SECONDS_MAX = 0.1
 # A job that is given back has spent the rate too, so leasing ahead risks only this part of it.
 RATE_SHARE = 1 / 128
+# A suspect that must wait for another is released for this long, or for down to half of it.
+SURPLUS_SECONDS = 1
 
 Ending = tuple[Verdict | None, bool]
 """How an attempt ends, None if well, and whether its transaction has told the node so."""
 
 
-class Working(Service):
+class Working(Workforce):
     """A running worker."""
 
     def __init__(
@@ -67,7 +71,8 @@ class Working(Service):
             if not callable(callback) or inspect.iscoroutinefunction(callback):
                 raise TypeError("on_error and on_settled must be plain functions")
         self._concurrency = options.get("concurrency", 1)
-        self._prefetch = options.get("prefetch", min(BATCH_MAX, 64 * self._concurrency))
+        self._prefetch = options.get("prefetch", BATCH_MAX)
+        self._prefetch_each = BATCH_MAX if "prefetch" in options else 64
         if int(self._concurrency) != self._concurrency or self._concurrency < 1:
             raise ValueError("concurrency must be a whole number, at least 1")
         if int(self._prefetch) != self._prefetch or self._prefetch < 0:
@@ -79,6 +84,7 @@ class Working(Service):
         self._timeout = math.inf if timeout is None else seconds_of(timeout)
         self._until_empty = options.get("until_empty", False)
         self._attempts_max = 0
+        self._attempts_of: dict[str, int] = {}
         # A job moves from `waiting` to `running` to `acks` or `others`, and then into a request.
         self._waiting: deque[Hold] = deque()
         self._running: set[Hold] = set()
@@ -86,10 +92,12 @@ class Working(Service):
         self._others: list[Hold] = []
         # Handlers whose time is over, and which have not ended yet.
         self._overdue = 0
-        # The job that runs alone, or waits to: its last attempt may have ended a process.
+        # Suspects may have ended a process, and cannot afford another's crash. So one runs at a
+        # time, and only once the node has confirmed that the worker holds no other.
         self._suspect: Hold | None = None
-        # Whether the last reply had such a job, and whether no lease is due until all has ended.
-        self._is_wary = self._is_draining = False
+        self._unconfirmed: set[Hold] = set()
+        self._surplus_due = self._no_lease_until = 0.0
+        self._late = LateLeases(self._release_late)
         self._leasing: asyncio.Task[None] | None = None
         self._peeking: asyncio.Task[None] | None = None
         self._settling: asyncio.Task[None] | None = None
@@ -107,6 +115,15 @@ class Working(Service):
         self._handler_seconds = 0.0
         self._streak = 0
 
+    @property
+    def concurrency(self) -> int:
+        return self._concurrency
+
+    def resize(self, concurrency: int) -> None:
+        if not self.ended.done():
+            self._concurrency = concurrency
+            self._runtime.loop.call_soon_threadsafe(self._wake)
+
     async def _run(self) -> None:
         while self._attempts_max == 0 and not self._stopping.is_set():
             try:
@@ -116,13 +133,16 @@ class Working(Service):
                 continue
             if terms is not None:
                 self._lease = self._lease or max(one["lease_ms"] for one in terms) / 1000
-                self._attempts_max = min(one["max_attempts"] for one in terms)
+                limits = [one["max_attempts"] for one in terms]
+                self._attempts_of = dict(zip(self._topics, limits, strict=True))
+                self._attempts_max = min(limits)
         self._spawn(self._tick())
         try:
             while self._step():
                 await self._due.wait()
                 self._due.clear()
         finally:
+            self._late.close()
             for task in self._tasks:
                 task.cancel()
 
@@ -149,6 +169,7 @@ class Working(Service):
         return task
 
     def _wake(self) -> None:
+        self._begin()
         self._due.set()
 
     def _abandon(self) -> None:
@@ -167,10 +188,11 @@ class Working(Service):
                     poll.cancel()
             self._give_back_stale()
             for hold in self._running:
+                hold.is_lapsed = now >= hold.renewed + self._lease
                 if now >= hold.deadline:
                     error = AyderError("handler_timeout", "The handler has not ended in its time")
                     hold.cut(("retry", {"reason": error.message}), error)
-                elif now >= hold.renewed + self._lease:
+                elif hold.is_lapsed:
                     hold.job.aborted.set()
             self._due.set()
 
@@ -185,13 +207,13 @@ class Working(Service):
         self._stepped = monotonic()
         if is_stopping:
             self._give_back(self._waiting)
-        self._isolate()
+        self._begin_suspect()
         is_ending = is_stopping or (self._is_empty and self._until_empty)
         free = self._free() - len(self._waiting)
-        room = min(1, free) if self._is_wary else min(BATCH_MAX, free + self._ahead())
+        room = min(BATCH_MAX, free + self._ahead())
         # Failed jobs that wait for their request count too, or they could pile up without limit.
         may_lease = not (_is_busy(self._leasing) or is_ending) and len(self._others) < BATCH_MAX
-        may_lease &= self._suspect is None and not self._is_draining
+        may_lease &= not self._is_suspect_waiting() and self._stepped >= self._no_lease_until
         if may_lease and (room if self._acks else free) > 0:
             acks, self._acks = self._acks[:BATCH_MAX], self._acks[BATCH_MAX:]
             self._leasing = self._spawn(self._take(acks, room))
@@ -203,37 +225,61 @@ class Working(Service):
         requests = (self._leasing, self._peeking, self._settling)
         return any(map(_is_busy, requests)) or bool(self._running or self._acks or self._others)
 
-    def _free(self) -> int:
-        return self._concurrency - len(self._running) - self._overdue
+    def _places(self) -> int:
+        return self._concurrency
 
-    def _isolate(self) -> None:
-        """Runs the suspect once a crash would cost no other job an attempt."""
-        hold, is_idle = self._suspect, not (self._is_busy() or self._overdue)
-        self._is_draining &= not is_idle
-        if hold is None or hold in self._running:
+    def _free(self) -> int:
+        return self._places() - len(self._running) - self._overdue - self._is_suspect_waiting()
+
+    def _is_suspect(self, job: Job) -> bool:
+        """By the attempt's number, because a release with a delay clears `has_expired`."""
+        return job.attempt > 1 and job.attempt >= self._attempts_of[job.topic] - 1
+
+    def _is_suspect_waiting(self) -> bool:
+        return self._suspect is not None and self._suspect not in self._running
+
+    def _begin_suspect(self) -> None:
+        if (hold := self._suspect) is None or hold in self._running:
             return
-        # The queue's time limit runs while a job waits, so such a job waits only for settlements.
-        is_far = (
-            self._running or self._overdue or any(map(_is_busy, (self._leasing, self._peeking)))
-        )
-        if self._stopping.is_set() or hold.is_over or (hold.deadline < math.inf and is_far):
-            # A lease of one job would get one of those that were given back before it, every time.
-            self._suspect, self._is_draining, self._is_wary = None, True, False
+        if self._stopping.is_set() or hold.is_over or self._free() < 0:
+            self._suspect = None
+            self._unconfirmed.add(hold)
             self._give_back([hold])
-        elif is_idle:
+        elif not self._unconfirmed:
             self._start(hold)
+
+    def _admit_suspect(self, hold: Hold, has_place: bool) -> None:
+        if self._suspect is None and has_place:
+            self._suspect = hold
+            return
+        self._unconfirmed.add(hold)
+        self._give_back([hold])
+        # A free place would lease it again at once.
+        if self._suspect is not None and self._concurrency > 1:
+            hold.verdict = "release", {"delay_ms": ms_of(SURPLUS_SECONDS * random.uniform(0.5, 1))}
 
     def _ahead(self) -> int:
         """How many jobs to lease beyond the free handlers."""
         begun = self._concurrency * AHEAD_SECONDS / (self._handler_seconds + 1e-6)
         share = max(0, self._rate_left * RATE_SHARE - self._rate_wasted)
-        return int(min(self._prefetch, self._streak, begun, share)) if self._attempts_max > 1 else 0
+        most = min(self._prefetch, self._prefetch_each * self._concurrency)
+        return int(min(most, self._streak, begun, share)) if self._attempts_max > 1 else 0
 
     async def _post(self, route: str, wait: float = 0, **fields: object) -> Wire:
         """The node answers a repeated settlement like the first."""
         call = Call("POST", f"/broker/{route}", dumps({"group": self._group, **fields}), True)
         call.wait = wait
+        if route == "lease":
+            call.on_given_up = lambda request: self._late.keep(request, self._lease)
         return dict(await self._cluster.send(call))
+
+    async def _release_late(self, messages: list[Wire]) -> None:
+        leases: dict[str, list[str]] = {}
+        for wire in messages:
+            leases.setdefault(wire.get("topic", self._topics[0]), []).append(wire["lease"])
+        for topic, some in leases.items():
+            await self._post("settle", topic=topic, release=some)
+        self._changed()
 
     async def _poll(self, topics: list[str], acks: list[Hold], limit: int, wait: float) -> Wire:
         fields: Wire = {"topic": topics[0], "ack": [hold.lease for hold in acks]}
@@ -252,7 +298,7 @@ class Working(Service):
             sent = monotonic()
             try:
                 reply = await self._poll(
-                    higher, [], min(BATCH_MAX, self._concurrency), WAIT_SECONDS
+                    higher, [], min(BATCH_MAX, self._concurrency or 1), WAIT_SECONDS
                 )
             except AyderError as error:
                 return await self._failed(error)
@@ -280,11 +326,12 @@ class Working(Service):
         self._rate_left = left
         # An acknowledgement can free a key's next job, and a poll can end as a rate recovers.
         is_none = self._until_empty and not (messages or acks)
-        self._is_held_back = False
+        self._is_held_back = is_none and sent < self._surplus_due
+        is_none &= not self._is_held_back
         for topic in self._topics:
             if is_none and await has_ready(self._cluster, topic, self._group):
                 is_none, self._is_held_back = False, True
-        self._is_empty = is_none and settlements == self._settlements
+        self._is_empty = is_none and settlements == self._settlements and not self._late.releasing
         self._streak = self._streak if messages else 0
         self._conclude(acks, reply, self._topics[0])
         self._accept(messages, sent)
@@ -294,17 +341,13 @@ class Working(Service):
         for wire in messages:
             topic = wire.get("topic", self._topics[0])
             holds.append(Hold(topic, self._ranks[topic], wire, renewed))
-        expired = next((hold for hold in holds if hold.job.has_expired), None)
-        self._is_wary = expired is not None
-        if expired is not None and self._suspect is None:
-            holds.remove(expired)
-            self._suspect = expired
-        if self._is_wary or self._suspect is not None or self._is_draining:
-            self._give_back(self._waiting)
-            return self._give_back(holds)
         # A crash costs each waiting job an attempt. So only first attempts wait, never a last one.
-        line = [*self._waiting, *holds]
-        line.sort(key=lambda hold: (hold.rank, hold.job.attempt <= 1))
+        line: list[Hold] = []
+        for hold in sorted([*self._waiting, *holds], key=lambda it: (it.rank, it.job.attempt <= 1)):
+            if self._is_suspect(hold.job):
+                self._admit_suspect(hold, has_place=len(line) < self._free())
+            else:
+                line.append(hold)
         free = max(0, self._free())
         again = [hold for hold in line[free:] if hold.job.attempt > 1]
         # Nor may a lower job overtake one that is given back.
@@ -338,6 +381,7 @@ class Working(Service):
             self._give_back(self._waiting)
 
     def _begin(self) -> None:
+        self._begin_suspect()
         self._give_back_stale()
         while self._waiting and self._free() > 0 and not self._stopping.is_set():
             self._start(self._waiting.popleft())
@@ -358,8 +402,12 @@ class Working(Service):
             8, self._streak
         )
         self._running.discard(hold)
-        self._suspect = None if self._suspect is hold else self._suspect
+        if self._suspect is hold:
+            self._suspect = None
+            if not is_stored:
+                self._unconfirmed.add(hold)
         hold.verdict = verdict or ("ack", {})
+        job._seconds, job._reason = monotonic() - began, hold.verdict[1].get("reason") or None
         if is_stored:
             self._call(self._on_settled, job, "acked")
         else:
@@ -482,7 +530,12 @@ class Working(Service):
                     return await self._settle(topic, ended, due)
             postponed = [hold for hold in ended if hold.is_postponed]
             if postponed and error.code in ("invalid_parameter", "upgrade_pending"):
-                self._fail(unsupported("release with a delay") if error.status == 400 else error)
+                if any(it.attempt or it not in self._unconfirmed for it in postponed):
+                    self._fail(
+                        unsupported("release with a delay") if error.status == 400 else error
+                    )
+                # Such a node hands surplus suspects out again at once.
+                self._no_lease_until = monotonic() + PAUSE_SECONDS
                 for hold in postponed:
                     hold.verdict = RELEASE
                 self._others += ended
@@ -506,7 +559,9 @@ class Working(Service):
         for hold in holds:
             if not self._stopping.is_set() and monotonic() < hold.renewed + self._lease:
                 worth.append(hold)
-            elif hold.attempt is not None:
+                continue
+            self._unconfirmed.discard(hold)
+            if hold.attempt is not None:
                 log.warning("%r is not settled, and may run again: %s", hold.job, error)
         return worth
 
@@ -516,6 +571,10 @@ class Working(Service):
         """Returns the results by topic and lease: two queues can have leases of one name."""
         results = {(one.get("topic", topic), one["lease"]): one for one in reply.get("results", ())}
         for hold in ended:
+            if hold in self._unconfirmed:
+                self._unconfirmed.remove(hold)
+                if hold.attempt is None and hold.is_postponed:
+                    self._surplus_due = monotonic() + SURPLUS_SECONDS
             if hold.attempt is None:
                 continue
             result = results.get((hold.job.topic, hold.lease), {})

@@ -25,11 +25,14 @@ from typing import (
 )
 
 from .. import _schedules
+from .._errors import unless
 from .._outbox import AsyncOutbox, Outbox
 from .._records import Duration, Wire, seconds_of
 from .._running import AsyncWorker, Worker
 from .._runtime import runtime
-from .._transaction import Transaction, check_names
+from .._transaction import Transaction, check_names, store
+from . import verbs
+from .cautions import check_integers
 from .definition import (
     Definition,
     Id,
@@ -39,12 +42,17 @@ from .definition import (
     SendOptions,
     TaskOptions,
     checked_id,
+    checked_name,
     checked_options,
+    throttle_key,
+    timers_of,
 )
 from .handle import AsyncHandle, Handle
-from .outcomes import TaskStatus
+from .hooks import Hook, RunInfo, SendInfo, manager_of
+from .outcomes import State, TaskStatus
 from .run import Caller, Inline, TaskRun, current, finish, run_inline
 from .space import Space
+from .verbs import TaskCounts
 from .worker import Crew, TaskWorkOptions
 
 if TYPE_CHECKING:
@@ -53,6 +61,8 @@ if TYPE_CHECKING:
 P = ParamSpec("P")
 T = TypeVar("T")
 W = TypeVar("W")
+SendHook = TypeVar("SendHook", bound=Hook[SendInfo])
+RunHook = TypeVar("RunHook", bound=Hook[RunInfo])
 N_co = TypeVar("N_co", covariant=True)
 """What a call without a result returns: None, or a coroutine."""
 Later = Coroutine[Any, Any, T]
@@ -154,7 +164,7 @@ class _Task(Generic[P, R_co, N_co]):
         at = datetime.now(timezone.utc) + timedelta(seconds=seconds_of(delay))
         if self._tasks._inline is not None and self._txn is None:
             return cast("N_co", self._tasks._send(send, None))
-        return self._set(send, {"at": at})
+        return cast("N_co", self._tasks._hooked(send, lambda it: self._timer(it, {"at": at})))
 
     def schedule(
         self, id: Id, when: str | Duration | Timing, /, *args: P.args, **kwargs: P.kwargs
@@ -170,11 +180,15 @@ class _Task(Generic[P, R_co, N_co]):
         return self._set(self._tasks.prepare(self.name, **(self._options | {"id": checked_id(id)})))
 
     def _set(self, send: Prepared[Any], timing: Wire | None = None) -> N_co:
+        return cast("N_co", self._tasks._do(self._timer(send, timing)))
+
+    def _check_untimed(self, what: str) -> None:
         if any(self._options.get(it) is not None for it in ("delay", "at", "idempotency_key")):
-            raise TypeError("A timer or a schedule takes no delay, at or idempotency_key")
-        tasks, txn = self._tasks, self._txn
-        # The name of a debounce begins with a slash, so that it replaces no schedule.
-        names = [str(send.key), f"/{send.key}"]
+            raise TypeError(f"{what} takes no delay, at or idempotency_key")
+
+    def _timer(self, send: Prepared[Any], timing: Wire | None) -> Later[None]:
+        self._check_untimed("A timer or a schedule")
+        tasks, txn, names = self._tasks, self._txn, timers_of(str(send.key))
         name = names[timing is not None and "at" in timing]
         if isinstance(txn, _Through):
             raise TypeError("A timer or a schedule cannot go through the outbox")
@@ -185,7 +199,7 @@ class _Task(Generic[P, R_co, N_co]):
         elif txn is not None and timing is not None:
             txn.schedule(topic, name, **timing, **record)
 
-        async def store() -> None:
+        async def put() -> None:
             await tasks._set_up_to_send()
             if txn is None and tasks._inline is None:
                 if timing is None:
@@ -194,7 +208,31 @@ class _Task(Generic[P, R_co, N_co]):
                 else:
                     await _schedules.put(cluster, topic, name, **timing, **record)
 
-        return cast("N_co", tasks._do(store()))
+        return put()
+
+    def _throttle(self, id: Id, period: Duration, args: Any, kwargs: Wire) -> Any:
+        self._check_untimed("A throttle")
+        if self._txn is not None:
+            raise TypeError("A throttle is a transaction of its own, and takes no txn or outbox")
+        tasks, space, seconds = self._tasks, self._tasks._space, seconds_of(period)
+        send = self._prepare(args, kwargs, id=checked_id(id), delay=seconds)
+        if tasks._inline is not None:
+            return tasks._send(send, None)
+        key, txn = throttle_key(space.name, send.name, send.id), Transaction(space.tracing)
+        txn.expect(key, 0).put(key, 1, ttl=max(seconds, 0.001))
+
+        async def begin() -> bool:
+            await tasks._set_up_for(send)
+            with unless("cas_mismatch"):
+                await store(space.cluster, txn)
+                return True
+            return False
+
+        def enlist(send: Prepared[Any]) -> Later[bool]:
+            tasks._enlist(send, txn)
+            return begin()
+
+        return tasks._hooked(send, enlist)
 
 
 class Task(_Task[P, R_co, None]):
@@ -207,6 +245,18 @@ class Task(_Task[P, R_co, None]):
     def send(self, /, *args: Any, **kwargs: Any) -> Any:
         """Returns when the task is durable. Its arguments travel as JSON."""
         return self._tasks._send(self._prepare(args, kwargs), self._txn)
+
+    def throttle(self, id: Id, period: Duration, /, *args: P.args, **kwargs: P.kwargs) -> bool:
+        """Runs the task once, `period` after the first call. Returns whether this was the first."""
+        return bool(self._throttle(id, period, args, kwargs))
+
+    def cancel(self, id: Id) -> bool:
+        """Cancels the sends and timers of an id, in all priorities. Returns whether it had any."""
+        return bool(self._tasks._do(self._tasks._cancel(self.name, id)))
+
+    def state(self, id: Id) -> State:
+        """Whether a task of this id runs or waits, or else its newest stored outcome."""
+        return cast("State", self._tasks._do(self._tasks._state(self.name, id)))
 
 
 class AsyncTask(_Task[P, R_co, Later[None]]):
@@ -221,6 +271,20 @@ class AsyncTask(_Task[P, R_co, Later[None]]):
     async def send(self, /, *args: Any, **kwargs: Any) -> Any:
         """Returns when the task is durable. Concurrent calls share requests."""
         return await self._tasks._send(self._prepare(args, kwargs), self._txn)
+
+    async def throttle(
+        self, id: Id, period: Duration, /, *args: P.args, **kwargs: P.kwargs
+    ) -> bool:
+        """Runs the task once, `period` after the first call. Returns whether this was the first."""
+        return bool(await self._throttle(id, period, args, kwargs))
+
+    async def cancel(self, id: Id) -> bool:
+        """Cancels the sends and timers of an id, in all priorities. Returns whether it had any."""
+        return bool(await self._tasks._do(self._tasks._cancel(self.name, id)))
+
+    async def state(self, id: Id) -> State:
+        """Whether a task of this id runs or waits, or else its newest stored outcome."""
+        return cast("State", await self._tasks._do(self._tasks._state(self.name, id)))
 
 
 class _Tasks(Generic[W]):
@@ -242,6 +306,23 @@ class _Tasks(Generic[W]):
     def _send(self, send: Prepared[Any], txn: Transaction | _Through | None) -> Any:
         raise NotImplementedError
 
+    def _do_hooked(self, send: Prepared[Any], act: Callable[[Prepared[Any]], Later[Any]]) -> Any:
+        raise NotImplementedError
+
+    def _hooked(self, send: Prepared[Any], act: Callable[[Prepared[Any]], Later[Any]]) -> Any:
+        """Without hooks, `act` begins at the call, even if its result is awaited later."""
+        return self._do_hooked(send, act) if self._space.hooks.of_sends else self._do(act(send))
+
+    def around_send(self, hook: SendHook) -> SendHook:
+        """Adds a hook around each send: it yields once, or returns a context manager."""
+        self._space.hooks.of_sends.append(manager_of(hook))
+        return hook
+
+    def around_run(self, hook: RunHook) -> RunHook:
+        """Adds such a hook around each handler and `on_dead`, in their own thread or task."""
+        self._space.hooks.of_runs.append(manager_of(hook))
+        return hook
+
     @property
     def current(self) -> TaskRun:
         """In a task's handler: its `job`, `txn` and `id`, and `progress(value)`."""
@@ -253,7 +334,10 @@ class _Tasks(Generic[W]):
         self, name: str, args: Mapping[str, object] | None = None, **options: Unpack[SendOptions]
     ) -> Prepared[Any]:
         """A send for `send_many`, which needs no definition."""
-        return Prepared(name, {} if args is None else args, options, self._space.cluster.encoder)
+        cluster = self._space.cluster
+        send: Prepared[Any] = Prepared(name, {} if args is None else args, options, cluster.encoder)
+        check_integers(cluster, send)
+        return send
 
     async def _set_up(self) -> None:
         if self._inline is None:
@@ -262,6 +346,26 @@ class _Tasks(Generic[W]):
     async def _set_up_to_send(self) -> None:
         if self._inline is None:
             await self._space.set_up_to_send()
+
+    async def _set_up_for(self, send: Prepared[Any]) -> None:
+        if self._inline is None:
+            await self._space.set_up_to_send()
+            await self._space.retention[send.priority].check(send.due_in)
+
+    async def _apply(self, verb: Callable[[Space], Later[T]], if_inline: T) -> T:
+        await self._set_up_to_send()
+        return await verb(self._space) if self._inline is None else if_inline
+
+    async def _cancel(self, name: str, id: Id) -> bool:
+        which = checked_name(name), checked_id(id)
+        return await self._apply(lambda space: verbs.cancel(space, *which), False)
+
+    async def _state(self, name: str, id: Id) -> State:
+        which = checked_name(name), checked_id(id)
+        for place, run in reversed(list((self._inline or {}).items())):
+            if (place.name, place.id) == which:
+                return run.status.state
+        return await self._apply(lambda space: verbs.state(space, *which), "ended")
 
     def _enlist(self, send: Prepared[Any], txn: Transaction) -> None:
         if send.idempotency_key is not None:
@@ -350,21 +454,30 @@ class Tasks(_Tasks[Worker]):
     def _send(self, send: Prepared[T], txn: Transaction | _Through | None) -> Handle[T] | None:
         if txn is None:
             return self.send_many([send])[0]
-        if not isinstance(txn, _Through):
-            self._do(self._set_up_to_send())
-            self._enlist(send, txn)
-        elif self._inline is None:
-            self._outbox.produce(txn.db, self._space.topic_of(send), send.value, **_row_of(send))
-        else:
+        if isinstance(txn, _Through) and self._inline is not None:
             self.send_many([send])
+            return None
+        with self._space.hooks.sending([send]) as [send]:
+            if isinstance(txn, _Through):
+                self._space.retention[send.priority].compare(send.due_in)
+                self._outbox.produce(
+                    txn.db, self._space.topic_of(send), send.value, **_row_of(send)
+                )
+            else:
+                self._do(self._set_up_for(send))
+                self._enlist(send, txn)
         return None
+
+    def _do_hooked(self, send: Prepared[Any], act: Callable[[Prepared[Any]], Later[T]]) -> T:
+        with self._space.hooks.sending([send]) as [send]:
+            return self._do(act(send))
 
     def send_many(self, sends: Iterable[Prepared[T]]) -> list[Handle[T]]:
         """Sends up to 1,000 tasks of a priority in one request. It is not atomic."""
         space, sends = self._space, _listed(sends)
-        if self._inline is not None:
-            return [Handle(space, run) for run in _at_once(self._run_inline(sends, _call))]
-        with ExitStack() as spans:
+        with space.hooks.sending(sends) as sends, ExitStack() as spans:
+            if self._inline is not None:
+                return [Handle(space, run) for run in _at_once(self._run_inline(sends, _call))]
             places = self._do(space.send(sends, space.encode(sends, spans)))
         return [Handle(space, place) for place in places]
 
@@ -375,6 +488,32 @@ class Tasks(_Tasks[Worker]):
     def setup(self) -> None:
         """Creates the queues, as the first send or worker does. It needs `admin`."""
         self._do(self._set_up())
+
+    def cancel(self, name: str, id: Id) -> bool:
+        """Cancels the sends and timers of an id, in all priorities. Returns whether it had any."""
+        return self._do(self._cancel(name, id))
+
+    def state(self, name: str, id: Id) -> State:
+        """Whether a task of this id runs or waits, or else its newest stored outcome."""
+        return self._do(self._state(name, id))
+
+    def counts(self) -> TaskCounts:
+        return self._do(self._apply(verbs.counts, TaskCounts()))
+
+    def pause(self) -> None:
+        """No worker gets a task until `resume`. Those that have begun go on."""
+        self._do(self._apply(verbs.pause, None))
+
+    def resume(self) -> None:
+        self._do(self._apply(verbs.resume, None))
+
+    def empty(self) -> int:
+        """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""
+        return self._do(self._apply(verbs.empty, 0))
+
+    def retry_dead(self) -> int:
+        """Runs the dead tasks again, and counts them."""
+        return self._do(self._apply(verbs.retry_dead, 0))
 
     def work(self, **options: Unpack[TaskWorkOptions]) -> Worker:
         """Starts a worker for all tasks that are defined, now or later."""
@@ -444,23 +583,30 @@ class AsyncTasks(_Tasks[AsyncWorker]):
     ) -> AsyncHandle[T] | None:
         if txn is None:
             return (await self.send_many([send]))[0]
-        if not isinstance(txn, _Through):
-            await self._do(self._set_up_to_send())
-            self._enlist(send, txn)
-        elif self._inline is None:
-            await self._outbox.produce(
-                txn.db, self._space.topic_of(send), send.value, **_row_of(send)
-            )
-        else:
+        if isinstance(txn, _Through) and self._inline is not None:
             await self.send_many([send])
+            return None
+        with self._space.hooks.sending([send]) as [send]:
+            if isinstance(txn, _Through):
+                self._space.retention[send.priority].compare(send.due_in)
+                await self._outbox.produce(
+                    txn.db, self._space.topic_of(send), send.value, **_row_of(send)
+                )
+            else:
+                await self._do(self._set_up_for(send))
+                self._enlist(send, txn)
         return None
+
+    async def _do_hooked(self, send: Prepared[Any], act: Callable[[Prepared[Any]], Later[T]]) -> T:
+        with self._space.hooks.sending([send]) as [send]:
+            return await self._do(act(send))
 
     async def send_many(self, sends: Iterable[Prepared[T]]) -> list[AsyncHandle[T]]:
         """Sends up to 1,000 tasks of a priority in one request. It is not atomic."""
         space, sends = self._space, _listed(sends)
-        if self._inline is not None:
-            return [AsyncHandle(space, run) for run in await self._run_inline(sends, _await)]
-        with ExitStack() as spans:
+        with space.hooks.sending(sends) as sends, ExitStack() as spans:
+            if self._inline is not None:
+                return [AsyncHandle(space, run) for run in await self._run_inline(sends, _await)]
             places = await self._do(space.send(sends, space.encode(sends, spans)))
         return [AsyncHandle(space, place) for place in places]
 
@@ -471,6 +617,32 @@ class AsyncTasks(_Tasks[AsyncWorker]):
     async def setup(self) -> None:
         """Creates the queues, as the first send or worker does. It needs `admin`."""
         await self._do(self._set_up())
+
+    async def cancel(self, name: str, id: Id) -> bool:
+        """Cancels the sends and timers of an id, in all priorities. Returns whether it had any."""
+        return await self._do(self._cancel(name, id))
+
+    async def state(self, name: str, id: Id) -> State:
+        """Whether a task of this id runs or waits, or else its newest stored outcome."""
+        return await self._do(self._state(name, id))
+
+    async def counts(self) -> TaskCounts:
+        return await self._do(self._apply(verbs.counts, TaskCounts()))
+
+    async def pause(self) -> None:
+        """No worker gets a task until `resume`. Those that have begun go on."""
+        await self._do(self._apply(verbs.pause, None))
+
+    async def resume(self) -> None:
+        await self._do(self._apply(verbs.resume, None))
+
+    async def empty(self) -> int:
+        """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""
+        return await self._do(self._apply(verbs.empty, 0))
+
+    async def retry_dead(self) -> int:
+        """Runs the dead tasks again, and counts them."""
+        return await self._do(self._apply(verbs.retry_dead, 0))
 
     def work(self, **options: Unpack[TaskWorkOptions]) -> AsyncWorker:
         """Starts a worker. Coroutines run on this event loop, and functions in threads."""

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from time import time
 from typing import Any, Generic, Literal, NamedTuple, TypedDict, TypeVar
 from urllib.parse import quote, unquote
 from uuid import UUID
@@ -151,10 +152,15 @@ class Prepared(Generic[R_co]):
         self.key = None if self.id is None else f"{name}/{self.id}"
         self.value = encoder(dict(args)).decode()
         self.headers = {"task": name}
-        if (at := time_ms(options.get("at"))) is not None:
+        self._at_ms = at = time_ms(options.get("at"))
+        if at is not None:
             self.headers["not-before-ms"] = str(max(0, at))
         self.delay = None if (delay := options.get("delay")) is None else seconds_of(delay)
         self.idempotency_key = options.get("idempotency_key")
+
+    @property
+    def due_in(self) -> float:
+        return self.delay or (self._at_ms / 1000 - time() if self._at_ms else 0)
 
     def record(self) -> Record:
         return Record(
@@ -192,8 +198,7 @@ class Place(NamedTuple):
 
     @property
     def stem(self) -> str:
-        name, id = (quote(part, safe="!'()*") for part in (self.name, self.id or ""))
-        return f"{self.priority}/{self.partition}/{name}/{id}/"
+        return f"{self.priority}/{self.partition}/{encoded(self.name, self.id)}/"
 
     def key(self, kind: Literal["r", "p"]) -> str:
         """The key of its outcome (r) or its progress (p)."""
@@ -201,6 +206,20 @@ class Place(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.space}/{self.stem}{self.offset}"
+
+
+def encoded(name: str, id: str | None) -> str:
+    """`NAME/ID` as a part of a key."""
+    return "/".join(quote(part, safe="!'()*") for part in (name, id or ""))
+
+
+def throttle_key(space: str, name: str, id: str | None) -> str:
+    return f"{space}.results/t/{encoded(name, id)}"
+
+
+def timers_of(key: str) -> tuple[str, str]:
+    """The names of an id's schedule and of its debounce, which must not replace each other."""
+    return key, f"/{key}"
 
 
 def error_outcome(code: str, message: str) -> Wire:

@@ -29,6 +29,8 @@ class _Handle(Generic[R_co]):
         self.name, self.id = self._place.name, self._place.id
         self.txn = self._inline.txn if self._inline else None
         """In the inline mode: the changes that the task, or its `on_dead`, would have stored."""
+        self._final = self._inline.status if self._inline else None
+        self._has_ended = False
 
     def __str__(self) -> str:
         return str(self._place)
@@ -36,15 +38,23 @@ class _Handle(Generic[R_co]):
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self}>"
 
+    def _note(self, status: TaskStatus[R_co]) -> TaskStatus[R_co]:
+        """Keeps an end, but no failure: a redrive can undo that."""
+        if status.state in ("done", "cancelled"):
+            self._final = status
+        self._has_ended |= status.state == "ended"
+        return status
+
     async def _status(self) -> TaskStatus[R_co]:
-        if self._inline:
-            return self._inline.status
-        return await outcomes.describe_task(self._cluster, self._place)
+        return self._final or self._note(
+            await outcomes.describe_task(self._cluster, self._place, self._has_ended)
+        )
 
     async def _state(self) -> State:
-        if self._inline:
-            return self._inline.status.state
-        return (await outcomes.look(self._cluster, self._place)).state
+        status = self._final or await outcomes.look(
+            self._cluster, self._place, True, self._has_ended
+        )
+        return self._note(status).state
 
     async def _progress(self) -> Any:
         if self._inline:
@@ -54,10 +64,9 @@ class _Handle(Generic[R_co]):
 
     async def _result(self, timeout: Duration | None) -> R_co:
         seconds = None if timeout is None else seconds_of(timeout)
-        if self._inline:
-            status = self._inline.status
-        else:
-            status = await self._space.waiting.outcome(self._place, seconds)
+        status = self._final or self._note(
+            await self._space.waiting.outcome(self._place, seconds, self._has_ended)
+        )
         if status.state == "ended":
             why = "it has no result_ttl, or that has passed"
             raise AyderError("result_unavailable", f"The task {self} has left no result: {why}")

@@ -13,7 +13,7 @@ from .._cluster import Cluster, group_path, optional_keys
 from .._errors import AyderError, is_transient, unless
 from .._records import Content, Wire
 from .._runtime import runtime
-from .definition import DAY, GROUP, Place, R_co, error_outcome
+from .definition import DAY, GROUP, Place, R_co, error_outcome, throttle_key
 
 State = Literal["waiting", "running", "done", "failed", "cancelled", "ended"]
 
@@ -63,8 +63,23 @@ async def read(cluster: Cluster, place: Place, kind: Literal["r", "p"]) -> Found
     return None
 
 
-async def look(cluster: Cluster, place: Place, is_thorough: bool = True) -> TaskStatus[Any]:
-    """Unless it is thorough, a task without an outcome is not looked up in its queue."""
+def _counts_for(place: Place, found: Found, has_ended: bool) -> bool:
+    """Whether a send shares an outcome. It may have succeeded before, and stored nothing."""
+    if found.offset == place.offset:
+        return True
+    if "from" not in found.value:
+        return not has_ended
+    # A job that had begun may have had this send merged into it.
+    return bool(found.value["from"] <= place.offset or (found.value.get("begun") and not has_ended))
+
+
+async def look(
+    cluster: Cluster, place: Place, is_thorough: bool = True, has_ended: bool = False
+) -> TaskStatus[Any]:
+    """Unless it is thorough, a task without an outcome is not looked up in its queue.
+
+    `has_ended`: it was seen to have ended, so later sends of its id are no longer its own.
+    """
 
     async def unsettled(offset: int, follows: bool) -> TaskStatus[Any] | None:
         job = await cluster.get(f"{group_path(place.topic, GROUP)}/jobs/{place.partition}/{offset}")
@@ -78,19 +93,21 @@ async def look(cluster: Cluster, place: Place, is_thorough: bool = True) -> Task
     # A worker stores an outcome before the job is settled, or with it. So once the job is, no
     # earlier outcome can appear.
     if not found or found.offset != place.offset:
-        if status := await unsettled(place.offset, place.id is not None and not found):
+        if status := await unsettled(
+            place.offset, place.id is not None and not (found or has_ended)
+        ):
             return status
         found = await read(cluster, place, "r")
-    if not found:
+    if not found or not _counts_for(place, found, has_ended):
         return TaskStatus("ended")
     ended = status_of(found.value)
     # An error counts only while its job is dead.
     return (ended.state == "failed" and await unsettled(found.offset, False)) or ended
 
 
-async def describe_task(cluster: Cluster, place: Place) -> TaskStatus[Any]:
+async def describe_task(cluster: Cluster, place: Place, has_ended: bool) -> TaskStatus[Any]:
     """Like `look`, with the attempts of a failed task, if its dead letter is a recent one."""
-    status = await look(cluster, place)
+    status = await look(cluster, place, True, has_ended)
     if status.state == "failed" and (found := await read(cluster, place, "r")):
         key = None if place.id is None else f"{place.name}/{place.id}"
         with unless("forbidden"):
@@ -103,14 +120,49 @@ async def describe_task(cluster: Cluster, place: Place) -> TaskStatus[Any]:
 
 
 async def put_error(
-    cluster: Cluster, place: Place, code: str, message: str, ttl: float, replaces: bool = False
+    cluster: Cluster, place: Place, outcome: Wire, ttl: float, replaces: bool = False
 ) -> None:
-    outcome, cas = error_outcome(code, message), None if replaces else 0
+    cas = None if replaces else 0
     with optional_keys(), unless("cas_mismatch"):
         await _keys.put(cluster, place.key("r"), outcome, cas=cas, ttl=ttl)
 
 
+async def first_jobs(cluster: Cluster, topic: str, key: str) -> list[_jobs.JobInfo]:
+    """A key's first job in each state. They are read in the order in which a job passes them."""
+    found = []
+    for state in ("delayed", "ready", "leased"):
+        async with aclosing(_jobs.jobs(cluster, topic, GROUP, state=state, key=key)) as pages:
+            async for page in pages:
+                if page:
+                    found.append(page[0])
+                    break
+    return found
+
+
+async def oldest_job(cluster: Cluster, topic: str, key: str) -> _jobs.JobInfo | None:
+    # A job that fails or is released between two reads escapes one round of them.
+    jobs = await first_jobs(cluster, topic, key) or await first_jobs(cluster, topic, key)
+    return min(jobs, key=lambda job: (job.offset, -job.attempts), default=None)
+
+
+async def end_throttle(cluster: Cluster, space: str, name: str, id: str) -> None:
+    with unless("forbidden"):
+        await _keys.delete(cluster, throttle_key(space, name, id))
+
+
 async def cancel(cluster: Cluster, place: Place) -> bool:
+    if place.id is None:
+        return await take(cluster, place, None)
+    oldest = None
+    with unless("forbidden"):
+        oldest = await oldest_job(cluster, place.topic, f"{place.name}/{place.id}")
+    is_taken = await take(cluster, place, oldest)
+    await end_throttle(cluster, place.space, place.name, place.id)
+    return is_taken
+
+
+async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> bool:
+    """Cancels a send, or all of its id from `oldest` on, and stores that as their outcome."""
     last, taken = place.offset, 0
     which: Wire = {"partition": place.partition, "offset": place.offset}
     if place.id is not None:
@@ -125,9 +177,12 @@ async def cancel(cluster: Cluster, place: Place) -> bool:
             break
     if taken:
         at = place._replace(offset=last)
+        outcome = error_outcome("cancelled", "The task was cancelled")
+        if oldest is not None:
+            outcome |= {"from": oldest.offset} | ({"begun": True} if oldest.attempts else {})
         # Without room for its outcome, the task is `ended`.
         with unless("overloaded"):
-            await put_error(cluster, at, "cancelled", "The task was cancelled", DAY, not place.id)
+            await put_error(cluster, at, outcome, DAY, not place.id)
     return taken > 0
 
 
@@ -143,24 +198,27 @@ class Waiting:
         self._has_begun = asyncio.Event()
         self._closing: asyncio.TimerHandle | None = None
 
-    async def outcome(self, place: Place, seconds: float | None) -> TaskStatus[Any]:
+    async def outcome(
+        self, place: Place, seconds: float | None, has_ended: bool
+    ) -> TaskStatus[Any]:
         try:
             if seconds != 0:
-                return await asyncio.wait_for(self._wait(place), seconds)
-            if (status := await look(self._cluster, place)).state not in ("waiting", "running"):
+                return await asyncio.wait_for(self._wait(place, has_ended), seconds)
+            status = await look(self._cluster, place, True, has_ended)
+            if status.state not in ("waiting", "running"):
                 return status
         except asyncio.TimeoutError:
             pass
         raise AyderError("timed_out", f"The task {place} has not ended in {seconds} s")
 
-    async def _wait(self, place: Place) -> TaskStatus[Any]:
+    async def _wait(self, place: Place, has_ended: bool) -> TaskStatus[Any]:
         loop, stem = asyncio.get_running_loop(), place.key("r")[:-16]
         arrived: asyncio.Queue[Found] = asyncio.Queue(1)
         self._waiters.setdefault(stem, {})[arrived] = place
         if self._closing is not None:
             self._closing.cancel()
         try:
-            return await self._follow(place, arrived)
+            return await self._follow(place, arrived, has_ended)
         finally:
             del self._waiters[stem][arrived]
             if not self._waiters[stem]:
@@ -173,7 +231,9 @@ class Waiting:
             self._watch.cancel()
         self._watch = None
 
-    async def _follow(self, place: Place, arrived: asyncio.Queue[Found]) -> TaskStatus[Any]:
+    async def _follow(
+        self, place: Place, arrived: asyncio.Queue[Found], has_ended: bool
+    ) -> TaskStatus[Any]:
         pause, is_thorough, was_ended = FIRST_LOOK_SECONDS, False, False
         while True:
             if self._watch is None or self._watch.done():
@@ -182,7 +242,7 @@ class Waiting:
             await self._has_begun.wait()
             try:
                 async with self._reads:
-                    status = await look(self._cluster, place, is_thorough)
+                    status = await look(self._cluster, place, is_thorough, has_ended)
             except AyderError as error:
                 if not is_transient(error):
                     raise

@@ -10,6 +10,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass
+from functools import partial
 from threading import Event
 from time import time
 from typing import Any
@@ -23,6 +24,7 @@ from .._records import Wire
 from .._runtime import runtime, wait_for
 from .._transaction import Transaction
 from .definition import ATTEMPTS_MAX, DAY, DeadTask, Definition, Place, Prepared, error_outcome
+from .hooks import RunInfo
 from .outcomes import TaskStatus, status_of
 from .space import Space
 
@@ -122,7 +124,7 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
     attempt, progress, reason = 1, None, "The task gives itself back again and again"
     for _ in range(ATTEMPTS_MAX):
         run = _inline_run(space, place, send, attempt)
-        result = await _attempt(task, run, json.loads(send.value), call)
+        result = await _attempt(space, task, run, json.loads(send.value), call)
         progress = progress if run._progress is None else json.loads(run._progress)
         kind, fields = run.job._verdict or ("ack", {})
         if kind == "ack":
@@ -136,7 +138,11 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
         attempt += kind == "retry"
     txn = Transaction(space.tracing, space.cluster.encoder)
     if task.on_dead is not None:
-        await call(task.on_dead, json.loads(send.value), DeadTask(reason, attempt, send.id), txn)
+        args = json.loads(send.value)
+        on_dead = partial(task.on_dead, args, DeadTask(reason, attempt, send.id), txn)
+        await call(
+            space.hooks.running(on_dead, RunInfo(task.name, send.id, args, run.job, txn, True))
+        )
     status = status_of(error_outcome("task_failed", reason), attempt)
     return Inline(place, status, progress, _changed(txn))
 
@@ -159,10 +165,13 @@ def _inline_run(space: Space, place: Place, send: Prepared[Any], attempt: int) -
     return TaskRun(space, place, job, Transaction(space.tracing, space.cluster.encoder), True)
 
 
-async def _attempt(task: Definition, run: TaskRun, args: Wire, call: Caller) -> object:
+async def _attempt(
+    space: Space, task: Definition, run: TaskRun, args: Wire, call: Caller
+) -> object:
     token = current.set(run)
     try:
-        return await call(task.function, **args)
+        info = RunInfo(task.name, run.id, args, run.job, run.txn, False)
+        return await call(space.hooks.running(partial(task.function, **args), info))
     except Exception as error:
         log.error("%r has failed in attempt %d", run.job, run.job.attempt, exc_info=error)
         run.job._verdict = run.job._verdict or ("retry", failure_of(error))

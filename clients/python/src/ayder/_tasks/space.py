@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 import re
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, Protocol
 
 from .. import _topics
 from .._cluster import Cluster, query_of
@@ -17,10 +17,21 @@ from .._queues import describe, set_up
 from .._records import Wire
 from .._runtime import Runtime, runtime
 from .._tracing import Tracing
-from .definition import DAY, GROUP, PRIORITIES, Definition, Place, Prepared
+from .cautions import RETENTION_SECONDS, Retention
+from .definition import GROUP, PRIORITIES, Definition, Place, Prepared
+from .hooks import Hooks
 from .outcomes import Waiting
 
 NO_LIMIT = 2**53 - 1
+
+
+class Defined(Protocol):
+    """A `Task` or an `AsyncTask`."""
+
+    _definition: Definition
+
+
+Resolve = Callable[[str], Defined | None]
 
 
 class Space:
@@ -31,7 +42,10 @@ class Space:
             raise ValueError(f"tasks takes a name of letters, digits, _, . and -, not {name!r}")
         self.cluster, self.tracing, self.name = cluster, tracing, name
         self.definitions: dict[str, Definition] = {}
-        self.resolving = threading.Lock()
+        self.hooks = Hooks()
+        self.topics = [f"{name}.{priority}" for priority in PRIORITIES]
+        self.retention = {it: Retention(cluster, f"{name}.{it}") for it in PRIORITIES}
+        self._resolving = threading.Lock()
         self._producer = producer
         self._is_set_up = self._is_forbidden = False
         # By runtime: what was under way at a fork is the parent's.
@@ -41,6 +55,16 @@ class Space:
     def define(self, definition: Definition) -> None:
         if self.definitions.setdefault(definition.name, definition) is not definition:
             raise ValueError(f"The task {definition.name} is defined already: give one a name")
+
+    def resolve(self, name: str, resolve: Resolve) -> Definition | BaseException | None:
+        """Asks the application for a definition, which may block."""
+        try:
+            with self._resolving:
+                if name not in self.definitions and (task := resolve(name)) is not None:
+                    self.definitions.setdefault(name, task._definition)
+                return self.definitions.get(name)
+        except BaseException as error:
+            return error
 
     @property
     def waiting(self) -> Waiting:
@@ -88,20 +112,23 @@ class Space:
         retention = {"ttl_ms": NO_LIMIT, "max_bytes": NO_LIMIT}
         queue: Wire = {"mode": "queue", "retain": True, "max_attempts": 5, "backoff_ms": [0]}
         if level != "dead":
-            retention = {"ttl_ms": 7 * DAY * 1000}
+            retention = {"ttl_ms": RETENTION_SECONDS * 1000}
             queue |= {"order": "key", "coalesce": True, "coalesce_header": "task"}
             queue |= {"max_attempts": 1000, "backoff_ms": [1000]}
             queue |= {"dead_letter": f"{self.name}.dead"}
         if not has_topic:
             # Those of an earlier topic would pass for the outcomes of the new one's offsets.
             for kind in "rp" if level != "dead" else "":
-                path = f"/kv/{self.name}.results{query_of(prefix=f'{kind}/{level}/')}"
-                while (await cluster.request("DELETE", path, repeatable=True))["truncated"]:
-                    pass
+                await self.delete_keys(f"{kind}/{level}/")
             await _topics.create(cluster, topic, partitions=1)
         rule = {"topic": topic, **retention}
         await cluster.request("POST", "/broker/retention", rule, repeatable=True)
         await set_up(cluster, topic, GROUP, queue)
+
+    async def delete_keys(self, prefix: str) -> None:
+        path = f"/kv/{self.name}.results{query_of(prefix=prefix)}"
+        while (await self.cluster.request("DELETE", path, repeatable=True))["truncated"]:
+            pass
 
     def topic_of(self, send: Prepared[Any]) -> str:
         return f"{self.name}.{send.priority}"
@@ -122,6 +149,9 @@ class Space:
     ) -> list[Place]:
         await self.set_up_to_send()
         stored = {it: iter(await self._producer.produce(it, some)) for it, some in encoded.items()}
+        for send in sends:
+            if delay := send.due_in:
+                await self.retention[send.priority].check(delay)
         pairs = ((send, next(stored[self.topic_of(send)])) for send in sends)
         return [
             Place(self.name, send.priority, at.partition, send.name, send.id, at.offset)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import inspect
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from time import monotonic, time
 from typing import Any, Protocol, TypedDict
 
@@ -13,27 +13,28 @@ from .._cluster import optional_keys
 from .._errors import AyderError, is_transient
 from .._job import RELEASE, Hold, Job, Verdict, delay_ms_of
 from .._log import log
-from .._records import Duration, Wire, seconds_of
+from .._records import Duration, seconds_of
 from .._runtime import in_thread, unless_set, wait_for
-from .._service import Handler, Service
+from .._service import Workforce
 from .._transaction import Transaction, check_names, store
 from .._worker import PAUSE_SECONDS, Ending, Working
+from .call import Call, handlers_of
 from .definition import (
     DAY,
     GROUP,
     HOUR,
     PRIORITIES,
-    DeadTask,
     Definition,
     Place,
     arguments_of,
+    error_outcome,
     id_of,
     is_name,
     number_of,
 )
 from .outcomes import put_error
-from .run import TaskRun, current, encode_result, finish, unavailable
-from .space import Space
+from .run import unavailable
+from .space import Resolve, Space
 
 MEETINGS_MAX = 10_000
 MEETING_SECONDS = 600
@@ -41,12 +42,6 @@ POSTPONE_SECONDS_MAX = 60
 # The most results that share a transaction, and the largest of them.
 RESULTS_MAX = 100
 SHARED_BYTES_MAX = 4096
-
-
-class Defined(Protocol):
-    """A `Task` or an `AsyncTask`."""
-
-    _definition: Definition
 
 
 class TaskWorkOptions(TypedDict, total=False):
@@ -61,47 +56,28 @@ class TaskWorkOptions(TypedDict, total=False):
     stop_timeout: Duration | None
     on_error: Callable[[BaseException, Job | None], object] | None
     on_settled: Callable[[Job, str], object] | None
-    resolve: Callable[[str], Defined | None] | None
+    resolve: Resolve | None
     """Returns the task for a name that is not defined, or None. It may block, as by an import."""
     unknown_timeout: Duration
     """How long a task with an unknown name is postponed before it is dead. Default: an hour."""
 
 
-class _Call:
-    """A call of the application's function, in a thread or on its loop."""
+class Children(Protocol):
+    """Processes that make a worker's calls in its place."""
 
-    def __init__(
-        self, function: Callable[..., Any], args: tuple[object, ...], kwargs: Wire
+    @property
+    def size(self) -> int:
+        """How many have loaded the application, busy ones included."""
+
+    async def open(
+        self, stopping: asyncio.Event, wake: Callable[[], None], fail: Callable[[Exception], None]
     ) -> None:
-        self.function, self.args, self.kwargs = function, args, kwargs
-        self.run: TaskRun | None = None
-        self.encode: Callable[[object], bytes | Exception] | None = None
-        self.outcome: bytes | Exception | None = None
+        """Waits until all are ready. Until `stopping`, it replaces those that end."""
 
-    def begin(self) -> Any:
-        if self.run is not None:
-            current.set(self.run)
-        return self.function(*self.args, **self.kwargs)
+    async def run(self, hold: Hold, call: Call, seconds: float) -> BaseException | None:
+        """Leaves the job and the call as a run in this process would. Returns the failure."""
 
-    def keep(self, result: object) -> None:
-        if self.encode is not None:
-            self.outcome = self.encode(result)
-
-    def alone(self) -> None:
-        self.keep(finish(self.begin()))
-
-    def in_thread(self) -> Awaitable[None] | None:
-        """A wrapper can hide that its function is a coroutine."""
-        if inspect.isawaitable(result := self.begin()):
-            return self._await(result)
-        self.keep(result)
-        return None
-
-    async def on_loop(self) -> None:
-        await self._await(self.begin())
-
-    async def _await(self, result: Awaitable[object]) -> None:
-        self.keep(await result)
+    async def close(self) -> None: ...
 
 
 class _Serving(Working):
@@ -119,29 +95,20 @@ class _Serving(Working):
         if self._resolve is not None and not callable(self._resolve):
             raise TypeError("resolve must be a function")
         self._patience = seconds_of(own.pop("unknown_timeout", HOUR))
-        handler = Handler(_Call.alone if home is None else _Call.in_thread, home)
+        self._handlers = handlers_of(home)
         topics = [f"{space.name}.{level}" for level in levels]
-        super().__init__(space.cluster, space.tracing, topics, GROUP, handler, own)
-        self._on_loop = handler if home is None else Handler(_Call.on_loop, home)
+        super().__init__(space.cluster, space.tracing, topics, GROUP, self._handlers[False], own)
         self._space = space
         # When a job with an unknown name was first and last met, in the order of the latter.
         self._meetings: dict[tuple[str, int, int], tuple[float, float]] = {}
 
     async def _find(self, name: str, job: Job) -> Definition | None:
         definitions = self._space.definitions
-
-        def resolve() -> Definition | BaseException | None:
-            try:
-                with self._space.resolving:
-                    if name not in definitions and (task := self._resolve(name)) is not None:
-                        definitions.setdefault(name, task._definition)
-                    return definitions.get(name)
-            except BaseException as error:
-                return error
-
         if name in definitions or self._resolve is None:
             return definitions.get(name)
-        found = await unless_set(self._stopping, in_thread(resolve))
+        found = await unless_set(
+            self._stopping, in_thread(lambda: self._space.resolve(name, self._resolve))
+        )
         if isinstance(found, BaseException):
             self._report(found, job)
             return None
@@ -173,12 +140,38 @@ class _Tasks(_Serving):
     """The worker of a set of tasks."""
 
     def __init__(
-        self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
+        self,
+        space: Space,
+        home: asyncio.AbstractEventLoop | None,
+        options: TaskWorkOptions,
+        children: Children | None,
     ) -> None:
         super().__init__(space, ("dead", *PRIORITIES), home, options)
+        self._children = children
         self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None]] = {}
         self._sharing: dict[Hold, asyncio.Future[bool]] = {}
         self._is_sharing = False
+
+    def _places(self) -> int:
+        return self._concurrency if self._children is None else self._children.size
+
+    def _is_suspect(self, job: Job) -> bool:
+        if job.attempt <= 1 or self._children is not None:
+            return False
+        if job.topic == self._topics[0]:
+            return super()._is_suspect(job)
+        task = self._space.definitions.get(job.headers.get("task", ""))
+        # After a crash, the new process has not resolved any name yet.
+        return self._resolve is not None if task is None else job.attempt == task.attempts + 1
+
+    async def _make(self, hold: Hold, task: Definition, call: Call) -> BaseException | None:
+        seconds = task.timeout or self._timeout
+        if self._children is not None:
+            return await self._children.run(hold, call, seconds)
+        failure = await self._handle(hold, self._handlers[call.is_async], seconds, call)
+        if call.run is not None:
+            await call.run._end()
+        return failure
 
     async def _try(self, hold: Hold, txn: Transaction) -> Ending:
         if hold.rank == 0:
@@ -198,7 +191,7 @@ class _Tasks(_Serving):
         place = Place(space.name, priority, job.partition, name, id_of(job, name), job.offset)
         ttl = max(DAY, (task and task.result_ttl) or 0)
         try:
-            await put_error(self._cluster, place, "task_failed", reason, ttl)
+            await put_error(self._cluster, place, error_outcome("task_failed", reason), ttl)
         except AyderError as error:
             self._report(error, job)
 
@@ -207,16 +200,12 @@ class _Tasks(_Serving):
         name, reason = job.headers.get("task", ""), job.headers.get("reason", "")
         if not is_name(name) or reason.startswith("Not a task"):
             return None, False
-        task, id = await self._find(name, job), id_of(job, name)
+        task = await self._find(name, job)
         if task is None and not reason.startswith("Unknown task"):
             return self._postpone(job), False
         if task is None or task.on_dead is None or (args := arguments_of(job)) is None:
             return None, False
-        trace = job.headers.get("origin_stack_trace", reason)
-        info = DeadTask(trace, number_of(job, "attempts") or 0, id)
-        handler = self._on_loop if inspect.iscoroutinefunction(task.on_dead) else self._handler
-        call = _Call(task.on_dead, (args, info, txn), {})
-        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
+        failure = await self._make(hold, task, Call(self._space, task, job, txn, args))
         verdict, is_stored = await self._judge(hold, txn, failure)
         if verdict is not None and verdict[0] == "retry":
             verdict[1]["delay_ms"] = delay_ms_of(4 ** min(job.attempt - 1, 10))
@@ -235,7 +224,7 @@ class _Tasks(_Serving):
             self._cluster.warn(f"{self._name} does not know the task {name}")
             verdict = self._postpone(job)
             return (verdict, False) if verdict else self._reject(job, f"Unknown task {name}")
-        # The crash may have been another job's, so the task gets one attempt alone.
+        # The crash may have been another job's, so the task gets an extra attempt.
         if job.attempt > task.attempts + 1:
             return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
         if task.expiry and not job.is_redriven and time() - _due_of(job) >= task.expiry:
@@ -247,13 +236,8 @@ class _Tasks(_Serving):
                 await store(self._cluster, Transaction().delete(place.key("r")))
             except AyderError as error:
                 self._report(error, job)
-        call = _Call(task.function, (), args)
-        call.run = TaskRun(space, place, job, txn)
-        if task.result_ttl is not None:
-            call.encode = lambda result: encode_result(space, result)
-        handler = self._on_loop if task.is_async else self._handler
-        failure = await self._handle(hold, handler, task.timeout or self._timeout, call)
-        await call.run._end()
+        call = Call(space, task, job, txn, args)
+        failure = await self._make(hold, task, call)
         if call.outcome is not None:
             self._outcomes[hold] = place.key("r"), call.outcome, task.result_ttl
         verdict, is_stored = await self._judge(hold, txn, failure)
@@ -333,11 +317,16 @@ def _due_of(job: Job) -> float:
     return float(max(delayed, number_of(job, "not-before-ms") or 0) / 1000)
 
 
-class Crew(Service):
+class Crew(Workforce):
     """Sets the tasks up, and then runs their worker."""
 
     def __init__(
-        self, space: Space, home: asyncio.AbstractEventLoop | None, options: TaskWorkOptions
+        self,
+        space: Space,
+        home: asyncio.AbstractEventLoop | None,
+        options: TaskWorkOptions,
+        children: Children | None = None,
+        on_ready: Callable[[], None] = lambda: None,
     ) -> None:
         check_names("work", options, TaskWorkOptions)
         super().__init__(f"The worker of the tasks {space.name}", space.cluster, None)
@@ -346,8 +335,16 @@ class Crew(Service):
         if callable(told) and not inspect.iscoroutinefunction(told):
             dead = f"{space.name}.dead"
             options = options | {"on_settled": lambda job, end: job.topic == dead or told(job, end)}
-        self._space, self._tasks = space, _Tasks(space, home, options)
+        self._space, self._tasks = space, _Tasks(space, home, options, children)
+        self._children, self._on_ready = children, on_ready
         self._has_started = False
+
+    @property
+    def concurrency(self) -> int:
+        return self._tasks.concurrency
+
+    def resize(self, concurrency: int) -> None:
+        self._tasks.resize(concurrency)
 
     async def _set_up(self) -> None:
         while True:
@@ -364,15 +361,27 @@ class Crew(Service):
                 await wait_for(self._stopping, PAUSE_SECONDS)
 
     async def _run(self) -> None:
+        if self._children is None:
+            return await self._work()
+        try:
+            opening = self._children.open(self._stopping, self._tasks._wake, self._fail)
+            await unless_set(self._stopping, opening)
+            await self._work()
+        finally:
+            super()._stop(None)
+            await self._children.close()
+
+    async def _work(self) -> None:
         await unless_set(self._stopping, self._set_up())
         if self._stopping.is_set():
             return
         self._has_started = True
+        self._on_ready()
         self._tasks.start()
         guard = asyncio.create_task(self._stop_with_worker())
         await self._tasks.join()
         guard.cancel()
-        self._failure = self._tasks._failure
+        self._failure = self._failure or self._tasks._failure
 
     async def _stop_with_worker(self) -> None:
         await self._tasks._stopping.wait()

@@ -31,19 +31,19 @@ LOST = "Its attempt has not ended: its time was over, or its worker has crashed 
 class Runner:
     def __init__(self, store: Store, sender: type, alias: str, queue: str) -> None:
         self._store, self._sender, self._alias, self._queue = store, sender, alias, queue
-        self._tasks = store.new_tasks(queue)
+        self.tasks = store.new_tasks(queue)
         self._id = f"{socket.gethostname()[:40]}:{os.getpid()}:{token_hex(4)}"
 
     def work(self, options: TaskWorkOptions) -> Worker:
-        return self._tasks.work(**(options | {"resolve": self._resolve}))
+        return self.tasks.work(**(options | {"resolve": self.resolve}))
 
-    def _resolve(self, path: str) -> Any:
+    def resolve(self, path: str) -> Any:
         if (task := find_task(path)) is None:
             return None
-        return self._tasks.task(lambda **_: self._run(task), name=path, **self._store.task_options)
+        return self.tasks.task(lambda **_: self._run(task), name=path, **self._store.task_options)
 
     def _run(self, task: Any) -> Wire | None:
-        store, job = self._store, self._tasks.current.job
+        store, job = self._store, self.tasks.current.job
         try:
             call = Call.of(job)
         except ValueError as error:
@@ -87,7 +87,7 @@ class Runner:
         if not job.aborted.is_set():
             tell(signals.task_finished, "SUCCESSFUL", value)
         if is_kept and history.call is None:
-            self._tasks.current.txn.delete(store.history_key(place))
+            self.tasks.current.txn.delete(store.history_key(place))
         return {"value": value, "history": vars(history) | {"call": None}}
 
     def _begin(self, job: Job, place: Place, call: Call) -> History:

@@ -28,10 +28,17 @@ _CLIENT_OPTIONS = inspect.signature(Ayder).parameters.keys() - {"timeout", "json
 class Store:
     def __init__(self, options: Wire) -> None:
         """Raises TypeError or ValueError for a wrong option. It makes no request."""
-        known = _CLIENT_OPTIONS | DEFAULTS.keys()
+        known = _CLIENT_OPTIONS | DEFAULTS.keys() | {"enqueue_timeout"}
         if unknown := options.keys() - known:
             raise TypeError(f"{min(unknown)!r} is none of {', '.join(sorted(known))}")
-        self.client = Ayder(**{it: options[it] for it in options.keys() & _CLIENT_OPTIONS})
+        settings = {it: options[it] for it in options.keys() & _CLIENT_OPTIONS}
+        self.client = self._sender = Ayder(**settings)
+        # A web request may give up early, but a worker should outlast a change of leader.
+        if (patience := options.get("enqueue_timeout")) is not None:
+            try:
+                self._sender = Ayder(**settings, timeout=patience)
+            except (TypeError, ValueError):
+                raise ValueError("enqueue_timeout must be a timedelta or seconds above 0") from None
         own: Any = {it: options.get(it, DEFAULTS[it]) for it in DEFAULTS}
         self.task_options = own
         self._prefix = self.task_options.pop("prefix")
@@ -51,7 +58,7 @@ class Store:
     def tasks(self, queue: str) -> Tasks:
         """For sends, which share one set-up."""
         if queue not in self._tasks:
-            self._tasks[queue] = self.new_tasks(queue)
+            self._tasks[queue] = self._sender.tasks(f"{self._prefix}.{queue}")
         return self._tasks[queue]
 
     def new_tasks(self, queue: str) -> Tasks:

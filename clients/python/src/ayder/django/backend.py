@@ -127,5 +127,8 @@ class AyderBackend(BaseTaskBackend):  # type: ignore[misc]
 
     def work(self, queue: str, **options: Unpack[TaskWorkOptions]) -> Worker:
         """Starts a worker for one queue in this process, with the options of `tasks.work`."""
+        return self._runner(queue).work(options)
+
+    def _runner(self, queue: str) -> Runner:
         self.check_queue(queue)
-        return Runner(self._store, type(self), self.alias, queue).work(options)
+        return Runner(self._store, type(self), self.alias, queue)

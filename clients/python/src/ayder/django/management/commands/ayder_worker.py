@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import sys
 from argparse import ArgumentParser
-from concurrent.futures import FIRST_COMPLETED, wait
-from contextlib import ExitStack
 from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
@@ -12,7 +12,11 @@ from django.core.management import BaseCommand, CommandError
 from django.db import connections
 
 from ayder import AyderError
-from ayder._signals import stopping_on_signals
+from ayder._command.application import Application
+from ayder._command.child import Parent
+from ayder._command.options import Options, add_options
+from ayder._command.process import Launch
+from ayder._command.serving import serve
 
 from ..._framework import InvalidTask, task_backends
 from ...backend import AyderBackend
@@ -25,31 +29,38 @@ class Command(BaseCommand):  # type: ignore[misc]
         add = parser.add_argument
         add("--backend", default="default", help="its alias in TASKS")
         add("--queue", action="append", help="may be repeated; default: all of QUEUES")
-        add("--concurrency", type=int, default=1, help="tasks at once in each queue; default: 1")
-        add("--stop-timeout", type=float, help="seconds until a stop gives running tasks back")
+        add_options(parser, None)
+        parser.epilog = "--concurrency and --processes count for each queue."
 
     def handle(self, *_: object, **options: Any) -> None:
         try:
             self._run(task_backends[options["backend"]], options)
-        except (AyderError, ImproperlyConfigured, InvalidTask, ValueError) as error:
+        except (AyderError, ImproperlyConfigured, InvalidTask, OSError, ValueError) as error:
             raise CommandError(str(error)) from error
 
     def _run(self, backend: object, options: dict[str, Any]) -> None:
+        try:
+            settings = Options.of(options)
+        except ValueError as error:
+            raise CommandError(str(error), returncode=2) from error
         if not isinstance(backend, AyderBackend):
             raise CommandError(f"The backend {options['backend']!r} in TASKS is no AyderBackend")
         if not (queues := sorted(set(options["queue"] or backend.queues))):
             raise CommandError("QUEUES is empty, so name the queues with --queue")
-        for queue in queues:
-            backend.check_queue(queue)
-        # Only the handlers' threads use the database from here on.
+        applications = [Application(it.tasks, it.resolve) for it in map(backend._runner, queues)]
+        # Only the handlers use the database from here on.
         connections.close_all()
-        settings = {name: options[name] for name in ("concurrency", "stop_timeout")}
-        with stopping_on_signals(), ExitStack() as stack:
-            workers = [stack.enter_context(backend.work(queue, **settings)) for queue in queues]
-            if options["verbosity"]:
-                self.stdout.write(f"Running the tasks of {', '.join(queues)}")
-                self.stdout.flush()
-            # A process that has lost one queue must end, so that its supervisor notices.
-            wait([worker._core.ended for worker in workers], return_when=FIRST_COMPLETED)
-            for worker in workers:
-                worker._core.stop(None)
+        if (parent := Parent.find()) is not None:
+            parent.serve(applications)
+        if out := self.stdout if options["verbosity"] else None:
+            out.write(f"Running the tasks of {', '.join(queues)}")
+            out.flush()
+        serve(applications, settings, self._launch(backend.alias, queues), out)
+
+    def _launch(self, alias: str, queues: list[str]) -> Launch:
+        """A child repeats what `manage.py` sets up, but not a program that has `call_command`."""
+        if self._called_from_command_line:
+            return Launch.again("--skip-checks")
+        words = ["--skip-checks", f"--backend={alias}", *(f"--queue={it}" for it in queues)]
+        env = os.environ | {"PYTHONPATH": os.pathsep.join(map(str, sys.path))}
+        return Launch([sys.executable, "-m", "django", "ayder_worker", *words], env)

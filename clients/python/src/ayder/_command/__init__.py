@@ -1,0 +1,1 @@
+"""`ayder-worker`, and what Django's `ayder_worker` shares with it."""

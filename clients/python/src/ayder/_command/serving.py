@@ -1,0 +1,103 @@
+"""Runs the workers of a command until a signal or a failure, and logs a line for each task."""
+
+from __future__ import annotations
+
+import json
+import re
+from concurrent.futures import FIRST_COMPLETED, wait
+from contextlib import ExitStack, suppress
+from datetime import datetime, timezone
+from typing import TextIO
+
+from .._job import Job
+from .._log import log
+from .._records import given
+from .._signals import stopping_on_signals
+from .._tasks.definition import id_of
+from .._tasks.worker import Crew, TaskWorkOptions
+from .application import Application
+from .health import health_check
+from .options import Options
+from .pool import Pool
+from .process import Launch
+
+_BARE = re.compile(r"[\w./:-]+", re.ASCII)
+# Another thread can get a signal, which the main one notices only when it wakes.
+WAKE_SECONDS = 0.2
+
+
+def _say(out: TextIO | None, *words: str, **fields: object) -> None:
+    if out is None:
+        return
+    time = datetime.now(timezone.utc).isoformat("T", "milliseconds").replace("+00:00", "Z")
+    pairs = [
+        f"{name}={it if _BARE.fullmatch(str(it)) else json.dumps(it, ensure_ascii=False)}"
+        for name, it in given(**fields).items()
+    ]
+    with suppress(OSError):
+        out.write(" ".join([time, *words, *pairs]) + "\n")
+        out.flush()
+
+
+def _crew_of(
+    application: Application, options: Options, launch: Launch, out: TextIO | None
+) -> Crew:
+    def settled(job: Job, outcome: str) -> None:
+        name, ms = job.headers["task"], round(job._seconds * 1000)
+        _say(
+            out,
+            task=name,
+            id=id_of(job, name),
+            attempt=job.attempt,
+            outcome=outcome,
+            ms=ms,
+            reason=job._reason,
+        )
+
+    def ready() -> None:
+        log.put(lambda: _say(out, "ready", set=space.name))
+
+    space = application.space
+    settings = TaskWorkOptions(
+        concurrency=options.processes or options.concurrency,
+        lease=options.lease,
+        until_empty=options.until_empty,
+        stop_timeout=options.stop_timeout,
+        resolve=application.resolve,
+        on_settled=settled,
+    )
+    pool = Pool(launch, space.name, options) if options.processes else None
+    return Crew(space, application.home, settings, pool, ready)
+
+
+def serve(
+    applications: list[Application], options: Options, launch: Launch, out: TextIO | None
+) -> None:
+    """Raises the error after which a worker could not go on."""
+    crews = [_crew_of(it, options, launch, out) for it in applications]
+    with ExitStack() as stack:
+        if options.health is not None:
+            stack.enter_context(
+                health_check(options.health, lambda: any(it.is_alive for it in crews))
+            )
+        signalled = stack.enter_context(stopping_on_signals(second_hurries=True))
+        for crew in crews:
+            crew.start()
+        try:
+            left = {crew.ended for crew in crews}
+            while left and not signalled:
+                ended, left = wait(left, WAKE_SECONDS, FIRST_COMPLETED)
+                # A process that has lost one set must end, so that its supervisor notices.
+                if any(end.result() for end in ended):
+                    break
+        finally:
+            for crew in crews:
+                crew.stop(None)
+            while wait([crew.ended for crew in crews], WAKE_SECONDS).not_done:
+                pass
+            log.flush()
+            for application in applications:
+                application.shut_down()
+    for crew in crews:
+        if (failure := crew.ended.result()) is not None:
+            raise failure

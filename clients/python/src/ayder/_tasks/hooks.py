@@ -10,7 +10,6 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from contextvars import copy_context
 from copy import copy
 from dataclasses import dataclass
-from functools import partial
 from typing import Any, TypeVar
 
 from .._job import Job
@@ -119,7 +118,7 @@ class Hooks:
 
             with ExitStack() as stack:
                 entered = context.run(lambda: _enter(self.of_runs, info))
-                stack.push(partial(context.run, entered.__exit__))
+                stack.push(lambda *failure: context.run(entered.__exit__, *failure))
                 result = context.run(function)
                 return later(result, stack.pop_all()) if inspect.isawaitable(result) else result
             return None

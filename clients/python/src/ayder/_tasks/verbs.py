@@ -50,16 +50,27 @@ async def state(space: Space, name: str, id: str) -> State:
             if job.state == "leased":
                 return "running"
             is_waiting = True
-    if is_waiting:
-        return "waiting"
-    newest: _keys.Entry | None = None
+    return "waiting" if is_waiting else await _newest_outcome(space, name, id)
+
+
+async def _newest_outcome(space: Space, name: str, id: str) -> State:
+    cluster, last = space.cluster, dict[tuple[str, int], _keys.Entry]()
     for priority, topic in zip(PRIORITIES, space.topics, strict=True):
         for partition in range(len((await _topics.get(cluster, topic)).partitions)):
             prefix = f"{space.name}.results/r/{priority}/{partition}/{encoded(name, id)}/"
             async for page in _keys.entries(cluster, prefix):
-                for entry in page:
-                    newest = entry if newest is None or entry.cas >= newest.cas else newest
-    return "ended" if newest is None else outcomes.status_of(newest.json()).state
+                last |= {(topic, partition): entry for entry in page[-1:]}
+    # Keys have no time, so their records decide. One that retention has removed is the oldest.
+    times = dict.fromkeys(last, 0)
+    for (topic, partition), entry in last.items() if len(last) > 1 else ():
+        path, offset = f"/broker/consume/{topic}/{GROUP}/{partition}", int(entry.key[-16:])
+        reply = await cluster.get(
+            path, offset=offset, limit=1, encoding="b64", consistency="linearizable"
+        )
+        for wire in reply["messages"]:
+            times[topic, partition] = wire["timestamp_ms"] if wire["offset"] == offset else 0
+    newest = max(times, key=lambda it: times[it], default=None)
+    return "ended" if newest is None else outcomes.status_of(last[newest].json()).state
 
 
 async def counts(space: Space) -> TaskCounts:

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -289,3 +290,22 @@ def test_the_command_names_what_stops_it(shop, configure):
     for words, message in [(["--queue", "x"], "'x'"), (["--backend", "x"], "'x'"), ([], "token")]:
         with pytest.raises(CommandError, match=message):
             call_command("ayder_worker", *words)
+
+
+def test_the_command_runs_tasks_in_children(shop, configure, reaches):
+    configure(prefix="django")
+    result = shop.double.enqueue(2)
+    words = ["ayder_worker", "--queue=default", "--processes=1", "--until-empty"]
+    with subprocess.Popen([sys.executable, "-m", "django", *words], cwd=PROJECT) as worker:
+        assert worker.wait(60) == 0
+    assert reaches(result, "SUCCESSFUL").return_value == 4
+    assert f":{worker.pid}:" not in result.worker_ids[0]
+
+
+def test_enqueue_can_give_up_early(shop, configure):
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        configure(nodes=f"127.0.0.1:{silent.getsockname()[1]}", enqueue_timeout=0.1)
+        began = datetime.now()
+        with pytest.raises(AyderError, match="unreachable"):
+            shop.add.enqueue(1, 2)
+    assert datetime.now() - began < timedelta(seconds=10)

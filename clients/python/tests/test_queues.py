@@ -31,24 +31,26 @@ def test_a_dead_job_has_its_stack_trace_and_comes_back(ayder, name):
 
 
 @pytest.mark.parametrize("limit", [None, 20])
-def test_expired_jobs_run_alone(ayder, name, until, limit):
-    ayder.queues.put(name, "q", backoff=[0], timeout=limit)
+def test_last_attempts_run_one_at_a_time_beside_the_rest(ayder, name, until, limit):
+    ayder.queues.put(name, "q", backoff=[0], timeout=limit, max_attempts=3)
     ayder.produce_many(name, range(12))
     ayder.request(
         "POST", "/broker/lease", {"topic": name, "group": "q", "limit": 3, "lease_ms": 100}
     )
     until(lambda: ayder.queues.get(name, "q").leased == 0)
-    runs = []
+    running, seen = [], []
 
     def handle(job, _):
-        time.sleep(0.05)
-        runs.append((job.has_expired, job.attempt, ayder.queues.get(name, "q").leased))
+        running.append(job.attempt)
+        time.sleep(0.1)
+        seen.append((job.attempt, list(running)))
+        running.remove(job.attempt)
 
     ayder.work(name, "q", handle, concurrency=8, until_empty=True).wait()
 
-    assert [run for run in runs if run[0]] == [(True, 2, 1)] * 3
-    assert [attempt for has_expired, attempt, _ in runs if not has_expired] == [1] * 9
-    assert max(leased for *_, leased in runs) > 1
+    assert sorted(attempt for attempt, _ in seen) == [1] * 9 + [2] * 3
+    assert max(together.count(2) for _, together in seen) == 1
+    assert any({1, 2} == set(together) for _, together in seen)
 
 
 def test_until_empty_waits_while_max_leased_is_full(ayder, name):
@@ -86,7 +88,7 @@ def test_an_expired_job_with_a_time_limit_is_not_starved_by_a_backlog(ayder, nam
         until(lambda: "crashed" in seen, 15)
 
 
-def test_an_expired_job_keeps_its_lease_while_it_waits_for_a_running_one(ayder, name, until):
+def test_an_expired_job_does_not_wait_for_a_running_one(ayder, name, until):
     ayder.queues.put(name, "q", backoff=[0])
     ayder.produce(name, "crashed")
     ayder.request("POST", "/broker/lease", {"topic": name, "group": "q", "lease_ms": 1000})
@@ -94,13 +96,13 @@ def test_an_expired_job_keeps_its_lease_while_it_waits_for_a_running_one(ayder, 
     ends = []
 
     def handle(job, _):
-        time.sleep(3 if job.text() == "slow" else 0)
+        until(lambda: job.text() == "crashed" or ends)
         ends.append((job.text(), job.attempt))
 
     with ayder.work(name, "q", handle, concurrency=4, lease=1):
         until(lambda: len(ends) == 2)
 
-    assert ends == [("slow", 1), ("crashed", 2)]
+    assert ends == [("crashed", 2), ("slow", 1)]
 
 
 def test_a_release_postpones_a_job_without_an_attempt(ayder, name, until):

@@ -59,7 +59,8 @@ async def _newest_outcome(space: Space, name: str, id: str) -> State:
         for partition in range(len((await _topics.get(cluster, topic)).partitions)):
             prefix = f"{space.name}.results/r/{priority}/{partition}/{encoded(name, id)}/"
             async for page in _keys.entries(cluster, prefix):
-                last |= {(topic, partition): entry for entry in page[-1:]}
+                if page:
+                    last[topic, partition] = page[-1]
     # Keys have no time, so their records decide. One that retention has removed is the oldest.
     times = dict.fromkeys(last, 0)
     for (topic, partition), entry in last.items() if len(last) > 1 else ():

@@ -85,8 +85,7 @@ def test_hooks_carry_a_context_into_each_kind_of_handler(node, name, inline):
         try:
             yield
         except KeyError as error:
-            seen.append(error.args[0])
-            raise
+            seen.append(error.args[0])  # The task fails all the same.
         finally:
             user.reset(token)
 

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
+from time import monotonic
 from types import FrameType
 from typing import Any
 
@@ -20,6 +21,9 @@ _waits: dict[object, Ends] = {}
 _pid = os.getpid()
 # The time limits of the stops that the next signals ask for, if more than one does.
 _limits: list[float | None] = []
+# A wrapper may pass on a signal that its whole process group has got. That is no second one.
+ECHO_SECONDS = 0.25
+_echoes_until: dict[int, float] = {}
 
 
 @contextmanager
@@ -54,6 +58,9 @@ def _stop(number: int, frame: FrameType | None) -> None:
     if _pid != os.getpid():
         _after_fork()
         return signal.raise_signal(number)
+    if _limits and monotonic() < _echoes_until.get(number, 0):
+        return None
+    _echoes_until[number] = monotonic() + ECHO_SECONDS
     own = _former.get(number)
     limit = _limits.pop(0) if _limits else None
     if not _limits:
@@ -70,6 +77,7 @@ def _stop(number: int, frame: FrameType | None) -> None:
 
 def _restore() -> None:
     _limits.clear()
+    _echoes_until.clear()
     while _former:
         number, former = _former.popitem()
         # A handler that the application has set meanwhile stays.

@@ -6,9 +6,11 @@ import { pathToFileURL } from "node:url";
 import { inspect } from "node:util";
 import { FOR_COMMAND } from "../tasks/elsewhere.ts";
 import type { CommandPort } from "../tasks/tasks.ts";
+import { pause } from "../waiting.ts";
 
 /** How long the module's `shutdown` may take. */
 export const SHUTDOWN_MS = 5000;
+const LOOK_MS = 20;
 
 /** A set of tasks, and what its module does at the end. */
 export interface Application extends CommandPort {
@@ -46,11 +48,21 @@ export async function load(target: string): Promise<Application> {
   return { ...port, shutdown: exported.shutdown ?? exported.default?.shutdown };
 }
 
+/** Replaces the application's handlers of SIGINT and SIGTERM, which would exit in the middle of a task. */
+export function takeSignals(act: (signal: string) => void): void {
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    const others = process.listeners(signal);
+    process.on(signal, () => act(signal));
+    for (const listener of others) process.off(signal, listener);
+  }
+}
+
 /** Exits whatever the application has left open, once its output is written. */
-export async function exit(code: number, shutdown?: unknown): Promise<never> {
+export async function exit(code: number, application?: Application): Promise<never> {
   setTimeout(() => process.exit(code), SHUTDOWN_MS);
   try {
-    if (typeof shutdown === "function") await shutdown();
+    if (typeof application?.shutdown === "function") await application.shutdown();
+    while (application?.isWriting()) await pause(LOOK_MS);
   } catch (error) {
     complain(error);
   }

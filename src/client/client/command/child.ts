@@ -2,7 +2,7 @@
 
 import { Worker } from "node:worker_threads";
 import type { Begun, Order, Report } from "../tasks/elsewhere.ts";
-import { complain, exit, load } from "./application.ts";
+import { complain, exit, load, takeSignals } from "./application.ts";
 
 /** The first argument of a child. */
 export const AS_CHILD = "--as-child";
@@ -22,27 +22,21 @@ export type FromChild =
 const watchdogOf = (parent: number): string =>
   `setInterval(() => process.ppid === ${parent} || process.kill(-process.pid, "SIGKILL"), 200)`;
 
-/** The parent decides when a task ends, also if the application has its own handlers. */
-function ignoreSignals(): void {
-  for (const signal of ["SIGINT", "SIGTERM"] as const) {
-    const others = process.listeners(signal);
-    process.on(signal, () => undefined);
-    for (const listener of others) process.off(signal, listener);
-  }
-}
+/** The parent decides when a task ends. */
+const ignoreSignals = (): void => takeSignals(() => undefined);
 
 /** Serves the parent until that ends it. */
 export async function serveParent(parent: number, target: string): Promise<void> {
   ignoreSignals();
   new Worker(watchdogOf(parent), { eval: true, execArgv: [], env: {} });
-  const { serve, shutdown } = await load(target);
+  const application = await load(target);
   ignoreSignals();
-  const begin = serve(complain);
+  const begin = application.serve(complain);
   // A failure means that the parent is gone, which the watchdog sees.
   const tell = (message: FromChild) => process.send?.(message, () => undefined);
   let running: Begun | undefined;
   process.on("message", async (message: ToChild) => {
-    if (message.ayder === "end") await exit(0, shutdown);
+    if (message.ayder === "end") await exit(0, application);
     else if (message.ayder === "abort") running?.abort(message.reason);
     else {
       running = begin(message.order);

@@ -3,10 +3,13 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { Job, JobOutcome, TaskWorker } from "../mod.ts";
-import { type Application, complain, exit, load } from "./application.ts";
+import { type Application, complain, exit, load, takeSignals } from "./application.ts";
 import { AS_CHILD, serveParent } from "./child.ts";
 import { type Options, optionsOf, USAGE } from "./options.ts";
 import { Pool } from "./pool.ts";
+
+/** npm passes on a signal that its whole process group has got. That copy is no second signal. */
+const ECHO_MS = 250;
 
 const log = (text: string) => process.stdout.write(`${new Date().toISOString()} ${text}\n`);
 
@@ -34,7 +37,9 @@ async function serve({ set, work, elapsedMs }: Application, options: Options): P
   const { processes, concurrency, leaseMs, untilEmpty, health } = options;
   let [code, isReady] = [0, false];
   if (health !== undefined) {
-    const server = createServer((_, reply) => reply.writeHead(worker.isAlive ? 200 : 503).end());
+    const server = createServer((_, reply) =>
+      reply.writeHead(isReady && worker.isAlive ? 200 : 503).end(),
+    );
     await once(server.listen(health), "listening");
   }
   const stop = (timeoutMs: number): void => {
@@ -62,9 +67,11 @@ async function serve({ set, work, elapsedMs }: Application, options: Options): P
     { concurrency, leaseMs, untilEmpty, onSettled, onError: complain },
     processes ? pool.run : undefined,
   );
-  let signals = 0;
-  for (const signal of ["SIGINT", "SIGTERM"])
-    process.on(signal, () => stop(signals++ === 0 ? options.stopMs : 0));
+  let first: { readonly signal: string; readonly atMs: number } | undefined;
+  takeSignals((signal) => {
+    first ??= { signal, atMs: performance.now() };
+    stop(signal === first.signal && performance.now() - first.atMs < ECHO_MS ? options.stopMs : 0);
+  });
   if (processes) worker.concurrency = 0;
   else announce();
   await worker.done.finally(() => pool.close());
@@ -82,7 +89,7 @@ async function main(args: string[]): Promise<void> {
   }
   if (options === undefined) return void process.stdout.write(USAGE);
   const application = await load(options.target);
-  await exit(await serve(application, options), application.shutdown);
+  await exit(await serve(application, options), application);
 }
 
 // Ctrl-C also ends the reader of a pipe, and the tasks must still finish.

@@ -24,7 +24,7 @@ export interface TaskRun {
   readonly isOnDead: boolean;
 }
 
-/** Must call `next`, which resolves to the result. A hook can make the call fail, but cannot change or hide its outcome. */
+/** Must call `next` once, which resolves to the result. A hook can make the call fail, but cannot change or hide its outcome. */
 export type TaskHook<Subject> = (subject: Subject, next: () => Promise<unknown>) => unknown;
 
 /** Runs `act` inside the hooks, the first outermost. It begins at once, unless a hook waits. */
@@ -38,6 +38,8 @@ export async function around<Subject, T>(
   if (hook === undefined) return await act();
   let inner: Promise<T> | undefined;
   await hook(subject, () => {
+    // A second run would add to the same transaction.
+    if (inner !== undefined) throw new TypeError("A hook of tasks may call next() only once");
     inner = around(hooks, subject, act, at + 1);
     // It is awaited below, even if the hook forgets that.
     inner.catch(() => undefined);

@@ -28,6 +28,8 @@ type Waiter = (outcome: Outcome | undefined) => void;
 /** The outcomes of one set of tasks. */
 export class Results {
   readonly namespace: string;
+  /** Number of tasks whose progress may not be written yet. */
+  progressing = 0;
   readonly #ayder: Client;
   /** By the key of a task without an id, and by the stem of one with. */
   readonly #waiters = new Map<string, Set<Waiter>>();

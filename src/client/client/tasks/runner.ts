@@ -178,6 +178,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     const { results, report } = this.#parts;
     let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
     const write = (): void => {
+      results.progressing += Number(next !== undefined) - Number(isBusy);
       isBusy = next !== undefined;
       if (next === undefined) return;
       void results

@@ -38,6 +38,8 @@ export interface TaskCounts {
   readonly isPaused: boolean;
 }
 
+/** A search by key reads the whole backlog. A cancellation goes on without its result after this time. */
+const SEARCH_MS = 1000;
 const REDRIVE_MAX = 1000;
 const sum = (counts: readonly number[]): number => counts.reduce((all, one) => all + one, 0);
 
@@ -52,20 +54,31 @@ async function oldestOf(
   { queues }: Client,
   topic: string,
   key: string,
+  signal?: AbortSignal,
 ): Promise<ListedJob | undefined> {
   let oldest: ListedJob | undefined;
   for (const state of ["delayed", "ready", "leased", "delayed"] as const) {
-    const { value: job } = await queues.jobs(topic, GROUP, { state, key }).next();
+    const { value: job } = await queues.jobs(topic, GROUP, { state, key, signal }).next();
     if (job && job.offset <= (oldest?.offset ?? Infinity)) oldest = job;
   }
   return oldest;
 }
 
-/** Cancels the send at a place; with an id, all unfinished sends of its priority. Resolves to whether there was any. */
-export async function cancelAt({ ayder, set, results }: Shared, place: Place): Promise<boolean> {
+/**
+ * Cancels the send at a place; with an id, all unfinished sends of its priority. Resolves to whether there was any.
+ * @param own The offset of a send that counts as taken, since it may have been merged into a later one.
+ */
+export async function cancelAt(
+  { ayder, set, results }: Shared,
+  place: Place,
+  own = Infinity,
+): Promise<boolean> {
   const { priority, offset, name, id } = place;
   const [topic, key] = [`${set}.${priority}`, `${name}/${id}`];
-  const oldest = id === undefined ? undefined : await oldestOf(ayder, topic, key);
+  const oldest =
+    id === undefined
+      ? undefined
+      : await oldestOf(ayder, topic, key, AbortSignal.timeout(SEARCH_MS)).catch(() => undefined);
   const { partition } = oldest ?? place;
   const end =
     id === undefined ? 0 : ((await ayder.topics.get(topic)).partitions[partition]?.nextOffset ?? 0);
@@ -85,7 +98,7 @@ export async function cancelAt({ ayder, set, results }: Shared, place: Place): P
   // At the last offset, it is the first outcome for each send that had none, and for no later one.
   const last = { ...place, partition, offset: Math.max(offset, end - 1) };
   const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
-  const taken = oldest && { from: oldest.offset, begun: oldest.attempts > 0 };
+  const taken = oldest && { from: Math.min(own, oldest.offset), begun: oldest.attempts > 0 };
   // Without room for that, the task is `ended`.
   await results
     .put("r", last, { error, ...taken }, DAY_MS, id === undefined)

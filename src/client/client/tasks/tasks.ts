@@ -128,6 +128,7 @@ export interface CommandPort {
   serve(report: (error: unknown) => void): (order: Order) => Begun;
   /** The time since a job has begun. */
   elapsedMs(job: Job): number;
+  isWriting(): boolean;
 }
 
 type TaskRecord = ReturnType<typeof recordOf>;
@@ -180,6 +181,7 @@ export class Tasks {
         const { run } = new Runner({ ...this.#runnerParts, unknownMs: UNKNOWN_MS, report });
         return (order) => begin(order, run, tracing, ayder.cluster.warn);
       },
+      isWriting: () => this.#shared.results.progressing > 0,
       elapsedMs: (job) => performance.now() - (holdOf(job).beganMs ?? 0),
     };
     Object.defineProperty(this, FOR_COMMAND, { value: port });

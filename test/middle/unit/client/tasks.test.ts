@@ -372,3 +372,32 @@ test("changed numbers, an unknown task and a delay beyond the retention each war
     [/NaN/, /retention/, /rounded/, /unknown/].map((text) => expect.stringMatching(text)),
   );
 });
+
+test("a merged send that was given back is cancelled by its handle", async () => {
+  await using world = await started();
+  const task = world.tasks.define("t", (_, job) => job.release({ delayMs: 1e5 }));
+  const first = await task.send({}, { id: "a" });
+  await task.send({}, { id: "a" });
+  await world.tasks.work(DRAIN).done;
+  expect([await first.cancel(), await first.state()]).toEqual([true, "cancelled"]);
+});
+
+test("a cancellation does not wait for the search of a long backlog", async () => {
+  await using world = await started();
+  const handle = await world.tasks.send("t", {}, { id: "a" });
+  const json = world.ayder.cluster.json.bind(world.ayder.cluster);
+  world.ayder.cluster.json = async (call) => {
+    if (!call.path.includes("/jobs?")) return json(call);
+    await Bun.sleep(50);
+    call.signal?.throwIfAborted();
+    return { jobs: [], next_after: "0" };
+  };
+  expect([await handle.cancel(), await handle.state()]).toEqual([true, "cancelled"]);
+});
+
+test("a hook cannot run a handler twice in one transaction", async () => {
+  const tasks = new Ayder().tasks("mail", { inline: true });
+  tasks.aroundRun((_, next) => next().then(next));
+  const handle = await tasks.define("t", () => undefined, { attempts: 1 }).send();
+  await expect(handle.result()).rejects.toThrow("only once");
+});

@@ -90,6 +90,10 @@ def serve(
                 # A process that has lost one set must end, so that its supervisor notices.
                 if any(end.result() for end in ended):
                     break
+        except SystemExit as end:
+            # The application's own handler of the signal has asked for this end.
+            if end.code or not signalled:
+                raise
         finally:
             for crew in crews:
                 crew.stop(None)

@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from contextvars import copy_context
 from copy import copy
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, TypeVar
 
 from .._job import Job
@@ -62,11 +63,16 @@ def manager_of(hook: Hook[T]) -> Manager[T]:
 
 
 def _enter(hooks: list[Manager[T]], info: T) -> ExitStack:
+    """No hook can suppress an error: a failed task would succeed with half of its transaction."""
+
+    def leave(manager: AbstractContextManager[Any], *failure: Any) -> None:
+        manager.__exit__(*failure)
+
     with ExitStack() as stack:
         for hook in hooks:
-            stack.enter_context(hook(info))
+            (manager := hook(info)).__enter__()
+            stack.push(partial(leave, manager))
         return stack.pop_all()
-    raise RuntimeError("A hook has failed, and another has suppressed its error")
 
 
 class Hooks:
@@ -87,12 +93,7 @@ class Hooks:
         # The sends of a batch are open together, but one's span is not the parent of the next.
         run: Any = copy_context().run if is_batch else lambda function, *args: function(*args)
         entered = run(_enter, self.of_sends, info)
-
-        def leave(*failure: object) -> None:
-            """Suppresses nothing: the caller must learn that its task was not sent."""
-            run(entered.__exit__, *failure)
-
-        stack.push(leave)
+        stack.push(lambda *failure: run(entered.__exit__, *failure))
         send = copy(send)
         send.headers = info.headers | {"task": send.name}
         return send
@@ -105,7 +106,6 @@ class Hooks:
         async def on_loop() -> object:
             with _enter(self.of_runs, info):
                 return await function()
-            return None
 
         def in_thread() -> object:
             context = copy_context()
@@ -114,13 +114,11 @@ class Hooks:
             async def later(result: Awaitable[object], stack: ExitStack) -> object:
                 with stack:
                     return await context.run(lambda: asyncio.ensure_future(result))
-                return None
 
             with ExitStack() as stack:
                 entered = context.run(lambda: _enter(self.of_runs, info))
                 stack.push(lambda *failure: context.run(entered.__exit__, *failure))
                 result = context.run(function)
                 return later(result, stack.pop_all()) if inspect.isawaitable(result) else result
-            return None
 
         return on_loop if inspect.iscoroutinefunction(function) else in_thread

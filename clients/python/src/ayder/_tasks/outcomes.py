@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from base64 import b64decode
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import Any, Generic, Literal, NamedTuple
 
@@ -19,6 +19,7 @@ State = Literal["waiting", "running", "done", "failed", "cancelled", "ended"]
 
 STATES_OF_JOBS: dict[str, State] = {"ready": "waiting", "delayed": "waiting", "leased": "running"}
 STATES_OF_ERRORS: dict[str, State] = {"cancelled": "cancelled", "result_unavailable": "done"}
+SEARCH_SECONDS = 1
 READS_MAX = 8
 FIRST_LOOK_SECONDS = 0.25
 LOOK_SECONDS_MAX = 10
@@ -140,8 +141,10 @@ async def first_jobs(cluster: Cluster, topic: str, key: str) -> list[_jobs.JobIn
 
 
 async def oldest_job(cluster: Cluster, topic: str, key: str) -> _jobs.JobInfo | None:
-    # A job that fails or is released between two reads escapes one round of them.
-    jobs = await first_jobs(cluster, topic, key) or await first_jobs(cluster, topic, key)
+    """A search by key reads the whole backlog, so a cancellation soon goes on without it."""
+    jobs: list[_jobs.JobInfo] = []
+    with suppress(asyncio.TimeoutError), unless("forbidden"):
+        jobs = await asyncio.wait_for(first_jobs(cluster, topic, key), SEARCH_SECONDS)
     return min(jobs, key=lambda job: (job.offset, -job.attempts), default=None)
 
 
@@ -150,19 +153,19 @@ async def end_throttle(cluster: Cluster, space: str, name: str, id: str) -> None
         await _keys.delete(cluster, throttle_key(space, name, id))
 
 
-async def cancel(cluster: Cluster, place: Place) -> bool:
+async def cancel(cluster: Cluster, place: Place, has_ended: bool) -> bool:
     if place.id is None:
         return await take(cluster, place, None)
-    oldest = None
-    with unless("forbidden"):
-        oldest = await oldest_job(cluster, place.topic, f"{place.name}/{place.id}")
-    is_taken = await take(cluster, place, oldest)
+    oldest = await oldest_job(cluster, place.topic, f"{place.name}/{place.id}")
+    # Unless it has ended, this send may have been merged into a later one.
+    first = place._replace(offset=oldest.offset) if has_ended and oldest else place
+    is_taken = await take(cluster, first, oldest)
     await end_throttle(cluster, place.space, place.name, place.id)
     return is_taken
 
 
 async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> bool:
-    """Cancels a send, or all of its id from `oldest` on, and stores that as their outcome."""
+    """Cancels a send, or all of its id from `place` on, and stores that as their outcome."""
     last, taken = place.offset, 0
     which: Wire = {"partition": place.partition, "offset": place.offset}
     if place.id is not None:
@@ -179,7 +182,9 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
         at = place._replace(offset=last)
         outcome = error_outcome("cancelled", "The task was cancelled")
         if oldest is not None:
-            outcome |= {"from": oldest.offset} | ({"begun": True} if oldest.attempts else {})
+            outcome |= {"from": min(oldest.offset, place.offset)} | (
+                {"begun": True} if oldest.attempts else {}
+            )
         # Without room for its outcome, the task is `ended`.
         with unless("overloaded"):
             await put_error(cluster, at, outcome, DAY, not place.id)

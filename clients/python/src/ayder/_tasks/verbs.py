@@ -33,9 +33,10 @@ async def cancel(space: Space, name: str, id: str) -> bool:
             if found := await _schedules.get(cluster, topic, timer):
                 await _schedules.cancel(cluster, topic, timer)
                 is_taken |= bool(found.next_times) or found.is_paused
-        if job := await outcomes.oldest_job(cluster, topic, key):
-            place = Place(space.name, priority, job.partition, name, id, job.offset)
-            is_taken |= await outcomes.take(cluster, place, job)
+        job = await outcomes.oldest_job(cluster, topic, key)
+        partition, offset = (job.partition, job.offset) if job else (0, 0)
+        place = Place(space.name, priority, partition, name, id, offset)
+        is_taken |= await outcomes.take(cluster, place, job)
     await outcomes.end_throttle(cluster, space.name, name, id)
     return is_taken
 

@@ -48,6 +48,8 @@ describe.skipIf(!hasMinio())("a backup in a bucket", () => {
           const value = `${writer} ${i} ${"x".repeat(200)}`;
           const [offset = -1] = await store(cluster, "orders", [value]);
           acknowledged.push({ value, offset, atMs: performance.now() });
+          // Each `store` searches for the leader, which is costly. The pause is the interval of the uploads.
+          await Bun.sleep(100);
         }
       };
       await Promise.all([1, 2].map(load));

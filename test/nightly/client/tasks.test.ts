@@ -119,6 +119,7 @@ test("5,000 tasks give exact sums across five kills of the leader and kills of w
   const start = () => stack.use(Bun.spawn([process.execPath, "-e", WORKER], { env }));
   await tasks.setup();
   const workers = [start(), start()];
+  const drained = Promise.withResolvers<void>();
 
   async function send(n: number) {
     // Neighbours share an id. One in 50 always fails, and one in 25 waits to be cancelled.
@@ -139,6 +140,8 @@ test("5,000 tasks give exact sums across five kills of the leader and kills of w
           () => false,
         ),
       );
+    // A waiting handle polls. One in 11 waits across the kills, which includes every kind of send.
+    if (n % 11 !== 0) await drained.promise;
     const end = await handle.result({ timeoutMs: 240_000 }).catch(({ code }) => code);
     return { n, id, isCancelled, fails, end };
   }
@@ -155,6 +158,11 @@ test("5,000 tasks give exact sums across five kills of the leader and kills of w
     leader.start();
     await cluster.ready(cluster.nodes);
   }
+  await cluster.until("no task is ready", async () => {
+    const queues = PRIORITIES.map((priority) => ayder.queues.get(`sums.${priority}`, "tasks"));
+    return (await Promise.all(queues)).every(({ ready }) => ready === 0);
+  });
+  drained.resolve();
   const ends = await Promise.all(sends);
 
   for (const { n, id, isCancelled, fails, end } of ends) {

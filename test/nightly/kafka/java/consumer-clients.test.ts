@@ -12,6 +12,7 @@ import {
   startJava,
   startProgram,
 } from "../../../support/java.ts";
+import { feederOf } from "../../../support/process/feeder.ts";
 import { kafkaCluster } from "../../../support/process/kafka-cluster.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { createTopic } from "../../../support/process/node-client.ts";
@@ -91,16 +92,9 @@ async function startScene(start: Start) {
   const program = stack.use(await start(path, addresses.join(), orders));
   const seen = () => replay(program.output());
   let [fed, isFeeding] = [0, true];
+  const feed = feederOf(cluster, "in", PARTITIONS);
   const feeding = (async () => {
-    for (; isFeeding; fed++, await Bun.sleep(30))
-      await cluster.until(`${fed} is stored`, async () => {
-        const route = `/broker/topics/in/produce?partition=${fed % PARTITIONS}&idempotency_key=${fed}`;
-        const asking = (await cluster.leader(cluster.running)).ask(route, {
-          method: "POST",
-          body: `${fed}`,
-        });
-        return (await asking.catch(() => undefined))?.ok || undefined;
-      });
+    for (; isFeeding; fed++, await Bun.sleep(30)) await feed(fed);
   })();
   stack.defer(() => {
     isFeeding = false;

@@ -8,6 +8,7 @@ import { isLongRun } from "../../../support/available.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
 import { hasJava, type JavaProcess, jarsOf, startJava } from "../../../support/java.ts";
 import type { Cluster } from "../../../support/process/cluster.ts";
+import { feederOf } from "../../../support/process/feeder.ts";
 import { kafkaCluster } from "../../../support/process/kafka-cluster.ts";
 import { freePorts } from "../../../support/process/network.ts";
 import { waitUntil } from "../../../support/process/node.ts";
@@ -47,13 +48,8 @@ function settingsOf({ directory }: Scene, name: string, ...more: string[]): stri
   return path;
 }
 
-/** Writes the next number to the topic `in`, exactly once. */
-const produce = ({ cluster }: Scene, number: number) =>
-  cluster.until(`${number} is stored`, async () => {
-    const path = `/broker/topics/in/produce?partition=${number % 2}&idempotency_key=${number}`;
-    const asking = (await cluster.leader()).ask(path, { method: "POST", body: `${number}` });
-    return (await asking.catch(() => undefined))?.ok || undefined;
-  });
+/** Returns the function that writes a number to the topic `in`. */
+const toTopic = ({ cluster }: Scene) => feederOf(cluster, "in", 2);
 
 async function startConnect(scene: Scene): Promise<JavaProcess> {
   const url = `http://127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`;
@@ -94,21 +90,23 @@ const source =
   };
 
 const PROGRAMS = {
-  "the Java client": { start: source("kafka", "Copier.java"), feed: produce },
+  "the Java client": { start: source("kafka", "Copier.java"), feeder: toTopic },
   "Kafka Streams": {
     start: source("kafka", "StreamsCounter.java", "streams", ...LOGIN),
-    feed: produce,
+    feeder: toTopic,
   },
-  Flink: { start: source("flink", "FlinkCopier.java", "flink"), feed: produce },
+  Flink: { start: source("flink", "FlinkCopier.java", "flink"), feeder: toTopic },
   "Kafka Connect": {
     start: startConnect,
-    feed: async ({ directory }: Scene, number: number) =>
-      appendFileSync(join(directory, "numbers"), `${number}\n`),
+    feeder:
+      ({ directory }: Scene) =>
+      async (number: number) =>
+        appendFileSync(join(directory, "numbers"), `${number}\n`),
   },
 };
 
 describe.if(hasJava())("every result is there once", () => {
-  test.each(Object.entries(PROGRAMS))("from %s", async (_, { start, feed }) => {
+  test.each(Object.entries(PROGRAMS))("from %s", async (_, { start, feeder }) => {
     const [made, addresses] = await kafkaCluster(false, USERS);
     await using cluster = made;
     const { path, clean } = temporaryDirectory();
@@ -120,8 +118,9 @@ describe.if(hasJava())("every result is there once", () => {
     await createTopic((await cluster.leader()).url, "out", 1);
     await using program = await start(scene);
     let [fed, isFeeding] = [0, true];
+    const feed = feeder(scene);
     const feeding = (async () => {
-      for (; isFeeding; await Bun.sleep(50)) await feed(scene, fed++);
+      for (; isFeeding; await Bun.sleep(50)) await feed(fed++);
     })();
     await using _feeder = {
       [Symbol.asyncDispose]: async () => {

@@ -19,10 +19,15 @@ export interface Candidate extends AsyncDisposable {
   call?(): Promise<unknown>;
 }
 
+/** Installs BullMQ for the programs in a directory. */
+export async function installBullmq(place: string): Promise<void> {
+  await Bun.$`mkdir -p ${place} && cd ${place} && echo '{}' > package.json && ${process.execPath} add --silent bullmq@${BULLMQ} ioredis@${IOREDIS}`.quiet();
+}
+
 /** Installs BullMQ in a directory, and starts its Redis there. */
 export async function bullmq(directory: string): Promise<Candidate> {
   const place = join(directory, "bullmq");
-  await Bun.$`mkdir -p ${place} && cd ${place} && echo '{}' > package.json && ${process.execPath} add --silent bullmq@${BULLMQ} ioredis@${IOREDIS}`.quiet();
+  await installBullmq(place);
   const port = 20_000 + (process.pid % 10_000);
   const redis = Bun.spawn(
     [

@@ -1,4 +1,4 @@
-"""Celery with an empty task. Usage: with_celery.py URL fill JOBS|calls|work N PREFETCH"""
+"""Celery with an empty task. Usage: with_celery.py URL fill JOBS|calls|(work|prefork) N PREFETCH"""
 
 import sys
 
@@ -28,7 +28,7 @@ elif action == "fill":
             empty.apply_async([f"job-{i}"], producer=producer)
 else:
     concurrency, prefetch = numbers
-    pool = "solo" if concurrency == "1" else "threads"
+    pool = "prefork" if action == "prefork" else "solo" if concurrency == "1" else "threads"
     options = [f"--pool={pool}", f"--concurrency={concurrency}", "--loglevel=WARNING"]
     quiet = ["--without-gossip", "--without-mingle", "--without-heartbeat"]
     app.worker_main(["worker", f"--prefetch-multiplier={prefetch}", *options, *quiet])

@@ -141,6 +141,18 @@ function leaseOrWait(
     leave();
     if (isCounted) longPolls.countPoll(scope, -1);
   });
+  // A lease that commits after its deadline, as on a node that was stalled, must not cost its jobs an attempt.
+  const giveBack = async ({ ok }: { readonly ok: boolean }): Promise<void> => {
+    const late = ok ? undefined : await leased;
+    for (const [i, { topicId, messages }] of late?.ok
+      ? [late.value, ...late.value.later].entries()
+      : []) {
+      const queue = queues[i] as QueueName;
+      if (holdTopic(services, queue.topic)?.id === topicId)
+        await release(services, queue, messages);
+    }
+  };
+  bounded.then(giveBack).catch(() => undefined);
   return { leased: bounded, leave };
 }
 

@@ -6,6 +6,8 @@ import type { Hold } from "./job.ts";
 const DELAY_MS = 1000;
 /** The node needs a moment to see that a delay is over. */
 const DUE_MS = 200;
+/** For so long after a job with an expired lease, any last attempt may be one that a crash has caused. */
+const WARY_MS = 600_000;
 
 /** The last attempts of one worker. */
 export class LastAttempts {
@@ -14,10 +16,17 @@ export class LastAttempts {
   /** Resolves to whether the node has confirmed the releases that are under way. */
   #releasing: Promise<boolean> | undefined;
   #postponedUntilMs = 0;
+  #waryUntilMs = 0;
+  #hasRetried = false;
 
   /** @param release Settles jobs by their verdicts, and never rejects. */
   constructor(release: (holds: readonly Hold[]) => Promise<boolean>) {
     this.#release = release;
+  }
+
+  /** Whether ordinary failures explain the repeats that the worker gets. Those must not all run one at a time. */
+  get isCalm(): boolean {
+    return this.#hasRetried && performance.now() >= this.#waryUntilMs;
   }
 
   get isReleasing(): boolean {
@@ -31,6 +40,7 @@ export class LastAttempts {
 
   /** Returns the jobs that the worker may keep, and gives the others back. */
   admit(holds: readonly Hold[], isLast: (hold: Hold) => boolean): readonly Hold[] {
+    if (holds.some(({ job }) => job.hasExpired)) this.#waryUntilMs = performance.now() + WARY_MS;
     this.#chosen ??= holds.find(isLast);
     const surplus = new Set(holds.filter((hold) => hold !== this.#chosen && isLast(hold)));
     if (surplus.size === 0) return holds;
@@ -53,6 +63,7 @@ export class LastAttempts {
 
   /** Notes that the node has answered for a job, or never will. */
   ended(hold: Hold): void {
+    this.#hasRetried ||= hold.verdict?.kind === "retry";
     if (hold === this.#chosen) this.#chosen = undefined;
   }
 }

@@ -326,7 +326,7 @@ export class Worker {
     const isLast = (hold: Hold): boolean =>
       isAgain(hold) &&
       this.#mayPostpone &&
-      (this.#policy?.isLast?.(hold.job) ?? this.#queues.isLast(hold));
+      (this.#policy?.isLast?.(hold.job) ?? (!this.#last.isCalm && this.#queues.isLast(hold)));
     const kept = this.#last.admit(holds, isLast);
     if (kept.length > 0) this.#lineUp(kept);
   }

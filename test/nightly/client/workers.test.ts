@@ -107,6 +107,8 @@ const IN_BOTH_MODES: Record<string, (scene: Scene, mode: string) => Promise<void
     const worker = startWatched(scene, `${mode} ${PATIENT}`);
     await scene.noted("begun", "held");
     worker.signal("SIGINT");
+    // A repeat that follows at once counts as a copy of the first.
+    await Bun.sleep(1000);
     await worker.stopping();
 
     expect(await worker.stop("SIGINT")).toBe(0);

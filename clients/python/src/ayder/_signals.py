@@ -61,8 +61,9 @@ def _stop(number: int, frame: FrameType | None) -> None:
     if _limits and monotonic() < _echoes_until.get(number, 0):
         return None
     _echoes_until[number] = monotonic() + ECHO_SECONDS
-    own = _former.get(number)
     limit = _limits.pop(0) if _limits else None
+    # The application's handler has had the first signal, and could exit before the jobs are back.
+    own = _former.get(number) if limit is None else None
     if not _limits:
         _restore()
     for service in list(running):

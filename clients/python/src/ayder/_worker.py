@@ -42,6 +42,8 @@ WAITING_SECONDS_MAX = 0.1
 RATE_SHARE = 1 / 128
 # A suspect that must wait for another is released for this long, or for down to half of it.
 SURPLUS_SECONDS = 1
+# For so long after a job with an expired lease, any repeat may be one that a crash has caused.
+WARY_SECONDS = 600
 
 Ending = tuple[Verdict | None, bool]
 """How an attempt ends, None if well, and whether its transaction has told the node so."""
@@ -96,7 +98,8 @@ class Working(Workforce):
         # time, and only once the node has confirmed that the worker holds no other.
         self._suspect: Hold | None = None
         self._unconfirmed: set[Hold] = set()
-        self._surplus_due = self._no_lease_until = 0.0
+        self._surplus_due = self._no_lease_until = self._wary_until = 0.0
+        self._has_retried = False
         self._late = LateLeases(self._release_late)
         self._leasing: asyncio.Task[None] | None = None
         self._peeking: asyncio.Task[None] | None = None
@@ -233,6 +236,9 @@ class Working(Workforce):
 
     def _is_suspect(self, job: Job) -> bool:
         """By the attempt's number, because a release with a delay clears `has_expired`."""
+        # Repeats that ordinary failures explain must not all run one at a time.
+        if self._has_retried and monotonic() >= self._wary_until:
+            return False
         return job.attempt > 1 and job.attempt >= self._attempts_of[job.topic] - 1
 
     def _is_suspect_waiting(self) -> bool:
@@ -341,6 +347,8 @@ class Working(Workforce):
         for wire in messages:
             topic = wire.get("topic", self._topics[0])
             holds.append(Hold(topic, self._ranks[topic], wire, renewed))
+        if any(hold.job.has_expired for hold in holds):
+            self._wary_until = monotonic() + WARY_SECONDS
         # A crash costs each waiting job an attempt. So only first attempts wait, never a last one.
         line: list[Hold] = []
         for hold in sorted([*self._waiting, *holds], key=lambda it: (it.rank, it.job.attempt <= 1)):
@@ -407,6 +415,7 @@ class Working(Workforce):
             if not is_stored:
                 self._unconfirmed.add(hold)
         hold.verdict = verdict or ("ack", {})
+        self._has_retried |= hold.verdict[0] == "retry"
         job._seconds, job._reason = monotonic() - began, hold.verdict[1].get("reason") or None
         if is_stored:
             self._call(self._on_settled, job, "acked")

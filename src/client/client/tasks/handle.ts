@@ -180,7 +180,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   cancel(): Promise<boolean> {
-    return cancelAt(this.#shared, this.#place, this.#end ? undefined : this.#place.offset);
+    return cancelAt(this.#shared, this.#place);
   }
 }
 

@@ -64,15 +64,8 @@ async function oldestOf(
   return oldest;
 }
 
-/**
- * Cancels the send at a place; with an id, all unfinished sends of its priority. Resolves to whether there was any.
- * @param own The offset of a send that counts as taken, since it may have been merged into a later one.
- */
-export async function cancelAt(
-  { ayder, set, results }: Shared,
-  place: Place,
-  own = Infinity,
-): Promise<boolean> {
+/** Cancels the send at a place; with an id, all unfinished sends of its priority. Resolves to whether there was any. */
+export async function cancelAt({ ayder, set, results }: Shared, place: Place): Promise<boolean> {
   const { priority, offset, name, id } = place;
   const [topic, key] = [`${set}.${priority}`, `${name}/${id}`];
   const oldest =
@@ -98,7 +91,7 @@ export async function cancelAt(
   // At the last offset, it is the first outcome for each send that had none, and for no later one.
   const last = { ...place, partition, offset: Math.max(offset, end - 1) };
   const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
-  const taken = oldest && { from: Math.min(own, oldest.offset), begun: oldest.attempts > 0 };
+  const taken = oldest && { from: oldest.offset, begun: oldest.attempts > 0 };
   // Without room for that, the task is `ended`.
   await results
     .put("r", last, { error, ...taken }, DAY_MS, id === undefined)

@@ -1,6 +1,6 @@
 // Dead, expired, postponed and cancelled jobs, priorities, and what the client says to a node that lacks them.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { Ayder, type AyderOptions, type Job } from "../../../../src/client/client/mod.ts";
 import { waitUntil } from "../../../support/process/node.ts";
 import { startHttpNode } from "../../../support/sim/http-node.ts";
@@ -21,7 +21,7 @@ async function started(options: AyderOptions = {}, settings = {}, featureLevelMa
       return leased + delayed === 0;
     });
   };
-  return { ayder, queues: ayder.queues, fill, crash, [Symbol.asyncDispose]: node.stop };
+  return { node, ayder, queues: ayder.queues, fill, crash, [Symbol.asyncDispose]: node.stop };
 }
 
 const aborted = ({ signal }: Job) =>
@@ -151,6 +151,38 @@ test.each([
     expect([peak, attempts]).toEqual([most, [2, 2, 2, 2, 2]]);
   },
 );
+
+test("last attempts after ordinary failures run together", async () => {
+  await using world = await started();
+  await world.queues.put("in", "w", { backoffMs: [50], maxAttempts: 2 });
+  await world.fill("in", 4);
+  let begun = 0;
+  const allRun = () => waitUntil("all run", () => begun === 4, 10_000);
+  const worker = world.ayder.work(
+    "in",
+    "w",
+    (job) => (job.attempt === 1 ? job.retry() : ++begun && allRun()),
+    { concurrency: 4 },
+  );
+  await allRun();
+  expect((await world.queues.get("in", "w")).dead).toBe(0);
+  await worker.stop();
+});
+
+test("a lease that commits after its deadline costs no attempt", async () => {
+  await using world = await started({}, { RF_WRITE_TIMEOUT_MS: "500" });
+  await world.queues.put("in", "w", { leaseMs: 600_000 });
+  await world.fill("in", 1);
+  const stall = spyOn(world.node.disk, "completeAll").mockReturnValue(undefined);
+  const lease = (waitMs: number) =>
+    world.ayder.cluster.json({
+      path: "/broker/lease",
+      body: { topic: "in", group: "w", wait_ms: waitMs },
+    });
+  await expect(lease(0)).rejects.toMatchObject({ status: 504 });
+  stall.mockRestore();
+  expect(await lease(10_000)).toMatchObject({ messages: [{ attempt: 1 }] });
+});
 
 test("a release with a delay postpones a job at no cost", async () => {
   await using world = await started();

@@ -373,15 +373,6 @@ test("changed numbers, an unknown task and a delay beyond the retention each war
   );
 });
 
-test("a merged send that was given back is cancelled by its handle", async () => {
-  await using world = await started();
-  const task = world.tasks.define("t", (_, job) => job.release({ delayMs: 1e5 }));
-  const first = await task.send({}, { id: "a" });
-  await task.send({}, { id: "a" });
-  await world.tasks.work(DRAIN).done;
-  expect([await first.cancel(), await first.state()]).toEqual([true, "cancelled"]);
-});
-
 test("a cancellation does not wait for the search of a long backlog", async () => {
   await using world = await started();
   const handle = await world.tasks.send("t", {}, { id: "a" });

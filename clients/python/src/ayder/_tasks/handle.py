@@ -75,9 +75,7 @@ class _Handle(Generic[R_co]):
         return cast("R_co", status.result)
 
     async def _cancel(self) -> bool:
-        return not self._inline and await outcomes.cancel(
-            self._cluster, self._place, self._has_ended
-        )
+        return not self._inline and await outcomes.cancel(self._cluster, self._place)
 
 
 class Handle(_Handle[R_co]):

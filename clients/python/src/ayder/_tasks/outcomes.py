@@ -153,19 +153,17 @@ async def end_throttle(cluster: Cluster, space: str, name: str, id: str) -> None
         await _keys.delete(cluster, throttle_key(space, name, id))
 
 
-async def cancel(cluster: Cluster, place: Place, has_ended: bool) -> bool:
+async def cancel(cluster: Cluster, place: Place) -> bool:
     if place.id is None:
         return await take(cluster, place, None)
     oldest = await oldest_job(cluster, place.topic, f"{place.name}/{place.id}")
-    # Unless it has ended, this send may have been merged into a later one.
-    first = place._replace(offset=oldest.offset) if has_ended and oldest else place
-    is_taken = await take(cluster, first, oldest)
+    is_taken = await take(cluster, place, oldest)
     await end_throttle(cluster, place.space, place.name, place.id)
     return is_taken
 
 
 async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> bool:
-    """Cancels a send, or all of its id from `place` on, and stores that as their outcome."""
+    """Cancels a send, or all of its id from `oldest` on, and stores that as their outcome."""
     last, taken = place.offset, 0
     which: Wire = {"partition": place.partition, "offset": place.offset}
     if place.id is not None:
@@ -182,9 +180,7 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
         at = place._replace(offset=last)
         outcome = error_outcome("cancelled", "The task was cancelled")
         if oldest is not None:
-            outcome |= {"from": min(oldest.offset, place.offset)} | (
-                {"begun": True} if oldest.attempts else {}
-            )
+            outcome |= {"from": oldest.offset} | ({"begun": True} if oldest.attempts else {})
         # Without room for its outcome, the task is `ended`.
         with unless("overloaded"):
             await put_error(cluster, at, outcome, DAY, not place.id)

@@ -12,7 +12,7 @@ from django.core.management import BaseCommand, CommandError
 from django.db import connections
 
 from ayder import AyderError
-from ayder._command.application import Application
+from ayder._command.application import Application, limit_exit
 from ayder._command.child import Parent
 from ayder._command.options import Options, add_options
 from ayder._command.process import Launch
@@ -56,6 +56,8 @@ class Command(BaseCommand):  # type: ignore[misc]
             out.write(f"Running the tasks of {', '.join(queues)}")
             out.flush()
         serve(applications, settings, self._launch(backend.alias, queues), out)
+        if self._called_from_command_line:
+            limit_exit(0)
 
     def _launch(self, alias: str, queues: list[str]) -> Launch:
         """A child repeats what `manage.py` sets up, but not a program that has `call_command`."""

@@ -37,6 +37,8 @@ export type Store = (options?: StoreOptions) => Promise<AyderError | undefined>;
 
 /** How the layer of tasks changes a worker. */
 export interface Policy {
+  /** Whether the handlers run in other processes, so that none can crash the worker. */
+  readonly isIsolated?: boolean;
   /** Runs before the queues are opened. */
   prepare(): Promise<void>;
   limitMs?(job: Job): number | undefined;

@@ -205,7 +205,7 @@ export class Worker {
     const room = Math.min(BATCH_MAX, free + this.#ahead());
     // Failed jobs that wait for their request count too, or they could pile up without limit.
     const mayLease =
-      !(this.#isLeasing || isStopping || isDrained) &&
+      !(this.#isLeasing || isStopping || isDrained || this.#isStocked) &&
       this.#others.length < BATCH_MAX &&
       !this.#last.isReleasing;
     if (mayLease && (this.#acks.length > 0 ? room : free) > 0)
@@ -214,6 +214,11 @@ export class Worker {
     if (!this.#isSettling) void this.#settle();
     const isBusy = this.#isLeasing || !this.#isIdle || this.#last.isReleasing;
     if (!isBusy && (isStopping || isDrained)) this.#finish();
+  }
+
+  /** Whether acknowledgements can wait for the next lease, which is at most `WAITING_MS_MAX` away. */
+  get #isStocked(): boolean {
+    return this.#policy?.isIsolated === true && this.#waiting.length > 2 * this.#concurrency;
   }
 
   /** Whether the worker holds no job but the acknowledgements that the next lease would carry. */
@@ -471,7 +476,8 @@ export class Worker {
     for (const hold of this.#running) if (isDue(hold)) due.push(hold);
     due.sort((a, b) => a.renewedMs - b.renewedMs).splice(BATCH_MAX - OTHERS_MAX);
     const ended = this.#others.splice(0, countThatFits(this.#others));
-    ended.push(...this.#acks.splice(0, BATCH_MAX - ended.length - due.length));
+    if (!this.#isStocked)
+      ended.push(...this.#acks.splice(0, BATCH_MAX - ended.length - due.length));
     if (ended.length + due.length === 0) return;
     this.#isSettling = true;
     const queueOf = ({ job }: Hold): Queue => this.#queues.queueOf(job);

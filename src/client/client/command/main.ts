@@ -11,7 +11,12 @@ import { Pool } from "./pool.ts";
 /** npm passes on a signal that its whole process group has got. That copy is no second signal. */
 const ECHO_MS = 250;
 
-const log = (text: string) => process.stdout.write(`${new Date().toISOString()} ${text}\n`);
+/** The lines of one reply share a write. */
+function log(text: string): void {
+  process.stdout.cork();
+  process.stdout.write(`${new Date().toISOString()} ${text}\n`);
+  queueMicrotask(() => process.stdout.uncork());
+}
 
 function logTask(job: Job, outcome: JobOutcome, ms: number, reason: string | undefined): void {
   const task = job.headers["task"] ?? "";

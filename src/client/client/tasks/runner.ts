@@ -65,8 +65,12 @@ export class Runner implements Omit<Policy, "prepare"> {
     return this.#definitionOf(job)?.timeoutMs;
   }
 
+  get isIsolated(): boolean {
+    return this.#parts.elsewhere !== undefined;
+  }
+
   isLast(job: Job): boolean | undefined {
-    if (this.#parts.elsewhere !== undefined) return false;
+    if (this.isIsolated) return false;
     return this.#isLetter(job) ? undefined : job.attempt - 1 === this.#definitionOf(job)?.attempts;
   }
 
@@ -101,7 +105,9 @@ export class Runner implements Omit<Policy, "prepare"> {
     const progress = this.#progressOf(job, place);
     const handle = () => definition.handler(args, taskJob, txn);
     const taskJob = Object.assign(job, { id, progress });
-    const result = await around(hooks, { name, id, args, job, txn, isOnDead: false }, handle);
+    const result = await (hooks.length === 0
+      ? handle()
+      : around(hooks, { name, id, args, job, txn, isOnDead: false }, handle));
     if (kept === undefined || job.isDecided) return;
     const { key } = kept;
     try {

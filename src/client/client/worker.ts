@@ -390,10 +390,6 @@ export class Worker {
       this.#running.delete(hold);
       return this.#giveBack([hold]);
     }
-    return this.#attempt(hold);
-  }
-
-  async #attempt(hold: Hold): Promise<void> {
     const { job } = hold;
     const { cluster } = this.#queues;
     const span = this.#tracing?.working(job);

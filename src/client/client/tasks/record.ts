@@ -131,9 +131,10 @@ export function taskIn(message: Message):
   if (key !== undefined && !isId(id))
     return `${NO_TASK}its key is not ${name}/ID, with 1 to ${ID_BYTES_MAX} bytes in ID`;
   try {
-    const args: unknown = message.bytes.length === 0 ? {} : message.json();
+    const json = message.text() || "{}";
+    const args: unknown = JSON.parse(json);
     if (typeof args === "object" && args !== null && !Array.isArray(args))
-      return { name, id, args, json: message.text() };
+      return { name, id, args, json };
   } catch {
     // The next line names the fault.
   }

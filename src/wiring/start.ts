@@ -66,11 +66,7 @@ export async function startNode(
   const { lock, disk } = await openData(loaded, logger);
   const config = withGeneratedToken(loaded, logger);
   const trace = new LoopTrace();
-  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
-  // A body is copied when it is read, logged and replicated.
-  serving.queries.promisedBytes = () => 3 * serving.admission.bytes + serving.workMemory.bytes;
-  const bucket = await openBucket(config, logger);
-  if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
+  const { serving, bucket } = await openServing(config, logger);
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
   const every = sharedTimer(tickMsOf(config));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
@@ -150,6 +146,16 @@ export async function startNode(
       (error: unknown) => die(logger, error),
     );
   };
+}
+
+/** Creates what the listeners share, and tells it who else takes memory. */
+async function openServing(config: Config, logger: Logger) {
+  const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
+  // A body is copied when it is read, logged and replicated.
+  serving.queries.promisedBytes = () => 3 * serving.admission.bytes + serving.workMemory.bytes;
+  const bucket = await openBucket(config, logger);
+  if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
+  return { serving, bucket };
 }
 
 /** Throws for an insecure cluster, and for a port that is in use: a first start that cannot listen must leave no data directory. */

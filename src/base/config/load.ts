@@ -173,14 +173,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   const { hasKnownToken } = clients;
   const cert = fileOf(settings, "RF_TLS_CERT");
   const key = fileOf(settings, "RF_TLS_KEY");
-  const stated = settings.RF_MEMORY_BYTES;
-  const { memoryBytes: foundBytes = MEMORY_BYTES_DEFAULT, reportedMemoryBytes = 0 } = input;
-  const memoryBytes = typeof stated === "number" ? Math.min(stated, foundBytes) : foundBytes;
-  const memoryBytesForKeys = Math.max(
-    memoryBytes,
-    typeof stated === "number" ? 0 : reportedMemoryBytes,
-  );
-  const keyBytesMax = settings.RF_KV_BYTES ?? Math.floor(memoryBytesForKeys / 4);
+  const { memoryBytes, memoryBytesForKeys, keyBytesMax } = memoryOf(settings, input);
   const isText =
     settings.RF_LOG_FORMAT === "auto"
       ? input.isTerminal === true
@@ -206,7 +199,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),
     httpThreadsFrom: settings.RF_HTTP_THREADS_FROM,
     memoryBytes,
-    refusesForMemory: stated !== "off",
+    refusesForMemory: settings.RF_MEMORY_BYTES !== "off",
     inflightBytesMax:
       settings.RF_INFLIGHT_BYTES ??
       Math.max(
@@ -256,6 +249,19 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   );
   if (problems.length > 0) return fail({ problems, notices });
   return succeed({ config: Object.freeze(config), notices });
+}
+
+/** The memory that the node has found, or the lower one that a setting states. */
+function memoryOf(settings: Settings, input: ConfigInput) {
+  const stated = settings.RF_MEMORY_BYTES;
+  const { memoryBytes: foundBytes = MEMORY_BYTES_DEFAULT, reportedMemoryBytes = 0 } = input;
+  const memoryBytes = typeof stated === "number" ? Math.min(stated, foundBytes) : foundBytes;
+  const memoryBytesForKeys = Math.max(
+    memoryBytes,
+    typeof stated === "number" ? 0 : reportedMemoryBytes,
+  );
+  const keyBytesMax = settings.RF_KV_BYTES ?? Math.floor(memoryBytesForKeys / 4);
+  return { memoryBytes, memoryBytesForKeys, keyBytesMax };
 }
 
 const queriesOf = (

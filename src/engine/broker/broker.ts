@@ -43,7 +43,7 @@ import { KeyChanges } from "./kv/key-changes.ts";
 import { KeyReads } from "./kv/key-reads.ts";
 import { KeyValues } from "./kv/key-values.ts";
 import { membershipOf } from "./membership-view.ts";
-import { memoryOwnersOf } from "./memory-owners.ts";
+import { joinPool } from "./memory-owners.ts";
 import { Producer } from "./produce.ts";
 import { type BatchNote, BatchProducer } from "./produce-batch.ts";
 import { jobsKeptMs } from "./queues/job-retention.ts";
@@ -63,9 +63,7 @@ import { Transactions } from "./transactions.ts";
 import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 import { waitFor, waitForKeys, waitForTopic, wakeReaders } from "./waits.ts";
 
-/**
- * A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `HeldTopic`.
- */
+/** A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `HeldTopic`. */
 export type TopicView = Readonly<
   Pick<Topic, "id" | "name" | "partitions" | "mode"> & Partial<Pick<Topic, "isBeingDeleted">>
 >;
@@ -160,8 +158,7 @@ export class Broker {
     const relay = new Relay(replica);
     this.relay = relay;
     replica.events = this.#eventsFor(members, queues, relay);
-    shares.pool.count(memoryOwnersOf(this));
-    replica.leadership.onBegin(() => shares.pool.look(true));
+    joinPool(shares.pool, this);
   }
 
   /** Passes the events of the replica on to the services that act on them. */

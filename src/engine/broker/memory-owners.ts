@@ -1,6 +1,6 @@
 // Tells the memory pool who owns the bytes of a broker's state.
 
-import { DRAWS } from "../../base/model/memory-pool.ts";
+import { DRAWS, type MemoryPool } from "../../base/model/memory-pool.ts";
 import type { Replica } from "../replica/mod.ts";
 
 type Counted = { readonly bytes: number };
@@ -13,8 +13,14 @@ type Owners = Readonly<
     }
 >;
 
+/** Has the pool count a broker's state, and start anew from it in each term as the leader. */
+export function joinPool(pool: MemoryPool, broker: Owners): void {
+  pool.count(ownersOf(broker));
+  broker.replica.leadership.onBegin(() => pool.look(true));
+}
+
 /** The bytes of the state, by the names that metrics show. */
-export function memoryOwnersOf(broker: Owners): Readonly<Record<string, () => number>> {
+function ownersOf(broker: Owners): Readonly<Record<string, () => number>> {
   const { kv, state } = broker.replica;
   return {
     keys: () => kv.memoryBytes - kv.tombstoneBytes,

@@ -52,6 +52,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     },
     threads: 2,
     waitingWrites: 3,
+    decodedBytes: 0,
     inflightBytes: 4,
     replyBytes: 5,
     readersCutOff: 0,

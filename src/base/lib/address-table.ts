@@ -13,28 +13,36 @@ const MOVED_PER_INSERT = 16;
 
 interface Slots {
   readonly hashes: Uint32Array;
-  readonly addresses: Float64Array;
+  readonly addresses: Float64Array | Int32Array;
   readonly mask: number;
 }
 
-const newSlots = (count: number): Slots => ({
+const newSlots = (count: number, grain: number): Slots => ({
   hashes: new Uint32Array(count),
-  addresses: new Float64Array(count),
+  addresses: grain === 1 ? new Float64Array(count) : new Int32Array(count),
   mask: count - 1,
 });
 
 /** A hash table from hashes to addresses: non-negative numbers by which the caller finds its items. Insert each address only once. */
 export class AddressTable {
-  #slots = newSlots(SLOTS_MIN);
+  readonly #grain: number;
+  #slots: Slots;
   /** During a resize, the old hash table, which is being rehashed into `#slots`. Slots before `#moved` are done. */
   #old: Slots | undefined;
   #moved = 0;
   /** Number of hash table slots that are not empty, tombstones included. */
   #used = 0;
   #size = 0;
-  #probeSlots = this.#slots;
+  #probeSlots: Slots;
   #probeAt = 0;
   #probeHash = 0;
+
+  /** @param grain Above 1, it divides all addresses into numbers below 2^31, which take half the memory. */
+  constructor(grain = 1) {
+    this.#grain = grain;
+    this.#slots = newSlots(SLOTS_MIN, grain);
+    this.#probeSlots = this.#slots;
+  }
 
   /** Number of addresses in the hash table. */
   get size(): number {
@@ -44,7 +52,7 @@ export class AddressTable {
   /** Bytes of memory that the hash table takes. */
   get bytes(): number {
     const slots = this.#slots.addresses.length + (this.#old?.addresses.length ?? 0);
-    return slots * (Float64Array.BYTES_PER_ELEMENT + Uint32Array.BYTES_PER_ELEMENT);
+    return slots * (this.#slots.addresses.BYTES_PER_ELEMENT + Uint32Array.BYTES_PER_ELEMENT);
   }
 
   /** Starts a hash table lookup: returns the first address that is stored under `hash`, or -1. */
@@ -69,7 +77,7 @@ export class AddressTable {
         if (address === EMPTY) break;
         if (address !== REMOVED && hashes[at] === this.#probeHash) {
           this.#probeAt = at;
-          return address - 1;
+          return (address - 1) * this.#grain;
         }
       }
       if (this.#old === undefined || this.#probeSlots === this.#old) return -1;
@@ -83,14 +91,14 @@ export class AddressTable {
     assert(address >= 0, "An address must not be negative");
     if (this.#old !== undefined) this.#move(MOVED_PER_INSERT);
     else if (this.#used * 4 >= this.#slots.addresses.length * 3) this.#grow();
-    this.#place(this.#slots, hash, address);
+    this.#place(this.#slots, hash, address / this.#grain);
     this.#size += 1;
   }
 
   /** Removes an item's address, which is stored under `hash`, from the hash table. */
   remove(hash: number, address: number): void {
-    const isHere = take(this.#slots, hash, address);
-    const isThere = this.#old !== undefined && take(this.#old, hash, address);
+    const isHere = take(this.#slots, hash, address / this.#grain);
+    const isThere = this.#old !== undefined && take(this.#old, hash, address / this.#grain);
     assert(isHere || isThere, "Only an inserted address may be removed");
     this.#size -= 1;
   }
@@ -107,6 +115,7 @@ export class AddressTable {
     if (slots.addresses[at] === EMPTY) this.#used += 1;
     slots.hashes[at] = hash;
     slots.addresses[at] = address + 1;
+    assert(slots.addresses[at] === address + 1, "An address must fit its slot");
   }
 
   #grow(): void {
@@ -114,7 +123,7 @@ export class AddressTable {
     this.#moved = 0;
     // When most used slots are tombstones, rehashing into a table of the same size is enough.
     const isCrowded = this.#size * 2 > this.#slots.addresses.length;
-    this.#slots = newSlots(this.#slots.addresses.length * (isCrowded ? 2 : 1));
+    this.#slots = newSlots(this.#slots.addresses.length * (isCrowded ? 2 : 1), this.#grain);
     this.#used = 0;
     this.#move(MOVED_PER_INSERT);
   }

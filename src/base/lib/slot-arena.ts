@@ -1,7 +1,7 @@
 // A slab allocator for tables of many small items. Slots of a few size classes lie in pages, so that a million slots take
 // a few hundred arrays, and no object each. A released slot is reused for the next item of its size. When 1/32 of the
 // slots of a size class are free, the allocator tells its caller which slots to move, so that whole pages can be freed.
-// Size classes grow by a quarter at most: 48, 64, 80, 96, 112, 128, 160, 192, … An item too large for a shared page has its own page.
+// Size classes grow by about an eighth: 48, 56, 64, 72, …, 128, 144, 160, … An item too large for a shared page has its own page.
 
 import { assert } from "./assert.ts";
 import { viewOf } from "./bytes.ts";
@@ -166,8 +166,8 @@ export class SlotArena {
     if (bytes > this.#tuning.sharedSlotBytesMax)
       return Math.ceil(bytes / OWN_PAGE_GRAIN) * OWN_PAGE_GRAIN;
     if (bytes <= SLOT_BYTES_MIN) return SLOT_BYTES_MIN;
-    // The slot allocator has four size classes between one power of two and the next.
-    const step = Math.max(16, 1 << (29 - Math.clz32(bytes - 1)));
+    // The slot allocator has eight size classes between one power of two and the next.
+    const step = Math.max(8, 1 << (28 - Math.clz32(bytes - 1)));
     return Math.ceil(bytes / step) * step;
   }
 

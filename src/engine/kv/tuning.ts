@@ -20,7 +20,7 @@ export interface KvTuning extends ArenaTuning {
 
 /** The key-value store's thresholds in production. */
 export const KV_TUNING: KvTuning = Object.freeze({
-  pageBytes: 1 << 20,
+  pageBytes: 1 << 19,
   sharedSlotBytesMax: 1 << 16,
   blockAddressesMax: 256,
   deadlinesCapacityMin: 1024,

@@ -18,6 +18,8 @@ import {
 import type { TopicsTuning } from "./tuning.ts";
 
 const SLOT_BYTES = 48;
+/** It divides the address of every slot, and allows 16,384 pages. */
+const ADDRESS_GRAIN = 16;
 /** Memory of an entry in a map of numbers. */
 const SPAN_OVERHEAD_BYTES = 48;
 /** The null value for the memory address of a job. */
@@ -29,9 +31,9 @@ export const NOWHERE = 0xff_ff_ff_ff;
 export class JobTable {
   readonly tuning: TopicsTuning;
   readonly #arena: SlotArena;
-  readonly #byOffset = new AddressTable();
+  readonly #byOffset = new AddressTable(ADDRESS_GRAIN);
   /** Address of the last tracked job of each record key, in work queues that are ordered by key. */
-  readonly #lastOfKey = new AddressTable();
+  readonly #lastOfKey = new AddressTable(ADDRESS_GRAIN);
   /** `TrackedJob.spanMs` by address. Only the leased jobs of queues with a time limit have one. */
   readonly #spans = new Map<number, number>();
   /** Number of tracked jobs in memory, excluding those of deleted queues. */

@@ -18,7 +18,7 @@ const OVERHEAD_BYTES = SLOT.name + 24 + 12;
 /** An entry in the set of fired timers. */
 const FIRED_OVERHEAD_BYTES = 32;
 
-/** The memory that a schedule counts for. A size class of the arena wastes an eighth on average. */
+/** The memory that a schedule counts for. A size class of the arena wastes up to an eighth. */
 export const scheduleBytes = (nameBytes: number, rowBytes: number): number =>
   OVERHEAD_BYTES + Math.ceil(1.125 * (nameBytes + rowBytes));
 

@@ -192,19 +192,39 @@ export function headerMembersOf(cursor: RecordCursor): HeaderMembers {
   return isExact ? { headers } : { headers, header_list: listedHeadersOf(cursor) };
 }
 
+/** Items of `header_list` that exist as objects at one time. */
+const PIECE_HEADERS = 1000;
+
+/** Writes `headerMembersOf` as pieces of JSON, each member after a comma. A whole list takes sixty times its stored bytes. */
+export function writeHeaderMembers(cursor: RecordCursor, write: (json: string) => void): void {
+  const { headers, isExact } = objectOf(new HeaderTexts(cursor));
+  write(`,"headers":${JSON.stringify(headers)}${isExact ? "" : ',"header_list":['}`);
+  if (isExact) return;
+  const piece: ListedHeader[] = [];
+  eachListed(cursor, (header) => {
+    if (piece.length === PIECE_HEADERS) write(`${JSON.stringify(piece.splice(0)).slice(1, -1)},`);
+    piece.push(header);
+  });
+  write(JSON.stringify(piece).slice(1));
+}
+
 /** The headers of the record at the cursor as `header_list`. */
 export function listedHeadersOf(cursor: RecordCursor): readonly ListedHeader[] {
-  const texts = new HeaderTexts(cursor);
   const list: ListedHeader[] = [];
+  eachListed(cursor, (header) => list.push(header));
+  return list;
+}
+
+function eachListed(cursor: RecordCursor, visit: (header: ListedHeader) => void): void {
+  const texts = new HeaderTexts(cursor);
   texts.each((nameStart, nameEnd, start, end) => {
     const value = start < 0 ? null : texts.base64(start, end);
-    list.push(
+    visit(
       texts.isUtf8(nameStart, nameEnd)
         ? { name: texts.text(nameStart, nameEnd), value_b64: value }
         : { name_b64: texts.base64(nameStart, nameEnd), value_b64: value },
     );
   });
-  return list;
 }
 
 /** Whether the name and the value of a header are UTF-8. */

@@ -8,15 +8,15 @@ const UNIT_BYTES_MAX = 2 * MIB;
 /** What ordinary growth leaves of the pool for the reserves of tables, and again for those of teams. */
 const RESERVED_UNITS = 16;
 /** Tables that are full in normal use stop so far short, or nothing else could ever grow beside them. */
-const ROLLING_UNITS = 32;
+const ROLLING = { short: 32 };
 /** What lives only as long as a client may go so far beyond, so that clients can come back to a full pool. */
-const PASSING_UNITS = 8;
+const PASSING = { beyond: 8 };
 const FILLING_PART = 0.75;
 const BUFFER_PART = 1 / 8;
 /** The part of `workBytes` that stays for buffers and garbage, however large a request is. */
-const GARBAGE_PART = 0.6;
-/** Each further feature in use has the runtime compile its code, and scatters the heap. That takes as much as its state, up to this. */
-const CODE_BYTES_MAX = 10 * MIB;
+const GARBAGE_PART = 0.8;
+/** Each further owner has the runtime compile its code, and scatters the heap. That takes as much as its state, up to this part of the memory. */
+const CODE = { part: 1 / 32, bytesMax: 32 * MIB };
 
 /** How a shared table draws from the pool. */
 interface Draw {
@@ -25,7 +25,10 @@ interface Draw {
   readonly reserve?: number;
   /** The units that the reserves of all teams have in a full pool; half of one by default. */
   readonly teams?: number;
-  readonly kind?: "rolling" | "passing";
+  /** The units by which it stops before the pool is full. */
+  readonly short?: number;
+  /** The units that it may add to what it had then, whatever the others take. */
+  readonly beyond?: number;
 }
 
 /** The tables that draw from the pool, by the name of their shared limit. */
@@ -39,7 +42,8 @@ export const DRAWS = {
   queues: { itemBytes: 28_000 },
   groups: { itemBytes: 100, reserve: 0.5 },
   offset_metadata_bytes: { itemBytes: 1, reserve: 0.25 },
-  queue_messages: { itemBytes: 100, reserve: 1, teams: 0 },
+  // A delayed job is acknowledged already, and without room it holds up its partition. So refusals come long before that.
+  queue_messages: { itemBytes: 100, reserve: 1, short: -24, teams: 0 },
   cancel_marks: { itemBytes: 120, reserve: 0.25 },
   hook_events: { itemBytes: 128, reserve: 1 },
   transactional_ids: { itemBytes: 200, reserve: 0.25 },
@@ -47,12 +51,12 @@ export const DRAWS = {
   // A reserve that shrank would have a team lose its dead jobs to those of another.
   dead_jobs: { itemBytes: 400, reserve: 4, teams: Infinity },
   producers: { itemBytes: 160, reserve: 1 },
-  idempotency_keys: { itemBytes: 128, reserve: 4, kind: "rolling" },
-  rocket_bytes: { itemBytes: 1, reserve: 2, kind: "rolling" },
-  foreseen_messages: { itemBytes: 100, reserve: 0.5, kind: "rolling" },
-  waiting_readers: { itemBytes: 10_240, kind: "passing" },
-  member_bytes: { itemBytes: 2.25, kind: "passing" },
-  transaction_bytes: { itemBytes: 1, kind: "passing" },
+  idempotency_keys: { itemBytes: 128, reserve: 4, ...ROLLING },
+  rocket_bytes: { itemBytes: 1, reserve: 2, ...ROLLING },
+  foreseen_messages: { itemBytes: 100, reserve: 0.5, ...ROLLING },
+  waiting_readers: { itemBytes: 10_240, ...PASSING },
+  member_bytes: { itemBytes: 2.25, ...PASSING },
+  transaction_bytes: { itemBytes: 1, ...PASSING },
 } as const satisfies Record<string, Draw>;
 
 /** How a node's memory is divided. */
@@ -142,11 +146,9 @@ export class MemoryPool {
   /** The bytes of each owner now, the largest first. */
   owners(): (readonly [owner: string, bytes: number])[] {
     const owners = Array.from(this.#owners, ([name, bytes]) => [name, bytes()] as const);
-    const code = owners.reduce(
-      (sum, [, bytes]) => sum + Math.min(Math.max(0, bytes), CODE_BYTES_MAX),
-      0,
-    );
-    owners.push(["code", Math.max(0, code - CODE_BYTES_MAX)]);
+    const each = Math.min(CODE.bytesMax, this.size.limitBytes * CODE.part);
+    const code = owners.reduce((sum, [, bytes]) => sum + Math.min(Math.max(0, bytes), each), 0);
+    owners.push(["code", Math.max(0, code - each)]);
     return owners.sort(([, one], [, other]) => other - one);
   }
 
@@ -167,15 +169,14 @@ export class MemoryPool {
     this.usedBytes = this.owners().reduce((sum, [, bytes]) => sum + bytes, 0);
     const [free, unit] = [this.fullBytes - this.usedBytes, this.#unitBytes];
     for (const one of this.#tables.values()) {
-      const { itemBytes, reserve = 0, kind } = one.draw;
+      const { itemBytes, reserve = 0, short = 0, beyond = 0 } = one.draw;
       const total = one.table.total();
       const has = (total > 0 && one.table.bytes?.()) || total * itemBytes;
-      const room = kind === "rolling" ? free - ROLLING_UNITS * unit : free;
+      const room = free - short * unit;
       // Without room, an allowance stays. So a table can replace what it loses, and evicts nothing for another owner.
       if (room > 0 || isNewLeader) one.bytes = has + Math.max(0, room);
       else if (hadRoom) one.bytes = Math.min(one.bytes, has + Math.max(0, free));
-      const beyond = kind === "passing" ? PASSING_UNITS * unit : 0;
-      const more = Math.max(one.bytes + beyond, reserve * unit) - has;
+      const more = Math.max(one.bytes + beyond * unit, reserve * unit) - has;
       one.max = total + Math.ceil(more / (total > 0 ? has / total : itemBytes));
     }
   }

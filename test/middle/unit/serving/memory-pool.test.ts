@@ -106,7 +106,7 @@ test("delayed jobs and another queue's retries leave the reserve of leases", asy
     JSON.stringify(await node.ask("GET", `/broker/groups/${topic}/${group}`)).includes(
       "too_many_messages",
     );
-  node.leave(-MIB);
+  node.leave(-3 * MIB);
   await node.send(3000, "&delay_ms=1000000");
   await node.send(1);
   await node.send(3000, "", "b.t");
@@ -135,6 +135,15 @@ test("delayed jobs and another queue's retries leave the reserve of leases", asy
   expect(await troubleOf(QUEUE)).toBe(false);
 });
 
+test("delayed jobs are still tracked when keys are refused", async () => {
+  await using node = await start();
+  node.leave(-1);
+  await node.send(5000, "&delay_ms=1000000");
+  await node.send(1);
+  await until(async () => (await node.lease()).length === 1);
+  expect((await node.ask("PUT", "/kv/n/k", "v")).error).toBe("overloaded");
+});
+
 test("a queue's merges leave room for another's leases and for its few delayed jobs", async () => {
   await using node = await start();
   const merging = { topic: "b.t", group: "merging" };
@@ -143,7 +152,7 @@ test("a queue's merges leave room for another's leases and for its few delayed j
     order: "key",
     coalesce: true,
   });
-  node.leave(-MIB);
+  node.leave(-3 * MIB);
   const records = range(5000, (i) => ({
     value: 1,
     partition: 0,
@@ -164,7 +173,7 @@ test("however many queues hold their leases, another has its own", async () => {
   const groups = range(16, (i) => `g${i}`);
   for (const group of groups)
     await node.ask("PUT", `/broker/groups/b.t/${group}`, { mode: "queue" });
-  node.leave(-MIB);
+  node.leave(-3 * MIB);
   await node.send(500, "", "b.t");
   for (const group of groups) await node.lease({ topic: "b.t", group });
 

@@ -11,6 +11,7 @@ import { ALL_TOPICS } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Claim,
+  FREE_WORK_BYTES,
   type Grant,
   groupRefusal,
   namespaceRefusal,
@@ -28,7 +29,7 @@ import { urlWarnings } from "./guards.ts";
 import { warningsFor, withWarnings } from "./reply/warnings.ts";
 import { repeatedMembers } from "./schemas/body-text.ts";
 import { checkJson, type ParameterSchema } from "./schemas/check.ts";
-import { jsonLimitsOf } from "./schemas/json-limits.ts";
+import { checkingBytes, jsonLimitsOf, keptBytes } from "./schemas/json-limits.ts";
 import type { RouteServices } from "./services.ts";
 
 /** A request header, as the OpenAPI document describes it. */
@@ -379,9 +380,22 @@ export async function withJson<Body>(
   );
   if (!held.ok) return held;
   const { bytes, reserved } = held.value;
-  const { forwarder } = services;
+  const { forwarder, workMemory } = services;
+  const keeps = keptBytes(schema, bytes);
+  const kept = keeps > FREE_WORK_BYTES ? workMemory?.keep(keeps) : undefined;
+  if (kept?.ok === false) {
+    account.release(reserved);
+    return kept;
+  }
+  using _kept = kept?.value;
   const url = call.doc.hasUrlFields === true ? call.request.url : undefined;
-  const body = checkJson(schema, bytes, parse, collected.value, url);
+  const check = () => checkJson(schema, bytes, parse, collected.value, url);
+  const workBytes = workMemory === undefined ? 0 : checkingBytes(schema, bytes);
+  // Only the check holds the memory: a handler may wait for a client.
+  const body =
+    workMemory && workBytes > FREE_WORK_BYTES
+      ? await workMemory.attempt(workBytes, check)
+      : check();
   const warnings = [...(collected.value ?? []), ...(body.ok ? repeatedMembers(bytes) : [])];
   const answer = async (): Promise<Outcome> => {
     const refusal = call.gate();
@@ -392,7 +406,7 @@ export async function withJson<Body>(
   };
   if (forwarder?.takes(call.request) !== true) {
     account.release(reserved);
-    return answer();
+    return await answer();
   }
   // Keep the body in case the request must be forwarded to the leader. Its memory stays reserved until then.
   forwarder.keep(call.request, bytes);

@@ -34,7 +34,8 @@ export type WriteServices = Pick<
   | "traffic"
   | "waiters"
   | "deadlines"
-> & { readonly broker: WriteBroker };
+> &
+  Pick<RouteServices, "workMemory"> & { readonly broker: WriteBroker };
 
 /** The dependencies of the checks that all routes share, and of reading a JSON body. */
 export interface RouteServices
@@ -44,6 +45,8 @@ export interface RouteServices
     readBarrier(timeoutMs: number): Promise<Result<unknown, Refusal>>;
   };
   readonly forwarder: Pick<Forwarder, "takes" | "keep" | "send"> | undefined;
+  /** An HTTP thread has none. */
+  readonly workMemory?: HttpServices["workMemory"];
 }
 
 /** The objects that all HTTP routes share. */

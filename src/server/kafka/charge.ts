@@ -2,6 +2,7 @@
 // limit, for the requests of `bench/growth.ts`.
 
 import { limits } from "../../base/config/mod.ts";
+import { viewOf } from "../../base/lib/bytes.ts";
 import type { WireReader } from "./wire/reader.ts";
 
 /** Bytes for each item of a request's lists, by the kind of request. */
@@ -29,6 +30,25 @@ const WITH_SETTINGS: Readonly<Record<string, string>> = {
 const SETTINGS_BYTES = 3200;
 /** A text is decoded, and mostly repeated in the reply. Records stay in the request's own bytes. */
 const TEXT_FACTOR = 4;
+/** A topic in the subscription of a classic consumer, which the group decodes. It has at least 3 bytes there. */
+const SUBSCRIBED_BYTES = 240;
+/** The group refuses longer subscriptions unread. */
+const SUBSCRIPTIONS_BYTES_MAX = 1 << 20;
+
+interface Join {
+  readonly protocolType: string;
+  readonly protocols: readonly { readonly metadata: Uint8Array }[];
+}
+
+function subscribedCount({ protocolType, protocols }: Join): number {
+  let [count, bytes] = [0, 0];
+  for (const { metadata } of protocols) {
+    bytes += metadata.length;
+    if (metadata.length >= 6)
+      count += Math.min(viewOf(metadata).getUint32(2), Math.floor(metadata.length / 3));
+  }
+  return protocolType === "consumer" && bytes <= SUBSCRIPTIONS_BYTES_MAX ? count : 0;
+}
 
 /** The charge for the request that `reader` has just read. */
 export function chargeOf(name: string, request: unknown, { items, textBytes }: WireReader): number {
@@ -38,5 +58,6 @@ export function chargeOf(name: string, request: unknown, { items, textBytes }: W
     items * (ITEM_BYTES.get(name) ?? USUAL_ITEM_BYTES),
     textBytes * TEXT_FACTOR,
     Math.min(topics, limits.TOPICS_MAX) * SETTINGS_BYTES,
+    name === "JoinGroup" ? subscribedCount(request as Join) * SUBSCRIBED_BYTES : 0,
   );
 }

@@ -3,12 +3,15 @@
 
 import type { JsonShape } from "../../base/lib/json-shape.ts";
 import { relieveMemory } from "../../base/lib/memory-pressure.ts";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 
 /** A request that needs no more is not charged, and never waits. */
 export const FREE_WORK_BYTES = 1_048_576;
 /** The part of the memory that smaller requests may take together on top of it, so that they pass a large one. */
 const PASSING_SHARE = 1 / 8;
+/** The body of a write is in memory as it came, as records, and as an entry of the log. */
+const BODY_COPIES = 3;
 
 /** About the memory that parsing JSON with exact numbers takes, as measured with `bench/growth.ts`. */
 export const parsedBytes = ({ items, containers, exponents }: JsonShape): number =>
@@ -28,6 +31,7 @@ export class WorkMemory {
   readonly #bodyBytes: () => number;
   readonly #line = new Set<WorkClaim>();
   readonly #held = { inTurn: 0, passing: 0 };
+  #keptBytes = 0;
 
   /** @param roomBytes What all requests may take now, including the `bodyBytes` in flight. */
   constructor(limitBytes: number, roomBytes: () => number, bodyBytes: () => number) {
@@ -49,6 +53,34 @@ export class WorkMemory {
       "payload_too_large",
       `The request needs about ${bytes} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for requests. Send fewer items at once, or give the node more memory`,
       { memory_limit_bytes: this.#limitBytes },
+    );
+  }
+
+  /** The refusal of a write's large body whose copies have no room beside the others. It cannot wait: the runtime reads on. */
+  bodyRefusal(bytes: number): Refusal | undefined {
+    const [others, room] = [this.#bodyBytes(), Math.floor(this.#roomBytes())];
+    relieveMemory();
+    if (others <= room * PASSING_SHARE || BODY_COPIES * (others + bytes) <= room) return undefined;
+    return this.#overloaded(BODY_COPIES * others, room);
+  }
+
+  /** Counts what a request keeps while it may wait for a client. Nobody waits for that: a further one without room is refused. */
+  keep(bytes: number): Result<Disposable, Refusal> {
+    const [others, room] = [this.#keptBytes, Math.floor(this.#roomBytes())];
+    if (others > 0 && others + bytes > room) return fail(this.#overloaded(others, room));
+    this.#keptBytes += bytes;
+    return succeed({
+      [Symbol.dispose]: () => {
+        this.#keptBytes -= bytes;
+      },
+    });
+  }
+
+  #overloaded(others: number, room: number): Refusal {
+    return refuse(
+      "overloaded",
+      `Requests in flight need about ${others} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for requests`,
+      { retry_after: 1, memory_limit_bytes: this.#limitBytes },
     );
   }
 
@@ -81,6 +113,12 @@ export class WorkMemory {
     } finally {
       this.release(claim);
     }
+  }
+
+  /** As `run`, but fails with the `refusal` if there is one. */
+  async attempt<T>(bytes: number, task: () => Result<T, Refusal>): Promise<Result<T, Refusal>> {
+    const refusal = this.refusal(bytes);
+    return refusal === undefined ? await this.run(bytes, task) : fail(refusal);
   }
 
   readonly #advance = (): void => {

@@ -2,12 +2,15 @@
 // record.
 
 import { isUtf8 } from "node:buffer";
-import { headerMembersOf } from "../../../base/model/header-list.ts";
+import { relieveMemory } from "../../../base/lib/memory-pressure.ts";
+import { headerReplyBytesOf, writeHeaderMembers } from "../../../base/model/header-list.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 
 const BYTES_FIRST = 65_536;
 /** Maximum bytes of buffers that are pooled for later replies. Typically, 16 readers of long pages need 64 chunks of half a MiB. */
 const SPARE_BYTES_MAX = 32 << 20;
+/** A larger buffer has served a rare record, and is not pooled. */
+const POOLED_BYTES_MAX = 8 << 20;
 const spare: Uint8Array[] = [];
 let spareBytes = 0;
 
@@ -328,17 +331,22 @@ export class RecordWriter {
 
   /** Records with headers are rare, so headers are written by the slower `JSON.stringify`. */
   #headers(cursor: RecordCursor): void {
-    const written = encoder.encode(`,${JSON.stringify(headerMembersOf(cursor)).slice(1, -1)}`);
-    this.#ensure(written.length + FRAME_BYTES);
-    this.bytes.set(written, this.length);
-    this.length += written.length;
+    const isLong = cursor.headersEnd - cursor.headersStart > BYTES_FIRST;
+    // About the size of their JSON. A buffer that doubles its way there leaves as much garbage.
+    if (isLong) this.#ensure(headerReplyBytesOf(cursor) / 2);
+    writeHeaderMembers(cursor, (json) => {
+      if (isLong) relieveMemory();
+      this.#ensure(Buffer.byteLength(json) + FRAME_BYTES);
+      this.length += encoder.encodeInto(json, this.bytes.subarray(this.length)).written;
+    });
   }
 }
 
 /** Returns a buffer from `RecordWriter.take` to the pool once it is no longer used: allocating new memory costs more than filling it. */
 export const reuseMemory = (taken: Uint8Array): void => {
   const memory = new Uint8Array(taken.buffer);
-  if (memory.length < BYTES_FIRST || spareBytes + memory.length > SPARE_BYTES_MAX) return;
+  if (memory.length < BYTES_FIRST || memory.length > POOLED_BYTES_MAX) return;
+  if (spareBytes + memory.length > SPARE_BYTES_MAX) return;
   spareBytes += memory.length;
   spare.push(memory);
 };

@@ -113,6 +113,8 @@ class BatchHandler implements WriteHandler {
       idempotencyKey: key.value,
       ack: ackOf(query.ack, query.timeoutMs),
     };
+    // The request lives until its reply, and would keep the records.
+    this.#large.delete(request);
     return broker.produceBatch(waiters.taken(slot, undefined), batch, note);
   }
 

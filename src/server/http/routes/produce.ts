@@ -155,15 +155,16 @@ class ProduceHandler implements WriteHandler {
     produce.headers = pairs && encodeHeaders(pairs);
     produce.mayCreate = mayCreate;
     produce.traits = query.traits;
-    produce.body = body;
-    produce.ranges = undefined;
-    produce.count = 1;
     if (this.#isBatch) {
       const lines = this.#linesOf(body, request, valueBytesMaxOf(config, topic));
       if (!lines.ok) return lines.error;
       produce.body = lines.value.body;
       produce.ranges = lines.value.ranges;
       produce.count = lines.value.count;
+    } else {
+      produce.body = body;
+      produce.ranges = undefined;
+      produce.count = 1;
     }
     const warning = delay && delayWarning(broker, topicName, query.partition, query);
     if (warning !== undefined) query.warn([warning]);
@@ -171,7 +172,10 @@ class ProduceHandler implements WriteHandler {
     waiters.mark(slot, this.#isBatch ? batchReply : singleReply, query.hasTiming);
     waiters.extend(slot, timeoutMs);
     const waiter = waiters.taken(slot, this.#services.traffic.of(topic.id));
-    return broker.produce(waiter, produce);
+    const refusal = broker.produce(waiter, produce);
+    // The reused request would keep the body until the next one comes.
+    produce.body = NO_BODY;
+    return refusal;
   }
 
   /** Finds the records of a batch. That changes `bytes`. */
@@ -226,6 +230,8 @@ const topicTooSlow = (name: string): Refusal =>
   refuse("timeout", `Topic ${name} was not created in time, and the record was not stored`, {
     outcome: "not_written",
   });
+
+const NO_BODY = new Uint8Array(0);
 
 /** A request with a token, `Host`, `Content-Length` and no other header has none to store with its records. */
 const USUAL_HEADERS = 3;

@@ -4,8 +4,9 @@
 import type { GenericSchema } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
-import { excessOf, type JsonShape } from "../../../base/lib/json-shape.ts";
+import { excessOf, type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { parsedBytes } from "../../serving/mod.ts";
 import { DecodeRecordsBody } from "./decode.ts";
 import { TransactionBody } from "./keys.ts";
 import { SettleBody } from "./leases.ts";
@@ -51,6 +52,21 @@ const BY_SCHEMA = new Map<GenericSchema, JsonLimits>([
 
 /** The limits of the bodies that have this schema. */
 export const jsonLimitsOf = (schema: GenericSchema): JsonLimits => BY_SCHEMA.get(schema) ?? USUAL;
+
+/** A body of this size takes about a megabyte at most. */
+const UNMEASURED_BYTES = 8192;
+
+/** About the memory that `checkJson` takes: the text, its strings, and the values with the copies that validation makes. */
+export const checkingBytes = (schema: GenericSchema, body: Uint8Array): number =>
+  body.length <= UNMEASURED_BYTES
+    ? 0
+    : 2 * body.length + 4 * parsedBytes(measureJson(body, 0, jsonLimitsOf(schema)));
+
+/** About the memory that the body of a query takes until its reply begins, in the node and in its process. 0 for other bodies. */
+export function keptBytes(schema: GenericSchema, body: Uint8Array): number {
+  if (body.length <= UNMEASURED_BYTES || jsonLimitsOf(schema) !== QUERY) return 0;
+  return 8 * parsedBytes(measureJson(body, 0, QUERY)) + 24 * body.length;
+}
 
 const COUNTED = {
   items: "JSON values",

@@ -98,3 +98,17 @@ test("a value in which every byte needs escaping fits into the buffer", () => {
     expect(text).toBe(decode(value));
   }
 });
+
+test.each([2, 1000, 1001, 20_000])("a list of %d headers is written whole", (count) => {
+  const packed = encodeHeaders(Array(count).fill(["é", "v"]));
+  const into = new Uint8Array(recordSize(-1, packed.length, 0));
+  putRecord(into, 0, undefined, packed, into, 0, 0);
+  const [cursor, writer] = [new RecordCursor().reset(into, 0, into.length), new RecordWriter()];
+  cursor.next();
+
+  writer.record(0, 0, cursor);
+
+  expect(JSON.parse(decode(writer.view())).header_list).toEqual(
+    Array(count).fill({ name: "é", value_b64: "dg==" }),
+  );
+});

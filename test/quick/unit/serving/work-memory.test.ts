@@ -3,16 +3,20 @@
 import { expect, test } from "bun:test";
 import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { silentLogger } from "../../../../src/base/lib/logger.ts";
+import { succeed } from "../../../../src/base/lib/result.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { readTransaction } from "../../../../src/server/http/body/transaction-reader.ts";
+import { withJson } from "../../../../src/server/http/route.ts";
+import { QueryBody } from "../../../../src/server/http/schemas/streams.ts";
 import { chargeOf } from "../../../../src/server/kafka/charge.ts";
 import { Connection } from "../../../../src/server/kafka/connection.ts";
 import { DELETE_GROUPS } from "../../../../src/server/kafka/groups/directory.ts";
 import { KafkaListener } from "../../../../src/server/kafka/mod.ts";
 import { PRODUCE } from "../../../../src/server/kafka/produce.ts";
-import { Serving } from "../../../../src/server/serving/mod.ts";
+import { PUBLIC_GRANT, Serving } from "../../../../src/server/serving/mod.ts";
 import { WorkMemory } from "../../../../src/server/serving/work-memory.ts";
 import { KAFKA_ENV, requestFrame } from "../../../support/kafka.ts";
+import { subscriptionOf } from "../../../support/kafka-consumer-bytes.ts";
 
 const MIB = 1 << 20;
 const nothing = (): void => undefined;
@@ -93,6 +97,7 @@ function fullListener() {
   };
   return {
     send,
+    serving,
     closed: listener.stats.closed,
     free: () => serving.workMemory.release(taken),
     held: () => [serving.workMemory.bytes, serving.admission.bytes, listener.kept.total],
@@ -144,4 +149,49 @@ test("a connection that is refused, or closes while it waits, keeps nothing", as
 test("the names of settings are not charged as topics", () => {
   const reader = { items: 10_000, textBytes: 0 } as never;
   expect(chargeOf("DescribeConfigs", { resources: { length: 2000 } }, reader)).toBe(7_000_000);
+});
+
+test("a join is charged for the topics in a consumer's subscription", () => {
+  const protocols = [{ metadata: subscriptionOf(Array(10_000).fill("t")) }];
+  const charge = (protocolType: string) =>
+    chargeOf("JoinGroup", { protocolType, protocols }, { items: 1, textBytes: 0 } as never);
+  expect(charge("consumer")).toBeGreaterThan(MIB);
+  expect(charge("connect")).toBeLessThan(MIB);
+});
+
+test("a JSON body with many items waits or is refused, and its handler holds nothing", async () => {
+  using node = fullListener();
+  const post = (length: number) => {
+    const filter = [{ field: "a", op: "eq", value: Array(length).fill(0) }];
+    const body = JSON.stringify({ source: { topic: "t" }, filter });
+    const request = new Request("http://127.0.0.1/", { method: "POST", body });
+    const call = { doc: {}, request, grant: PUBLIC_GRANT, gate: nothing };
+    return withJson(node.serving as never, call as never, QueryBody, () =>
+      succeed(Response.json(node.held())),
+    );
+  };
+  expect(await post(50_000)).toMatchObject({ error: { code: "payload_too_large" } });
+  const long = post(20_000);
+  expect((await post(1)).ok).toBe(true);
+  expect(await post(30_000)).toMatchObject({ error: { code: "overloaded" } });
+  expect(Bun.peek.status(long)).toBe("pending");
+
+  node.free();
+
+  const outcome = await long;
+  expect(outcome.ok ? await outcome.value.json() : outcome).toEqual([0, 0, 0]);
+});
+
+test("a large body is refused only beside others that leave no room for its copies", () => {
+  const beside = (others: number, bytes: number) =>
+    new WorkMemory(
+      1000,
+      () => 100,
+      () => others,
+    ).bodyRefusal(bytes)?.code;
+  expect([beside(5, 90), beside(20, 10), beside(20, 20)]).toEqual([
+    undefined,
+    undefined,
+    "overloaded",
+  ]);
 });

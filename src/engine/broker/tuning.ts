@@ -116,7 +116,7 @@ export interface BrokerTuning {
   /** Maximum number of tracked jobs in all work queues together, and of their cancel marks. */
   readonly queueMessagesMax: number;
   readonly cancelMarksMax: number;
-  /** In full memory, each queue can still track so many delayed jobs, and as many leased ones. At least 1. */
+  /** In full memory, each queue can still track so many more delayed jobs, and as many leased ones. At least 1. */
   readonly queueOwnJobs: number;
   /** Most fresh jobs that a queue starts while it serves each of its due jobs once. At least 1. */
   readonly queueFreshPerRound: number;

@@ -20,8 +20,9 @@ export interface KvTuning extends ArenaTuning {
 
 /** The key-value store's thresholds in production. */
 export const KV_TUNING: KvTuning = Object.freeze({
-  pageBytes: 1 << 19,
-  sharedSlotBytesMax: 1 << 16,
+  // Keys of mixed sizes begin a page in each of some seventy size classes.
+  pageBytes: 1 << 17,
+  sharedSlotBytesMax: 1 << 14,
   blockAddressesMax: 256,
   deadlinesCapacityMin: 1024,
   movedPerChange: 4,

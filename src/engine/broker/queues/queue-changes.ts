@@ -49,6 +49,7 @@ export class QueueChanges {
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
   readonly #ownJobs: number;
+  readonly #sizeWhenFull = new WeakMap<Queue, number>();
   /** The last delayed job of each queue that found no room. */
   readonly #unadmitted = new WeakMap<Queue, TrackedJob>();
   /** When each queue last had a job done, by the monotonic clock. */
@@ -123,18 +124,21 @@ export class QueueChanges {
    * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
   roomFor(queue: Queue): number {
-    return this.#roomWithin(queue, 2 * this.#ownJobs, Math.ceil(2 * this.#limit.allowance.unit));
+    return this.#roomWithin(queue, 2 * this.#ownJobs);
   }
 
   /** Like `roomFor`, for jobs that are tracked without a lease: delayed ones, and those ahead of a merge. */
   roomAheadFor(queue: Queue): number {
-    return this.#roomWithin(queue, this.#ownJobs, 0);
+    return this.#roomWithin(queue, this.#ownJobs);
   }
 
-  /** In full memory a queue may still have `own` jobs, for which it has paid at its creation, or take of `shared` further ones. */
-  #roomWithin({ tracked, topicName }: Queue, own: number, shared: number): number {
-    const { allowance, table } = this.#limit;
-    const inMemory = Math.max(own - tracked.size, allowance.max + shared - table.total());
+  /** In full memory a queue may have `own` jobs more than when the room ended. It has paid for them at its creation. */
+  #roomWithin(queue: Queue, own: number): number {
+    const { tracked, topicName } = queue;
+    const shared = this.#limit.allowance.max - this.#limit.table.total();
+    if (shared > 0) this.#sizeWhenFull.delete(queue);
+    const base = shared > 0 ? tracked.size : this.#sizeWhenFull.getOrInsert(queue, tracked.size);
+    const inMemory = Math.max(shared, base + own - tracked.size);
     const free = this.#limit.room(this.#shares.ownerOfName(topicName));
     return Math.max(0, Math.min(inMemory, Math.ceil((free - tracked.size) / 2)));
   }

@@ -112,7 +112,7 @@ export async function startNode(
   let isMeasured = false;
   const endTicks = every(tickMsOf(config), () => {
     trace.beat();
-    relieveMemory();
+    tickMemory(serving);
     node.tick();
     for (const listener of listeners) listener.tick();
     monitor.tick(performance.now(), Date.now());
@@ -148,11 +148,15 @@ export async function startNode(
   };
 }
 
+function tickMemory({ admission, workMemory }: Serving): void {
+  relieveMemory();
+  admission.setRoom(workMemory.leftBytes);
+}
+
 /** Creates what the listeners share, and tells it who else takes memory. */
 async function openServing(config: Config, logger: Logger) {
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
-  // A body is copied when it is read, logged and replicated.
-  serving.queries.promisedBytes = () => 3 * serving.admission.bytes + serving.workMemory.bytes;
+  serving.queries.promisedBytes = () => serving.admission.copiedBytes + serving.workMemory.bytes;
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
   return { serving, bucket };

@@ -34,8 +34,7 @@ export type WriteServices = Pick<
   | "traffic"
   | "waiters"
   | "deadlines"
-> &
-  Pick<RouteServices, "workMemory"> & { readonly broker: WriteBroker };
+> & { readonly broker: WriteBroker };
 
 /** The dependencies of the checks that all routes share, and of reading a JSON body. */
 export interface RouteServices

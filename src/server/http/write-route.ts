@@ -4,7 +4,7 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
-import { FREE_WORK_BYTES, type Grant, tooLarge } from "../serving/mod.ts";
+import { type Grant, tooLarge } from "../serving/mod.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
   askForBody,
@@ -74,7 +74,7 @@ class Writes {
   }
 
   serve(request: Request, params: Params): Response | Promise<Response> {
-    const { admission, authority, broker, waiters, workMemory } = this.#services;
+    const { admission, authority, broker, waiters } = this.#services;
     const { bodyName } = this.#handler;
     const bodyBytesMax = this.#bodyBytesMax(params);
     const startedNs = this.#stats.begin();
@@ -96,10 +96,8 @@ class Writes {
     const crowded = waiters.refusalOf(account.scope);
     if (crowded !== undefined) return this.#refuse(crowded, request, startedNs);
     const reserved = Math.max(declared, 0);
-    const isLarge = reserved > FREE_WORK_BYTES && !account.isInReserve(reserved);
-    const tight = isLarge ? workMemory?.bodyRefusal(reserved) : undefined;
-    if (tight !== undefined || !account.reserve(reserved))
-      return this.#refuse(tight ?? account.overloaded(), request, startedNs);
+    const tight = account.admit(reserved);
+    if (tight !== undefined) return this.#refuse(tight, request, startedNs);
     askForBody(this.#services, request);
     const slot = waiters.open(
       request,

@@ -2,22 +2,28 @@
 
 import type { Config } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import { overloaded } from "./budget.ts";
+import { FREE_WORK_BYTES, noRoom, PASSING_SHARE } from "./work-memory.ts";
 
 /** The numbers of one thread: its total, then the bytes of each scope. Further scopes share the last number. */
 const ROW = 1024;
 /** Scopes whose account is remembered. Signed tokens can have any number of them. */
 const ACCOUNTS_KEPT = 10_000;
+/** A body is in memory as it came, as records, and as an entry of the log. */
+const BODY_COPIES = 3;
 
 /** The memory for request bodies, as one scope sees it. */
 export interface Account {
   readonly scope: Scope;
   /** Reserves memory for `bytes` of a request body. Returns false when the scope has no room. */
   reserve(bytes: number): boolean;
+  /** As `reserve`, for an arriving HTTP body that holds `heldBytes` already. A large one also needs room for its copies. */
+  admit(bytes: number, heldBytes?: number): Refusal | undefined;
   release(bytes: number): void;
   /** Whether `bytes` more are within the scope's reserve. */
   isInReserve(bytes: number): boolean;
@@ -32,6 +38,9 @@ export class Admission {
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
   readonly #numbers: Float64Array;
+  /** The one number that the main thread writes for all: what the node's memory leaves for bodies. */
+  readonly #room: Float64Array;
+  readonly #memoryBytes: number;
   readonly #row: number;
   readonly #accounts = new Map<Scope, Account>();
   /** The scopes for which `#accounts` is right. After a reload, bodies in flight may count for another scope until they end. */
@@ -39,13 +48,16 @@ export class Admission {
 
   /** @param other On an HTTP thread: its number from 1, and the `memory` of the main thread's admission. */
   constructor(
-    config: Pick<Config, "inflightBytesMax" | "httpThreads">,
+    config: Pick<Config, "inflightBytesMax" | "httpThreads" | "memoryBytes">,
     shares: Shares,
     other?: { readonly thread: number; readonly memory: SharedArrayBuffer },
   ) {
     this.bytesMax = config.inflightBytesMax;
-    this.memory = other?.memory ?? new SharedArrayBuffer(8 * ROW * (config.httpThreads + 1));
-    this.#numbers = new Float64Array(this.memory);
+    this.memory = other?.memory ?? new SharedArrayBuffer(8 + 8 * ROW * (config.httpThreads + 1));
+    this.#numbers = new Float64Array(this.memory, 8);
+    this.#room = new Float64Array(this.memory, 0, 1);
+    if (other === undefined) this.setRoom(Infinity);
+    this.#memoryBytes = config.memoryBytes;
     this.#row = ROW * (other?.thread ?? 0);
     this.#shares = shares;
     this.#limit = shares.limit({
@@ -59,6 +71,24 @@ export class Admission {
 
   get bytes(): number {
     return this.#sum(0);
+  }
+
+  /** The memory that the bodies take with their copies. */
+  get copiedBytes(): number {
+    return BODY_COPIES * this.bytes;
+  }
+
+  setRoom(bytes: number): void {
+    this.#room[0] = bytes;
+  }
+
+  /** A body that is nearly alone is always taken, so that produces go on in full memory. */
+  #crowding(bytes: number, heldBytes: number): Refusal | undefined {
+    const [others, room] = [this.bytes - heldBytes, this.#room[0] as number];
+    relieveMemory();
+    const isAlone = others <= Math.max(FREE_WORK_BYTES, room * PASSING_SHARE);
+    if (isAlone || this.copiedBytes + BODY_COPIES * bytes <= room) return undefined;
+    return noRoom(BODY_COPIES * others, room, this.#memoryBytes);
   }
 
   /** The account for which a scope's requests count. */
@@ -85,6 +115,11 @@ export class Admission {
         if (isOver && !limit.fits(scope, bytes)) return false;
         add(bytes);
         return true;
+      },
+      admit: (bytes, heldBytes = 0) => {
+        const isLarge = heldBytes + bytes > FREE_WORK_BYTES && !account.isInReserve(bytes);
+        const crowding = isLarge ? this.#crowding(bytes, heldBytes) : undefined;
+        return crowding ?? (account.reserve(bytes) ? undefined : account.overloaded());
       },
       release: (bytes) => {
         add(-bytes);

@@ -9,13 +9,19 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 /** A request that needs no more is not charged, and never waits. */
 export const FREE_WORK_BYTES = 1_048_576;
 /** The part of the memory that smaller requests may take together on top of it, so that they pass a large one. */
-const PASSING_SHARE = 1 / 8;
-/** The body of a write is in memory as it came, as records, and as an entry of the log. */
-const BODY_COPIES = 3;
+export const PASSING_SHARE = 1 / 8;
 
 /** About the memory that parsing JSON with exact numbers takes, as measured with `bench/growth.ts`. */
 export const parsedBytes = ({ items, containers, exponents }: JsonShape): number =>
   32 * items + 40 * containers + 512 * exponents;
+
+/** The refusal of a request that cannot wait, and for which others leave no room. */
+export const noRoom = (othersBytes: number, roomBytes: number, limitBytes: number): Refusal =>
+  refuse(
+    "overloaded",
+    `Requests in flight need about ${othersBytes} bytes of memory: the node's memory limit of ${limitBytes} leaves ${roomBytes} for requests`,
+    { retry_after: 1, memory_limit_bytes: limitBytes },
+  );
 
 /** The memory of one request, or its place in the line. */
 export interface WorkClaim {
@@ -45,6 +51,11 @@ export class WorkMemory {
     return this.#held.inTurn + this.#held.passing;
   }
 
+  /** What decoded requests and queries leave for bodies. */
+  get leftBytes(): number {
+    return Math.max(0, Math.floor(this.#roomBytes()) - this.bytes - this.#keptBytes);
+  }
+
   /** The refusal of a request that does not fit even alone; undefined if it does. */
   refusal(bytes: number): Refusal | undefined {
     const room = Math.floor(this.#roomBytes());
@@ -56,32 +67,16 @@ export class WorkMemory {
     );
   }
 
-  /** The refusal of a write's large body whose copies have no room beside the others. It cannot wait: the runtime reads on. */
-  bodyRefusal(bytes: number): Refusal | undefined {
-    const [others, room] = [this.#bodyBytes(), Math.floor(this.#roomBytes())];
-    relieveMemory();
-    if (others <= room * PASSING_SHARE || BODY_COPIES * (others + bytes) <= room) return undefined;
-    return this.#overloaded(BODY_COPIES * others, room);
-  }
-
   /** Counts what a request keeps while it may wait for a client. Nobody waits for that: a further one without room is refused. */
   keep(bytes: number): Result<Disposable, Refusal> {
     const [others, room] = [this.#keptBytes, Math.floor(this.#roomBytes())];
-    if (others > 0 && others + bytes > room) return fail(this.#overloaded(others, room));
+    if (others > 0 && others + bytes > room) return fail(noRoom(others, room, this.#limitBytes));
     this.#keptBytes += bytes;
     return succeed({
       [Symbol.dispose]: () => {
         this.#keptBytes -= bytes;
       },
     });
-  }
-
-  #overloaded(others: number, room: number): Refusal {
-    return refuse(
-      "overloaded",
-      `Requests in flight need about ${others} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for requests`,
-      { retry_after: 1, memory_limit_bytes: this.#limitBytes },
-    );
   }
 
   /** Takes memory for a request that has no `refusal`. If the claim is `waiting`, `onTurn` is called once it has the memory. */

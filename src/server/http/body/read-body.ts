@@ -72,7 +72,8 @@ class CountedPieces {
   readonly add = (piece: Uint8Array): Refusal | undefined => {
     const bytes = this.#bytes + piece.length;
     if (bytes > this.#bytesMax) return tooLarge("Request body", bytes, this.#bytesMax);
-    if (!this.#account.reserve(piece.length)) return this.#account.overloaded();
+    const refusal = this.#account.admit(piece.length, this.#bytes);
+    if (refusal !== undefined) return refusal;
     this.#bytes = bytes;
     this.#pieces.push(piece);
     return undefined;
@@ -168,7 +169,8 @@ export async function readBody(
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
   // The size of a compressed request body is known only after decompression.
   const declared = packing.value === undefined ? length : -1;
-  if (declared >= 0 && !account.reserve(declared)) return fail(account.overloaded());
+  const refusal = account.admit(Math.max(declared, 0));
+  if (refusal !== undefined) return fail(refusal);
   askForBody(services, request);
   const reading: Promise<Result<HeldBody, Refusal>> =
     declared < 0

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
+import { Shares } from "../../../../src/base/model/shares.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
 import { readTransaction } from "../../../../src/server/http/body/transaction-reader.ts";
 import { withJson } from "../../../../src/server/http/route.ts";
@@ -13,6 +14,7 @@ import { Connection } from "../../../../src/server/kafka/connection.ts";
 import { DELETE_GROUPS } from "../../../../src/server/kafka/groups/directory.ts";
 import { KafkaListener } from "../../../../src/server/kafka/mod.ts";
 import { PRODUCE } from "../../../../src/server/kafka/produce.ts";
+import { Admission } from "../../../../src/server/serving/admission.ts";
 import { PUBLIC_GRANT, Serving } from "../../../../src/server/serving/mod.ts";
 import { WorkMemory } from "../../../../src/server/serving/work-memory.ts";
 import { KAFKA_ENV, requestFrame } from "../../../support/kafka.ts";
@@ -183,15 +185,20 @@ test("a JSON body with many items waits or is refused, and its handler holds not
 });
 
 test("a large body is refused only beside others that leave no room for its copies", () => {
-  const beside = (others: number, bytes: number) =>
-    new WorkMemory(
-      1000,
-      () => 100,
-      () => others,
-    ).bodyRefusal(bytes)?.code;
-  expect([beside(5, 90), beside(20, 10), beside(20, 20)]).toEqual([
-    undefined,
-    undefined,
+  const config = { inflightBytesMax: 1e9, httpThreads: 1, memoryBytes: 1e9 };
+  const beside = (others: number, ...pieces: number[]) => {
+    const shares = new Shares();
+    const main = new Admission(config, shares);
+    const thread = new Admission(config, new Shares(), { thread: 1, memory: main.memory });
+    main.setRoom(100e6);
+    main.of(shares.scopes[0]!).reserve(others * 1e6);
+    const account = thread.of(shares.scopes[0]!);
+    return pieces.map((mb, i) => account.admit(mb * 1e6, i * mb * 1e6)?.code ?? "ok").join();
+  };
+  expect([beside(5, 90, 90), beside(20, 10, 10), beside(20, 20), beside(90, 1)]).toEqual([
+    "ok,ok",
+    "ok,overloaded",
     "overloaded",
+    "ok",
   ]);
 });

@@ -296,10 +296,22 @@ def test_the_command_runs_tasks_in_children(shop, configure, reaches):
     configure(prefix="django")
     result = shop.double.enqueue(2)
     words = ["ayder_worker", "--queue=default", "--processes=1", "--until-empty"]
-    with subprocess.Popen([sys.executable, "-m", "django", *words], cwd=PROJECT) as worker:
+    command, env = [sys.executable, "-m", "django", *words], os.environ | {"BROKEN": "1"}
+    broken = subprocess.run(command, cwd=PROJECT, env=env, capture_output=True, check=False)
+    assert (broken.returncode, b"a bad deployment" in broken.stderr) == (1, True)
+    with subprocess.Popen(command, cwd=PROJECT) as worker:
         assert worker.wait(60) == 0
     assert reaches(result, "SUCCESSFUL").return_value == 4
     assert f":{worker.pid}:" not in result.worker_ids[0]
+
+
+def test_the_command_goes_on_until_all_queues_are_empty(shop, backend):
+    from django.core.management import call_command
+
+    first = shop.pass_on.enqueue()
+    call_command("ayder_worker", "--until-empty")
+    first.refresh()
+    assert shop.add.get_result(first.return_value).status == "SUCCESSFUL"
 
 
 def test_enqueue_can_give_up_early(shop, configure):

@@ -66,6 +66,11 @@ def _stop(number: int, frame: FrameType | None) -> None:
     own = _former.get(number) if limit is None else None
     if not _limits:
         _restore()
+    # The signal itself counts as an end, since it may come while no service runs.
+    came: Future[BaseException | None] = Future()
+    came.set_result(None)
+    for ends in _waits.values():
+        ends.append(came)
     for service in list(running):
         service.stop(limit)
         for ends in _waits.values():

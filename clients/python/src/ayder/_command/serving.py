@@ -7,12 +7,13 @@ import re
 from concurrent.futures import FIRST_COMPLETED, wait
 from contextlib import ExitStack, suppress
 from datetime import datetime, timezone
+from threading import Event
 from typing import TextIO
 
 from .._job import Job
 from .._log import log
 from .._records import given
-from .._signals import stopping_on_signals
+from .._signals import Ends, stopping_on_signals
 from .._tasks.definition import id_of
 from .._tasks.worker import Crew, TaskWorkOptions
 from .application import Application
@@ -40,9 +41,11 @@ def _say(out: TextIO | None, *words: str, **fields: object) -> None:
 
 
 def _crew_of(
-    application: Application, options: Options, launch: Launch, out: TextIO | None
+    application: Application, options: Options, launch: Launch, out: TextIO | None, ran: Event
 ) -> Crew:
     def settled(job: Job, outcome: str) -> None:
+        if outcome != "released":
+            ran.set()
         name, ms = job.headers["task"], round(job._seconds * 1000)
         _say(
             out,
@@ -70,38 +73,48 @@ def _crew_of(
     return Crew(space, application.home, settings, pool, ready)
 
 
+def _run(crews: list[Crew], signalled: Ends) -> None:
+    for crew in crews:
+        crew.start()
+    try:
+        left = {crew.ended for crew in crews}
+        while left and not signalled:
+            ended, left = wait(left, WAKE_SECONDS, FIRST_COMPLETED)
+            # A process that has lost one set must end, so that its supervisor notices.
+            if any(end.result() for end in ended):
+                break
+    except SystemExit as end:
+        # The application's own handler of the signal has asked for this end.
+        if end.code or not signalled:
+            raise
+    finally:
+        for crew in crews:
+            crew.stop(None)
+        while wait([crew.ended for crew in crews], WAKE_SECONDS).not_done:
+            pass
+        log.flush()
+    for crew in crews:
+        if (failure := crew.ended.result()) is not None:
+            raise failure
+
+
 def serve(
     applications: list[Application], options: Options, launch: Launch, out: TextIO | None
 ) -> None:
     """Raises the error after which a worker could not go on."""
-    crews = [_crew_of(it, options, launch, out) for it in applications]
+    crews: list[Crew] = []
     with ExitStack() as stack:
         if options.health is not None:
             stack.enter_context(
                 health_check(options.health, lambda: any(it.is_alive for it in crews))
             )
         signalled = stack.enter_context(stopping_on_signals(second_hurries=True))
-        for crew in crews:
-            crew.start()
-        try:
-            left = {crew.ended for crew in crews}
-            while left and not signalled:
-                ended, left = wait(left, WAKE_SECONDS, FIRST_COMPLETED)
-                # A process that has lost one set must end, so that its supervisor notices.
-                if any(end.result() for end in ended):
-                    break
-        except SystemExit as end:
-            # The application's own handler of the signal has asked for this end.
-            if end.code or not signalled:
-                raise
-        finally:
-            for crew in crews:
-                crew.stop(None)
-            while wait([crew.ended for crew in crews], WAKE_SECONDS).not_done:
-                pass
-            log.flush()
-            for application in applications:
-                application.shut_down()
-    for crew in crews:
-        if (failure := crew.ended.result()) is not None:
-            raise failure
+        for application in applications:
+            stack.callback(application.shut_down)
+        while not signalled:
+            ran = Event()
+            crews = [_crew_of(it, options, launch, out, ran) for it in applications]
+            _run(crews, signalled)
+            # A task may have sent another to a set whose worker had already found it empty.
+            if not (options.until_empty and len(crews) > 1 and ran.is_set()):
+                break

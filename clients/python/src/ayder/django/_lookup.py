@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from importlib import import_module
 from inspect import getattr_static
+from pathlib import Path
 from typing import Any
 
 from django.apps import apps
@@ -31,6 +32,13 @@ def find_task(path: str) -> Any:
         if issubclass(type(found), base.Task) and found.module_path == path:
             return found
     return None
+
+
+def import_own_tasks() -> None:
+    """Imports each application's `tasks`, except in libraries, where it may be meant for Celery."""
+    for app in apps.app_configs.values():
+        if {"site-packages", "dist-packages"}.isdisjoint(Path(app.path).parts):
+            _module(f"{app.name}.tasks")
 
 
 def _module(name: str) -> Any:

@@ -11,6 +11,9 @@ framework = import_module("django_tasks" if django.VERSION < (6, 0) else "django
 task = framework.task
 gate = threading.Event()
 
+if "BROKEN" in os.environ:
+    raise RuntimeError("a bad deployment")
+
 
 class Refused(Exception):
     pass
@@ -43,6 +46,12 @@ def fail(context, until):
     if context.attempt < until:
         raise Refused("x" * 20_000)
     return context.attempt
+
+
+@task
+def pass_on():
+    time.sleep(0.5)
+    return add.using(queue_name="mail").enqueue(1, 2).id
 
 
 @task

@@ -19,6 +19,7 @@ from ayder._command.process import Launch
 from ayder._command.serving import serve
 
 from ..._framework import InvalidTask, task_backends
+from ..._lookup import import_own_tasks
 from ...backend import AyderBackend
 
 
@@ -33,6 +34,8 @@ class Command(BaseCommand):  # type: ignore[misc]
         parser.epilog = "--concurrency and --processes count for each queue."
 
     def handle(self, *_: object, **options: Any) -> None:
+        if options["processes"]:
+            import_own_tasks()
         try:
             self._run(task_backends[options["backend"]], options)
         except (AyderError, ImproperlyConfigured, InvalidTask, OSError, ValueError) as error:

@@ -165,6 +165,14 @@ def test_sends_with_one_id_run_once_and_are_cancelled_together(tasks):
     assert (runs, merged[0].result(20), dropped[1].state()) == ([2, 5], 2, "cancelled")
 
 
+def test_a_merged_send_shares_the_cancellation_of_a_released_run(tasks):
+    task = tasks.task(lambda: tasks.current.job.release(delay=100), name="later")
+    sends = [task.using(id="a").send() for _ in range(2)]
+    tasks.work(until_empty=True).wait()
+    assert tasks.cancel("later", "a")
+    assert [handle.state() for handle in sends] == ["cancelled"] * 2
+
+
 @pytest.mark.parametrize("has_txn", [False, True])
 def test_a_result_that_cannot_be_stored_never_repeats_its_task(ayder, name, tasks, has_txn):
     runs, errors, results = [], [], {"set": {1}, "large": "x" * 20_000_000, "plain": 1}

@@ -20,6 +20,8 @@ export type JobState = "ready" | "leased" | "delayed" | "dead";
 /** What a queue knows of a job. */
 interface JobFacts extends PartitionOffset {
   readonly attempts: number;
+  /** Set if it has had leases, and all were released. */
+  readonly isReleased?: true;
   /** Of a delayed job: `delay`, `backoff` or `key`. Of a dead one: what its letter says. */
   readonly reason?: string;
   readonly stackTrace?: string | undefined;
@@ -272,7 +274,13 @@ function describe(
 ): (JobFacts & { readonly state: JobState }) | undefined {
   if (found === undefined) return undefined;
   const { partition, offset, attempts, followers, leasedUntilMs, readyMs } = found;
-  const job = { partition, offset, attempts, ...(followers !== undefined && { followers }) };
+  const job = {
+    partition,
+    offset,
+    attempts,
+    ...(followers !== undefined && { followers }),
+    ...(attempts === 0 && found.tag !== 0 && { isReleased: true as const }),
+  };
   if (leasedUntilMs > nowMs) return { ...job, state: "leased", untilMs: leasedUntilMs };
   if (keys.waitsForKey(found)) return { ...job, state: "delayed", reason: "key" };
   if (readyMs <= nowMs) return { ...job, state: "ready" };

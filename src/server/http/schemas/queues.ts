@@ -398,6 +398,7 @@ const job = {
   value_bytes: count,
   headers: v.optional(described(v.record(v.string(), v.string()), "The first small ones.")),
   attempts: described(count, "How often it was handed out."),
+  released: v.optional(described(yes, "It has no attempts only because its leases were released.")),
   reason: v.optional(
     described(
       v.string(),

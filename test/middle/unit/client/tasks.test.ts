@@ -333,6 +333,16 @@ test("a later send's end is not that of a success", async () => {
   ]);
 });
 
+test("a send shares the cancellation of the run that it was merged into, even after a release", async () => {
+  await using world = await started();
+  const task = world.tasks.define("t", (_, job) => job.release({ delayMs: 1e5 }));
+  const sends = [await task.send({}, { id: "a" }), await task.send({}, { id: "a" })];
+  await world.tasks.work(DRAIN).done;
+
+  expect(await task.cancel("a")).toBe(true);
+  expect(await Promise.all(sends.map((one) => one.state()))).toEqual(["cancelled", "cancelled"]);
+});
+
 test("hooks carry a header to the run, and cannot hide a failure", async () => {
   const tasks = new Ayder().tasks("mail", { inline: true });
   const seen: string[] = [];

@@ -83,8 +83,8 @@ export class Tracing {
     return this.#begin("send", topic, {}, this.#api.context.active());
   }
 
-  /** A job continues its producer's trace. */
-  working(job: Job): Span {
+  /** A job continues its producer's trace. @param startTime If it has begun earlier. */
+  working(job: Job, startTime?: Date): Span {
     const { trace, ROOT_CONTEXT } = this.#api;
     const origins = this.#originsOf([job]);
     const attributes = {
@@ -93,7 +93,7 @@ export class Tracing {
       "messaging.message.id": `${job.partition}/${job.offset}`,
     };
     const parent = origins[0] ? trace.setSpanContext(ROOT_CONTEXT, origins[0]) : ROOT_CONTEXT;
-    return this.#begin("process", job.topic, attributes, parent, origins);
+    return this.#begin("process", job.topic, attributes, parent, origins, startTime);
   }
 
   /** A page has many producers, and begins a trace of its own. */
@@ -131,6 +131,7 @@ export class Tracing {
     more: object,
     parent: unknown,
     origins: readonly SpanContext[] = [],
+    startTime?: Date,
   ): Span {
     const { trace, context } = this.#api;
     const attributes = {
@@ -141,7 +142,7 @@ export class Tracing {
       ...more,
     };
     const links = origins.map((origin) => ({ context: origin }));
-    const options = { kind: KINDS[operation], attributes, links };
+    const options = { kind: KINDS[operation], attributes, links, startTime };
     const span = this.#tracer.startSpan(`${operation} ${topic}`, options, parent);
     let isOver = false;
     return {

@@ -17,6 +17,8 @@ import {
   TracerProvider,
 } from "@opentelemetry/sdk-trace";
 import { Ayder, type Message } from "../../../src/client/client/mod.ts";
+import { delegating } from "../../../src/client/client/tasks/elsewhere.ts";
+import { Tracing } from "../../../src/client/client/tracing.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
 
@@ -200,4 +202,13 @@ test("an instrumentation of fetch sees no poll and no probe of an idle worker, b
   await ayder.produce("idle", 1);
   await waitUntil("the handler's call is traced", () => spans("/kv/idle/k").length === 1);
   await worker.stop();
+});
+
+test("a task whose process is lost gets its span from the worker", async () => {
+  await ayder.produce("lost", "job", { headers: FOREIGN });
+  const handler = delegating(() => Promise.reject("Its process was killed"), new Tracing(otel));
+  await new Ayder({ nodes: [node.url] }).work("lost", "w", handler, ONCE).done;
+
+  expect(spans("process lost")[0]?.status.message).toBe("Its process was killed");
+  expect(spans("process lost")[0]?.spanContext().traceId).toBe("a".repeat(32));
 });

@@ -33,7 +33,7 @@ class Tracing:
         return nullcontext()
 
     def processing(
-        self, group: str, messages: Sequence[Message], is_job: bool
+        self, group: str, messages: Sequence[Message], is_job: bool, start_ns: int | None = None
     ) -> AbstractContextManager[object]:
         return nullcontext()
 
@@ -62,7 +62,7 @@ class OpenTelemetry(Tracing):
         return self._span("send", topic, more, kind=self._api.SpanKind.PRODUCER)
 
     def processing(
-        self, group: str, messages: Sequence[Message], is_job: bool
+        self, group: str, messages: Sequence[Message], is_job: bool, start_ns: int | None = None
     ) -> AbstractContextManager[object]:
         first = messages[0]
         contexts = [self._propagator.extract(message.headers) for message in messages]
@@ -81,6 +81,7 @@ class OpenTelemetry(Tracing):
             first.topic,
             more,
             kind=self._api.SpanKind.CONSUMER,
+            start_time=start_ns,
             links=[self._api.Link(origin) for origin in distinct.values()][:LINKS_MAX],
             # A job continues its producer's trace. A page has many, and begins one of its own.
             context=contexts[0] if is_job else self._propagator.extract({}),

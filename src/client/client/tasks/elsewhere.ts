@@ -36,10 +36,16 @@ export interface Begun {
 
 /** The handler of the process that has the lease. */
 export const delegating =
-  (elsewhere: Elsewhere): JobHandler =>
+  (elsewhere: Elsewhere, tracing: Tracing | undefined): JobHandler =>
   async (job: Job, txn: Transaction): Promise<void> => {
     const hold = holdOf(job);
-    const report = await elsewhere({ topic: job.topic, wire: hold.wire }, job.signal);
+    const began = new Date();
+    const order = { topic: job.topic, wire: hold.wire };
+    const report = await elsewhere(order, job.signal).catch((error) => {
+      // The span has died with its process.
+      tracing?.working(job, began).end({ error });
+      throw error;
+    });
     if (report.verdict !== undefined) hold.decide(report.verdict);
     if (report.txn !== undefined) Transaction.fill(txn, report.txn);
     if (report.error !== undefined) throw report.error;

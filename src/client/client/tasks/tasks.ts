@@ -441,7 +441,7 @@ export class Tasks {
     const report = (error: unknown, job?: Job): void => worker.report(error, job);
     const runner = new Runner({
       ...this.#runnerParts,
-      elsewhere: elsewhere && delegating(elsewhere),
+      elsewhere: elsewhere && delegating(elsewhere, this.#tracing),
       unknownMs,
       report,
     });

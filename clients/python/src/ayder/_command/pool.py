@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable
-from time import monotonic
+from contextlib import suppress
+from time import monotonic, time_ns
 
 from .._errors import AyderError, ChildFailure
 from .._job import RELEASE, Hold
@@ -14,6 +15,7 @@ from .._records import Wire
 from .._runtime import in_thread, runtime
 from .._service import Attempt
 from .._tasks.call import Call
+from .._tasks.definition import GROUP
 from .application import EXIT_SECONDS, SHUTDOWN_SECONDS
 from .channel import Channel
 from .options import Options
@@ -92,7 +94,7 @@ class Pool:
         self._children.discard(child)
         if child.was_ready and child.reply is None and not was_expected:
             log.warning("An idle child %s", describe_exit(code))
-        child.answer({"failure": {"reason": f"Its process {describe_exit(code)}"}})
+        child.answer({"is_lost": True, "failure": {"reason": f"Its process {describe_exit(code)}"}})
         return child.was_ready, code
 
     async def _listen(self, child: _Child) -> None:
@@ -138,10 +140,13 @@ class Pool:
         child.reply, child.set_clock = asyncio.get_running_loop().create_future(), set_clock
         child.reply.add_done_callback(lambda _: attempt.end(None))
         set_clock(True)
+        start_ns = time_ns()
         if (cut := await self._watch(child, hold, attempt)) is not None:
             self._dismiss(child, is_orderly=False)
-            return cut
+            return _traced(call, hold, start_ns, cut)
         reply, child.reply = child.reply.result(), None
+        if "is_lost" in reply:
+            return _traced(call, hold, start_ns, ChildFailure(reply["failure"]))
         child.tasks += 1
         if child.tasks >= options.max_tasks or reply.get("memory", 0) > options.max_memory:
             self._dismiss(child, is_orderly=True)
@@ -164,3 +169,10 @@ class Pool:
             elif monotonic() - held >= self._options.grace:
                 hold.cut(RELEASE, AyderError("stopped", "Its lease is lost, and its grace is over"))
         return attempt.failure.result()
+
+
+def _traced(call: Call, hold: Hold, start_ns: int, error: BaseException) -> BaseException:
+    """Makes the span that has died with its child."""
+    with suppress(type(error)), call.tracing.processing(GROUP, [hold.job], True, start_ns):
+        raise error
+    return error.with_traceback(None)

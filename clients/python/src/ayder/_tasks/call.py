@@ -26,7 +26,7 @@ class Call:
     ) -> None:
         name, level = job.headers["task"], job.topic.rpartition(".")[2]
         id = id_of(job, name)
-        self.txn, self._space = txn, space
+        self.txn, self._space, self.tracing = txn, space, space.tracing
         self.run: TaskRun | None = None
         self.outcome: bytes | Exception | None = None
         function: Callable[[], object]

@@ -10,6 +10,7 @@ import sys
 from importlib import import_module
 from inspect import getattr_static
 from pathlib import Path
+from pkgutil import iter_modules
 from typing import Any
 
 from django.apps import apps
@@ -35,10 +36,17 @@ def find_task(path: str) -> Any:
 
 
 def import_own_tasks() -> None:
-    """Imports each application's `tasks`, except in libraries, where it may be meant for Celery."""
+    """Imports the project's `tasks` modules. Those of libraries may be meant for Celery."""
+    project = (settings.SETTINGS_MODULE or "").partition(".")[0]
+    names = [f"{project}.tasks"] if project else []
     for app in apps.app_configs.values():
-        if {"site-packages", "dist-packages"}.isdisjoint(Path(app.path).parts):
-            _module(f"{app.name}.tasks")
+        is_library = {"site-packages", "dist-packages"} & set(Path(app.path).parts)
+        if not is_library or app.name.startswith(f"{project}."):
+            names.append(f"{app.name}.tasks")
+    while names:
+        folders = getattr(_module(name := names.pop()), "__path__", [])
+        inside = (it.name for it in iter_modules(folders))
+        names += [f"{name}.{it}" for it in inside if not it.startswith(("_", "test", "conftest"))]
 
 
 def _module(name: str) -> Any:

@@ -28,7 +28,7 @@ interface WireListedJob {
   readonly value_bytes?: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly attempts?: number;
-  readonly released?: true;
+  readonly merged_from?: number;
   readonly reason?: string;
   readonly stack_trace?: string;
   readonly until_ms?: number;
@@ -50,8 +50,8 @@ export class ListedJob extends Content {
   readonly headers: Readonly<Record<string, string>>;
   /** How often it was handed out. */
   readonly attempts: number;
-  /** Whether a worker has ever had it, even if that gave it back. */
-  readonly wasLeased: boolean;
+  /** The lowest offset that was merged into it, if the node remembers one. */
+  readonly mergedFrom: number | undefined;
   /** Why it was given up, or why it is delayed: `delay`, `backoff` or `key`. */
   readonly reason: string | undefined;
   /** Of a dead job, if its worker sent one. */
@@ -75,7 +75,7 @@ export class ListedJob extends Content {
       (wire.key_bytes ?? 0) > (this.keyBytes?.length ?? 0);
     this.headers = wire.headers ?? {};
     this.attempts = wire.attempts ?? 0;
-    this.wasLeased = this.attempts > 0 || wire.released === true;
+    this.mergedFrom = wire.merged_from;
     this.reason = wire.reason;
     this.stackTrace = wire.stack_trace;
     this.untilMs = wire.until_ms;

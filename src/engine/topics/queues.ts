@@ -16,11 +16,13 @@ import {
   type QueuePosition,
   type QueueSettings,
   REDRIVEN_QUEUE,
+  type TrackedJob,
 } from "../../base/model/queue.ts";
 import {
   HELD,
   heldHowOf,
   messageOffsetOf,
+  SETTLED,
   settledHowOf,
   settledTagOf,
   trackedJobOf,
@@ -36,6 +38,10 @@ const DEAD_OVERHEAD_BYTES = 240;
 /** Memory of a cancel mark. */
 const MARK_OVERHEAD_BYTES = 120;
 
+/** The keys of one queue whose merges are remembered. */
+const MERGES_KEPT = 1000;
+const keyOf = ({ partition, keyHash }: TrackedJob): number => partition * 2 ** 32 + keyHash;
+
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
 
 /** The state of one work queue: its settings, its position in each partition, and its unsettled jobs. */
@@ -49,6 +55,8 @@ export class Queue {
   readonly dead: DeadJobs;
   readonly cancelMarks: CancelMarks;
   readonly #positions: QueuePosition[] = [];
+  /** By key, the lowest offset that was merged into its first job. It is not part of the saved state. */
+  readonly #merges = new Map<number, number>();
 
   constructor({ queueId, topicId, group, settings }: QueueSet, topicName: string, table: JobTable) {
     this.id = queueId;
@@ -79,6 +87,22 @@ export class Queue {
     assert(position.nextOffset >= this.nextOf(partition), "A queue's offset must not decrease");
     this.#positions[partition] = position;
     this.cancelMarks.pass(partition, position.nextOffset);
+  }
+
+  /** The lowest offset that was merged into a job, if that is remembered. */
+  mergedFrom(partition: number, offset: number): number | undefined {
+    const job = this.tracked.find(partition, offset);
+    return job && !this.tracked.waitsForKey(job) ? this.#merges.get(keyOf(job)) : undefined;
+  }
+
+  /** Keeps `mergedFrom` right, before a job is settled. */
+  noteEnd(partition: number, offset: number, isMerged: boolean): void {
+    const merges = this.#merges;
+    const job = isMerged || merges.size > 0 ? this.tracked.find(partition, offset) : undefined;
+    if (job === undefined) return;
+    if (isMerged) merges.set(keyOf(job), Math.min(offset, merges.get(keyOf(job)) ?? offset));
+    else merges.delete(keyOf(job));
+    if (merges.size > MERGES_KEPT) merges.delete(merges.keys().next().value as number);
   }
 
   /** Adds the whole state of this work queue to the hash by which nodes compare their state. */
@@ -222,6 +246,7 @@ export class QueueTable {
     const offset = messageOffsetOf(command);
     const { partition } = command;
     const tag = settledTagOf(command);
+    queue.noteEnd(partition, offset, !isSaved && settledHowOf(command) === SETTLED.merged);
     const wasTracked = queue.tracked.remove(partition, offset);
     // Version 0.2.0 logs a settlement twice if a transaction names its lease twice.
     assert(

@@ -35,8 +35,8 @@ class JobInfo(Content):
         """Whether the record's value is longer than `value`."""
         self.headers: dict[str, str] = wire.get("headers", {})
         self.attempts: int = wire.get("attempts", 0)
-        self.was_leased = self.attempts > 0 or "released" in wire
-        """Whether a worker has ever had it, even if that gave it back."""
+        self.merged_from: int | None = wire.get("merged_from")
+        """The lowest offset that was merged into it, if the node remembers one."""
         self.reason: str | None = wire.get("reason")
         """Why it is dead, or delayed: `delay`, `backoff` or `key`."""
         self.stack_trace: str | None = wire.get("stack_trace")

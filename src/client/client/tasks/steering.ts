@@ -91,7 +91,7 @@ export async function cancelAt({ ayder, set, results }: Shared, place: Place): P
   // At the last offset, it is the first outcome for each send that had none, and for no later one.
   const last = { ...place, partition, offset: Math.max(offset, end - 1) };
   const error = { code: "cancelled", message: `The task ${name} was cancelled` } as const;
-  const taken = oldest && { from: oldest.offset, begun: oldest.wasLeased };
+  const taken = oldest && { from: oldest.mergedFrom ?? oldest.offset, begun: oldest.attempts > 0 };
   // Without room for that, the task is `ended`.
   await results
     .put("r", last, { error, ...taken }, DAY_MS, id === undefined)

@@ -20,8 +20,7 @@ export type JobState = "ready" | "leased" | "delayed" | "dead";
 /** What a queue knows of a job. */
 interface JobFacts extends PartitionOffset {
   readonly attempts: number;
-  /** Set if it has had leases, and all were released. */
-  readonly isReleased?: true;
+  readonly mergedFrom?: number | undefined;
   /** Of a delayed job: `delay`, `backoff` or `key`. Of a dead one: what its letter says. */
   readonly reason?: string;
   readonly stackTrace?: string | undefined;
@@ -122,12 +121,14 @@ export class JobSearch {
             ? describe(queue.tracked.find(partition, offset), queue.tracked, nowMs)
             : describe(index.jobAt(partition, offset), index, nowMs);
         const next = { partition, offset: offset + 1 };
-        if (job?.state === state)
+        if (job?.state === state) {
+          const mergedFrom = queue.mergedFrom(partition, offset);
           return this.#records(topic, place, 1).then(({ records: [record], to }) =>
             record === undefined && to > offset
               ? { jobs: [], next: { partition, offset: to } }
-              : { jobs: [{ ...job, record }], next },
+              : { jobs: [{ ...job, mergedFrom, record }], next },
           );
+        }
         if (budget.left <= 0) return Promise.resolve({ jobs: [], next });
       }
     }
@@ -166,7 +167,8 @@ export class JobSearch {
     const nowMs = this.#replica.writes.entryMs;
     const tracked = describe(queue.tracked.find(partition, offset), queue.tracked, nowMs);
     const dead = record && queue.dead.find(partition, offset);
-    if (tracked !== undefined) return { ...tracked, record };
+    if (tracked !== undefined)
+      return { ...tracked, mergedFrom: queue.mergedFrom(partition, offset), record };
     if (dead !== undefined) return { ...dead, state: "dead", record };
     const job = { ...place, attempts: 0, record };
     const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
@@ -274,13 +276,7 @@ function describe(
 ): (JobFacts & { readonly state: JobState }) | undefined {
   if (found === undefined) return undefined;
   const { partition, offset, attempts, followers, leasedUntilMs, readyMs } = found;
-  const job = {
-    partition,
-    offset,
-    attempts,
-    ...(followers !== undefined && { followers }),
-    ...(attempts === 0 && found.tag !== 0 && { isReleased: true as const }),
-  };
+  const job = { partition, offset, attempts, ...(followers !== undefined && { followers }) };
   if (leasedUntilMs > nowMs) return { ...job, state: "leased", untilMs: leasedUntilMs };
   if (keys.waitsForKey(found)) return { ...job, state: "delayed", reason: "key" };
   if (readyMs <= nowMs) return { ...job, state: "ready" };

@@ -247,7 +247,7 @@ function shownJob({ record, ...job }: Job, isBase64: boolean): object {
     ...part("value", record?.isNull ? undefined : record?.value),
     headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
     attempts: job.attempts,
-    released: job.isReleased,
+    merged_from: job.mergedFrom,
     reason: job.reason,
     stack_trace: job.stackTrace,
     until_ms: job.untilMs,

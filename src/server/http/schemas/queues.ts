@@ -398,7 +398,12 @@ const job = {
   value_bytes: count,
   headers: v.optional(described(v.record(v.string(), v.string()), "The first small ones.")),
   attempts: described(count, "How often it was handed out."),
-  released: v.optional(described(yes, "It has no attempts only because its leases were released.")),
+  merged_from: v.optional(
+    described(
+      count,
+      "The lowest offset that was merged into it. A node may forget that, as at a restart.",
+    ),
+  ),
   reason: v.optional(
     described(
       v.string(),

@@ -335,12 +335,17 @@ test("a later send's end is not that of a success", async () => {
 
 test("a send shares the cancellation of the run that it was merged into, even after a release", async () => {
   await using world = await started();
-  const task = world.tasks.define("t", (_, job) => job.release({ delayMs: 1e5 }));
-  const sends = [await task.send({}, { id: "a" }), await task.send({}, { id: "a" })];
-  await world.tasks.work(DRAIN).done;
+  const task = world.tasks.define("t", ({ waits }, job) => waits && job.release({ delayMs: 1e5 }));
+  const sends = [];
+  for (const waits of [false, true]) {
+    for (const id of ["a", "a", "b"]) sends.push(await task.send({ waits }, { id }));
+    await world.tasks.work(DRAIN).done;
+  }
 
-  expect(await task.cancel("a")).toBe(true);
-  expect(await Promise.all(sends.map((one) => one.state()))).toEqual(["cancelled", "cancelled"]);
+  expect([await task.cancel("a"), await task.cancel("b")]).toEqual([true, true]);
+  expect(`${await Promise.all(sends.map((one) => one.state()))}`).toBe(
+    "ended,ended,ended,cancelled,cancelled,cancelled",
+  );
 });
 
 test("hooks carry a header to the run, and cannot hide a failure", async () => {

@@ -145,7 +145,7 @@ async def oldest_job(cluster: Cluster, topic: str, key: str) -> _jobs.JobInfo | 
     jobs: list[_jobs.JobInfo] = []
     with suppress(asyncio.TimeoutError), unless("forbidden"):
         jobs = await asyncio.wait_for(first_jobs(cluster, topic, key), SEARCH_SECONDS)
-    return min(jobs, key=lambda job: (job.offset, not job.was_leased), default=None)
+    return min(jobs, key=lambda job: (job.offset, -job.attempts), default=None)
 
 
 async def end_throttle(cluster: Cluster, space: str, name: str, id: str) -> None:
@@ -180,7 +180,8 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
         at = place._replace(offset=last)
         outcome = error_outcome("cancelled", "The task was cancelled")
         if oldest is not None:
-            outcome |= {"from": oldest.offset} | ({"begun": True} if oldest.was_leased else {})
+            lowest = oldest.offset if oldest.merged_from is None else oldest.merged_from
+            outcome |= {"from": lowest} | ({"begun": True} if oldest.attempts else {})
         # Without room for its outcome, the task is `ended`.
         with unless("overloaded"):
             await put_error(cluster, at, outcome, DAY, not place.id)

@@ -22,7 +22,7 @@ const MIB = 1 << 20;
 const RUNTIME_BYTES = 72 * MIB;
 /** What a full pool leaves for work and garbage, and so for the next start. A larger node needs a smaller part. */
 const workBytesOf = (limitBytes: number): number =>
-  Math.floor(Math.min((3 * limitBytes) / 16, 36 * MIB + limitBytes / 16, 1024 * MIB));
+  Math.floor(Math.min(limitBytes / 4, 36 * MIB + limitBytes / 16, 1024 * MIB));
 /** The pool of a node whose runtime alone takes most of the memory. */
 const POOL_PART_MIN = 1 / 3;
 const THREAD_BYTES = 12 * MIB;

@@ -23,7 +23,7 @@ test("a node with a full pool stays within 256 MiB, and so does its next start",
     for (let round = 0; (await OWNERS["keys"]!.add(node, -1 - round)) > 0; round++)
       for (const owner of Object.values(owners)) await owner.add(node, round);
     expect(node.peak.mib).toBeWithin(150, 256);
-    // What no owner counts fits into the runtime's 72 MiB and the 48 for work.
+    // What no owner counts fits into the runtime's 72 MiB and the 52 for work.
     expect((await mibByOwner(node.url))["other"]).toBeLessThan(120);
   }
   await using again = await start(dataDir);

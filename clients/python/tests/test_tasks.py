@@ -410,3 +410,17 @@ def test_a_type_checker_sees_wrong_arguments_and_results(checker, tmp_path, monk
 
     found = {int(line.split(":")[1]) for line in output.splitlines() if " error: " in line}
     assert found == {at for at, it in enumerate(TYPED.split("\n"), 1) if "# wrong" in it}, output
+
+
+def test_a_first_send_and_its_set_up_share_one_deadline(node, name, monkeypatch):
+    ends, attempt = [], Cluster._attempt
+
+    async def slow(self, node, call, end, is_stream):
+        ends.append(end)
+        await asyncio.sleep(0.1)
+        return await attempt(self, node, call, end, is_stream)
+
+    monkeypatch.setattr(Cluster, "_attempt", slow)
+    Ayder(node.url).tasks(name).send("t")
+    assert len(ends) > 15
+    assert max(ends) - min(ends) < 1

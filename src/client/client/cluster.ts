@@ -8,6 +8,7 @@ import {
   isKeysFull,
   isUntrusted,
 } from "./errors.ts";
+import { isControlFlow, noStore } from "./hosts.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { bodyOf } from "./messages.ts";
 import type { Warn } from "./options.ts";
@@ -41,6 +42,9 @@ export interface CallOptions {
   /** The deadline of this call. */
   readonly timeoutMs?: number | undefined;
 }
+
+/** The limits of a call that has begun. */
+export type Limits = CallOptions & { readonly timeoutMs: number };
 
 /** One call of the HTTP API. */
 export interface Call extends CallOptions {
@@ -130,7 +134,8 @@ export class Cluster {
     this.#onWarning = options.onWarning ?? ((text) => console.warn(`Ayder: ${text}`));
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#silenceMs = options.silenceMs ?? SILENCE_MS;
-    this.#fetch = options.fetch ?? ((url, init) => fetch(url, init));
+    const send = options.fetch ?? ((url, init) => fetch(url, init));
+    this.#fetch = (url, init) => send(url, Object.assign(init, noStore()));
   }
 
   /** Passes a warning to `onWarning`, unless it was passed before. */
@@ -144,6 +149,17 @@ export class Cluster {
       // The call that caused the warning may be stored, so it must not fail.
     }
   };
+
+  /** The limits for several requests that form one call: each reading of `timeoutMs` gives the time that is left. */
+  limits(options?: CallOptions): Limits {
+    const endMs = performance.now() + (options?.timeoutMs ?? this.timeoutMs);
+    return {
+      signal: options?.signal,
+      get timeoutMs() {
+        return Math.max(0, endMs - performance.now());
+      },
+    };
+  }
 
   /** Like `json`, and passes the `warnings` of the reply to `onWarning`. */
   async heeding<T>(call: Call): Promise<T> {
@@ -197,13 +213,14 @@ export class Cluster {
         if (reply.ok) return await read(reply, attempt);
         error = await errorOf(reply);
       } catch (cause) {
-        error = lostAt(attempt, cause);
+        if (!attempt.isSent && attempt.token === this.#given) this.#given = undefined;
+        error = failureOf(attempt, cause);
       } finally {
         clearTimeout(late);
       }
       attempt.end();
       const isRefused = error.code === "unauthorized" && attempt.token !== undefined;
-      if ((isRefused || !attempt.isSent) && attempt.token === this.#given) this.#given = undefined;
+      if (isRefused && attempt.token === this.#given) this.#given = undefined;
       signal?.throwIfAborted();
       // No later refusal ends the doubt: the earlier request can still arrive, when its condition holds again.
       mayBeStored ||= error.isOutcomeUnknown && methodOf(call) !== "GET";
@@ -351,6 +368,12 @@ function addressOf(node: string): string {
   return origin + pathname.replace(/\/+$/, "");
 }
 
+function failureOf(attempt: Attempt, thrown: unknown): AyderError {
+  if (!isControlFlow(thrown)) return lostAt(attempt, thrown);
+  attempt.end();
+  throw thrown;
+}
+
 function lostAt({ node, control, isSent }: Attempt, thrown: unknown): AyderError {
   const cause: unknown = control.signal.aborted ? control.signal.reason : thrown;
   const mayHaveArrived = isSent && !NOT_SENT.test(codeOf(cause)) && !isUntrusted(cause);
@@ -382,7 +405,7 @@ async function errorOf(response: Response): Promise<AyderError> {
 }
 
 /** The last error of a call, with what is known about all its attempts together. */
-function withOutcome(error: AyderError, mayBeStored: boolean): AyderError {
+export function withOutcome(error: AyderError, mayBeStored: boolean): AyderError {
   const reply = { ...error.reply, outcome: mayBeStored ? "unknown" : "not_written" };
   return new AyderError(error.code, error.message, { ...error, reply, cause: error.cause });
 }

@@ -104,7 +104,7 @@ export class Keys {
   /** Reads several keys, in their order. Many keys, or those of several namespaces, take several requests. */
   async getMany(keys: readonly string[], options?: CallOptions): Promise<(Entry | undefined)[]> {
     const found = new Map<string, Entry>();
-    const endMs = performance.now() + (options?.timeoutMs ?? this.#cluster.timeoutMs);
+    const limits = this.#cluster.limits(options);
     const left = [...new Set(keys)].sort().map(keyPlaceOf);
     for (let first = left[0]; first !== undefined; first = left[0]) {
       const { namespace } = first;
@@ -116,8 +116,7 @@ export class Keys {
         count++;
       }
       const path = `${first.path}?values=1${query}`;
-      const timeoutMs = endMs - performance.now();
-      const page = await this.#cluster.json<Page>({ ...options, path, timeoutMs });
+      const page = await this.#cluster.json<Page>({ ...limits, path });
       for (const wire of page.keys)
         found.set(namespace + wire.key, new Entry(namespace + wire.key, wire));
       left.splice(0, count);

@@ -62,7 +62,6 @@ interface Shared {
   readonly cluster: Cluster;
   /** The topics that have refused an idempotency key. */
   readonly rockets: Set<string>;
-  readonly nextKey: () => string;
   readonly backlog: Backlog;
 }
 
@@ -85,12 +84,10 @@ export class Producer {
   readonly #tracing: Tracing | undefined;
 
   constructor(cluster: Cluster, tracing: Tracing | undefined, queueBytesMax = QUEUE_BYTES_MAX) {
-    const name = randomName();
-    let count = 0;
     const backlog = new Backlog(queueBytesMax);
     this.backlog = backlog;
     this.#tracing = tracing;
-    this.#shared = { cluster, rockets: new Set(), nextKey: () => `${name}-${++count}`, backlog };
+    this.#shared = { cluster, rockets: new Set(), backlog };
   }
 
   /** Resolves when the record is durable. */
@@ -249,7 +246,7 @@ class Lane {
     this.#sentCount = batch.length;
     if (this.#request.signal.aborted) this.#request = new AbortController();
     return this.#shared.cluster.heeding({
-      path: isKeyed ? `${this.#path}?idempotency_key=${this.#shared.nextKey()}` : this.#path,
+      path: isKeyed ? `${this.#path}?idempotency_key=${randomName()}` : this.#path,
       body: `{"records":[${records}]}`,
       isRepeatable: isKeyed,
       timeoutMs: endMs - performance.now(),

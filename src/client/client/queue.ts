@@ -63,10 +63,8 @@ export class Queue {
   }
 
   /** Reads the queue's terms. Creates the queue and its topic if they are missing, unless `settings` is false. */
-  async open(
-    settings: QueueSettings | false | undefined,
-    options: CallOptions = {},
-  ): Promise<Terms> {
+  async open(settings: QueueSettings | false | undefined, given?: CallOptions): Promise<Terms> {
+    const options = this.cluster.limits(given);
     const path = groupPathOf(this.topic, this.group);
     if (settings === undefined || settings === false) {
       const found = await this.cluster

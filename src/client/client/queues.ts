@@ -243,13 +243,11 @@ export class Queues {
   async redrive(
     topic: string,
     group: string,
-    options: RedriveOptions = {},
+    given: RedriveOptions = {},
   ): Promise<{ readonly redriven: number; readonly skipped: number; readonly more: boolean }> {
-    const { signal, timeoutMs, partition, offset } = options;
-    const { dead_letter: from, dead_kept: kept } = await this.#read(topic, group, {
-      signal,
-      timeoutMs,
-    });
+    const [{ partition, offset }, limits] = [given, this.#cluster.limits(given)];
+    const { dead_letter: from, dead_kept: kept } = await this.#read(topic, group, limits);
+    const options = { ...given, ...limits };
     if (from === null && kept === undefined) throw tooOld(KEPT_DEAD_JOBS);
     // The route for dead letters alone also works in an older cluster.
     const isLetters = from !== null && !kept && partition === undefined && offset === undefined;

@@ -76,7 +76,7 @@ export class Schedules {
     options?: CallOptions,
   ): Promise<Pick<Schedule, "nextMs" | "lastMs"> & { readonly changed: boolean }> {
     const cluster = this.#cluster;
-    const call = { ...options, isRepeatable: true };
+    const call = Object.assign(cluster.limits(options), { isRepeatable: true });
     const [path, body] = [
       pathOf(topic, name),
       JSON.stringify(wireSchedule(settings, cluster.warn)),

@@ -40,9 +40,37 @@ function runActs(this: AbortSignal): void {
 export const after = (ms: number, act: () => void): ReturnType<typeof setTimeout> =>
   setTimeout(act, Math.max(1, Math.min(ms, 2 ** 31 - 1)));
 
-/** A random name that no other client has. `randomUUID` is missing on web pages without HTTPS. */
+/**
+ * A name that no other client has. It includes the time, since copies of one process may draw the same numbers.
+ * `randomUUID` is missing on web pages without HTTPS.
+ */
 export const randomName = (): string =>
-  Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(36)).join("-");
+  [
+    Date.now(),
+    Math.floor(performance.now() * 1000) % 1e6,
+    ...crypto.getRandomValues(new Uint32Array(3)),
+  ]
+    .map((part) => part.toString(36))
+    .join("-");
+
+/** Waits until `done` settles, the time is over or the signal is aborted. Resolves to whether it has settled. */
+export function endsWithin(
+  done: Promise<unknown>,
+  ms: number,
+  signal?: AbortSignal,
+): Promise<boolean> {
+  return new Promise((resolve) => {
+    let forget = (): void => undefined;
+    const ending = (hasEnded: boolean) => (): void => {
+      clearTimeout(timer);
+      forget();
+      resolve(hasEnded);
+    };
+    const timer = after(ms, ending(false));
+    forget = onAbort(signal, ending(false));
+    done.then(ending(true), ending(true));
+  });
+}
 
 /** Calls `act` after a time, unless `done` settles before. Without a time it does nothing. */
 export function afterUnless(done: Promise<unknown>, ms: number | undefined, act: () => void): void {

@@ -5,17 +5,27 @@ from __future__ import annotations
 import asyncio
 import json
 import math
+import os
 import random
 import re
 import ssl
 import weakref
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import (
+    AsyncGenerator,
+    Awaitable,
+    Callable,
+    Coroutine,
+    Iterable,
+    Iterator,
+    Mapping,
+)
 from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import wraps
 from itertools import count
-from time import monotonic
-from typing import Any, TypeVar
+from time import monotonic, time_ns
+from typing import Any, Concatenate, ParamSpec, TypeVar
 from urllib.parse import quote
 
 import httpx
@@ -27,6 +37,7 @@ from ._records import Encoder, dumps
 from ._runtime import Runtime, in_thread, runtime
 from ._tracing import untraced
 
+P = ParamSpec("P")
 T = TypeVar("T")
 
 # A new cluster refuses its newer features until it has agreed on their level: about three seconds.
@@ -120,12 +131,30 @@ class Cluster:
         self._wants_forward = False
         self._warned: set[str] = set()
         self._known_links: _Links | None = None
+        # By task, not in the context: what a call spawns must not inherit its deadline.
+        self._ends: dict[object, float] = {}
 
     @property
     def _links(self) -> _Links:
         if self._known_links is None or self._known_links.runtime is not runtime():
             self._known_links = _Links(self._verify)
         return self._known_links
+
+    @contextmanager
+    def one_deadline(self) -> Iterator[None]:
+        """The requests of this block form one call, and share its `timeout`."""
+        if (task := asyncio.current_task()) in self._ends:
+            yield
+            return
+        self._ends[task] = self.deadline()
+        try:
+            yield
+        finally:
+            del self._ends[task]
+
+    def deadline(self) -> float:
+        """When a request that begins now must end."""
+        return self._ends.get(asyncio.current_task()) or monotonic() + self.timeout
 
     def warn(self, text: str) -> None:
         """Logs a warning, unless it was logged before."""
@@ -172,7 +201,7 @@ class Cluster:
             await response.aclose()
 
     async def _repeat(self, call: Call, is_stream: bool) -> tuple[str, httpx.Response]:
-        end = monotonic() + (self.timeout if call.timeout is None else call.timeout) + call.wait
+        end = (self.deadline() if call.timeout is None else monotonic() + call.timeout) + call.wait
         was_refused, untrusted, failures, fresh_end = False, 0, 0, math.inf
         while True:
             node = self._node
@@ -319,6 +348,24 @@ class Cluster:
             if self._node != node:
                 break
         return pause
+
+
+def one_call(
+    function: Callable[Concatenate[Cluster, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[Cluster, P], Coroutine[Any, Any, T]]:
+    """Gives all requests of a function one deadline."""
+
+    @wraps(function)
+    async def call(cluster: Cluster, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        with cluster.one_deadline():
+            return await function(cluster, *args, **kwargs)
+
+    return call
+
+
+def new_key() -> str:
+    """An idempotency key. It has the time, since copies of a machine may draw the same numbers."""
+    return f"{time_ns() // 1000:x}{os.urandom(11).hex()}"
 
 
 def asked_pause(error: AyderError) -> float | None:

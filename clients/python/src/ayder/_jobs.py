@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from types import EllipsisType
 from typing import Literal
 
-from ._cluster import Cluster, group_path
+from ._cluster import Cluster, group_path, one_call
 from ._errors import AyderError, unless, unsupported
 from ._keys import pages
 from ._queues import describe, is_old, only
@@ -155,6 +155,7 @@ async def empty(cluster: Cluster, topic: str, group: str, *, state: Dropped = "w
     return total
 
 
+@one_call
 async def redrive(
     cluster: Cluster,
     topic: str,

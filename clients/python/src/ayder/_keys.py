@@ -11,7 +11,7 @@ from itertools import groupby
 from typing import Any, Literal
 from urllib.parse import quote, unquote
 
-from ._cluster import Cluster, query_of, segment_of
+from ._cluster import Cluster, one_call, query_of, segment_of
 from ._errors import AyderError
 from ._records import Content, Duration, Wire
 from ._streams import follow, within
@@ -51,6 +51,7 @@ def _place_of(name: str) -> tuple[str, str, str]:
     return namespace, f"/kv/{segment_of(unquote(namespace))}", rest
 
 
+@one_call
 async def get_many(cluster: Cluster, keys: Iterable[str]) -> list[Entry | None]:
     """Reads keys, in their order. Many keys, or several namespaces, take several requests."""
     if isinstance(keys, str):

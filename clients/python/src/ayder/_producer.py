@@ -11,9 +11,8 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from time import monotonic
-from uuid import uuid4
 
-from ._cluster import Call, Cluster, asked_pause, query_of, segment_of
+from ._cluster import Call, Cluster, asked_pause, new_key, query_of, segment_of
 from ._errors import AyderError, reason_of, with_outcome
 from ._records import Encoder, Produced, Record, Wire, dumps
 from ._runtime import Runtime, runtime
@@ -96,7 +95,7 @@ class Producer:
                 if one.outcome is None:
                     one.settle(with_outcome(late, one.is_sent))
 
-        owner, end = runtime(), monotonic() + self._cluster.timeout
+        owner, end = runtime(), self._cluster.deadline()
         for one in batch:
             one.end = end
         ended = batch[-1].ended = asyncio.Event()
@@ -104,7 +103,7 @@ class Producer:
             self._lanes[owner, path] = deque()
             owner.spawn(self._run(owner, path))
         self._lanes[owner, path].extend(batch)
-        timer = owner.loop.call_later(self._cluster.timeout, give_up)
+        timer = owner.loop.call_later(end - monotonic(), give_up)
         try:
             await ended.wait()
         finally:
@@ -148,17 +147,17 @@ class Producer:
                 for one in batch:
                     if not (is_certain and error.is_retriable and one.end > needed):
                         one.settle(error)
-                if batch[-1].outcome is None:
+                if any(one.outcome is None for one in batch):
                     await asyncio.sleep(pause)
 
     async def _post(self, path: str, batch: list[Pending], is_keyed: bool) -> None:
         call = Call(
             "POST",
-            path + query_of(idempotency_key=uuid4().hex if is_keyed else None),
+            path + query_of(idempotency_key=new_key() if is_keyed else None),
             b'{"records":[%s]}' % b",".join(one.json for one in batch),
             is_repeatable=is_keyed,
-            timeout=batch[-1].end - monotonic(),
-            unsent_until=batch[0].end,
+            timeout=max(one.end for one in batch) - monotonic(),
+            unsent_until=min(one.end for one in batch),
         )
         for one in batch:
             one.is_sent = True

@@ -10,7 +10,7 @@ from datetime import datetime
 from types import EllipsisType
 from typing import TYPE_CHECKING, Literal, TypedDict
 
-from ._cluster import Cluster, group_path
+from ._cluster import Cluster, group_path, one_call
 from ._errors import AyderError, unless, unsupported
 from ._keys import pages
 from ._records import MILLISECOND, Duration, Key, Wire, field_of, ms_of, time_of
@@ -111,6 +111,7 @@ def is_old(terms: Wire) -> bool:
     return "coalesce" not in terms
 
 
+@one_call
 async def set_up(cluster: Cluster, topic: str, group: str, settings: Wire) -> Wire:
     """Creates a queue and its topic, or changes the given settings. Returns all settings."""
     path, newer = group_path(topic, group), sorted(settings.keys() & {"coalesce", "max_leased"})

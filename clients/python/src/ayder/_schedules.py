@@ -7,9 +7,8 @@ from collections.abc import AsyncGenerator
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Literal
 from urllib.parse import quote
-from uuid import uuid4
 
-from ._cluster import Call, Cluster, segment_of
+from ._cluster import Call, Cluster, new_key, one_call, segment_of
 from ._errors import unless
 from ._keys import pages
 from ._records import MILLISECOND, Content, Produced, Wire, time_of
@@ -55,6 +54,7 @@ def _path_of(topic: str, name: str) -> str:
     return f"/broker/topics/{segment_of(topic)}/schedules/{segment_of(name)}"
 
 
+@one_call
 async def put(
     cluster: Cluster, topic: str, name: str, **settings: Unpack[ScheduleSettings]
 ) -> bool:
@@ -117,7 +117,7 @@ async def run(
 ) -> Produced:
     """Writes the record of a schedule now. Its due times stay as they are."""
     # A header holds only ASCII. This is the JavaScript client's encoding, so that both share keys.
-    key = quote(idempotency_key or uuid4().hex, safe=";/?:@&=+$,#!*'()")
+    key = quote(idempotency_key or new_key(), safe=";/?:@&=+$,#!*'()")
     call = Call("POST", f"{_path_of(topic, name)}/run", b"", True, {"idempotency-key": key})
     reply = await cluster.send(call)
     return Produced(reply["partition"], reply["offset"])

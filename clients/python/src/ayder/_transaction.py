@@ -6,9 +6,8 @@ import re
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
-from uuid import uuid4
 
-from ._cluster import Cluster, segment_of
+from ._cluster import Cluster, new_key, segment_of
 from ._errors import AyderError, is_transient
 from ._records import (
     Duration,
@@ -164,7 +163,7 @@ async def store(
     **more: object,
 ) -> TransactionResult:
     """Stores a transaction with `more` parts, once however often it must be sent."""
-    key = uuid4().hex if idempotency_key is None else idempotency_key
+    key = new_key() if idempotency_key is None else idempotency_key
     body = {"idempotency_key": key, **txn._parts(), **more}
     reply = await cluster.request("POST", f"/broker/txn{query}", body, repeatable=True)
     # Without a key of the caller, only the client's own repeat can be a duplicate.
@@ -181,7 +180,7 @@ async def store(
 
 async def store_creating(cluster: Cluster, txn: Transaction, **more: object) -> AyderError | None:
     """Like `store`, but creates topics as `produce` does. Returns the refusal of a topic."""
-    key, parts = uuid4().hex, txn._parts()
+    key, parts = new_key(), txn._parts()
     untried = {one["topic"] for name in ("produce", "schedule") for one in parts.get(name, ())}
     while True:
         try:

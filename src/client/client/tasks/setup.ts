@@ -1,12 +1,16 @@
 // Creates the topics and queues of a set of tasks. It changes no queue that exists, so an operator's settings stay.
 
+import { type CallOptions, type Limits, withOutcome } from "../cluster.ts";
 import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf, segmentOf } from "../paths.ts";
 import type { QueueSettings } from "../queue.ts";
+import { endsWithin } from "../waiting.ts";
 import { type Client, DAY_MS, GROUP, PRIORITIES } from "./record.ts";
 
 /** For how long a new set keeps its finished tasks. */
 export const RETENTION_MS = 7 * DAY_MS;
+/** A call with less time left shares the failure of another's set-up. */
+const RETRY_MS_MIN = 500;
 /** Unlike 0, this also overrides a rule for all topics. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 const DEAD: QueueSettings = { maxAttempts: 5, backoffMs: [0], retain: true };
@@ -20,33 +24,49 @@ const LIVE: QueueSettings = {
   backoffMs: [1000],
 };
 
-const hasQueue = async ({ cluster }: Client, topic: string): Promise<boolean> => {
+const hasQueue = async (
+  { cluster }: Client,
+  topic: string,
+  limits: CallOptions,
+): Promise<boolean> => {
   const path = groupPathOf(topic, GROUP);
   const found = await cluster
-    .json<{ mode?: string }>({ path })
+    .json<{ mode?: string }>({ ...limits, path })
     .catch(unless("not_found", "topic_not_found"));
   return found?.mode === "queue";
 };
 
 /** Each step may be repeated, also by another process at the same time. The last queue shows that all are done. */
-export async function setUp(ayder: Client, set: string): Promise<void> {
-  if (await hasQueue(ayder, `${set}.low`)) return;
+export async function setUp(
+  ayder: Client,
+  set: string,
+  limits: CallOptions = ayder.cluster.limits(),
+): Promise<void> {
+  if (await hasQueue(ayder, `${set}.low`, limits)) return;
   try {
     for (const part of ["dead", ...PRIORITIES]) {
       const topic = `${set}.${part}`;
-      if (await hasQueue(ayder, topic)) continue;
+      if (await hasQueue(ayder, topic, limits)) continue;
       const isDead = part === "dead";
-      const isMissing = !(await ayder.topics.get(topic).catch(unless("topic_not_found")));
-      if (isMissing && !isDead) await forgetOutcomes(ayder, set, part);
+      const isMissing = !(await ayder.topics.get(topic, limits).catch(unless("topic_not_found")));
+      if (isMissing && !isDead) await forgetOutcomes(ayder, set, part, limits);
       if (isMissing)
-        await ayder.topics.create(topic, { partitions: 1 }).catch(unless("topic_exists"));
+        await ayder.topics
+          .create(topic, { ...limits, partitions: 1 })
+          .catch(unless("topic_exists"));
       const rule = isDead ? { ttl_ms: NO_LIMIT, max_bytes: NO_LIMIT } : { ttl_ms: RETENTION_MS };
       await ayder.cluster.text({
+        ...limits,
         path: "/broker/retention",
         body: { topic, ...rule },
         isRepeatable: true,
       });
-      await ayder.queues.put(topic, GROUP, isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` });
+      await ayder.queues.put(
+        topic,
+        GROUP,
+        isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` },
+        limits,
+      );
     }
   } catch (cause) {
     if (!(cause instanceof AyderError && cause.code === "forbidden")) throw cause;
@@ -55,13 +75,61 @@ export async function setUp(ayder: Client, set: string): Promise<void> {
   }
 }
 
+/** Returns what sets a set up once. One call does that within its limits; the others wait within theirs, and go on if it gives up. */
+export function setUpOnce(ayder: Client, set: string): (limits: Limits) => Promise<void> {
+  let running: Promise<void> | undefined;
+  let isDone = false;
+  const run = async (limits: Limits): Promise<void> => {
+    try {
+      // A sender may have only `produce`.
+      await setUp(ayder, set, limits).catch(unless("forbidden"));
+      isDone = true;
+    } finally {
+      running = undefined;
+    }
+  };
+  return async (limits) => {
+    while (!isDone) {
+      const isOwn = running === undefined;
+      running ??= run(limits);
+      const shared = running;
+      const hasEnded = await endsWithin(shared, limits.timeoutMs, limits.signal);
+      limits.signal?.throwIfAborted();
+      if (!hasEnded)
+        throw unsent(new AyderError("unreachable", "The deadline of the call has passed"));
+      if (isDone) return;
+      await shared.catch((error: unknown) => {
+        const isFinal =
+          error instanceof AyderError && (!error.isPassing || limits.timeoutMs < RETRY_MS_MIN);
+        if (isOwn || isFinal) throw unsent(error);
+      });
+    }
+  };
+}
+
+/** Whatever has become of the set-up's own writes, the call's has not begun. */
+const unsent = (error: unknown): unknown =>
+  error instanceof AyderError ? withOutcome(error, false) : error;
+
 /** A new topic begins at offset 0 again, so the keys of an earlier one would be taken for its own. */
-async function forgetOutcomes(ayder: Client, set: string, priority: string): Promise<void> {
-  for (const kind of ["r", "p"]) await deleteKeys(ayder, set, `${kind}/${priority}/`);
+async function forgetOutcomes(
+  ayder: Client,
+  set: string,
+  priority: string,
+  limits: CallOptions,
+): Promise<void> {
+  for (const kind of ["r", "p"]) await deleteKeys(ayder, set, `${kind}/${priority}/`, limits);
 }
 
 /** Deletes the keys of a set that have a prefix. */
-export async function deleteKeys({ cluster }: Client, set: string, prefix: string): Promise<void> {
+export async function deleteKeys(
+  { cluster }: Client,
+  set: string,
+  prefix: string,
+  limits?: CallOptions,
+): Promise<void> {
   const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix })}`;
-  while ((await cluster.json<{ truncated: boolean }>({ method: "DELETE", path })).truncated);
+  while (
+    (await cluster.json<{ truncated: boolean }>({ ...limits, method: "DELETE", path })).truncated
+  );
 }

@@ -44,7 +44,7 @@ import {
 } from "./record.ts";
 import { Results } from "./results.ts";
 import { Runner } from "./runner.ts";
-import { setUp } from "./setup.ts";
+import { setUp, setUpOnce } from "./setup.ts";
 import {
   cancelId,
   countsOf,
@@ -158,7 +158,7 @@ export class Tasks {
   readonly #definitions = new Map<string, Definition>();
   /** In inline mode, the handles by their strings. */
   readonly #inline: Map<string, TaskHandle> | undefined;
-  #ready: Promise<unknown> | undefined;
+  readonly #prepared: ReturnType<typeof setUpOnce>;
   #sent = 0;
 
   constructor(
@@ -174,6 +174,7 @@ export class Tasks {
     this.#tracing = tracing;
     this.#checkDelay = delayCheck(ayder.cluster);
     this.#inline = options.inline === true ? new Map() : undefined;
+    this.#prepared = this.#inline ? () => Promise.resolve() : setUpOnce(ayder, set);
     const port: CommandPort = {
       set,
       work: (given, elsewhere) => this.#work(given, elsewhere),
@@ -200,17 +201,6 @@ export class Tasks {
   /** Creates the topics and queues that are missing, which needs `admin`. The first send or worker does that by itself. */
   setup(): Promise<void> {
     return this.#inline ? Promise.resolve() : setUp(this.#shared.ayder, this.#shared.set);
-  }
-
-  /** A sender may have only `produce`. */
-  #prepared(): Promise<unknown> {
-    this.#ready ??= this.setup()
-      .catch(unless("forbidden"))
-      .catch((error: unknown) => {
-        this.#ready = undefined;
-        throw error;
-      });
-    return this.#ready;
   }
 
   /** Tells this program's workers how to run a task. */
@@ -279,8 +269,9 @@ export class Tasks {
   ): Promise<void> {
     const { ayder, set } = this.#shared;
     if (this.#inline) return;
-    await this.#prepared();
-    await ayder.schedules.put(`${set}.${priority}`, timersOf(name, id)[kind], settings);
+    const limits = ayder.cluster.limits();
+    await this.#prepared(limits);
+    await ayder.schedules.put(`${set}.${priority}`, timersOf(name, id)[kind], settings, limits);
   }
 
   async #throttle(send: Sending, ms: number): Promise<boolean> {
@@ -301,9 +292,10 @@ export class Tasks {
         .expect(key, 0)
         .put(key, "1", { ttlMs: delayMs })
         .produce(topic, value, { ...record, delayMs });
-      await this.#prepared();
-      const stored = await store(cluster, txn).catch(unless("cas_mismatch"));
-      await this.#checkDelay(topic, delayMs);
+      const limits = cluster.limits();
+      await this.#prepared(limits);
+      const stored = await store(cluster, txn, limits).catch(unless("cas_mismatch"));
+      await this.#checkDelay(topic, delayMs, limits);
       return stored !== undefined;
     });
   }
@@ -330,13 +322,14 @@ export class Tasks {
     if ((txn ?? outbox) !== undefined && Object.values(write).some((one) => one !== undefined))
       throw new TypeError("A send with txn or outbox takes no idempotencyKey, signal or timeoutMs");
     const [topic, time] = [`${set}.${priority}`, timeHeader(at, delayMs)];
+    const limits = ayder.cluster.limits(write);
     const handle = await this.#hooked({ name, id, args, priority }, async (record) => {
       const { value, key } = record;
       const parts = { key, headers: { ...record.headers, ...time }, delayMs };
       // It must be in the transaction when this call returns, awaited or not.
       if (txn !== undefined) {
         txn.produce(topic, value, parts);
-        return void (await this.#prepared());
+        return void (await this.#prepared(limits));
       }
       if (this.#inline) {
         const definition = this.#definitions.get(name);
@@ -353,14 +346,19 @@ export class Tasks {
       }
       if (outbox !== undefined)
         return void (await ayder.outbox.produce(outbox, topic, value, parts));
-      await this.#prepared();
-      const { partition, offset } = await ayder.produce(topic, value, { ...write, ...parts });
+      await this.#prepared(limits);
+      const { partition, offset } = await ayder.produce(topic, value, {
+        ...write,
+        ...limits,
+        ...parts,
+      });
       return new Handle(this.#shared, { priority, partition, offset, name, id });
     });
     if (this.#inline) return handle;
     const checking = this.#checkDelay(
       topic,
       delayMs ?? Number(time["not-before-ms"] ?? 0) - Date.now(),
+      limits,
     );
     // An open transaction of the application must not wait for the node.
     if (checking && handle) await checking;
@@ -414,7 +412,7 @@ export class Tasks {
 
   /** @param inline The answer in inline mode, where no task ever waits. */
   async #steer<T>(inline: T, act: (shared: Shared) => Promise<T>): Promise<T> {
-    await this.#prepared();
+    await this.#prepared(this.#shared.ayder.cluster.limits());
     return this.#inline ? inline : act(this.#shared);
   }
 

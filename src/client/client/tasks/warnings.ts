@@ -1,7 +1,8 @@
 // Tells a program where a task's arguments would change in silence, or its delay would hold the disk.
 
-import type { Cluster } from "../cluster.ts";
+import type { Cluster, Limits } from "../cluster.ts";
 import type { Warn } from "../options.ts";
+import { endsWithin } from "../waiting.ts";
 import { RETENTION_MS } from "./setup.ts";
 
 /** A shorter delay is not worth a request. */
@@ -33,10 +34,10 @@ export function warnOfRounding(name: string, json: string, warn: Warn): void {
     );
 }
 
-/** Returns a check of delays, which asks for each topic's retention once. It never rejects. */
+/** Returns a check of delays, which asks for each topic's retention once. It never rejects, and ends within a call's limits. */
 export function delayCheck(
   cluster: Cluster,
-): (topic: string, delayMs: number) => Promise<void> | undefined {
+): (topic: string, delayMs: number, limits: Limits) => Promise<unknown> | undefined {
   const known = new Map<string, Promise<number>>();
   const read = (topic: string): Promise<number> =>
     cluster
@@ -47,14 +48,15 @@ export function delayCheck(
       })
       .then(({ retention }) => retention.ttl_ms || Infinity)
       .catch(() => RETENTION_MS);
-  return (topic, delayMs) => {
+  return (topic, delayMs, limits) => {
     if (delayMs < DELAY_MS_MIN) return undefined;
     if (!known.has(topic)) known.set(topic, read(topic));
-    return known.get(topic)?.then((keptMs) => {
+    const checked = known.get(topic)?.then((keptMs) => {
       if (delayMs > keptMs)
         cluster.warn(
           `A task is due beyond the retention of ${topic}, so all later tasks stay on the disk until it runs: use a timer, as debounce does`,
         );
     });
+    return checked && endsWithin(checked, limits.timeoutMs, limits.signal);
   };
 }

@@ -1,7 +1,7 @@
 // How the client finds the leader, what it repeats, and when it gives up.
 
-import { expect, test } from "bun:test";
-import { AyderError, Cluster } from "../../../../src/client/client/mod.ts";
+import { expect, spyOn, test } from "bun:test";
+import { Ayder, AyderError, Cluster } from "../../../../src/client/client/mod.ts";
 
 type Node = (init: RequestInit) => Response | Promise<Response>;
 
@@ -148,4 +148,41 @@ test("the wait for a fresh token ends with the client's timeout, and a fixed tok
   expect(await stale.write({ timeoutMs: 86_400_000 })).toMatchObject(refusal);
   expect(await fixed.write()).toMatchObject(refusal);
   expect(fixed.asked).toEqual(["a"]);
+});
+
+test("no cache may answer, and a framework's own error passes at once", async () => {
+  const bailOut = Object.assign(new Error("dynamic"), { digest: "DYNAMIC_SERVER_USAGE" });
+  const { cluster, asked } = clusterOf({
+    a: (init) => (init.cache === "no-store" ? Promise.reject(bailOut) : ok(init)),
+  });
+  await expect(cluster.json({ path: "/r" })).rejects.toBe(bailOut);
+  expect(asked).toEqual(["a"]);
+});
+
+test("each first send keeps its own limits during the set-up", async () => {
+  let node = silent;
+  const tasks = new Ayder({ fetch: async (_, init) => node(init) }).tasks("mail");
+  const send = (options: object) =>
+    tasks.send("t", {}, options).then(String, (error) => error.reply?.outcome ?? error);
+  const [leading, waiting] = [new AbortController(), new AbortController()];
+  const [first, hasty, aborted, patient] = [
+    { signal: leading.signal },
+    { timeoutMs: 5 },
+    { signal: waiting.signal },
+    {},
+  ].map(send);
+
+  waiting.abort("left");
+  expect([await hasty, await aborted]).toEqual(["not_written", "left"]);
+  node = () => Response.json({ mode: "queue", results: [{ partition: 0, offset: 7 }] });
+  leading.abort("gone");
+  expect([await first, await patient]).toEqual(["gone", expect.stringMatching(/7$/)]);
+});
+
+test("idempotency keys differ even if the random numbers repeat", async () => {
+  using _same = spyOn(crypto, "getRandomValues").mockImplementation((array) => array);
+  const urls = new Set<string>();
+  const fetch = async (url: string) => urls.add(url) && Response.json({ results: [{}] });
+  for (const copy of [new Ayder({ fetch }), new Ayder({ fetch })]) await copy.produce("t", 1);
+  expect(urls.size).toBe(2);
 });

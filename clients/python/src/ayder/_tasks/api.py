@@ -200,13 +200,14 @@ class _Task(Generic[P, R_co, N_co]):
             txn.schedule(topic, name, **timing, **record)
 
         async def put() -> None:
-            await tasks._set_up_to_send()
-            if txn is None and tasks._inline is None:
-                if timing is None:
-                    for one in names:
-                        await _schedules.cancel(cluster, topic, one)
-                else:
-                    await _schedules.put(cluster, topic, name, **timing, **record)
+            with cluster.one_deadline():
+                await tasks._set_up_to_send()
+                if txn is None and tasks._inline is None:
+                    if timing is None:
+                        for one in names:
+                            await _schedules.cancel(cluster, topic, one)
+                    else:
+                        await _schedules.put(cluster, topic, name, **timing, **record)
 
         return put()
 
@@ -222,8 +223,8 @@ class _Task(Generic[P, R_co, N_co]):
         txn.expect(key, 0).put(key, 1, ttl=max(seconds, 0.001))
 
         async def begin() -> bool:
-            await tasks._set_up_for(send)
-            with unless("cas_mismatch"):
+            with space.cluster.one_deadline(), unless("cas_mismatch"):
+                await tasks._set_up_for(send)
                 await store(space.cluster, txn)
                 return True
             return False

@@ -6,6 +6,7 @@ import json
 import math
 import re
 from contextlib import suppress
+from time import monotonic
 from typing import Any
 
 from .._cluster import Call, Cluster
@@ -43,7 +44,8 @@ class Retention:
             self._was_read = self._is_reading = True
             try:
                 with suppress(AyderError):
-                    call = Call("GET", f"/broker/topics/{self._topic}", timeout=READ_SECONDS)
+                    seconds = min(READ_SECONDS, self._cluster.deadline() - monotonic())
+                    call = Call("GET", f"/broker/topics/{self._topic}", timeout=seconds)
                     topic = await self._cluster.send(call)
                     own, default = (
                         (topic.get(it) or {}).get("ttl_ms")

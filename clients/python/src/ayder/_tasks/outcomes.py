@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, Literal, NamedTuple
 
 from .. import _jobs, _keys, _topics
-from .._cluster import Cluster, group_path, optional_keys
+from .._cluster import Cluster, group_path, one_call, optional_keys
 from .._errors import AyderError, is_transient, unless
 from .._records import Content, Wire
 from .._runtime import runtime
@@ -74,6 +74,7 @@ def _counts_for(place: Place, found: Found, has_ended: bool) -> bool:
     return bool(found.value["from"] <= place.offset or (found.value.get("begun") and not has_ended))
 
 
+@one_call
 async def look(
     cluster: Cluster, place: Place, is_thorough: bool = True, has_ended: bool = False
 ) -> TaskStatus[Any]:

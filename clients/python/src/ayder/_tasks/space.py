@@ -6,7 +6,7 @@ import asyncio
 import re
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from typing import Any, Protocol
 
 from .. import _topics
@@ -102,10 +102,11 @@ class Space:
         return None
 
     async def _create_all(self) -> None:
-        # The low queue is the last, so it stands for all.
-        for level in ("dead", *PRIORITIES) if await self._missing("low") else ():
-            if missing := await self._missing(level):
-                await self._create(level, has_topic=missing != "topic_not_found")
+        with self.cluster.one_deadline():
+            # The low queue is the last, so it stands for all.
+            for level in ("dead", *PRIORITIES) if await self._missing("low") else ():
+                if missing := await self._missing(level):
+                    await self._create(level, has_topic=missing != "topic_not_found")
 
     async def _create(self, level: str, has_topic: bool) -> None:
         cluster, topic = self.cluster, f"{self.name}.{level}"
@@ -147,11 +148,15 @@ class Space:
     async def send(
         self, sends: Sequence[Prepared[Any]], encoded: dict[str, list[Pending]]
     ) -> list[Place]:
-        await self.set_up_to_send()
-        stored = {it: iter(await self._producer.produce(it, some)) for it, some in encoded.items()}
-        for send in sends:
-            if delay := send.due_in:
-                await self.retention[send.priority].check(delay)
+        # As in `produce_many`, each further batch has a deadline of its own.
+        with self.cluster.one_deadline() if len(sends) == 1 else nullcontext():
+            await self.set_up_to_send()
+            stored = {
+                it: iter(await self._producer.produce(it, some)) for it, some in encoded.items()
+            }
+            for send in sends:
+                if delay := send.due_in:
+                    await self.retention[send.priority].check(delay)
         pairs = ((send, next(stored[self.topic_of(send)])) for send in sends)
         return [
             Place(self.name, send.priority, at.partition, send.name, send.id, at.offset)

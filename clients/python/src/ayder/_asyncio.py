@@ -14,7 +14,7 @@ from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import AsyncStream
 from ._job import Job, QueueTopics, WorkOptions
-from ._outbox import AsyncOutbox, Relaying
+from ._outbox import AsyncOutbox, RelayHealth, Relaying
 from ._producer import prepare
 from ._records import Produced, Record, RecordOptions
 from ._running import AsyncRunning, AsyncWorker
@@ -111,7 +111,7 @@ class AsyncConsumer(AsyncRunning[Consuming]):
     seek = _call(Consuming.seek)
 
 
-class AsyncRelay(AsyncRunning[Relaying]):
+class AsyncRelay(AsyncRunning[Relaying], RelayHealth):
     """A running relay of an outbox. As a context manager it stops at the end of the block."""
 
 

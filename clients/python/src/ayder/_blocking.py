@@ -13,7 +13,7 @@ from ._cluster import Cluster
 from ._consumer import ConsumeOptions, Consuming, Page
 from ._iterators import Stream
 from ._job import Job, QueueTopics, WorkOptions
-from ._outbox import Outbox, Relaying
+from ._outbox import Outbox, RelayHealth, Relaying
 from ._producer import prepare
 from ._records import Produced, Record, RecordOptions
 from ._running import Running, Worker
@@ -110,7 +110,7 @@ class Consumer(Running[Consuming]):
     seek = _call(Consuming.seek)
 
 
-class Relay(Running[Relaying]):
+class Relay(Running[Relaying], RelayHealth):
     """A running relay of an outbox. As a context manager it stops at the end of the block."""
 
 

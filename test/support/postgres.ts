@@ -23,6 +23,7 @@ export const hasPostgres = (): boolean => isAvailable("PostgreSQL", INITDB !== u
 export interface Postgres extends AsyncDisposable {
   readonly port: number;
   readonly sql: SQL;
+  restart(): Promise<unknown>;
 }
 
 /** Starts a server, and resolves when it answers. */
@@ -49,22 +50,27 @@ export async function startPostgres(): Promise<Postgres> {
   );
   if ((await setup.exited) !== 0) throw new Error(setup.output());
   const [port = 0] = freePorts("127.0.0.1", 1);
-  const server = start(
-    "postgres",
-    "-h",
-    "127.0.0.1",
-    "-p",
-    `${port}`,
-    "-k",
-    path,
-    "--wal_level=logical",
-  );
+  let server: ReturnType<typeof start>;
+  const serve = () => {
+    server = start(
+      "postgres",
+      "-h",
+      "127.0.0.1",
+      "-p",
+      `${port}`,
+      "-k",
+      path,
+      "--wal_level=logical",
+    );
+    return waitUntil("PostgreSQL accepts connections", () => {
+      if (!server.isAlive()) throw new Error(server.output());
+      return server.output().includes("ready to accept connections");
+    });
+  };
   // After SIGKILL, the server's children and its shared memory would stay.
   stack.defer(() => server.stop("SIGQUIT"));
-  await waitUntil("PostgreSQL accepts connections", () => {
-    if (!server.isAlive()) throw new Error(server.output());
-    return server.output().includes("ready to accept connections");
-  });
+  await serve();
+  const restart = () => server.stop("SIGINT").then(serve);
   const sql = stack.use(new SQL(`postgres://postgres@127.0.0.1:${port}/postgres`, { max: 1 }));
-  return Object.assign(stack.move(), { port, sql });
+  return Object.assign(stack.move(), { port, sql, restart });
 }

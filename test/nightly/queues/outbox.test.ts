@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { join } from "node:path";
 import pg from "pg";
 import { Ayder, type OpenTelemetryApi } from "../../../src/client/client/mod.ts";
-import { isAvailable } from "../../support/available.ts";
+import { hasPython, python } from "../../support/clients/outbox-installs.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 import { hasPostgres, type Postgres, startPostgres } from "../../support/postgres.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
@@ -12,12 +12,6 @@ import { type RunningNode, startNode, waitUntil } from "../../support/process/no
 setDefaultTimeout(120_000);
 const ROOT = join(import.meta.dir, "../../..");
 const ROWS = 600;
-const { AYDER_PYTHON: python = "" } = process.env;
-const hasPython = isAvailable(
-  "AYDER_PYTHON, a Python with the drivers of PostgreSQL",
-  Bun.which(python) !== null &&
-    Bun.spawnSync([python, "-c", "import httpx, asyncpg, django, psycopg, psycopg2"]).success,
-);
 const JAVASCRIPT = ["pg", "bun"];
 const PYTHON = hasPython ? ["psycopg", "psycopg2", "django", "async-psycopg", "asyncpg"] : [];
 const HEADERS = { task: 'é\0"%s' };
@@ -145,16 +139,16 @@ describe.if(hasPostgres())("the outbox", () => {
     const [held, free] = [`held-${driver}`, `free-${driver}`];
     for (const topic of [held, free]) await ayder.topics.create(topic, { partitions: 1 });
     await insert(
-      `VALUES ('${held}', null, 'no JSON', ''), ('..', null, '{}', ''), ('${"n".repeat(300)}', null, '{}', '')`,
+      `VALUES ('${held}', 'k', 'no JSON', ''), ('..', null, '{}', ''), ('${"n".repeat(300)}', null, '{}', '')`,
     );
-    await insert(`SELECT '${held}', null, '{}', n FROM generate_series(1, ${ROWS}) n`);
+    await insert(`SELECT '${held}', 'k', '{}', n FROM generate_series(1, ${ROWS}) n`);
     await insert(`VALUES ('${free}', null, '{}', 'before')`);
     await using relay = start("relay", driver);
     const isMoved = async () => !(await count(`ayder_outbox WHERE topic = '${free}'`));
     await waitUntil("the other topic goes on", isMoved);
     await waitUntil(
       "three rows are reported",
-      () => relay.printed().split("holds back").length > 3,
+      () => relay.printed().split("of ayder_outbox").length > 3,
     );
     await db.sql.unsafe(
       "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()",
@@ -163,11 +157,94 @@ describe.if(hasPostgres())("the outbox", () => {
     await waitUntil("the relay connects again", isMoved);
     expect([await count("ayder_outbox"), await recordsOf(held)]).toEqual([ROWS + 3, []]);
     await db.sql.unsafe("DELETE FROM ayder_outbox WHERE value = ''");
-    // The topic is held for seconds, so only one driver of each language waits for it.
+    // The key is held for a second, so only one driver of each language waits for it.
     if (driver.endsWith("pg")) await emptied();
     relay.child.kill("SIGTERM");
     expect(await relay.child.exited).toBe(0);
     await db.sql.unsafe("DELETE FROM ayder_outbox");
+  });
+
+  const LANGUAGES = ["pg", ...PYTHON.slice(0, 1)];
+  const leaves = (rows: number) =>
+    waitUntil(`${rows} rows are left`, async () => (await count("ayder_outbox")) === rows, 20_000);
+
+  test.each(LANGUAGES)(
+    "a refused row holds back only its key in two relays of %s",
+    async (driver) => {
+      const topic = `keys-${driver}`;
+      await ayder.topics.create(topic, { partitions: 1, settings: { "max.message.bytes": "100" } });
+      await ayder.topics.create("memory", { mode: "rocket" });
+      const add = (key: string, sizes: string) =>
+        insert(`SELECT '${topic}', ${key}, '{}', repeat('x', n) FROM unnest(${sizes}) n`);
+      await add("'a'", "ARRAY[5, 99, 7, 100, 200, 1]");
+      await add("null", "array_fill(101, ARRAY[1200]) || 2");
+      await add("'b'", "ARRAY[3, 17000000, 4]");
+      await insert("VALUES ('memory', null, '{}', '')");
+      const wroteMs = Date.now();
+      await using one = start("relay", driver);
+      await using other = start("relay", driver);
+      await leaves(1206);
+      for (const { child, printed } of [one, other]) {
+        await waitUntil(
+          "it has met every row",
+          () => printed().includes("the topic memory"),
+          20_000,
+        );
+        const ageMs = Date.now() - wroteMs;
+        child.kill("SIGHUP");
+        const [, refused, age] = await waitUntil(
+          "it answers",
+          () => /health (\d+) (\S+)\n/.exec(printed()) ?? undefined,
+        );
+        expect(refused).toBe("1202");
+        expect(Number(age) * 1000).toBeWithin(ageMs - 100, ageMs + 60_000);
+      }
+      const sizes = async () =>
+        (await recordsOf(topic))
+          .filter(({ key }) => key === "a")
+          .map(({ value }) => `${value}`.length);
+      expect(await sizes()).toEqual([5, 99, 7]);
+      await db.sql.unsafe(
+        "UPDATE ayder_outbox SET value = 'mended' WHERE length(value) IN (100, 17000000)",
+      );
+      await leaves(1203);
+      await ayder.topics.delete(topic);
+      await leaves(1);
+      expect(await sizes()).toEqual([200, 1]);
+      await db.sql.unsafe("DELETE FROM ayder_outbox");
+    },
+  );
+
+  test.each(LANGUAGES)(
+    "%s's relay waits for its table and for 0.6.0, not for another schema",
+    async (driver) => {
+      await db.sql
+        .unsafe(`CREATE SCHEMA of_${driver}; SET search_path = of_${driver}, public`)
+        .simple();
+      await ayder.outbox.create(db.sql);
+      const call = (verb: string, key: string) =>
+        db.sql.unsafe(`SELECT pg_advisory_${verb}(hashtext('ayder_outbox')${key})`);
+      const table = ", 'ayder_outbox'::regclass::oid::int";
+      await call("lock", table);
+      await db.sql.unsafe("RESET search_path");
+      await using _ = start("relay", driver);
+      for (const key of [table, "", table]) {
+        await call("lock", key);
+        await insert("VALUES ('locks', null, '{}', '')");
+        await Bun.sleep(300);
+        expect(await count("ayder_outbox")).toBe(1);
+        await call("unlock", key);
+        await leaves(0);
+      }
+      await db.sql.unsafe("SELECT pg_advisory_unlock_all()");
+    },
+  );
+
+  test("create needs no lock and no right if the table exists", async () => {
+    await db.sql.unsafe("BEGIN; CREATE ROLE web; SET LOCAL ROLE web").simple();
+    await ayder.outbox.create(db.sql);
+    expect(await count("pg_locks WHERE locktype = 'advisory'")).toBe(0);
+    await db.sql.unsafe("ROLLBACK");
   });
 
   test("a row has the trace of its send", async () => {
@@ -177,7 +254,7 @@ describe.if(hasPostgres())("the outbox", () => {
       context: { active: () => undefined },
       trace: { getTracer: () => ({ startSpan: () => span }) },
     } as unknown as OpenTelemetryApi;
-    await new Ayder({ trace }).outbox.produce(db.sql, "traced", "x");
+    await new Ayder({ nodes: [node.url], trace }).outbox.produce(db.sql, "traced", "x");
     const written = () => db.sql.unsafe("DELETE FROM ayder_outbox RETURNING headers");
     expect((await written())[0].headers).toBe(
       `{"traceparent":"00-${ids.traceId}-${ids.spanId}-01"}`,
@@ -188,7 +265,7 @@ from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 trace.set_tracer_provider(TracerProvider())
 with psycopg.connect("${url}") as db:
-    ayder.Ayder(trace=True).outbox.produce(db, "traced", "x")`;
+    ayder.Ayder("${node.url}", trace=True).outbox.produce(db, "traced", "x")`;
     expect(await Bun.spawn([python, "-c", program], { env }).exited).toBe(0);
     expect((await written())[0].headers).toMatch(/^\{"traceparent":"00-\w{32}-\w{16}-\w\w"\}$/);
   });

@@ -1,6 +1,8 @@
 """Writes to the outbox, or relays it and prints errors: outbox.py write|relay DRIVER NODE PORT."""
 
 import asyncio
+import os
+import signal
 import sys
 from contextlib import suppress
 
@@ -40,7 +42,12 @@ def connect():
 def blocking():
     outbox = Ayder(node).outbox
     if action == "relay":
-        outbox.relay(connect, on_error=report).wait()
+        relay = outbox.relay(connect, on_error=report)
+        signal.signal(
+            signal.SIGHUP,
+            lambda *_: os.write(1, f"health {relay.refused_rows} {relay.oldest_age}\n".encode()),
+        )
+        relay.wait()
         return
     db = connect()
     if driver == "django":

@@ -232,6 +232,7 @@ const TOPICS: Choices<NonNullable<NodeTuning["topics"]>> = {
   queueHeapMin: [1],
   queueMovedMax: [1, 3],
   settlementsKept: [1, 10],
+  queueMergesKept: [],
   schedulePageBytes: [],
   schedulesFreedMax: [],
 };

@@ -38,8 +38,6 @@ const DEAD_OVERHEAD_BYTES = 240;
 /** Memory of a cancel mark. */
 const MARK_OVERHEAD_BYTES = 120;
 
-/** The keys of one queue whose merges are remembered. */
-const MERGES_KEPT = 1000;
 const keyOf = ({ partition, keyHash }: TrackedJob): number => partition * 2 ** 32 + keyHash;
 
 type QueueSet = Extract<ControlCommand, { kind: "queueSet" }>;
@@ -57,9 +55,11 @@ export class Queue {
   readonly #positions: QueuePosition[] = [];
   /** By key, the lowest offset that was merged into its first job. It is not part of the saved state. */
   readonly #merges = new Map<number, number>();
+  readonly #mergesKept: number;
 
   constructor({ queueId, topicId, group, settings }: QueueSet, topicName: string, table: JobTable) {
     this.id = queueId;
+    this.#mergesKept = table.tuning.queueMergesKept;
     this.topicId = topicId;
     this.topicName = topicName;
     this.group = group;
@@ -102,7 +102,7 @@ export class Queue {
     if (job === undefined) return;
     if (isMerged) merges.set(keyOf(job), Math.min(offset, merges.get(keyOf(job)) ?? offset));
     else merges.delete(keyOf(job));
-    if (merges.size > MERGES_KEPT) merges.delete(merges.keys().next().value as number);
+    if (merges.size > this.#mergesKept) merges.delete(merges.keys().next().value as number);
   }
 
   /** Adds the whole state of this work queue to the hash by which nodes compare their state. */

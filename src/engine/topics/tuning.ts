@@ -20,6 +20,8 @@ export interface TopicsTuning {
   readonly queueMovedMax: number;
   /** Number of settled queue messages whose lease a node remembers, to answer repeated acknowledgements. */
   readonly settlementsKept: number;
+  /** Number of keys of one queue whose lowest merged offset a node remembers. */
+  readonly queueMergesKept: number;
   /** Bytes of a memory page for schedules. At least 256. */
   readonly schedulePageBytes: number;
   /** Number of a deleted topic's schedules that one tick or one command frees. */
@@ -33,6 +35,7 @@ export const TOPICS_TUNING: TopicsTuning = Object.freeze({
   groupsSweptPerChange: 4,
   keyPageBytes: 1 << 18,
   queuePageBytes: 1 << 16,
+  queueMergesKept: 1000,
   queueHeapMin: 16,
   queueMovedMax: 1000,
   settlementsKept: 1 << 16,

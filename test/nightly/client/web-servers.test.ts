@@ -40,8 +40,7 @@ for (const [version, cwd] of [
       rmSync(join(cwd, ".next"), { recursive: true, force: true });
       await ON_NODE.sources(cwd);
       for (const [file, text] of Object.entries({
-        "next.config.js":
-          "module.exports = { experimental: { cpus: 1 }, webpack: (c) => Object.assign(c.optimization, { minimize: false }) && c, turbopack: {} };",
+        "next.config.js": "module.exports = { experimental: { cpus: 1 } };",
         "app/welcome/route.js": route,
         "app/layout.js": "export default ({ children }) => <html><body>{children}</body></html>;",
         "app/page.js": `${route.split("export")[0]} export default async () => <p>{(await tasks.counts()).waiting}</p>;`,

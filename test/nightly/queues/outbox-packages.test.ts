@@ -4,8 +4,9 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { Ayder } from "../../../src/client/client/mod.ts";
-import { npmPackages, python, pythonPackages } from "../../support/clients/outbox-installs.ts";
+import { npmPackages, pythonPackages } from "../../support/clients/outbox-installs.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
+import { python } from "../../support/packages.ts";
 import { hasPostgres, type Postgres, startPostgres } from "../../support/postgres.ts";
 import { type RunningNode, startNode, waitUntil } from "../../support/process/node.ts";
 

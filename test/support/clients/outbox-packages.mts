@@ -85,7 +85,7 @@ const PACKAGES: Record<string, () => Promise<Opened>> = {
   async sequelize() {
     const db = new (await import("sequelize")).Sequelize(url, { logging: false });
     return [
-      pool,
+      db,
       (body) =>
         db.transaction((transaction) =>
           body(transaction, (inner) => db.transaction({ transaction }, inner)),

@@ -17,6 +17,24 @@ async def done(result):
     return await result if inspect.isawaitable(result) else result
 
 
+async def check_flush(db):
+    """Pending changes precede the row, which a hook of their flush may also write."""
+    from sqlalchemy import Column, Integer, event, orm, text
+
+    class Order(orm.declarative_base()):
+        __tablename__ = "pending"
+        id = Column(Integer, primary_key=True)
+
+    await done(ayder.outbox.create(db))
+    await done(db.execute(text("CREATE TABLE pending (id int)")))
+    if "async" not in name:
+        event.listen(Order, "after_insert", lambda *_: ayder.outbox.produce(db, "t", "hook"))
+    db.add(Order(id=1))
+    await done(ayder.outbox.produce(db, "t", "v"))
+    assert not db.new
+    await done(db.rollback())
+
+
 async def sqlalchemy(kind, driver):
     from sqlalchemy import create_engine, orm
     from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
@@ -29,6 +47,8 @@ async def sqlalchemy(kind, driver):
         session(one) if kind == "session" else await done(one.connect())
         for one in (engine, engine.execution_options(isolation_level="AUTOCOMMIT"))
     ]
+    if kind == "session":
+        await check_flush(db)
     return db, db.begin, db.begin_nested, bare
 
 

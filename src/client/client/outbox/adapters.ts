@@ -42,7 +42,8 @@ export type OutboxConnection =
   | WithMethod<"execute" | "selectDistinctOn">
   | WithMethod<"raw">
   | WithMethod<"executeQuery">
-  | WithMethod<"afterCommit">;
+  | WithMethod<"afterCommit">
+  | WithMethod<"getQueryInterface">;
 
 /** A `Pool` of node-postgres, or the `sql` of postgres.js or Bun. */
 export type OutboxPool = PgPool | TaggedPool;
@@ -67,6 +68,11 @@ const ADAPTERS: readonly Adapter[] = [
     method: "unsafe", // postgres.js and Bun, which allow a plain BEGIN on a reserved or single connection
     run: (db, text, values) => db.unsafe(text, values),
     isBare: (db) => db.options?.max > 1 && !db.savepoint && !db.release,
+  },
+  {
+    method: "getQueryInterface", // Sequelize itself, which has a transaction only through CLS
+    run: (db, text, bind) => db.query(text, bind.length > 0 ? { bind } : {}),
+    isBare: (db) => !db.constructor._cls?.get("transaction"),
   },
   {
     method: "query", // node-postgres, TypeORM and the application's own wrappers

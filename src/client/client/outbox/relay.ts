@@ -109,6 +109,8 @@ export class Relay {
       try {
         if (!(await this.#round())) await pause(POLL_MS, signal);
       } catch (error) {
+        // Rows may wait that it cannot see.
+        this.#oldest ??= { id: "", sinceMs: performance.now() };
         this.#report(error);
         await pause(RETRY_MS, signal);
       }

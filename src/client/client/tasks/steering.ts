@@ -1,5 +1,6 @@
 // Finds and steers tasks without a handle: those of one id, or a whole set.
 
+import type { Limits } from "../cluster.ts";
 import { unless } from "../errors.ts";
 import type { Entry } from "../keys.ts";
 import type { ListedJob } from "../listed-jobs.ts";
@@ -148,8 +149,8 @@ export async function stateOfId(shared: Shared, name: string, id: string): Promi
 }
 
 /** Adds up the queues of a set. */
-export async function countsOf(shared: Shared): Promise<TaskCounts> {
-  const queues = await eachTopic(shared, (topic) => shared.ayder.queues.get(topic, GROUP));
+export async function countsOf(shared: Shared, limits: Limits): Promise<TaskCounts> {
+  const queues = await eachTopic(shared, (topic) => shared.ayder.queues.get(topic, GROUP, limits));
   const all = (field: "ready" | "leased" | "delayed" | "dead") =>
     sum(queues.map((queue) => queue[field]));
   const isPaused = queues.every((queue) => queue.isPaused);

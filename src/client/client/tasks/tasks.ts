@@ -1,5 +1,6 @@
 // Named tasks on three work queues, one for each priority. The node knows nothing of them.
 
+import type { Limits } from "../cluster.ts";
 import { unless } from "../errors.ts";
 import { holdOf, type Job } from "../job.ts";
 import { checkMs, optionCheck, refuse } from "../options.ts";
@@ -389,14 +390,14 @@ export class Tasks {
 
   /** No worker gets a further task until `resume`. */
   async pause(): Promise<void> {
-    await this.#steer([], (shared) =>
-      eachTopic(shared, (topic) => shared.ayder.queues.pause(topic, GROUP)),
+    await this.#steer([], (shared, limits) =>
+      eachTopic(shared, (topic) => shared.ayder.queues.pause(topic, GROUP, limits)),
     );
   }
 
   async resume(): Promise<void> {
-    await this.#steer([], (shared) =>
-      eachTopic(shared, (topic) => shared.ayder.queues.resume(topic, GROUP)),
+    await this.#steer([], (shared, limits) =>
+      eachTopic(shared, (topic) => shared.ayder.queues.resume(topic, GROUP, limits)),
     );
   }
 
@@ -411,9 +412,10 @@ export class Tasks {
   }
 
   /** @param inline The answer in inline mode, where no task ever waits. */
-  async #steer<T>(inline: T, act: (shared: Shared) => Promise<T>): Promise<T> {
-    await this.#prepared(this.#shared.ayder.cluster.limits());
-    return this.#inline ? inline : act(this.#shared);
+  async #steer<T>(inline: T, act: (shared: Shared, limits: Limits) => Promise<T>): Promise<T> {
+    const limits = this.#shared.ayder.cluster.limits();
+    await this.#prepared(limits);
+    return this.#inline ? inline : act(this.#shared, limits);
   }
 
   /** Rebuilds a handle from its string. */

@@ -67,19 +67,35 @@ def _has(db: object, method: str) -> bool:
 
 
 def _is_async(db: object) -> bool:
-    """A connection of asyncpg's pool wraps its coroutines in plain functions."""
-    is_pooled = _has(type(db), "fetchrow")
-    return is_pooled or inspect.iscoroutinefunction(getattr(db, "execute", None))
+    """asyncpg's pool and SQLModel wrap their coroutines in plain functions."""
+    run = inspect.unwrap(getattr(db, "execute", None) or object)
+    return _has(type(db), "fetchrow") or inspect.iscoroutinefunction(run)
+
+
+def _unscoped(session: Any) -> Any:
+    return session() if hasattr(session, "session_factory") else session
+
+
+def _flush(session: Any) -> None:
+    """Pending updates take their locks before a row gets its `id`, or a key's order is lost."""
+    if session.autoflush and not getattr(session, "_flushing", False):
+        session.flush()
 
 
 def connection_of(db: Any) -> object:
     """The connection of a session of SQLAlchemy, or else `db`."""
-    return db.connection() if _has(type(db), "get_bind") and not _is_async(db) else db
+    if not _has(type(db), "get_bind") or _is_async(db):
+        return db
+    _flush(_unscoped(db))
+    return db.connection()
 
 
 async def async_connection_of(db: Any) -> object:
     """The connection of an async session of SQLAlchemy, or else `db`."""
-    return await db.connection() if _has(type(db), "get_bind") and _is_async(db) else db
+    if not (_has(type(db), "get_bind") and _is_async(db)):
+        return db
+    await _unscoped(db).run_sync(_flush)
+    return await db.connection()
 
 
 def execute(db: object, text: str, values: Values) -> Rows:

@@ -90,6 +90,8 @@ class Relaying(Service):
                 if not await self._round():
                     await wait_for(self._stopping, POLL_SECONDS)
             except Exception as error:
+                # Rows may wait that it cannot see.
+                self.oldest = self.oldest or ("", monotonic())
                 self._report(error)
                 await self._close()
                 await wait_for(self._stopping, RETRY_SECONDS)

@@ -357,6 +357,11 @@ class _Tasks(Generic[W]):
         await self._set_up_to_send()
         return await verb(self._space) if self._inline is None else if_inline
 
+    async def _apply_in_time(self, verb: Callable[[Space], Later[T]], if_inline: T) -> T:
+        """For a verb whose work does not grow with the backlog."""
+        with self._space.cluster.one_deadline():
+            return await self._apply(verb, if_inline)
+
     async def _cancel(self, name: str, id: Id) -> bool:
         which = checked_name(name), checked_id(id)
         return await self._apply(lambda space: verbs.cancel(space, *which), False)
@@ -499,14 +504,14 @@ class Tasks(_Tasks[Worker]):
         return self._do(self._state(name, id))
 
     def counts(self) -> TaskCounts:
-        return self._do(self._apply(verbs.counts, TaskCounts()))
+        return self._do(self._apply_in_time(verbs.counts, TaskCounts()))
 
     def pause(self) -> None:
         """No worker gets a task until `resume`. Those that have begun go on."""
-        self._do(self._apply(verbs.pause, None))
+        self._do(self._apply_in_time(verbs.pause, None))
 
     def resume(self) -> None:
-        self._do(self._apply(verbs.resume, None))
+        self._do(self._apply_in_time(verbs.resume, None))
 
     def empty(self) -> int:
         """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""
@@ -628,14 +633,14 @@ class AsyncTasks(_Tasks[AsyncWorker]):
         return await self._do(self._state(name, id))
 
     async def counts(self) -> TaskCounts:
-        return await self._do(self._apply(verbs.counts, TaskCounts()))
+        return await self._do(self._apply_in_time(verbs.counts, TaskCounts()))
 
     async def pause(self) -> None:
         """No worker gets a task until `resume`. Those that have begun go on."""
-        await self._do(self._apply(verbs.pause, None))
+        await self._do(self._apply_in_time(verbs.pause, None))
 
     async def resume(self) -> None:
-        await self._do(self._apply(verbs.resume, None))
+        await self._do(self._apply_in_time(verbs.resume, None))
 
     async def empty(self) -> int:
         """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""

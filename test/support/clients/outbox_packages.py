@@ -18,8 +18,8 @@ async def done(result):
 
 
 async def check_flush(db):
-    """Pending changes precede the row, which a hook of their flush may also write."""
-    from sqlalchemy import Column, Integer, event, orm, text
+    """A keyed row before a pending update gets a warning, and leaves the update pending."""
+    from sqlalchemy import Column, Integer, orm, text
 
     class Order(orm.declarative_base()):
         __tablename__ = "pending"
@@ -27,11 +27,13 @@ async def check_flush(db):
 
     await done(ayder.outbox.create(db))
     await done(db.execute(text("CREATE TABLE pending (id int)")))
-    if "async" not in name:
-        event.listen(Order, "after_insert", lambda *_: ayder.outbox.produce(db, "t", "hook"))
-    db.add(Order(id=1))
-    await done(ayder.outbox.produce(db, "t", "v"))
-    assert not db.new
+    db.add(order := Order(id=1))
+    await done(db.flush())
+    order.id, warnings = 2, []
+    log.warning = lambda _, text: warnings.append(text)
+    for key, count in ((None, 0), ("k", 1)):
+        await done(ayder.outbox.produce(db, "t", "v", key=key))
+        assert (len(warnings), len(db.dirty)) == (count, 1)
     await done(db.rollback())
 
 

@@ -72,30 +72,19 @@ def _is_async(db: object) -> bool:
     return _has(type(db), "fetchrow") or inspect.iscoroutinefunction(run)
 
 
-def _unscoped(session: Any) -> Any:
-    return session() if hasattr(session, "session_factory") else session
-
-
-def _flush(session: Any) -> None:
-    """Pending updates take their locks before a row gets its `id`, or a key's order is lost."""
-    if session.autoflush and not getattr(session, "_flushing", False):
-        session.flush()
+def has_unflushed(db: Any) -> bool:
+    """Whether `db` is a session of SQLAlchemy whose updates have not taken their locks yet."""
+    return _has(type(db), "get_bind") and bool(db.dirty or db.deleted)
 
 
 def connection_of(db: Any) -> object:
     """The connection of a session of SQLAlchemy, or else `db`."""
-    if not _has(type(db), "get_bind") or _is_async(db):
-        return db
-    _flush(_unscoped(db))
-    return db.connection()
+    return db.connection() if _has(type(db), "get_bind") and not _is_async(db) else db
 
 
 async def async_connection_of(db: Any) -> object:
     """The connection of an async session of SQLAlchemy, or else `db`."""
-    if not (_has(type(db), "get_bind") and _is_async(db)):
-        return db
-    await _unscoped(db).run_sync(_flush)
-    return await db.connection()
+    return await db.connection() if _has(type(db), "get_bind") and _is_async(db) else db
 
 
 def execute(db: object, text: str, values: Values) -> Rows:

@@ -16,6 +16,7 @@ from .adapters import (
     connection_of,
     execute,
     execute_async,
+    has_unflushed,
     lacks_transaction,
 )
 from .batches import checked_headers
@@ -59,6 +60,14 @@ class OutboxOptions(TypedDict, total=False):
 class _Table(Generic[R]):
     def __init__(self, client: Client, start: Callable[[Relaying], R]) -> None:
         self._client, self._start = client, start
+
+    def _warn_if_early(self, db: object, options: OutboxOptions) -> None:
+        """A flush here would erase the changes that the application's hooks look for."""
+        if options.get("key") is not None and has_unflushed(db):
+            self._client._core.warn(
+                "A row of the outbox was written before its session's changes, so jobs of one key "
+                "can swap: call flush() first. In the hook after_flush, pass session.connection()"
+            )
 
     def _warn_if_committed(self, db: object) -> None:
         if lacks_transaction(db):
@@ -104,6 +113,7 @@ class Outbox(_Table[R]):
     ) -> None:
         """Writes a row in the transaction of `db`, and calls no node. Key and value are text."""
         with self._client._tracing.sending(topic, 1):
+            self._warn_if_early(db, options)
             row, db = self._row(topic, value, options), connection_of(db)
             execute(db, INSERT, row)
             self._warn_if_committed(db)
@@ -130,6 +140,7 @@ class AsyncOutbox(_Table[R]):
     ) -> None:
         """Writes a row in the transaction of `db`, and calls no node. Key and value are text."""
         with self._client._tracing.sending(topic, 1):
+            self._warn_if_early(db, options)
             row, db = self._row(topic, value, options), await async_connection_of(db)
             await execute_async(db, INSERT, row)
             self._warn_if_committed(db)

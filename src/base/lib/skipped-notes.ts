@@ -1,4 +1,4 @@
-// Words what the tables of an SQL statement could not decode, for the command line and the console.
+// Words what the tables of an SQL statement could not decode, for the command line and the headers of a reply.
 
 /** The statistics of one table in the reply to a statement. */
 export interface TableSkips {

@@ -164,6 +164,8 @@ export class JoinRun {
   #rowsMax: number;
   #bytes = 0;
   #pairs = 0;
+  /** The least distance of equal keys outside the window; 0 once any are inside. */
+  #missMs = Infinity;
   rows = 0;
   /** Number of joined rows that were not returned because of `max_rows`. */
   rowsLeftOut = 0;
@@ -186,7 +188,15 @@ export class JoinRun {
   /** Warnings for the client about the timestamps of the joined records. */
   get warnings(): readonly string[] {
     const { left, right } = this.#plan;
-    return [left, right].flatMap(({ times, warnings }) => warnings.concat(times.warning ?? []));
+    const all = [left, right].flatMap(({ times, warnings }) =>
+      warnings.concat(times.warning ?? []),
+    );
+    const ms = Math.abs(this.#missMs);
+    if (ms > 0 && ms < Infinity)
+      all.push(
+        `Keys match only outside the window of ${this.#plan.spec.size_ms} ms: the nearest right record is ${ms} ms ${this.#missMs > 0 ? "after" : "before"} its left one`,
+      );
+    return all;
   }
 
   /** The join's watermark: the lesser of both sides' newest timestamps, minus the allowed lateness; undefined if a side is empty. */
@@ -291,12 +301,16 @@ export class JoinRun {
       keeps_ties: keepsTies,
     } = this.#plan.spec;
     const distanceMs = right.timeMs - left.timeMs;
-    if (distanceMs > sizeMs || distanceMs < (isLeftFirst ? 0 : -sizeMs)) return false;
+    const isOutside = distanceMs > sizeMs || distanceMs < (isLeftFirst ? 0 : -sizeMs);
+    const missMs = isOutside ? distanceMs : 0;
+    if (Math.abs(missMs) < Math.abs(this.#missMs) && haveEqualKeys(left, right))
+      this.#missMs = missMs;
+    if (isOutside) return false;
     // With `dedupe: "once"`, a join keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
     const order = left.offset - right.offset || left.partition - right.partition;
     if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
     if (dedupe === "one_to_one" && right.isMatched) return false;
-    return left.keys.every((key, i) => equals(key, right.keys[i] as Value));
+    return haveEqualKeys(left, right);
   }
 
   #row(left: Member | undefined, right: Member | undefined): JoinRow {
@@ -311,6 +325,9 @@ export class JoinRun {
     };
   }
 }
+
+const haveEqualKeys = (left: Member, right: Member): boolean =>
+  left.keys.every((key, i) => equals(key, right.keys[i] as Value));
 
 /** Number of record pairs that a join compares before its generator yields to other work: about ten microseconds. */
 const STEPS_PER_YIELD = 256;

@@ -12,6 +12,7 @@ export type { Decoder } from "./decode/decoder.ts";
 export type { Decoders } from "./decode/make.ts";
 export type { RegistryDecoder } from "./decode/registry.ts";
 export type { RegistrySchemas } from "./decode/registry-schemas.ts";
+export { type Doubt, doubtAbout, type Sample, type Use } from "./doubts.ts";
 export { compileJoin, JOIN_KEYS_MAX, JOIN_TYPES, JoinRun } from "./join.ts";
 export { limitExceeded, type StreamLimits } from "./limits.ts";
 export { MEASURES, MEASURES_MAX } from "./measures.ts";
@@ -20,6 +21,7 @@ export { isFields } from "./path.ts";
 export { CONDITIONS_MAX, type Condition, OPERATOR_ALIASES, OPERATORS } from "./predicate.ts";
 export { FIELDS_MAX } from "./project.ts";
 export { compileQuery, QueryRun } from "./query.ts";
+export { READ_CHARS_MAX, type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
 export type { StreamRecord } from "./record.ts";
 
 /** Loads the record decoders at their first use, because loading the Protobuf descriptors takes a tenth of the node's start time. */

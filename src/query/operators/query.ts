@@ -18,6 +18,7 @@ import { compileProjection, type Project } from "./project.ts";
 import { memoryOf, type StreamRecord } from "./record.ts";
 import { Top } from "./top.ts";
 import { compileUnnest, type Unnest } from "./unnest.ts";
+import { WatchedFields } from "./watched-fields.ts";
 import type { WindowSpec } from "./window.ts";
 
 /** A query without its input topic, as its HTTP request specifies it. */
@@ -41,6 +42,7 @@ export interface QueryPlan {
   readonly wants: Predicate;
   /** The filter adds its warnings to this list while it runs. */
   readonly warnings: readonly string[];
+  readonly watched: WatchedFields;
   readonly project: Project;
   /** The sort order of the query's rows; undefined when they stay in the order of the records. */
   readonly order: Order | undefined;
@@ -77,6 +79,7 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
     unnest: unnest?.value,
     wants: wants.value,
     warnings,
+    watched: new WatchedFields(spec.filter, spec.aggregate?.measures, orderBy),
     project: project.value,
     order: order?.value,
     rowsMax,
@@ -178,10 +181,10 @@ export class QueryRun {
     }
   }
 
-  /** Warnings for the client about the timestamps of the queried records. */
+  /** Warnings for the client about the times and values of the queried records. */
   get warnings(): readonly string[] {
     const warning = this.#plan.aggregation?.window?.times.warning;
-    return this.#plan.warnings.concat(warning ?? []);
+    return this.#plan.warnings.concat(warning ?? [], this.#plan.watched.warnings);
   }
 
   /** The counters for the `stats` field of the query's reply. */
@@ -197,6 +200,7 @@ export class QueryRun {
 
   #takeOne(record: StreamRecord): Refusal | undefined {
     const { wants, order, project, rowsMax } = this.#plan;
+    this.#plan.watched.take(record);
     if (!wants(record)) return undefined;
     this.matched += 1;
     if (order !== undefined) {

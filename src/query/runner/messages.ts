@@ -41,6 +41,10 @@ export type Question =
 /** Whether a query's result covers all readable records that it asks for. This is known before the first chunk of the reply. */
 export interface Coverage {
   readonly covers?: "all" | "page";
+  /** Number of records that could not be decoded. */
+  readonly skipped?: number;
+  /** Warnings for the reply's headers. */
+  readonly notes?: readonly string[];
 }
 
 /** A message from the node to a query process: a request to run, an answer to a `Question`, or a cancellation. */

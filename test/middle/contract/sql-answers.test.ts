@@ -96,7 +96,8 @@ test("ten questions have the same answers as in DuckDB, each in one request", as
       "/broker/sql",
       JSON.stringify({ sql, params: sql.includes("?") ? [400] : [], since: "15m" }),
     );
-    const { rows } = (await reply.json()) as { readonly rows: unknown[][] };
+    const { rows, stats } = await reply.json();
+    expect(stats.warnings).toBeUndefined();
     expect({ question, rows: steady(rows) }).toEqual({ question, rows: steady(expected) });
     expect(rows.length).toBeGreaterThan(0);
   }

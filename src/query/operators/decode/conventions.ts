@@ -59,14 +59,9 @@ const CAVEATS = new Map([
     "is in microseconds, and Debezium counts a month as 30.4375 days where PostgreSQL counts 30",
   ],
   [
-    "io.debezium.time.Interval",
-    "is a string such as P1Y2M, which neither adds nor sorts by length",
-  ],
-  [
     "io.debezium.time.ZonedTime",
     "is a string in UTC, which can sort otherwise than in the database",
   ],
-  ["io.debezium.data.Bits", "is base64, which counts as 0"],
 ]);
 
 /** What Kafka Connect's converters say about a primitive Avro type, in its attributes `connect.name` and `connect.parameters`. */

@@ -1,6 +1,7 @@
 // Runs an SQL statement over records: finds its tables, loads them, and sends the rows to the node.
 
 import { writeJson } from "../../../base/lib/json.ts";
+import { skippedNotes } from "../../../base/lib/skipped-notes.ts";
 import type { Coverage } from "../messages.ts";
 import type { SqlRequest, TableSource } from "../sql-request.ts";
 import { DatabaseImage } from "./database-image.ts";
@@ -17,6 +18,7 @@ import {
   tablesOf,
 } from "./sql-statement.ts";
 import { markTopics, unmarked } from "./sql-text.ts";
+import { warningsByValues } from "./sql-warnings.ts";
 import { TableLoader, type TableStats } from "./table-loader.ts";
 
 /** The tables of an SQL statement, loaded into an in-memory SQLite database file. */
@@ -32,13 +34,14 @@ interface Loaded {
 export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Coverage> {
   const startMs = performance.now();
   const sql = markTopics(request.sql);
+  const read = tablesOf(sql);
   const {
     image,
     covers,
     tables,
     hugeIntegers,
     warnings: caveats,
-  } = await load(node, { ...request, sql });
+  } = await load(node, { ...request, sql }, read);
   using database = openDatabase(image);
   const loadedMs = performance.now();
 
@@ -47,17 +50,21 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   const written = prepare(database, sql);
   checkParameters(database, sql, params.length);
   const names = distinctNames(attempt(() => written.columns()).map(({ name }) => unmarked(name)));
+  const doubts = warningsByValues(database, { ...request, sql }, read.names);
   const exact = hugeIntegers?.install(database, sql);
   const statement = exact?.warning === undefined ? written : prepare(database, exact.sql);
   const warnings = [
     ...(request.warnings ?? []),
+    ...doubts,
     ...caveats,
     ...(exact?.warning ? [exact.warning] : []),
   ];
   const writer = rowWriter(request, names);
   const rows = rowsOf(statement, params);
 
-  const reply = new ReplyWriter(node, { covers });
+  const skipped = Object.values(tables).reduce((sum, table) => sum + (table.skipped ?? 0), 0);
+  const notes = request.form === "json" ? [] : [...skippedNotes(tables), ...warnings];
+  const reply = new ReplyWriter(node, { covers, skipped, notes });
   reply.write(writer.beginning);
   let count = 0;
   for (;;) {
@@ -80,8 +87,11 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   return reply.end();
 }
 
-async function load(node: NodeChannel, { sql, tableBytesMax }: SqlRequest): Promise<Loaded> {
-  const { names, further } = tablesOf(sql);
+async function load(
+  node: NodeChannel,
+  { sql, tableBytesMax }: SqlRequest,
+  { names, further }: ReturnType<typeof tablesOf>,
+): Promise<Loaded> {
   if (names.length === 0) return { image: undefined, covers: "all", tables: {}, warnings: [] };
   const sources = node.ask({ ask: "tables", names: names.map(unmarked) })
     .answer as readonly TableSource[];

@@ -2,6 +2,7 @@
 
 import { constants, DatabaseSync, type StatementSync } from "node:sqlite";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { toNumber, toTime } from "../../operators/mod.ts";
 import { type FurtherColumns, tableSql } from "./database-image.ts";
 import { Refused } from "./refused.ts";
 import type { Cell } from "./row-writer.ts";
@@ -68,6 +69,12 @@ export function openDatabase(image?: Uint8Array): DatabaseSync {
     // SQLite has copied the database image, so free the original.
     if (image.buffer instanceof ArrayBuffer) image.buffer.transfer(0);
   }
+  for (const [name, read] of Object.entries({ to_number: toNumber, to_time: toTime }))
+    database.function(
+      name,
+      { deterministic: true, varargs: true, useBigIntArguments: true },
+      (value = null, option) => (typeof value === "object" ? null : (read(value, option) ?? null)),
+    );
   // Keep temporary data in memory: by default SQLite writes large intermediate results to files.
   database.exec("pragma temp_store = memory");
   allowOnlyReads(database);

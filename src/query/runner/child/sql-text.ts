@@ -48,18 +48,23 @@ export function* tokensOf(sql: string): Generator<Token, undefined> {
 export function parametersOf(sql: string): {
   readonly count: number;
   readonly named: ReadonlyMap<string, number>;
+  /** The number of each, by its place in the text. */
+  readonly numberAt: ReadonlyMap<number, number>;
 } {
+  const numberAt = new Map<number, number>();
   const named = new Map<string, number>();
   let count = 0;
-  for (const { text } of tokensOf(sql)) {
+  for (const { text, at } of tokensOf(sql)) {
     if (text.startsWith("?"))
       count = text === "?" ? count + 1 : Math.max(count, Number(text.slice(1)));
     else if (/^[:@$#]./.test(text) && !named.has(text)) {
       count += 1;
       named.set(text, count);
     }
+    if (/^[?:@$#]/.test(text))
+      numberAt.set(at, named.get(text) ?? (Number(text.slice(1)) || count));
   }
-  return { count, named };
+  return { count, named, numberAt };
 }
 
 /** The tables that every SQLite database has, and the names that it reserves. */

@@ -106,9 +106,9 @@ async function answer(
   if (gate !== undefined) return reply.fail(gate);
   const opened = await open();
   if (!opened.ok) return reply.fail(opened.error);
-  const send: QueryHost["send"] = (piece, { covers }) => reply.send(piece, headersOf(covers));
+  const send: QueryHost["send"] = (piece, coverage) => reply.send(piece, headersOf(coverage));
   const ending = await run(services, call, { ...opened.value, timeMsMax, send });
-  if (ending.ok) return reply.end(ending.value.piece, headersOf(ending.value.covers));
+  if (ending.ok) return reply.end(ending.value.piece, headersOf(ending.value));
   return reply.fail(ending.error);
 }
 
@@ -142,5 +142,32 @@ function run(
 
 const noTables = () => Promise.resolve(fail(refuse("internal_error")));
 
-const headersOf = (covers: string | undefined): Readonly<Record<string, string>> =>
-  covers === undefined ? {} : { "ayder-covers": covers };
+/** Proxies allow 4 KiB for all headers of a reply. */
+const WARNING_BYTES_MAX = 3000;
+
+/** Each warning is a string of JSON in ASCII, so the header is the inside of a list. */
+function headersOf({
+  covers,
+  skipped = 0,
+  notes = [],
+}: Parameters<QueryHost["send"]>[1]): Readonly<Record<string, string>> {
+  let bytes = 0;
+  const fitting = notes
+    .map((note) =>
+      JSON.stringify(note).replace(
+        /[^ -~]/g,
+        (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+      ),
+    )
+    .filter((text) => {
+      bytes += text.length + 2;
+      return bytes <= WARNING_BYTES_MAX;
+    });
+  if (fitting.length < notes.length)
+    fitting.push(`"${notes.length - fitting.length} more: ask for JSON to see all"`);
+  return {
+    ...(covers && { "ayder-covers": covers }),
+    ...(skipped > 0 && { "ayder-skipped": `${skipped}` }),
+    ...(fitting.length > 0 && { "ayder-warning": fitting.join(", ") }),
+  };
+}

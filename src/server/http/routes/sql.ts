@@ -17,7 +17,7 @@ const DOC: RouteDoc = {
   id: "sql",
   summary: "Run an SQL statement",
   description:
-    "Runs one statement that reads, over committed records of the node that receives the request. Every topic is a table. The body is the text of the statement, or JSON with further fields. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields. With `Accept: text/csv` the first line has the names of the columns, and the header `Ayder-Covers` says whether all requested records were read.",
+    "Runs one statement that reads, over committed records of the node that receives the request. Every topic is a table. The body is the text of the statement, or JSON with further fields. With `Accept: application/x-ndjson` the reply has one line per row, and the last line has the remaining fields. With `Accept: text/csv` the first line has the names of the columns, and the header `Ayder-Covers` says whether all requested records were read. `Ayder-Skipped` counts those that could not be decoded, and `Ayder-Warning` has the warnings.",
   tag: "streams",
   access: "read",
   isLocal: true,

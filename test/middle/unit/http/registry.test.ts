@@ -175,7 +175,10 @@ test("records of a real Debezium give PostgreSQL's answers, or a warning", async
   await write("enveloped", [{ value: connectJson }]);
   const sum = "select sum(value->>'$.payload.after.price') from enveloped";
   const { stats } = await sql(sum, { decode: undefined });
-  expect(stats.warnings).toEqual([expect.stringContaining("base64")]);
+  expect(stats.warnings).toEqual([
+    expect.stringContaining("used as a number"),
+    expect.stringContaining("base64"),
+  ]);
 });
 
 test("Avro is joined with Protobuf and with plain JSON", async () => {

@@ -2,7 +2,6 @@
 
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { skippedNotes } from "../../../../../base/lib/skipped-notes.ts";
 import { counted, duration, short } from "../../format.ts";
 import { wordsOf } from "../../node.ts";
 import { Chart } from "../../parts/chart.tsx";
@@ -46,7 +45,7 @@ function Download({ statement }: { readonly statement: Statement }): VNode {
   const click = (): void => {
     say("Running…");
     download(statement).then(
-      () => say(""),
+      (notes) => say(notes.length === 0 ? "" : `Saved with ${counted(notes.length, "warning")}`),
       (error: unknown) => say(wordsOf(error)),
     );
   };
@@ -69,7 +68,7 @@ export function ResultCard({
   readonly statement: Statement;
   readonly result: Result;
 }): VNode {
-  const { columns, rows, stats } = result;
+  const { columns, rows, stats, notes } = result;
   const series = useMemo(() => seriesOf(result), [result]);
   const first = rows.slice(
     0,
@@ -79,11 +78,6 @@ export function ResultCard({
     stats === undefined
       ? `The first ${counted(rows.length, "row")}`
       : `${counted(rows.length, "row")} from ${counted(stats.records, "record")} in ${duration(stats.load_ms + stats.run_ms)}`;
-  const notes: readonly string[] = [
-    ...(stats?.covers === "page" ? ["Only the newest records of a table were read."] : []),
-    ...(stats?.warnings ?? []),
-    ...skippedNotes(stats?.tables ?? {}),
-  ];
   return (
     <Card title={title} actions={<Download statement={statement} />} isFlush>
       {notes.map((note) => (

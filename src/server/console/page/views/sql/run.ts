@@ -15,6 +15,8 @@ const TIMEOUT_MS = 60_000;
 export interface Result extends Rows {
   /** Undefined if the result has more rows than were read. */
   readonly stats: SqlReply["stats"] | undefined;
+  /** What the headers say, which come before the rows. */
+  readonly notes: readonly string[];
 }
 
 /** A statement, and whether its tables are decoded by the schema registry. */
@@ -34,9 +36,18 @@ export const sqlCall = ({ sql, isDecoded }: Statement, accept?: string): Call =>
   ...(accept !== undefined && { headers: { accept } }),
 });
 
+const notesOf = (headers: Headers): readonly string[] => [
+  ...(headers.get("ayder-covers") === "page"
+    ? ["Only the newest records of a table were read."]
+    : []),
+  ...(headers.get("ayder-warning")?.match(/"(?:[^"\\]|\\.)*"/g) ?? []).map((text) =>
+    JSON.parse(text),
+  ),
+];
+
 /** Runs a statement. Throws `AyderError`, also for an error that comes after some rows. */
 export async function run(statement: Statement, signal: AbortSignal): Promise<Result> {
-  const { pieces } = await ayder.cluster.open({
+  const { headers, pieces } = await ayder.cluster.open({
     ...sqlCall(statement, "application/x-ndjson"),
     signal,
   });
@@ -59,12 +70,13 @@ export async function run(statement: Statement, signal: AbortSignal): Promise<Re
     columns,
     rows: rows.map((row) => columns.map((name) => row[name] ?? null)),
     stats: last?.stats,
+    notes: notesOf(headers),
   };
 }
 
-/** Runs a statement again, and saves all its rows as a file. */
-export async function download(statement: Statement): Promise<void> {
-  const { pieces } = await ayder.cluster.open(sqlCall(statement, "text/csv"));
+/** Runs a statement again, and saves all its rows as a file. Returns the warnings. */
+export async function download(statement: Statement): Promise<readonly string[]> {
+  const { headers, pieces } = await ayder.cluster.open(sqlCall(statement, "text/csv"));
   const file = new Blob((await Array.fromAsync(pieces)) as BlobPart[], { type: "text/csv" });
   const link = Object.assign(document.createElement("a"), {
     href: URL.createObjectURL(file),
@@ -72,4 +84,5 @@ export async function download(statement: Statement): Promise<void> {
   });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), TIMEOUT_MS);
+  return notesOf(headers);
 }

@@ -1,0 +1,169 @@
+// Judges a field by its values and by what a request does with it: finds a value that would make the answer wrong, and an SQL
+// expression that reads it rightly.
+
+import { type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
+
+/** Some values of a field. Each is fetched only if the judgement needs it. */
+export interface Sample {
+  number(): number | bigint | undefined;
+  /** Distinct ones. */
+  strings(): readonly string[];
+}
+
+/** What a request does with a field. */
+export interface Use {
+  readonly kind: "compute" | "order" | "equal";
+  /** The constants that it is compared with, each with the operator between the field and it. */
+  readonly tests: readonly (readonly [operator: string, value: Scalar])[];
+}
+
+/** A way to read values, with the SQL that does so. */
+interface Reader {
+  read(value: Scalar): Scalar | undefined;
+  around(sql: string): string;
+}
+
+/** Why an answer may be wrong. `cause` continues the name of the field. */
+export interface Doubt {
+  readonly cause: string;
+  /** Puts the remedy around the field or a constant. */
+  around(sql: string): string;
+  /** Continues the advice, if the remedy leaves a value out. */
+  readonly gap: string;
+}
+
+const call = (
+  name: string,
+  read: (value: Scalar, option?: string) => Scalar | undefined,
+  option?: string,
+): Reader => ({
+  read: (value) => read(value, option),
+  around: (sql) => `${name}(${sql}${option ? `, '${option}'` : ""})`,
+});
+const NUMBER = call("to_number", toNumber);
+const TIMES = [undefined, "dmy", "mdy"].map((order) => call("to_time", toTime, order));
+const READERS = [NUMBER, call("to_number", toNumber, ","), ...TIMES];
+const AS_STRING: Reader = { read: String, around: (sql) => `cast(${sql} as text)` };
+const MISSING = /^\s*(?:|-+|\?|n\/?a|nan|null|none|unknown)\s*$/i;
+/** So many values choose the reader. */
+const CHOOSING_MAX = 40;
+const SHOWN_CHARS_MAX = 60;
+
+const isString = (value: Scalar): value is string => typeof value === "string";
+const shown = (value: Scalar): string =>
+  isString(value)
+    ? JSON.stringify(value.length > SHOWN_CHARS_MAX ? `${value.slice(0, SHOWN_CHARS_MAX)}…` : value)
+    : `${value}`;
+
+/** The reader that understands most of some values; undefined if that is less than half. */
+function readerOf(all: readonly Scalar[]): Reader | undefined {
+  const step = Math.ceil(all.length / CHOOSING_MAX);
+  const values = all.filter((value, i) => i % step === 0 && !MISSING.test(`${value}`));
+  const unit = /^[-\d.,]+( ?[\p{L}°/]{1,5})$/u.exec(values.find(isString) ?? "")?.[1] ?? "";
+  const withoutUnit: Reader = {
+    read: (value) => toNumber(`${value}`.replace(unit, "")),
+    around: (sql) => `to_number(replace(${sql}, '${unit}', ''))`,
+  };
+  let [best, most]: [Reader | undefined, number] = [undefined, values.length / 2 - 0.1];
+  for (const reader of [...READERS, withoutUnit]) {
+    if (most === values.length) break;
+    const count = values.filter((value) => reader.read(value) !== undefined).length;
+    if (count > most) [best, most] = [reader, count];
+  }
+  return best;
+}
+
+function doubt(
+  cause: string,
+  reader: Reader,
+  values: readonly Scalar[],
+  around = reader.around,
+): Doubt {
+  const lost = values.find((value) => reader.read(value) === undefined);
+  return { cause, around, gap: lost === undefined ? "" : `, which gives null for ${shown(lost)}` };
+}
+
+/** Undefined if the values suit their use. */
+export function doubtAbout(sample: Sample, use: Use): Doubt | undefined {
+  if (use.kind !== "compute")
+    return (
+      ofKinds(sample, use) ?? (use.kind === "order" ? ofOrder(sample.strings(), use) : undefined)
+    );
+  const strings = sample.strings().filter((text) => !WHOLE_NUMBER.test(text));
+  if (strings[0] === undefined) return undefined;
+  const reader = readerOf(strings) ?? NUMBER;
+  const inSeconds = (sql: string): string => `unixepoch(${reader.around(sql)}, 'subsec')`;
+  const cause = `is used as a number, but has values such as ${shown(strings[0])}`;
+  return doubt(cause, reader, sample.strings(), TIMES.includes(reader) ? inSeconds : undefined);
+}
+
+/** A string never equals a number, and comes after all of them. */
+function ofKinds(sample: Sample, { kind, tests }: Use): Doubt | undefined {
+  const [number, constants] = [sample.number(), tests.map(([, value]) => value)];
+  const numeric = constants.find((value) => !isString(value));
+  if (number === undefined && numeric === undefined) return undefined;
+  const [string] = sample.strings();
+  // A test such as `!= ''` is right for numbers.
+  const written = constants
+    .filter(isString)
+    .filter((text) => kind === "order" || !MISSING.test(text));
+  let cause: string;
+  if (number !== undefined && string !== undefined)
+    cause = `has both numbers and strings, such as ${shown(number)} and ${shown(string)}`;
+  else if (number !== undefined && written[0] !== undefined)
+    cause = `has numbers such as ${shown(number)}, but is compared with the string ${shown(written[0])}`;
+  else if (string !== undefined && numeric !== undefined)
+    cause = `has strings such as ${shown(string)}, but is compared with the number ${shown(numeric)}`;
+  else return undefined;
+  const strings = [...written, ...sample.strings()];
+  const isAgainstGap = written.length < constants.filter(isString).length;
+  const reader = isAgainstGap
+    ? AS_STRING
+    : (readerOf(strings) ?? (kind === "order" && written.length === 0 ? NUMBER : AS_STRING));
+  return doubt(cause, reader, number === undefined ? strings : [number, ...strings]);
+}
+
+const holds = (operator: string, one: Scalar | undefined, other: Scalar): boolean =>
+  one !== undefined && operator.includes(one < other ? "<" : one > other ? ">" : "=");
+
+/** Strings of one shape sort as their numbers do, and as their times if these have one zone. */
+function haveOneShape(strings: readonly string[]): boolean {
+  const [first = ""] = strings;
+  if (!/^(?:\d{4}-[\d:T .-]{5,}?(?:Z|\+00:00)?|[\d.]+)$/.test(first) || /:.*-|\..*\./.test(first))
+    return false;
+  const shape = new RegExp(
+    `^${first.replace(/\+00:00|\.|\d/g, (part) => (/^\d/.test(part) ? "\\d" : `\\${part}`))}$`,
+  );
+  return strings.every((text) => shape.test(text));
+}
+
+function ofOrder(strings: readonly string[], { tests }: Use): Doubt | undefined {
+  const isPlain = haveOneShape(strings);
+  const reader =
+    strings.length === 0 || (isPlain && tests.length === 0) ? undefined : readerOf(strings);
+  if (reader === undefined) return undefined;
+  const sorted = strings.toSorted();
+  const misplaced = (...pair: string[]): Doubt =>
+    doubt(
+      `is ordered as a string, so ${pair.sort().map(shown).join(" comes before ")}`,
+      reader,
+      strings,
+    );
+  for (const [operator, value] of tests) {
+    const bound = reader.read(value);
+    if (bound === undefined) continue;
+    // Of strings that sort rightly, only the neighbours of the bound can be on its wrong side.
+    const at = sorted.findLastIndex((text) => text < `${value}`);
+    const near = isPlain ? sorted.slice(Math.max(0, at), at + 3) : sorted;
+    const wrong = near.find(
+      (text) => holds(operator, text, `${value}`) !== holds(operator, reader.read(text), bound),
+    );
+    if (wrong !== undefined) return misplaced(wrong, `${value}`);
+  }
+  const read = tests.length > 0 ? [] : sorted.map(reader.read);
+  const at = read.findIndex(
+    (one, i) =>
+      i > 0 && (one === undefined ? read[i - 1] !== undefined : !holds("<=", read[i - 1], one)),
+  );
+  return at < 0 ? undefined : misplaced(...sorted.slice(at - 1, at + 1));
+}

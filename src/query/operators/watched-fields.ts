@@ -1,0 +1,83 @@
+// Samples the fields that a query adds up or orders, and warns of strings that it cannot read as their quantity.
+
+import { writeJson } from "../../base/lib/json.ts";
+import { timeInText } from "../../base/lib/time-text.ts";
+import { isNumber } from "./compare.ts";
+import { doubtAbout, type Use } from "./doubts.ts";
+import type { MeasureSpec } from "./measures.ts";
+import type { OrderField } from "./order.ts";
+import { compilePath, isFields, type Read } from "./path.ts";
+import type { Condition } from "./predicate.ts";
+import { READ_CHARS_MAX } from "./readings.ts";
+import type { StreamRecord } from "./record.ts";
+
+const RECORDS_MAX = 2000;
+const WATCHED_MAX = 16;
+const KINDS: Readonly<Record<string, Use["kind"]>> = {
+  sum: "compute",
+  avg: "compute",
+  percentile: "compute",
+  min: "order",
+  max: "order",
+};
+
+type Named = readonly [field: string | undefined, kind: Use["kind"] | undefined];
+
+const rangesIn = ({
+  field,
+  op = "eq",
+  value = null,
+  any = [],
+  all = [],
+  not,
+}: Condition): Named[] =>
+  /^[<>lg]/.test(op) && isNumber(value)
+    ? [[field, "compute"]]
+    : [...any, ...all, ...(not ? [not] : [])].flatMap(rangesIn);
+
+/** The strings in some fields of a query's first records. */
+export class WatchedFields {
+  readonly #fields = new Map<
+    string,
+    { field: string; kind: Use["kind"]; read: Read; strings: Set<string> }
+  >();
+  #records = 0;
+
+  constructor(
+    filter: readonly Condition[] = [],
+    measures: readonly MeasureSpec[] = [],
+    order: readonly OrderField[] = [],
+  ) {
+    const measured = measures.map(({ field, op }): Named => [field, KINDS[op]]);
+    const ordered = order.map(({ field }): Named => [field, "order"]);
+    for (const [field = "", kind] of [...measured, ...ordered, ...filter.flatMap(rangesIn)]) {
+      const read = compilePath(field, "field");
+      if (kind && read.ok && this.#fields.size < WATCHED_MAX)
+        this.#fields.getOrInsert(field, { field, kind, read: read.value, strings: new Set() });
+    }
+  }
+
+  take(record: StreamRecord): void {
+    if (this.#records++ >= RECORDS_MAX) return;
+    for (const { read, strings } of this.#fields.values()) {
+      const value = read(record) ?? null;
+      const text = isFields(value) ? writeJson(value) : value;
+      // Queries compare times as instants.
+      if (typeof text === "string" && timeInText(text) === undefined)
+        strings.add(text.slice(0, READ_CHARS_MAX + 1));
+    }
+  }
+
+  get warnings(): string[] {
+    return [...this.#fields.values()].flatMap(({ field, kind, strings }) => {
+      const doubt = doubtAbout(
+        { number: () => undefined, strings: () => [...strings] },
+        { kind, tests: [] },
+      );
+      const sql = field === "$key" ? "key" : `value->>'$.${field.replaceAll("'", "''")}'`;
+      return doubt
+        ? `Field ${field} ${doubt.cause}: use SQL with ${doubt.around(sql)}${doubt.gap}`
+        : [];
+    });
+  }
+}

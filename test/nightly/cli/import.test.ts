@@ -166,3 +166,43 @@ test("an import whose topic is created again meanwhile says how to get every row
   expect((await runCommand(["import", "t", file, "--url", node.url])).code).toBe(0);
   expect(await countOf(node.url)).toBe(3000);
 }, 300_000);
+
+test.each([true, false])(
+  "rows that change a type are appended once, with cells_digest: %p",
+  async (hasCells) => {
+    await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+    const file = join(testDirectory(), "rows.csv");
+    const run = async (text: string) => {
+      await Bun.write(file, text);
+      return JSON.parse((await runCommand(["import", "t", file, "--url", node.url])).out).stored;
+    };
+    await run("a,b\n1,\n2,\n");
+    const mark = `${node.url}/kv/t/ayder-import/path/${Bun.SHA256.hash(file, "hex")}`;
+    const headers = { authorization: "Bearer dev" };
+    const { value } = (await (await fetch(mark, { headers })).json()) as { value: string };
+    const body = JSON.stringify({ ...JSON.parse(atob(value)), cells_digest: undefined });
+    if (!hasCells) expect((await fetch(mark, { method: "POST", headers, body })).ok).toBe(true);
+    expect(await run("a,b\n1,\n2,\n3b,5\n")).toBe(1);
+    expect(await run("a,c\n1,\n2,\n3b,5\n4,6\n")).toBe(4);
+  },
+);
+
+test("a no on a terminal stores nothing, and only a topic without other records is to be deleted", async () => {
+  await using node = await startNode({ dataDir: join(testDirectory(), "data") });
+  const file = join(testDirectory(), "rows.csv");
+  await Bun.write(file, "Owner:;Club;\n\nday;amount;text\n2024-03-02;12;a\n2024-03-03;7;b\n");
+  const args = ["import", "t", file, "--url", node.url];
+  const child = Bun.spawn([...program, ...args], {
+    terminal: {
+      data: (terminal, bytes) => Buffer.from(bytes).includes("[Y/n]") && terminal.write("n\n"),
+    },
+  });
+  expect([await child.exited, await countOf(node.url)]).toEqual([1, 0]);
+  child.terminal?.close();
+  for (const more of [[], ["--header-line", "3"]])
+    expect((await runCommand([...args, ...more])).err).toContain(
+      `ayder topics delete --url '${node.url}' t`,
+    );
+  await piped("other\n", ["produce", "t", "--url", node.url]);
+  expect((await runCommand(args)).err).toContain("import into a new topic");
+});

@@ -151,7 +151,7 @@ export const CLIENT_COMMANDS = {
         repeats: "commas",
       },
       number: {
-        summary: "The columns that must become numbers, in any spelling, like 9.5E9, +1 or .5.",
+        summary: "The columns that must become numbers, in any spelling, like 9.5E9, +1, .5 or $7.",
         value: "NAMES",
         repeats: "commas",
       },

@@ -7,13 +7,14 @@ import { type Plan, printOutcome, type Session, sendForJson } from "../client/pl
 import type { Ask } from "../connection.ts";
 import { NodeUnavailable } from "../node-client.ts";
 import type { Given } from "../parse.ts";
-import { barOf, type Voice } from "../terminal.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import type { Decimal } from "./csv-column.ts";
 import type { TableOptions } from "./csv-rows.ts";
 import { Destination, type Topic } from "./destination.ts";
+import { confirmGuesses, wayBack } from "./doubts.ts";
 import { jsonRows } from "./json-rows.ts";
 import { type Load, noProgress, progressIn, storedRowsOf, storeRows } from "./load.ts";
+import { Reporter } from "./reporter.ts";
 import type { Rows } from "./rows.ts";
 import { type Listener, openSource, type Source } from "./source.ts";
 
@@ -36,51 +37,6 @@ const TABLE_OPTIONS = [
   "no-trim",
   "no-quotes",
 ];
-
-/** Tells the user about the work on one file. */
-class Reporter implements Listener {
-  readonly name: string;
-  readonly #voice: Voice;
-  readonly #said = new Set<string>();
-  #stage = "";
-  #percent = -1;
-
-  constructor(name: string, voice: Voice) {
-    this.name = name === "-" ? "standard input" : name;
-    this.#voice = voice;
-  }
-
-  readonly note = (sentence: string): void => {
-    if (this.#said.has(sentence)) return;
-    this.#said.add(sentence);
-    this.#voice.progress("");
-    this.#voice.complain(`${this.name}: ${sentence}`);
-  };
-
-  readonly advance = (share: number): void => {
-    const percent = Math.floor(share * 100);
-    if (percent !== this.#percent)
-      this.#voice.progress(`${barOf(share)} ${percent}% ${this.#stage}`);
-    this.#percent = percent;
-  };
-
-  /** An error that names the file, and says what the failure has left behind. */
-  failure(cause: FatalError, outcome: string): FatalError {
-    return new FatalError(cause.reason, `${this.name}: ${cause.message}\n${outcome}`, { cause });
-  }
-
-  /** Runs a stage of the work. Its errors become a `failure`. */
-  async during<T>(stage: string, outcome: string, work: () => Promise<T>): Promise<T> {
-    this.#stage = stage;
-    try {
-      return await work();
-    } catch (cause) {
-      throw cause instanceof FatalError ? this.failure(cause, outcome) : cause;
-    } finally {
-      this.#voice.progress("");
-    }
-  }
-}
 
 /** A file whose rows have been checked. */
 interface Checked {
@@ -121,6 +77,7 @@ export function importFiles(given: Given<"import">): Plan {
         if (twin === undefined) files.push(file);
         else reporter.note(`The file is left out: it is the same as ${twin.reporter.name}`);
       }
+      noteMixedTypes(files);
       if (values["dry-run"]) {
         if (!isName(topic))
           throw new NodeUnavailable(`${shown(topic)}: the name of a topic ${NAME_RULE}`, false);
@@ -130,7 +87,7 @@ export function importFiles(given: Given<"import">): Plan {
         for (const file of files) await preview(session, file);
       } else {
         const destination = new Destination(session.connection.asking(act), topic);
-        await store(session, destination, files, { ...values, topic });
+        await store(session, destination, files, given);
       }
     },
   };
@@ -198,6 +155,20 @@ async function rowsOf(
   else if (rows.keyless === rows.count) throw new BadInput(`--key ${key}: no row has this field`);
   else if (rows.keyless > 0) listener.note(`${rows.keyless} rows have no ${key}, and get no key`);
   return rows;
+}
+
+/** Notes each column that has another type than in the first file with that column. */
+function noteMixedTypes(files: readonly Checked[]): void {
+  const firsts = new Map<string, { readonly type: string; readonly file: string }>();
+  for (const { rows, reporter } of files.filter((file) => file.rows.count > 0))
+    for (const [name, type] of Object.entries(rows.facts.columns ?? {})) {
+      const first = firsts.getOrInsert(name, { type, file: reporter.name });
+      if (first.type !== type)
+        reporter.note(
+          `The column ${shown(name)} has the type ${type}, but ${first.type} in ${first.file}; --number or --text decides for all files`,
+          "doubt",
+        );
+    }
 }
 
 /** Makes the checks of an import that need a node, and changes nothing. Returns false if the node does not answer. */
@@ -321,13 +292,20 @@ async function store(
   session: Session,
   destination: Destination,
   files: readonly Checked[],
-  options: Values & { readonly topic: string },
+  given: Given<"import">,
 ): Promise<void> {
-  const { topic: name } = options;
+  const [name = ""] = given.words;
+  const isDoubted = ({ reporter }: Checked): boolean => reporter.hasDoubt;
+  // A no leaves no topic behind, and nobody is asked about rows that are stored already.
+  const asksFirst = files.some(isDoubted) && (await destination.find()) === undefined;
+  let isConfirmed = asksFirst && (await confirmGuesses());
   const topic = await destination.open(() => {
     if (!session.isJson) session.voice.complain(`Created the topic ${name}`);
   });
-  const { loads, startsOver } = await compare(destination, files, topic, options);
+  const { loads, startsOver } = await compare(destination, files, topic, given.values);
+  if (!asksFirst && loads.some((load) => isDoubted(load) && load.skipped < load.rows.count))
+    isConfirmed = await confirmGuesses();
+  let [latest, own] = [topic, 0];
   if (startsOver)
     for (const load of loads)
       await destination.store([], () => undefined, load.marks, noProgress(load));
@@ -347,7 +325,10 @@ async function store(
         "check_failed",
         `${reporter.name}: The topic ${name} was deleted during the import\nA new topic of that name may have some of the rows: delete it before you run the command again`,
       );
-    const cure = stored === 0 ? "; --again stores them once more" : "";
+    latest = found;
+    // Other options may have made another number of rows of the same file.
+    own += stored > 0 ? rows.count : (progressIn(load.marks[0], topic)?.stored ?? skipped);
+    const cure = stored === 0 && !reporter.hasDoubt ? "; --again stores them once more" : "";
     const before = skipped === 0 ? "" : `, ${skipped} were there already${cure}`;
     printOutcome(
       session,
@@ -362,4 +343,6 @@ async function store(
       `${reporter.name}: ${stored} rows stored in ${name}${before}`,
     );
   }
+  if (!isConfirmed && own > 0 && files.some(isDoubted))
+    session.voice.complain(wayBack(latest, own, given));
 }

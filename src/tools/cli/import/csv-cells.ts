@@ -3,6 +3,7 @@
 import Papa from "papaparse";
 import { BadInput, shown } from "./bad-input.ts";
 import { ROW_CHARS_MAX } from "./rows.ts";
+import type { Listener } from "./source.ts";
 import { lineFeedsIn } from "./text-stream.ts";
 
 /** A row of a table, and the line in which it starts. */
@@ -98,11 +99,7 @@ function usualOf(numbers: readonly number[]): { readonly value: number; readonly
 }
 
 /** The separator that a `sep=` line names, or else the one that gives the most rows of one width. */
-export function separatorOf(
-  head: string,
-  hasQuotes: boolean,
-  note: (sentence: string) => void,
-): string {
+export function separatorOf(head: string, hasQuotes: boolean, note: Listener["note"]): string {
   const named = SEPARATOR_LINE.exec(head)?.[1];
   if (named !== undefined) return named;
   const tried = SEPARATORS.map((separator) => {
@@ -116,6 +113,7 @@ export function separatorOf(
   if (best !== undefined && best.count > 0 && next?.count === best.count)
     note(
       `The cells are split at ${shown(best.separator)}, but ${shown(next.separator)} fits as well; --separator decides`,
+      "doubt",
     );
   return best !== undefined && best.count > 0 ? best.separator : ",";
 }
@@ -143,10 +141,7 @@ function valuesBelow(sample: readonly Cells[], at: number): number {
  * The row with the names of the columns: the first one that is no title. A lower row that looks like names may be
  * data, so it only gets a note. Throws `BadInput` if the row looks like data.
  */
-export function headerOf(
-  sample: readonly Cells[],
-  note: (sentence: string) => void,
-): Cells | undefined {
+export function headerOf(sample: readonly Cells[], note: Listener["note"]): Cells | undefined {
   const width = usualOf(sample.map(widthOf)).value;
   const isTitle = (row: Cells): boolean => {
     const used = widthOf(row);
@@ -165,7 +160,10 @@ export function headerOf(
       header.line,
     );
   const advise = ({ line }: Cells, sign: string): void =>
-    note(`Line ${line} ${sign}; if it has the names of the columns, give --header-line ${line}`);
+    note(
+      `Line ${line} ${sign}; if it has the names of the columns, give --header-line ${line}`,
+      "doubt",
+    );
   const wider = sample.slice(first).find((row) => widthOf(row) >= width);
   if (lower !== undefined && valuesBelow(sample, at) > 1)
     advise(lower, "has text above a column of numbers");

@@ -1,5 +1,6 @@
 // Decides from all values of a column whether it holds numbers, and writes its values as JSON.
 
+import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { nullOption } from "./csv-nulls.ts";
 
@@ -14,7 +15,8 @@ const GROUPED = {
 };
 /** A fraction with one decimal sign, and thousands with the other. */
 const AMBIGUOUS = /^-?[1-9]\d{0,2}[.,]\d{3}$/;
-const NUMBER_LIKE = /^\s*[-+−($€£]*\s?[.,]?\d[\d.,'\s]*(?:e[+-]?\d+)?[%)$€£]?\s*$/i;
+const NUMBER_LIKE = /^\s*[-+−(\p{Sc}]*\s?-?[.,]?\d[\d.,'\s]*(?:e[+-]?\d+)?[%)\p{Sc}]?\s*$/iu;
+const CURRENCY = /\p{Sc}/u;
 /** What programs write for a missing number. */
 const NULL_LIKE = /^\s*(?:n\/?a|#n\/a|nan|null|none|nil|\\n|[-–—.?]+)?\s*$/i;
 /** Any spelling of a number: sign, whole part without leading zeros, fraction, exponent. */
@@ -33,9 +35,17 @@ export interface Reading {
   readonly isNumbers: boolean;
 }
 
+/** A cell without the spaces around it, and without one currency sign before or after its digits. */
+function bare(cell: string): string {
+  const text = cell.trim();
+  if (!CURRENCY.test(text)) return text;
+  const amount = text.replace(/^([-+−]?)\s?\p{Sc}\s*|\p{Sc}$/u, "$1").trim();
+  return amount.replace(/^\+(?=\d)/, "").replace("−", "-");
+}
+
 /** A cell as a JSON number with the same digits; undefined if it is no number, or might be a code. */
 function numberOf(cell: string, decimal: Decimal, reading: Reading): string | undefined {
-  let text = reading.isNumbers ? cell.trim() : cell;
+  let text = reading.isNumbers ? bare(cell) : cell;
   if (reading.decimal !== undefined && GROUPED[decimal].test(text))
     text = text.replaceAll(decimal === "point" ? /[^\d.-]/g : /[^\d,-]/g, "");
   if (decimal === "comma") {
@@ -74,6 +84,8 @@ interface Place {
 
 const placeOf = ({ cell, line }: Place): string => `line ${line} has ${shown(cell)}`;
 const DECIDES = "--decimal point or --decimal comma decides";
+/** Part of the remark on a column that can only be text, which leaves nothing to decide. */
+export const NO_CURE = "no option makes a number of that";
 
 /** One column of a table. It sees all its values, is settled by them alone, and then writes them. */
 export class Column {
@@ -90,6 +102,8 @@ export class Column {
   readonly #marks = new Set<string>();
   #text: Place | undefined;
   #ambiguous: Place | undefined;
+  /** The first value with each currency sign. */
+  readonly #currencies = new Map<string, Place>();
   #hasClearFraction = false;
   /** Undefined: the column is text. */
   #decimal: Decimal | undefined;
@@ -115,6 +129,8 @@ export class Column {
   /** Takes a value that is not empty into account. */
   see(cell: string, line: number): void {
     this.#filled += 1;
+    const currency = CURRENCY.exec(cell)?.[0];
+    if (currency !== undefined) this.#currencies.getOrInsert(currency, { cell, line });
     const is = (sign: Decimal): boolean =>
       this.#neither === undefined &&
       (this.#reading.decimal ?? sign) === sign &&
@@ -126,7 +142,7 @@ export class Column {
     else this.#seeWord(cell, line);
     if (!(isPoint || isComma)) this.#neither ??= { cell, line };
     if (isPoint === isComma || this.#hasClearFraction) return;
-    if (AMBIGUOUS.test(cell.trim())) this.#ambiguous ??= { cell, line };
+    if (AMBIGUOUS.test(bare(cell))) this.#ambiguous ??= { cell, line };
     else this.#hasClearFraction = true;
   }
 
@@ -165,6 +181,8 @@ export class Column {
       else if (point !== undefined && !signs.possible.includes(decimal))
         doubt = `${placeOf(point)}, a fraction or a list; --decimal comma makes numbers of it`;
     }
+    const [one, other] = this.#currencies.values();
+    if (one && other) doubt = `${placeOf(one)}, and ${placeOf(other)}, another currency`;
     if (doubt !== undefined && isNumbers) throw new BadInput(`--number ${this.#name}: ${doubt}`);
     if (doubt !== undefined) return `stays text: ${doubt}; --text confirms text`;
     this.#decimal = decimal;
@@ -178,10 +196,12 @@ export class Column {
       return `${Array.from(this.#marks, (mark) => nullOption(this.#name, mark)).join(" ")} makes null of such cells, if they stand for no value`;
     const { decimal: given } = this.#reading;
     const signs = given === undefined ? (["point", "comma"] as const) : [given];
-    if (signs.some((sign) => numberOf(cell, sign, { decimal: given, isNumbers: true })))
-      return `--number ${this.#name} makes numbers of it`;
+    const number = `--number${this.#name.startsWith("-") ? "=" : " "}${typedWord(this.#name)}`;
     const sign = signs.find((decimal) => numberOf(cell, decimal, { decimal, isNumbers: true }));
-    return sign ? `--decimal ${sign} reads its thousands` : "no option makes a number of that";
+    if (sign === undefined) return NO_CURE;
+    if (signs.some((one) => numberOf(cell, one, { decimal: given, isNumbers: true })))
+      return `${number} makes numbers of it`;
+    return `${CURRENCY.test(cell) ? `${number} ` : ""}--decimal ${sign} reads its thousands`;
   }
 
   /** A value as JSON. An empty one is null among numbers. */

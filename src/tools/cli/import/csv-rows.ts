@@ -2,7 +2,7 @@
 
 import { BadInput, shown } from "./bad-input.ts";
 import { type Cells, cellsOf, type Dialect, headerOf, sampleOf, separatorOf } from "./csv-cells.ts";
-import { Column, type Decimal } from "./csv-column.ts";
+import { Column, type Decimal, NO_CURE } from "./csv-column.ts";
 import { Nulls } from "./csv-nulls.ts";
 import { checkKey, MEASURED_CHARS_MIN, type Row, type Rows } from "./rows.ts";
 import type { Listener, Source } from "./source.ts";
@@ -46,11 +46,21 @@ export async function csvRows(
   options: TableOptions,
   { note }: Listener,
 ): Promise<Rows> {
-  const layout = await layoutOf(source, head, options, note);
+  return typedRows(source, await layoutOf(source, head, options, note), options, note);
+}
+
+/** The rows of a table, of which the first `countMax` are checked and decide the types. */
+async function typedRows(
+  source: Source,
+  layout: Layout,
+  options: TableOptions,
+  note: Listener["note"],
+  countMax = Number.POSITIVE_INFINITY,
+): Promise<Rows> {
   const names = namesOf(layout.labels, note);
   const keyAt = options.key === undefined ? -1 : indexOf(names, "--key", options.key);
-  const texts = options.texts.map((name) => indexOf(names, "--text", name));
-  const numbers = options.numbers.map((name) => indexOf(names, "--number", name));
+  const texts = indexesOf(names, "--text", options.texts);
+  const numbers = indexesOf(names, "--number", options.numbers);
   const both = numbers.find((at) => texts.includes(at));
   if (both !== undefined) throw new BadInput(`--number ${names[both]}: must not be in --text too`);
   const columns = names.map((name, at) => {
@@ -62,7 +72,7 @@ export async function csvRows(
   let longest: Cells | undefined;
   let last: Cells | undefined;
   for await (const rows of dataOf(source, layout, options, note)) {
-    for (const row of rows) {
+    for (const row of rows.slice(0, countMax - count)) {
       let chars = 0;
       for (const { at, column } of columns) {
         const cell = row.cells[at] ?? "";
@@ -74,8 +84,8 @@ export async function csvRows(
       if (size > longestSize) [longest, longestSize] = [row, size];
       if (keyAt >= 0 && keyOf(row, keyAt, nulls) === undefined) keyless += 1;
       last = row;
+      count += 1;
     }
-    count += rows.length;
   }
   if (last !== undefined && /^(grand )?(totals?|sum|summe|gesamt)\b/i.test(last.cells[0] ?? ""))
     note(`Line ${last.line} looks like a total, and is a row like the others`);
@@ -85,7 +95,10 @@ export async function csvRows(
   for (const { name, at, column } of kept) {
     if (layout.labels[at] === "") note(`Column ${at + 1} has no name, and is called ${name}`);
     const remark = texts.includes(at) ? undefined : column.settle(signs);
-    if (remark !== undefined) note(`The column ${shown(name)} ${remark}`);
+    const isOpen = column.type === "text" && !remark?.includes(NO_CURE);
+    if (remark !== undefined)
+      note(`The column ${shown(name)} ${remark}`, isOpen ? "doubt" : undefined);
+    if (column.isEmpty && count > 0) note(`The column ${shown(name)} is empty in every row`);
   }
   const isText = (at: number): boolean =>
     columns[at]?.column.type === "text" && !columns[at].column.isEmpty;
@@ -100,7 +113,7 @@ export async function csvRows(
       const cell = row.cells[at];
       value += start + (cell === undefined || nulls.match(at, cell) ? "null" : column.write(cell));
     }
-    return { line: row.line, key: keyOf(row, keyAt, nulls), value: `${value}}` };
+    return { line: row.line, cells: row.cells, key: keyOf(row, keyAt, nulls), value: `${value}}` };
   };
   return {
     facts: {
@@ -112,6 +125,10 @@ export async function csvRows(
     count,
     keyless,
     longest: longest && rowOf(longest),
+    table: {
+      reading: JSON.stringify([names, options]),
+      typedBy: (first) => typedRows(source, layout, options, () => undefined, first),
+    },
     async *read() {
       for await (const rows of dataOf(source, layout, options, note)) yield rows.map(rowOf);
     },
@@ -138,6 +155,18 @@ function indexOf(names: readonly string[], option: string, name: string): number
   throw new BadInput(
     `${option} ${name}: must be one of the columns ${names.map(shown).join(", ")}`,
   );
+}
+
+/** The columns in a list that was split at commas, which a name can contain too. */
+function indexesOf(names: readonly string[], option: string, parts: readonly string[]): number[] {
+  const [first] = parts;
+  if (first === undefined) return [];
+  const fits = (one: string) => one.split(",").every((part, at) => part.trim() === parts[at]);
+  const name = names.includes(first) ? first : (names.find(fits) ?? first);
+  return [
+    indexOf(names, option, name),
+    ...indexesOf(names, option, parts.slice(name.split(",").length)),
+  ];
 }
 
 async function layoutOf(
@@ -239,6 +268,7 @@ async function* dataOf(
       hasJoined = true;
       note(
         `Line ${line} starts a quoted cell that holds line ends and a row's worth of separators; if its quotes are ordinary characters, give --no-quotes`,
+        "doubt",
       );
     }
     const isLong =

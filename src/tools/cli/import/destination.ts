@@ -14,8 +14,10 @@ export interface Progress {
   readonly topic_id: number;
   readonly stored: number;
   readonly rows: number;
-  /** SHA-256 of the stored records. */
+  /** SHA-256 of the stored rows as records, with the last run's types. */
   readonly digest: string;
+  /** SHA-256 of their cells and the options. Missing for JSON, and in the progress of 0.6.0. */
+  readonly cells_digest?: string;
   /** Whether `--again` has started this import. */
   readonly again: boolean;
 }
@@ -32,6 +34,7 @@ export interface Topic {
   readonly topic_id: number;
   readonly partitions: number;
   readonly mode: string;
+  readonly partition_details: readonly { readonly next_offset: number }[];
 }
 
 const PREFIX = "ayder-import";

@@ -18,11 +18,23 @@ export interface Load {
   readonly isAgain: boolean;
 }
 
-type Hasher = Bun.CryptoHasher;
+type Digests = Pick<Progress, "digest" | "cells_digest">;
 
-const newHasher = (): Hasher => new Bun.CryptoHasher("sha256");
-const hashRow = (hasher: Hasher, { key = "", value }: Row): Hasher =>
-  hasher.update(`${key.length} ${key}${value}`);
+/** Computes the digests of a file's first rows. */
+function hasherOf({ table }: Rows) {
+  const ofRecords = new Bun.CryptoHasher("sha256");
+  const ofCells = table && new Bun.CryptoHasher("sha256").update(table.reading);
+  return {
+    add({ key = "", value, cells }: Row): void {
+      ofRecords.update(`${key.length} ${key}${value}`);
+      ofCells?.update(JSON.stringify(cells));
+    },
+    digests: (): Digests => ({
+      digest: ofRecords.copy().digest("hex"),
+      ...(ofCells && { cells_digest: ofCells.copy().digest("hex") }),
+    }),
+  };
+}
 
 /** The progress in a mark, if it is about this topic. */
 export const progressIn = (mark: Mark | undefined, topic: Topic): Progress | undefined =>
@@ -33,7 +45,7 @@ export const noProgress = ({ topic, rows, isAgain }: Load): Progress => ({
   topic_id: topic.topic_id,
   stored: 0,
   rows: rows.count,
-  digest: newHasher().digest("hex"),
+  ...hasherOf(rows).digests(),
   again: isAgain,
 });
 
@@ -41,15 +53,18 @@ export const noProgress = ({ topic, rows, isAgain }: Load): Progress => ({
 export async function storedRowsOf(load: Load, { note }: Listener): Promise<number> {
   const [ofContent, ofPath] = load.marks.map((mark) => progressIn(mark, load.topic));
   if (ofContent !== undefined && ofContent.stored === ofContent.rows) {
-    if ((await digestOf(load.rows, load.rows.count)) !== ofContent.digest)
-      note(
-        "The file was imported with other options, so these are not applied; --again stores its rows once more",
-      );
+    if ((await digestsOf(load.rows, load.rows.count)).digest !== ofContent.digest)
+      note("The file was imported with other options, so these are not applied", "doubt");
     return load.rows.count;
   }
   const earlier = ofContent ?? ofPath;
   if (earlier === undefined || earlier.stored === 0) return 0;
-  if ((await digestOf(load.rows, earlier.stored)) === earlier.digest) return earlier.stored;
+  const digests = await digestsOf(load.rows, earlier.stored);
+  if (digests.digest === earlier.digest) return earlier.stored;
+  if (await hasSameCells(load.rows, digests, earlier)) {
+    note(`The new rows change the type of a column; the ${earlier.stored} stored rows keep theirs`);
+    return earlier.stored;
+  }
   if (earlier.stored < earlier.rows && !load.isAgain)
     throw new BadInput(
       `An interrupted import has stored ${earlier.stored} rows, and since then ${ofContent ? "the options have" : "the file has"} changed: undo that to continue, or store all rows with --again`,
@@ -58,15 +73,28 @@ export async function storedRowsOf(load: Load, { note }: Listener): Promise<numb
   return 0;
 }
 
-async function digestOf(rows: Rows, count: number): Promise<string> {
-  const hasher = newHasher();
+async function hasSameCells(
+  { table }: Rows,
+  digests: Digests,
+  earlier: Progress,
+): Promise<boolean> {
+  if (earlier.cells_digest !== undefined) return earlier.cells_digest === digests.cells_digest;
+  // All rows that the file had then decided the types, also those that were not stored.
+  const rows = await table?.typedBy(earlier.rows).catch((error: unknown) => {
+    if (!(error instanceof BadInput)) throw error;
+  });
+  return rows !== undefined && (await digestsOf(rows, earlier.stored)).digest === earlier.digest;
+}
+
+async function digestsOf(rows: Rows, count: number): Promise<Digests> {
+  const hasher = hasherOf(rows);
   let left = count;
   for await (const some of rows.read()) {
-    for (const row of some.slice(0, left)) hashRow(hasher, row);
+    for (const row of some.slice(0, left)) hasher.add(row);
     left -= some.length;
     if (left <= 0) break;
   }
-  return hasher.digest("hex");
+  return hasher.digests();
 }
 
 /** Stores the rows after the first `skipped`. Prepares each transaction while the node works on the one before. */
@@ -76,12 +104,12 @@ export async function storeRows(
   skipped: number,
 ): Promise<void> {
   const { rows, marks, topic, partition } = load;
-  const hasher = newHasher();
+  const hasher = hasherOf(rows);
   let batch: Row[] = [];
   let [seen, chars, turn] = [0, 0, Math.floor(Math.random() * topic.partitions)];
   let underWay: Promise<void> = Promise.resolve();
   const send = async (): Promise<void> => {
-    const progress = { ...noProgress(load), stored: seen, digest: hasher.copy().digest("hex") };
+    const progress = { ...noProgress(load), stored: seen, ...hasher.digests() };
     // Rows without a key stay together, so that a small file keeps its order.
     const next = turn++ % topic.partitions;
     const partitionOf = ({ key }: Row) => partition ?? (key === undefined ? next : undefined);
@@ -96,7 +124,7 @@ export async function storeRows(
       const rowChars = row.value.length + (row.key?.length ?? 0);
       if (batch.length === BATCH_ROWS_MAX || (chars > 0 && chars + rowChars > BATCH_CHARS_MAX))
         await send();
-      hashRow(hasher, row);
+      hasher.add(row);
       if (++seen <= skipped) continue;
       batch.push(row);
       chars += rowChars;

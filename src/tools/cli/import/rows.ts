@@ -15,6 +15,8 @@ export interface Row {
   readonly key: string | undefined;
   /** A JSON object. */
   readonly value: string;
+  /** In a table, the cells before they got a type. */
+  readonly cells?: readonly string[];
 }
 
 /** A file all of whose rows have been checked. */
@@ -31,6 +33,13 @@ export interface Rows {
   readonly longest: Row | undefined;
   /** Continues the refusal of the longest row, if an option would split it. */
   readonly advice?: string;
+  /** Only for a table, whose records depend on the types of its columns, and so on later rows. */
+  readonly table?: {
+    /** The names of the columns and the given options, as one text. */
+    readonly reading: string;
+    /** The same rows, with the types that the first `count` of them have. Throws `BadInput`. */
+    readonly typedBy: (count: number) => Promise<Rows>;
+  };
   readonly read: () => AsyncIterable<readonly Row[]>;
 }
 

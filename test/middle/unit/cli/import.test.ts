@@ -307,3 +307,19 @@ test.each([
 ])("what has no effect on %j gets a note", async (file, options, note) => {
   expect((await preview(file, ...options)).notes).toContain(note);
 });
+
+test("--number reads amounts of one currency, under the name that the note advises", async () => {
+  const file = "k;net, due\na;$1,200.50\nb;-$3\nc;7 $\n";
+  const { rows } = await preview(file, "--number", "net, due", "--decimal", "point");
+  expect((await preview(file)).notes).toContain("--number 'net, due' --decimal point");
+  expect(rows.map((row) => row["net, due"])).toEqual([1200.5, -3, 7]);
+  for (const cell of ["€2", "$1,200", "$2$", "1$2", "$"])
+    await expect(preview(`k;v\na;$1\nb;${cell}`, "--number", "v")).rejects.toThrow(cell);
+});
+
+test("notes name an empty column, and one whose type differs between files", async () => {
+  const other = join(testDirectory(), "other.csv");
+  await Bun.write(other, CLEAN);
+  const { notes } = await preview("name,price\nBo,\n", other);
+  expect(notes).toMatch(/"price" is empty.*\n.*"price" has the type number, but text in/);
+});

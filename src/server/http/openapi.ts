@@ -9,7 +9,7 @@ import { PACKINGS } from "./body/packed-body.ts";
 import { StrictQuery } from "./reply/warnings.ts";
 import { type HeaderDoc, isWrite, type RouteDoc } from "./route.ts";
 import type { ParameterSchema } from "./schemas/check.ts";
-import { BODY_EXAMPLES } from "./schemas/examples.ts";
+import { BODY_EXAMPLES, ORDER, pathExample } from "./schemas/examples.ts";
 import type { ParameterFacts } from "./schemas/parameters.ts";
 import {
   ErrorReply,
@@ -109,7 +109,11 @@ function inDialect<T extends object>(schemas: T): T {
   return JSON.parse(text) as T;
 }
 
-function parametersOf(place: "path" | "query", schema: ParameterSchema | undefined): object[] {
+function parametersOf(
+  place: "path" | "query",
+  schema: ParameterSchema | undefined,
+  route?: RouteDoc,
+): object[] {
   return Object.entries(schema?.entries ?? {}).map(([name, entry]) => {
     const described =
       (entry as { readonly wrapped?: v.GenericSchema }).wrapped ?? (entry as v.GenericSchema);
@@ -120,7 +124,7 @@ function parametersOf(place: "path" | "query", schema: ParameterSchema | undefin
       required: place === "path",
       description: v.getDescription(described),
       schema: facts.schema,
-      ...(facts.example !== undefined && { example: facts.example }),
+      ...(route && { example: pathExample(route, name) ?? facts.example }),
     };
   });
 }
@@ -130,7 +134,7 @@ function parametersOf(place: "path" | "query", schema: ParameterSchema | undefin
  * and generated clients send objects as JSON.
  */
 const ANY_BYTES = {
-  "application/json": { schema: {}, example: { item: "widget" } },
+  "application/json": { schema: {}, example: ORDER },
   "text/plain": { schema: { type: "string" } },
   "application/octet-stream": { schema: { type: "string", format: "binary" } },
 };
@@ -178,7 +182,7 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
     description: route.description ?? `${route.summary}.`,
     tags: [route.tag],
     parameters: [
-      ...parametersOf("path", route.params),
+      ...parametersOf("path", route.params, route),
       ...parametersOf("query", route.query),
       ...parametersOf("query", isStrictImplied ? StrictQuery : undefined),
       // Without a token nothing is decompressed.
@@ -227,7 +231,13 @@ export async function openApiText(version: string, routes: readonly RouteDoc[]):
         .filter(([name]) => routes.some((route) => route.tag === name))
         .map(([name, description]) => ({ name, description })),
       components: {
-        securitySchemes: { bearer: { type: "http", scheme: "bearer" } },
+        securitySchemes: {
+          bearer: {
+            type: "http",
+            scheme: "bearer",
+            description: "A node without settings takes the token `dev`.",
+          },
+        },
         schemas: schemas.all,
         responses: {
           Redirected: {

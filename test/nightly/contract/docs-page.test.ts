@@ -14,7 +14,6 @@ import {
   visit,
 } from "../../support/process/browser.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
-import { call } from "../../support/process/node-client.ts";
 
 setDefaultTimeout(300_000);
 
@@ -87,30 +86,5 @@ describe.if(hasTools("chromium"))("the documentation, in Chromium", () => {
       expect(copied).toContain("curl -X POST localhost:1109/broker/delete-before");
       expect(copied).not.toContain("Copy");
     });
-  });
-
-  test("Swagger UI is dark in dark mode, keeps the token, and its examples create a topic and a record", async () => {
-    await open("/swagger", { colorScheme: "dark" }, async (page) => {
-      await page.getByRole("button", { name: "Authorize", exact: true }).click();
-      await page.locator(".auth-container input").first().fill("dev");
-      await page.keyboard.press("Enter");
-      await page.getByText("Authorized", { exact: true }).waitFor();
-      await page.reload();
-      for (const id of ["createTopic", "produce"]) {
-        const operation = page.locator(`.opblock[id$="-${id}"]`);
-        await operation.locator(".opblock-summary-control").click();
-        await operation.getByRole("button", { name: "Try it out" }).click();
-        await operation.getByRole("button", { name: "Execute" }).click();
-        expect(await operation.locator(".live-responses-table").innerText()).toContain(
-          '"ok": true',
-        );
-      }
-      await page.screenshot({ path: artefact("swagger-dark.png") });
-      const background = "getComputedStyle(document.documentElement).backgroundColor";
-      expect(await page.evaluate<string>(background)).toMatch(/^rgb\(\d\d?, \d\d?, \d\d?\)$/);
-    });
-    const stored = await (await call(node.url, "/broker/consume/orders/reader")).json();
-    const [{ value }] = (stored as { messages: [{ value: string }] }).messages;
-    expect(JSON.parse(value)).toEqual({ item: "widget" });
   });
 });

@@ -1,26 +1,43 @@
-// An example JSON request body for each route, by OpenAPI operation id. Swagger UI prefills its forms with the examples,
-// so they must work as they are, and must not create unwanted data.
+// The values that Swagger UI prefills. From the top of its page to the bottom they tell one story: orders are written and
+// paid, the group `billing` reads them, the queue `shipping` hands them out, and queries add them up.
+
+import type { RouteDoc } from "../route.ts";
+
+/** The name that examples of deletion use, so that the story keeps its data. */
+const SCRATCH = "scratch";
+
+/** The example of a record's or a key's value. */
+export const ORDER = { id: 16, item: "widget", region: "north", price: 5 };
+
+/** The example of a path parameter, where a route needs another one than the parameter's own. */
+export function pathExample({ id, method, path, tag }: RouteDoc, name: string): string | undefined {
+  if (method === "DELETE" && path.replace("*", ":key").endsWith(`:${name}`)) return SCRATCH;
+  if (tag === "queues" && name === "group") return "shipping";
+  // In `orders`, the same order would count twice.
+  if (id === "produceNdjson") return SCRATCH;
+  return id === "produceBatch" ? "payments" : undefined;
+}
 
 const ORDERS = { topic: "orders", limit: "all" };
 
 /** Example request bodies by OpenAPI operation id. */
 export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   configureTopic: { settings: { "max.message.bytes": null } },
-  createTopic: { name: "orders", partitions: 8 },
+  createTopic: { name: "orders", partitions: 1 },
   abortKafkaTransaction: { transactional_id: "orders-sink-0" },
   claimBucket: {},
-  commit: { topic: "orders", group: "billing", offsets: { 0: 11, 3: 3 } },
+  commit: { topic: "orders", group: "billing", offsets: { 0: 0 } },
   resetGroup: { to: "earliest", dry_run: true },
   setQueue: { mode: "queue", lease_ms: 60_000, dead_letter: "failed" },
-  lease: { topic: "orders", group: "billing", limit: 10, wait_ms: 20_000 },
-  settle: { topic: "orders", group: "billing", ack: [] },
+  lease: { topic: "orders", group: "shipping", limit: 10 },
+  settle: { topic: "orders", group: "shipping", ack: ["paste a lease here"] },
   pauseQueue: {},
   resumeQueue: {},
   discardJobs: { key: "customer-7" },
   redriveQueue: { key: "customer-7" },
   redrive: { from: "failed" },
-  setSchedule: { at_ms: 4_102_444_800_000, value: { task: "invoices" } },
-  deleteBefore: { topic: "orders", partition: 0, before_offset: 1 },
+  setSchedule: { at_ms: 4_102_444_800_000, value: { ...ORDER, id: 18, price: 2 } },
+  deleteBefore: { topic: SCRATCH, partition: 0, before_offset: 1 },
   setRetention: { topic: "orders", ttl_ms: 604_800_000 },
   collect: { max_age_ms: 604_800_000 },
   query: {
@@ -33,13 +50,17 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
     left: ORDERS,
     right: { topic: "payments", limit: "all" },
     on: { left_key: "id", right_key: "order_id" },
+    // A reader takes a while from the order to its payment.
+    window: { size_ms: 3_600_000 },
   },
-  sql: { sql: "SELECT count(*) FROM orders", since: "1h" },
+  sql: {
+    sql: "SELECT value->>'region' AS region, sum(value->>'price') AS total FROM orders GROUP BY region",
+  },
   decode: { topic: "orders", records: [{ value_b64: "AAAAAAECCE9zbG8=" }] },
-  produceBatch: { records: [{ key: "u17", value: { item: "pen" } }] },
+  produceBatch: { records: [{ key: "16", value: { order_id: 16, amount: 5 } }] },
   transact: {
     expect: [{ kv: "jobs/17", cas: 0 }],
-    produce: [{ topic: "orders", key: "17", value: { item: "widget" } }],
+    produce: [{ topic: "orders", key: "17", value: { ...ORDER, id: 17 } }],
     kv: [{ op: "put", key: "jobs/17", value: "done" }],
   },
   createToken: { access: "read", topics: "orders*", ttl_s: 600 },

@@ -11,6 +11,7 @@ import { isLabel, isName, LABEL_RULE, NAME_RULE } from "../../../engine/topics/m
 /** The description of a URL parameter in the OpenAPI document. */
 export interface ParameterFacts {
   readonly schema: Readonly<Record<string, unknown>>;
+  /** Only for path parameters: Swagger UI sends every example, also an optional one. */
   readonly example?: string | number;
 }
 
@@ -177,11 +178,10 @@ export const parsed = <Out>(
     addIssue({ message: rule });
     return NEVER;
   });
-  return optional(
-    v.pipe(decoded(rule), read),
-    description,
-    typeof example === "string" ? { schema: { type: "string" }, example } : example,
-  );
+  const schema = v.pipe(decoded(rule), read);
+  return typeof example === "string"
+    ? optional(schema, `${description} Example: \`${example}\`.`, { schema: { type: "string" } })
+    : optional(schema, description, example);
 };
 
 const OFFSETS_RULE = "must be pairs of partition and offset, like 0:5,3:1";
@@ -211,7 +211,7 @@ export const pageMark = (description: string): Parameter<string | undefined> =>
     (text) => (text.includes("/") ? text : undefined),
     "must be the next_after of a reply",
     description,
-    "orders/g1",
+    "orders/billing",
   );
 
 /** A URL parameter that is a batch id (log index) or the word `start`. */

@@ -52,14 +52,14 @@ export const PartitionPath = v.object({
 /** Path parameters of a consume request: topic, consumer group and partition. */
 export const ConsumePath = v.object({
   topic: nameInPath("Name of the topic.", "orders"),
-  group: labelInPath("Name of the consumer group.", "g1"),
+  group: labelInPath("Name of the consumer group.", "billing"),
   partition: partitionInPath(),
 });
 
 /** Path parameters of routes for one consumer group of a topic. */
 export const GroupPath = v.object({
   topic: nameInPath("Name of the topic.", "orders"),
-  group: labelInPath("Name of the consumer group.", "g1"),
+  group: labelInPath("Name of the consumer group.", "billing"),
 });
 
 /** URL parameters of a backup. */

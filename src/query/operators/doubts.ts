@@ -3,10 +3,10 @@
 
 import { type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
 
-/** Some values of a field. Each is fetched only if the judgement needs it. */
+/** Some values of a field. */
 export interface Sample {
-  number(): number | bigint | undefined;
-  /** Distinct ones. */
+  readonly number: number | bigint | undefined;
+  /** Distinct ones. They are fetched only if the judgement needs them. */
   strings(): readonly string[];
 }
 
@@ -28,8 +28,8 @@ export interface Doubt {
   readonly cause: string;
   /** Puts the remedy around the field or a constant. */
   around(sql: string): string;
-  /** Continues the advice, if the remedy leaves a value out. */
-  readonly gap: string;
+  /** Continues the advice with how the remedy reads a value, since that is a guess. */
+  readonly effect: string;
 }
 
 const call = (
@@ -41,7 +41,8 @@ const call = (
   around: (sql) => `${name}(${sql}${option ? `, '${option}'` : ""})`,
 });
 const NUMBER = call("to_number", toNumber);
-const TIMES = [undefined, "dmy", "mdy"].map((order) => call("to_time", toTime, order));
+const [DAY_FIRST, MONTH_FIRST] = [call("to_time", toTime, "dmy"), call("to_time", toTime, "mdy")];
+const TIMES = [call("to_time", toTime), DAY_FIRST, MONTH_FIRST];
 const READERS = [NUMBER, call("to_number", toNumber, ","), ...TIMES];
 const AS_STRING: Reader = { read: String, around: (sql) => `cast(${sql} as text)` };
 const MISSING = /^\s*(?:|-+|\?|n\/?a|nan|null|none|unknown)\s*$/i;
@@ -73,6 +74,11 @@ function readerOf(all: readonly Scalar[]): Reader | undefined {
   return best;
 }
 
+/** Whether these dates leave open if the day or the month comes first. */
+const isOpen = (reader: Reader, values: readonly Scalar[]): boolean =>
+  (reader === DAY_FIRST || reader === MONTH_FIRST) &&
+  values.every((value) => !DAY_FIRST.read(value) === !MONTH_FIRST.read(value));
+
 function doubt(
   cause: string,
   reader: Reader,
@@ -80,7 +86,21 @@ function doubt(
   around = reader.around,
 ): Doubt {
   const lost = values.find((value) => reader.read(value) === undefined);
-  return { cause, around, gap: lost === undefined ? "" : `, which gives null for ${shown(lost)}` };
+  const known = values.find(
+    (value) => isString(value) && !WHOLE_NUMBER.test(value) && reader.read(value) !== undefined,
+  );
+  const effects = [
+    ...(known === undefined || reader === AS_STRING
+      ? []
+      : [`reads ${shown(known)} as ${reader.read(known)}`]),
+    ...(lost === undefined ? [] : [`gives null for ${shown(lost)}`]),
+  ];
+  const other = isOpen(reader, values) ? ". The values fit both 'dmy' and 'mdy'" : "";
+  return {
+    cause,
+    around,
+    effect: effects.length === 0 ? "" : `, which ${effects.join(" and ")}${other}`,
+  };
 }
 
 /** Undefined if the values suit their use. */
@@ -99,7 +119,7 @@ export function doubtAbout(sample: Sample, use: Use): Doubt | undefined {
 
 /** A string never equals a number, and comes after all of them. */
 function ofKinds(sample: Sample, { kind, tests }: Use): Doubt | undefined {
-  const [number, constants] = [sample.number(), tests.map(([, value]) => value)];
+  const [number, constants] = [sample.number, tests.map(([, value]) => value)];
   const numeric = constants.find((value) => !isString(value));
   if (number === undefined && numeric === undefined) return undefined;
   const [string] = sample.strings();
@@ -119,7 +139,7 @@ function ofKinds(sample: Sample, { kind, tests }: Use): Doubt | undefined {
   const isAgainstGap = written.length < constants.filter(isString).length;
   const reader = isAgainstGap
     ? AS_STRING
-    : (readerOf(strings) ?? (kind === "order" && written.length === 0 ? NUMBER : AS_STRING));
+    : (readerOf(strings) ?? (kind === "order" && tests.length > 0 ? NUMBER : AS_STRING));
   return doubt(cause, reader, number === undefined ? strings : [number, ...strings]);
 }
 
@@ -142,12 +162,26 @@ function ofOrder(strings: readonly string[], { tests }: Use): Doubt | undefined 
   const reader =
     strings.length === 0 || (isPlain && tests.length === 0) ? undefined : readerOf(strings);
   if (reader === undefined) return undefined;
+  const by = (one: Reader) => misorderBy(one, strings, tests, isPlain);
+  return by(reader) ?? (isOpen(reader, strings) ? by(MONTH_FIRST) : undefined);
+}
+
+function misorderBy(
+  reader: Reader,
+  all: readonly string[],
+  tests: Use["tests"],
+  isPlain: boolean,
+): Doubt | undefined {
+  // Other strings among the quantities, such as ids with a letter, have no right place.
+  const strings = isPlain
+    ? all
+    : all.filter((text) => MISSING.test(text) || reader.read(text) !== undefined);
   const sorted = strings.toSorted();
   const misplaced = (...pair: string[]): Doubt =>
     doubt(
       `is ordered as a string, so ${pair.sort().map(shown).join(" comes before ")}`,
       reader,
-      strings,
+      all,
     );
   for (const [operator, value] of tests) {
     const bound = reader.read(value);

@@ -26,6 +26,8 @@ let currencies: ReadonlySet<string> | undefined;
 export function toNumber(value: Scalar, mark: unknown = "."): number | bigint | undefined {
   if (typeof value !== "string") return value;
   if (value.length > READ_CHARS_MAX) return undefined;
+  // As `->` gives a string.
+  if (/^".*"$/.test(value)) return toNumber(value.slice(1, -1), mark);
   if (value.startsWith("{")) return ofMessage(value);
   const text = (
     mark === "," ? value.replace(/[.,]/g, (one) => (one === "," ? "." : ",")) : value
@@ -55,7 +57,8 @@ function secondsOf(text: string): number | undefined {
     (sum, part, i) => sum + Number(part ?? 0) * (ISO_SECONDS.at(i - parts.length) ?? 0),
     0,
   );
-  if (/^-?(?:\d+(?:\.\d+)? ?[a-zµ]{1,3} ?)+$/.test(text))
+  // A lone m may be metres, or millions.
+  if (/^-?(?![\d. ]+m$)(?:\d+(?:\.\d+)? ?[a-zµ]{1,3} ?)+$/.test(text))
     seconds =
       text
         .matchAll(/([\d.]+) ?([a-zµ]+)/g)
@@ -87,19 +90,29 @@ export function toTime(value: Scalar, order?: unknown): string | undefined {
     // Lower numbers may be years.
     if (value >= 3000 && value < 100_000)
       given = `${Temporal.Instant.fromEpochMilliseconds(Math.round(Number(value) * DAY * 1000))}`;
-  } else if (order === "dmy" || order === "mdy")
-    given = value.replace(
-      /^(\d\d?)[./-](\d\d?)[./-](\d{4})(?:,? (\d\d?)(?=:))?/,
-      (_, first, second, year, hour) => {
-        const [month, day, hours] = [
-          ...(order === "mdy" ? [first, second] : [second, first]),
-          hour,
-        ].map((part) => part?.padStart(2, "0"));
-        return `${year}-${month}-${day}${hours ? ` ${hours}` : ""}`;
-      },
-    );
+  } else if (value.length <= READ_CHARS_MAX)
+    given = yearFirst(value.replace(/^"(.*)"$/, "$1"), order);
   const nanos = instantOf(given)?.nanos;
   return nanos === undefined
     ? undefined
     : Temporal.Instant.fromEpochNanoseconds(nanos).toString({ fractionalSecondDigits: 9 });
+}
+
+const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
+const YEAR_LAST =
+  /^(\d\d?|[a-z]{3,9})[ ./-](\d\d?|[a-z]{3,9}),?[ ./-](\d{4}|\d\d)(?:,? (\d\d?)(:[\d:.]+) ?([ap]m)?)?$/i;
+
+/** Rewrites a date as spreadsheets show it, or a month, in ISO 8601. Other text stays. */
+function yearFirst(text: string, order: unknown): string {
+  const [, first = "", second = "", year, hour, rest, half] = YEAR_LAST.exec(text) ?? [];
+  const [one = 0, two = 0] = [first, second].map(
+    (part) => MONTHS.indexOf(part.slice(0, 3).toLowerCase()) + 1,
+  );
+  if (year === undefined || (one + two === 0 && order !== "dmy" && order !== "mdy"))
+    return text.replace(/^\d{4}-\d\d$/, "$&-01");
+  const date =
+    one > 0 || (two === 0 && order === "mdy") ? [one || first, second] : [two || second, first];
+  const hours = half ? (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0) : hour;
+  const [month, day, clock] = [...date, hours].map((part) => `${part}`.padStart(2, "0"));
+  return `${year.padStart(4, Number(year) < 69 ? "20" : "19")}-${month}-${day}${rest ? ` ${clock}${rest}` : ""}`;
 }

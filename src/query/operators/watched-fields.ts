@@ -71,12 +71,12 @@ export class WatchedFields {
   get warnings(): string[] {
     return [...this.#fields.values()].flatMap(({ field, kind, strings }) => {
       const doubt = doubtAbout(
-        { number: () => undefined, strings: () => [...strings] },
+        { number: undefined, strings: () => [...strings] },
         { kind, tests: [] },
       );
       const sql = field === "$key" ? "key" : `value->>'$.${field.replaceAll("'", "''")}'`;
       return doubt
-        ? `Field ${field} ${doubt.cause}: use SQL with ${doubt.around(sql)}${doubt.gap}`
+        ? `Field ${field} ${doubt.cause}: use SQL with ${doubt.around(sql)}${doubt.effect}`
         : [];
     });
   }

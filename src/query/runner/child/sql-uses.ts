@@ -1,7 +1,7 @@
 // Finds the fields that a statement names, and tells from their neighbouring words what it does with them.
 
 import type { Use } from "../../operators/mod.ts";
-import type { Word } from "./sql-words.ts";
+import { comparisonAt, type Operand, sqlOf, type Word } from "./sql-words.ts";
 
 /** An expression over one column of some tables, and otherwise only constants. */
 export interface Field {
@@ -13,11 +13,13 @@ export interface Field {
   readonly tables: readonly string[];
 }
 
-/** A use of a field. For a comparison, `operands` are the places of the field and the constants, in their order. */
-export interface FieldUse extends Use {
+/** A use of a field, with the sides of its comparison if it is one. */
+export interface FieldUse extends Pick<Use, "kind"> {
   readonly field: Field;
-  readonly operands: readonly Pick<Word, "at" | "end" | "value">[];
+  readonly sides: readonly Operand[];
 }
+
+type Span = readonly [first: number, last: number];
 
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const COLUMNS = oneOf("value key headers time_ms event_time_ms");
@@ -29,14 +31,14 @@ const COMPUTING = oneOf(
 const PASSING = oneOf(
   "json_extract coalesce ifnull nullif replace trim ltrim rtrim substr substring lower upper",
 );
-const COMPARING = oneOf("< <= > >= = == != <> is in between");
+/** These give one of their arguments. */
+const CHOOSING = oneOf("min max coalesce ifnull");
 /** After these, parentheses are no call. */
-const BEFORE_OPERAND = /^(?:|\W+|select|distinct|where|having|on|by|and|or|not|when|then|else)$/;
+const BEFORE_OPERAND =
+  /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|where|having|on|by|and|or|not|when|then|else)$/;
 const FIELD_CHARS_MAX = 500;
+const NAMESAKES_MAX = 16;
 const USES_MAX = 200;
-
-const sqlOf = ({ text, value }: Word): string =>
-  typeof value === "string" ? `'${value.replaceAll("'", "''")}'` : `${value ?? text}`;
 
 /** The uses of fields in one statement. */
 export class FieldUses {
@@ -45,8 +47,10 @@ export class FieldUses {
   readonly #words: readonly Word[];
   /** By a table's name or alias, and by the index of a `select`. */
   readonly #tables = new Map<string | number, readonly string[]>();
-  /** By alias, and by `select` and column number. Undefined: it is something else. */
-  readonly #named = new Map<string, Field | undefined>();
+  /** The fields behind the columns of the subqueries read so far, by name. A name may stand for several. */
+  readonly #named = new Map<string, readonly Field[]>();
+  /** The same for the query being read, by number. The parts of a `union` share their columns. */
+  #columns: { name?: string; readonly fields: Field[] }[] = [];
 
   constructor(sql: string, words: readonly Word[], tables: readonly string[]) {
     this.#sql = sql;
@@ -65,13 +69,41 @@ export class FieldUses {
     const unknown = /json_(?:each|tree)/i.test(sql) ? [] : tables;
     // A subquery names its columns after the words that use them. Each `select` is read in the order of its end.
     const endOf = ({ select }: Word): number => (words[select]?.group.close ?? -1) >>> 0;
-    for (const [, places] of [...Map.groupBy(words.keys(), (i) => endOf(words[i] as Word))].sort(
-      ([one], [other]) => one - other,
-    )) {
-      let done = -1;
-      for (const i of places)
-        if (i > done && this.all.length < USES_MAX) done = this.#visit(i, unknown);
+    const queries = Map.groupBy(words.keys(), (i) => endOf(words[i] as Word));
+    for (const [, places] of [...queries].sort(([one], [other]) => one - other))
+      this.#read(places, unknown);
+  }
+
+  #read(places: readonly number[], unknown: readonly string[]): void {
+    const [words, mentioned] = [this.#words, new Set<string>()];
+    this.#columns = [];
+    for (const i of places) {
+      const { name, clause, item } = words[i] as Word;
+      const isLast = clause === "select" && /^(?:|[,)]|from)$/.test(this.#text(i + 1));
+      const isAlias =
+        isLast && (this.#text(i - 1) === ")" || !BEFORE_OPERAND.test(this.#text(i - 1)));
+      if (!isAlias && this.all.length < USES_MAX) {
+        mentioned.add(name);
+        this.#visit(i, unknown);
+      }
+      if (isLast) this.#column(item).name ??= name;
     }
+    // As in `with sales(day, amount) as (…)`.
+    const open = words[places[0] ?? 0]?.group.open ?? -1;
+    const list =
+      this.#text(open - 1) === "as" && this.#text(open - 2) === ")"
+        ? words[open - 3]?.group
+        : undefined;
+    this.#columns.forEach(({ name: own = "", fields }, item) => {
+      const name = (list && words[list.open + 2 * item - 1]?.name) ?? own;
+      const others = mentioned.has(name) ? [] : (this.#named.get(name) ?? []);
+      this.#named.set(name, [...new Set([...others, ...fields])].slice(0, NAMESAKES_MAX));
+    });
+  }
+
+  #column(item: number): { name?: string; readonly fields: Field[] } {
+    this.#columns[item] ??= { fields: [] };
+    return this.#columns[item];
   }
 
   #text(i: number): string {
@@ -86,130 +118,101 @@ export class FieldUses {
     );
   }
 
-  /** Returns the index of the last word that it has dealt with. */
-  #visit(i: number, unknown: readonly string[]): number {
+  #visit(i: number, unknown: readonly string[]): void {
     const { name, select, clause, value } = this.#words[i] as Word;
+    const isSorted = /^(?:group|order)$/.test(clause) && this.#isItem(i, i);
+    if (
+      /^[(.]$/.test(this.#text(i + 1)) ||
+      (!isSorted && (value !== undefined || !/\p{L}/u.test(name)))
+    )
+      return;
     const from = this.#text(i - 1) === "." ? i - 2 : i;
-    if (this.#text(i - 1) === "as") this.#named.set(name, undefined);
-    if (/^[(.]$/.test(this.#text(i + 1)) || this.#text(i - 1) === "as") return i;
-    const isOrdinal = value !== undefined && /^(?:group|order)$/.test(clause) && this.#isItem(i, i);
     const tables = this.#tables.get(from < i ? (this.#words[from]?.name ?? "") : select);
-    const isColumn =
-      COLUMNS.has(name) &&
-      (!this.#named.has(name) || (tables && !(clause === "order" && this.#isItem(i, i))));
-    const field = isColumn
-      ? { written: this.#written(from, i), sql: name, column: name, tables: tables ?? unknown }
-      : this.#named.get(isOrdinal ? `${select} ${name}` : name);
-    return field === undefined ? i : this.#follow(field, from, i);
+    const own = this.#columns.find(
+      (one, item) => one && (value === undefined ? one.name === name : item === value),
+    )?.fields;
+    const isColumn = COLUMNS.has(name) && (tables !== undefined || !this.#named.has(name));
+    const below = isColumn
+      ? [{ written: this.#written(from, i), sql: name, column: name, tables: tables ?? unknown }]
+      : this.#named.get(name);
+    for (const field of [...((isSorted ? (own ?? below) : (below ?? own)) ?? [])])
+      this.#follow(field, from, i);
   }
 
   #written(from: number, to: number): string {
     return this.#sql.slice(this.#words[from]?.at, this.#words[to]?.end);
   }
 
-  /** Widens a field over paths and calls, and notes its uses on the way. */
-  #follow(field: Field, from: number, to: number): number {
-    const words = this.#words;
-    const wider = (first: number, last: number): number => {
-      const sql = [
-        ...words.slice(first, from).map(sqlOf),
-        field.sql,
-        ...words.slice(to + 1, last + 1).map(sqlOf),
-      ].join(" ");
-      return sql.length > FIELD_CHARS_MAX
-        ? to
-        : this.#follow({ ...field, sql, written: this.#written(first, last) }, first, last);
-    };
+  /** Makes the words around a field a part of it. */
+  #widen(field: Field, [from, to]: Span, [first, last]: Span): void {
+    const [before, after] = [this.#words.slice(first, from), this.#words.slice(to + 1, last + 1)];
+    const sql = [...before.map(sqlOf), field.sql, ...after.map(sqlOf)].join(" ");
+    if (sql.length <= FIELD_CHARS_MAX)
+      this.#follow({ ...field, sql, written: this.#written(first, last) }, first, last);
+  }
+
+  /** Follows a field outwards, and notes its uses on the way. */
+  #follow(field: Field, from: number, to: number): void {
     const [before, after] = [this.#text(from - 1), this.#text(to + 1)];
-    if (after.startsWith("->"))
-      return words[to + 2]?.value === undefined ? to : wider(from, to + 2);
-    if (before === "||" || after === "||" || before.startsWith("->")) return to;
-    if (ARITHMETIC.has(before) || ARITHMETIC.has(after)) return this.#note(field, "compute", to);
-    if (this.#noteComparison(field, from, to)) return to;
-    const { open, close } = (words[from] as Word).group;
-    const isFirst = open >= 0 && from === open + (before === "distinct" ? 2 : 1);
-    const call = isFirst && /^(?:[,)]|as)$/.test(after) ? this.#text(open - 1) : undefined;
-    if (call === undefined) return this.#noteItem(field, from, to);
-    if (COMPUTING.has(call) || (call === "cast" && !/text|char|lob/.test(this.#text(to + 2))))
-      return this.#note(field, "compute", to);
-    if (call === "min" || call === "max") {
-      this.#note(field, "order", to);
-      return after === ")" ? this.#follow(field, open - 1, close) : to;
+    const isPath = after.startsWith("->");
+    if (!isPath && (before === "||" || after === "||" || before.startsWith("->"))) return;
+    if (isPath || ARITHMETIC.has(before) || ARITHMETIC.has(after)) {
+      if (!isPath) this.#note(field, "compute");
+      const goesOn =
+        (isPath || !ARITHMETIC.has(before)) && this.#words[to + 2]?.value !== undefined;
+      if (goesOn) this.#widen(field, [from, to], [from, to + 2]);
+      return;
     }
-    if (before === "distinct") return this.#note(field, "equal", to);
-    if (after === ")" && BEFORE_OPERAND.test(call)) return this.#follow(field, open, close);
-    const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
-    return PASSING.has(call) && words.slice(to + 1, close).every(isConstant)
-      ? wider(open - 1, close)
-      : to;
+    const sides = comparisonAt(this.#words, from, to);
+    if (sides === undefined) this.#leave(field, from, to);
+    else if (sides[1]?.words[0]?.text !== "null")
+      this.#note(
+        field,
+        sides.some(({ test = "" }) => /^[<>]=?$/.test(test)) ? "order" : "equal",
+        sides,
+      );
   }
 
-  #note(field: Field, kind: Use["kind"], to: number): number {
-    this.all.push({ field, kind, tests: [], operands: [] });
-    return to;
-  }
-
-  /** A field that stands alone in a list, or as a result of `case`. */
-  #noteItem(field: Field, from: number, to: number): number {
-    const { clause, select, item, group } = this.#words[from] as Word;
-    const isResult =
-      /^(?:then|else)$/.test(this.#text(from - 1)) &&
-      /^(?:when|else|end)$/.test(this.#text(to + 1));
-    const isBranch = this.#text(group.open - 1) === "iif" && this.#isItem(from, to);
-    if ((isResult || isBranch) && COMPUTING.has(this.#text(group.open - (isBranch ? 3 : 1))))
-      return this.#note(field, "compute", to);
-    if (!this.#isItem(from, to)) return to;
-    if (/^(?:order|group|partition)$/.test(clause))
-      return this.#note(field, clause === "order" ? "order" : "equal", to);
-    if (clause !== "select") return to;
-    if (this.#text(select + 1) === "distinct") this.#note(field, "equal", to);
-    this.#named.set(`${select} ${item}`, field);
-    const at = this.#text(to + 1) === "as" ? to + 2 : to + 1;
-    if (/^(?:|[,)]|from|over|filter|collate)$/.test(this.#text(at))) return to;
-    this.#named.set(this.#words[at]?.name ?? "", field);
-    return at;
-  }
-
-  #noteComparison(field: Field, from: number, to: number): boolean {
-    const words = this.#words;
-    const next = this.#text(to + 1) === "not" ? to + 2 : to + 1;
-    const isAfter = COMPARING.has(this.#text(next));
-    const operator = this.#text(isAfter ? next : from - 1);
-    if (!COMPARING.has(operator)) return false;
-    const first = this.#text(next + 1) === "not" ? next + 2 : next + 1;
-    if (isAfter && this.#text(first) === "null") return true;
-    let places: (readonly [string, number])[] = [[operator, first]];
-    if (!isAfter)
-      places = [[operator.replace(/[<>]/g, (sign) => (sign === "<" ? ">" : "<")), from - 2]];
-    else if (operator === "between")
-      places = [
-        [">=", first],
-        ["<=", first + 2],
-      ];
-    else if (operator === "in")
-      for (
-        let at = first + 1;
-        words[at]?.value !== undefined && /^[(,]$/.test(this.#text(at - 1));
-        at += 2
+  /** Follows a field out of the list, the call or the `case` in which it stands. */
+  #leave(field: Field, from: number, to: number): void {
+    const {
+      clause,
+      select,
+      item,
+      group: { open, close },
+    } = this.#words[from] as Word;
+    const [before, after, call] = [this.#text(from - 1), this.#text(to + 1), this.#text(open - 1)];
+    if (clause !== "") {
+      if (!this.#isItem(from, to)) return;
+      if (clause === "select") this.#column(item).fields.push(field);
+      if (
+        clause === "select"
+          ? this.#text(select + 1) === "distinct"
+          : /^(?:order|group|partition)$/.test(clause)
       )
-        places.push(["=", at]);
-    const constants = places.flatMap(([test, at]) => {
-      const [word, beside] = [words[at], `${this.#text(at - 1)} ${this.#text(at + 1)}`];
-      const isPart =
-        /->|\|\|/.test(beside) || (typeof word?.value === "string" && /[-+*/%]/.test(beside));
-      return word?.value === undefined ||
-        isPart ||
-        (operator === "between" && this.#text(at - 1) === "(")
-        ? []
-        : [{ ...word, value: word.value, test }];
-    });
-    const own = { at: words[from]?.at ?? 0, end: words[to]?.end ?? 0, value: undefined };
-    this.all.push({
-      field,
-      kind: /^(?:[<>]=?|between)$/.test(operator) ? "order" : "equal",
-      tests: constants.map(({ test, value }) => [test, value]),
-      operands: isAfter ? [own, ...constants] : [...constants, own],
-    });
-    return true;
+        this.#note(field, clause === "order" ? "order" : "equal");
+    } else if (/^(?:then|else) (?:when|else|end)$/.test(`${before} ${after}`))
+      this.#follow(field, open, close);
+    else if (/^(?:[(,]|distinct) (?:[,)]|as)$/.test(`${before} ${after}`)) {
+      const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
+      if (call === "min" || call === "max") this.#note(field, "order");
+      if (COMPUTING.has(call) || (call === "cast" && !/text|char|lob/.test(this.#text(to + 2))))
+        this.#note(field, "compute");
+      else if (before === "distinct") this.#note(field, "equal");
+      else if (
+        before === "(" &&
+        PASSING.has(call) &&
+        this.#words.slice(to + 1, close).every(isConstant)
+      )
+        this.#widen(field, [from, to], [open - 1, close]);
+      else if (CHOOSING.has(call) || (call === "iif" && before === ","))
+        this.#follow(field, open - 1, close);
+      else if (before + after === "()" && BEFORE_OPERAND.test(call))
+        this.#follow(field, open, close);
+    }
+  }
+
+  #note(field: Field, kind: Use["kind"], sides: readonly Operand[] = []): void {
+    this.all.push({ field, kind, sides });
   }
 }

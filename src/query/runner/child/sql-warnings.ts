@@ -12,7 +12,7 @@ import {
 import type { SqlRequest } from "../sql-request.ts";
 import { unmarked } from "./sql-text.ts";
 import { type Field, type FieldUse, FieldUses } from "./sql-uses.ts";
-import { wordsOf } from "./sql-words.ts";
+import { type Operand, sqlOf, wordsOf } from "./sql-words.ts";
 
 /** The rows of one table that are judged. */
 const SAMPLE_ROWS = 5000;
@@ -27,25 +27,48 @@ export function warningsByValues(
   { sql, params }: SqlRequest,
   tables: readonly string[],
 ): string[] {
-  const samples = new Map<string, Sample>();
-  const warnings = new Map<string, string>();
-  for (const use of new FieldUses(sql, wordsOf(sql, params), tables).all)
-    for (const table of use.field.tables) {
-      const { field } = use;
-      const name = `${table} ${field.sql}`;
-      if (warnings.has(name) || (samples.size === FIELDS_MAX && !samples.has(name))) continue;
-      const sample = samples.getOrInsertComputed(name, () => sampleOf(database, table, field));
-      const doubt = doubtAbout(sample, {
-        ...use,
-        tests: use.tests.map(([test, value]) => [test, coerced(field, value)]),
-      });
-      if (doubt !== undefined)
-        warnings.set(
-          name,
-          `Field ${field.written} of ${unmarked(table)} ${doubt.cause}: use ${adviceOf(sql, use, doubt)}${doubt.gap}`,
-        );
-    }
-  return [...warnings.values()];
+  const { all } = new FieldUses(sql, wordsOf(sql, params), tables);
+  return tables.flatMap((table) => {
+    const own = all.filter(({ field }) => field.tables.includes(table));
+    const byField = [...Map.groupBy(own, ({ field }) => field.sql).values()].slice(0, FIELDS_MAX);
+    const samples = samplesOf(
+      database,
+      table,
+      byField.map(([use]) => (use as FieldUse).field),
+    );
+    return byField.flatMap((uses, i) => {
+      for (const use of uses) {
+        const { field, kind, sides } = use;
+        const tests = sides.flatMap(({ test, words }) => {
+          const value = test === undefined ? undefined : constantOf(database, words);
+          return test === undefined || value === undefined
+            ? []
+            : [[test, coerced(field, value)] as const];
+        });
+        const doubt = doubtAbout(samples[i] as Sample, { kind, tests });
+        if (doubt !== undefined)
+          return `Field ${field.written} of ${unmarked(table)} ${doubt.cause}: use ${adviceOf(sql, use, doubt)}${doubt.effect}`;
+      }
+      return [];
+    });
+  });
+}
+
+/** Empty after an error, which the statement itself may never meet. */
+function firstRow(database: DatabaseSync, sql: string, ...values: string[]): readonly unknown[] {
+  try {
+    return Object.values(database.prepare(sql).get(...values) ?? []);
+  } catch {
+    return [];
+  }
+}
+
+/** The value of an expression that needs no table, such as `date('now')`. A bare word at its end counts as an alias. */
+function constantOf(database: DatabaseSync, words: Operand["words"]): Scalar | undefined {
+  if (words.length < 2 && words[0]?.value !== undefined) return words[0].value;
+  if (words.some(({ text }) => text === "select" || text === "values")) return undefined;
+  const [value] = firstRow(database, `select ${words.map(sqlOf).join(" ")}`);
+  return typeof value === "object" ? undefined : (value as Scalar | undefined);
 }
 
 /** A column itself has a type, to which SQLite converts a constant. */
@@ -54,49 +77,61 @@ function coerced({ sql }: Field, value: Scalar): Scalar {
   return sql.endsWith("_ms") && WHOLE_NUMBER.test(`${value}`) ? Number(value) : value;
 }
 
-function adviceOf(sql: string, { field, operands }: FieldUse, { around }: Doubt): string {
+/** The whole comparison, if there is one, with the remedy around each side that needs it. */
+function adviceOf(sql: string, { field, sides }: FieldUse, { around }: Doubt): string {
   const takesNumbers = around("").startsWith("to_number");
-  const parts = operands.map(({ at, end, value }, i) => {
-    const stays = takesNumbers && value !== undefined && typeof value !== "string";
+  const parts = sides.map(({ words }, i) => {
+    const at = words[0]?.at;
+    const text = sql.slice(at, words.at(-1)?.end);
+    const isNumber = words.every(
+      (word) => typeof word.value === "number" || /^[-+*/]$/.test(word.text),
+    );
     return (
-      sql.slice(operands[i - 1]?.end ?? at, at) +
-      (stays ? sql.slice(at, end) : around(sql.slice(at, end)))
+      sql.slice(sides[i - 1]?.words.at(-1)?.end ?? at, at) +
+      (takesNumbers && isNumber ? text : around(text))
     );
   });
-  const advice = parts.join("") + (/^\s*(?:not\s+)?in\b/i.test(parts[1] ?? "") ? ")" : "");
-  return parts.length < 2 || advice.length > ADVICE_CHARS_MAX ? around(field.written) : advice;
+  const advice = parts.join("") + (sides[1]?.test === "in" ? ")" : "");
+  const isWhole = sides.length > 0 && sides.every(({ words }) => words.length > 0);
+  return isWhole && advice.length <= ADVICE_CHARS_MAX ? advice : around(field.written);
 }
 
-function sampleOf(database: DatabaseSync, table: string, { sql, column }: Field): Sample {
-  const cell = (text: string, ...values: string[]): unknown => {
-    try {
-      return database.prepare(text).get(...values)?.[0] ?? undefined;
-    } catch {
-      // The statement itself may never meet the row that fails.
-      return undefined;
-    }
-  };
+/** One pass finds the kinds of all fields, since numbers sort first and strings last. */
+function samplesOf(database: DatabaseSync, table: string, fields: readonly Field[]): Sample[] {
+  if (fields.length === 0) return [];
   const from = `from "${table.replaceAll('"', '""')}"`;
-  const rows = Number(cell(`select max(rowid) ${from}`) ?? 0);
+  const rows = Number(firstRow(database, `select max(rowid) ${from}`)[0] ?? 0);
   const rowOf = (_: unknown, i: number): number =>
     1 + Math.floor(((i + ((i * GOLDEN_RATIO) % 1)) * rows) / SAMPLE_ROWS);
   const chosen =
     rows > SAMPLE_ROWS ? [`[${Array.from({ length: SAMPLE_ROWS }, rowOf)},${rows}]`] : [];
-  const value = /->|json_/.test(sql) ? `iif(json_valid(${column}), ${sql}, null)` : sql;
-  const values = `from (select ${value} as v ${from} ${chosen.length > 0 ? "where rowid in (select atom from json_each(?))" : ""})`;
-  let number: [unknown] | undefined;
-  let strings: string[] | undefined;
-  return {
-    number() {
-      number ??= [
-        cell(`select v ${values} where typeof(v) in ('integer', 'real') limit 1`, ...chosen),
-      ];
-      return number[0] as number | bigint | undefined;
-    },
-    strings() {
-      const all = `select json_group_array(substr(v, 1, ${READ_CHARS_MAX + 1})) ${values} where typeof(v) = 'text'`;
-      strings ??= [...new Set<string>(JSON.parse(`${cell(all, ...chosen) ?? "[]"}`))];
-      return strings;
-    },
+  const where = chosen.length > 0 ? "where rowid in (select atom from json_each(?))" : "";
+  const select = (some: readonly Field[], result: (name: string) => string): readonly unknown[] => {
+    const values = some.map(
+      ({ sql, column }, i) =>
+        `${/->|json_/.test(sql) ? `iif(json_valid(${column}), ${sql}, null)` : sql} as v${i}`,
+    );
+    // With a limit, SQLite computes each value once.
+    return firstRow(
+      database,
+      `select ${some.map((_, i) => result(`v${i}`))} from (select ${values} ${from} ${where} limit -1)`,
+      ...chosen,
+    );
   };
+  const endsOf = (name: string): string =>
+    `iif(typeof(min(${name})) in ('integer', 'real'), min(${name}), null), typeof(max(${name}))`;
+  const stringsOf = (name: string): string =>
+    `json_group_array(substr(${name}, 1, ${READ_CHARS_MAX + 1})) filter (where typeof(${name}) = 'text')`;
+  const ends = select(fields, endsOf);
+  return fields.map((field, i) => {
+    const [least, lastType] = ends.length > 0 ? ends.slice(2 * i) : select([field], endsOf);
+    let strings: string[] | undefined = lastType === "text" || lastType === "blob" ? undefined : [];
+    return {
+      number: (least ?? undefined) as Sample["number"],
+      strings() {
+        strings ??= [...new Set<string>(JSON.parse(`${select([field], stringsOf)[0] ?? "[]"}`))];
+        return strings;
+      },
+    };
+  });
 }

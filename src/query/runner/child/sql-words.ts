@@ -13,7 +13,7 @@ export interface Word {
   readonly end: number;
   /** Of a literal or a parameter. */
   readonly value: Scalar | undefined;
-  /** The indexes of the parentheses around it; -1 without any. */
+  /** The indexes of the parentheses around it, or of `case` and `end`; -1 without any. */
   readonly group: { readonly open: number; close: number };
   readonly clause: string;
   /** The number of its item in the clause's list, from 1. */
@@ -22,9 +22,8 @@ export interface Word {
   readonly select: number;
 }
 
-const NUMBER = /-?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?(?!\w)/iy;
+const NUMBER = /(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?(?!\w)/iy;
 const OPERATOR = /->>?|[<>=!]=|<>|<<|>>|\|\|/y;
-const BEFORE_SIGN = /^(?:[<>=!]+|[(,]|between|and|or|where)$/;
 const CLAUSE = /^(?:select|from|where|group|having|order|limit)$/;
 
 /** The words of a statement that SQLite has accepted. */
@@ -37,15 +36,14 @@ export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[
     const last = words.at(-1);
     if (at < (last?.end ?? 0)) continue;
     [NUMBER.lastIndex, OPERATOR.lastIndex] = [at, at];
-    const number =
-      token !== "-" || BEFORE_SIGN.test(last?.text ?? "") ? NUMBER.exec(sql)?.[0] : undefined;
+    const number = NUMBER.exec(sql)?.[0];
     const written = number ?? OPERATOR.exec(sql)?.[0] ?? token;
     const text = written.toLowerCase();
     const given =
       number === undefined
         ? (params[(numberAt.get(at) ?? 0) - 1] ?? literalOf(written))
         : Number(number);
-    if (text === ")") {
+    if (text === (words[scope.group.open]?.text === "case" ? "end" : ")")) {
       scope.group.close = words.length;
       scope = outer.pop() ?? scope;
     }
@@ -58,7 +56,7 @@ export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[
       typeof given === "boolean" ? Number(given) : given,
     ];
     words.push({ ...scope, text, name, at, end: at + written.length, value });
-    if (text !== "(") continue;
+    if (text !== "(" && text !== "case") continue;
     outer.push(scope);
     scope = { ...scope, group: { open: words.length - 1, close: -1 }, clause: "" };
   }
@@ -68,4 +66,71 @@ export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[
 function literalOf(token: string): string | boolean | undefined {
   if (token.startsWith("'")) return token.slice(1, -1).replaceAll("''", "'");
   return /^(?:true|false)$/i.test(token) ? token.length === 4 : undefined;
+}
+
+/** A word as SQL that needs no parameters. */
+export const sqlOf = ({ text, value }: Word): string =>
+  typeof value === "string"
+    ? `'${value.replaceAll("'", "''")}'`
+    : /^[\d.]/.test(text)
+      ? text
+      : `${value ?? text}`;
+
+/** One side of a comparison. `test` is the operator between the field and it; the field's own side has none. */
+export interface Operand {
+  readonly words: readonly Word[];
+  readonly test?: string;
+}
+
+const COMPARING = /^(?:[<>=!]=|[<>=]|<>|is|in|between)$/;
+const BOUNDARY =
+  /^(?:,|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate)$/;
+const OPERAND_WORDS_MAX = 100;
+
+/** The words from an index on, forwards or backwards, that bind more tightly than a comparison. */
+function operandAt(words: readonly Word[], first: number, step: 1 | -1): readonly Word[] {
+  const group = words[first]?.group;
+  const found: Word[] = [];
+  for (
+    let at = first;
+    at !== group?.open && at !== group?.close && found.length < OPERAND_WORDS_MAX;
+    at += step
+  ) {
+    const word = words[at];
+    if (
+      word === undefined ||
+      (word.group === group && (BOUNDARY.test(word.text) || COMPARING.test(word.text)))
+    )
+      break;
+    found.push(word);
+  }
+  return step > 0 ? found : found.reverse();
+}
+
+/** The sides of the comparison that some words are one side of, in their order; undefined if they are none. */
+export function comparisonAt(
+  words: readonly Word[],
+  from: number,
+  to: number,
+): readonly Operand[] | undefined {
+  const text = (i: number): string => words[i]?.text ?? "";
+  const next = text(to + 1) === "not" ? to + 2 : to + 1;
+  const [operator, sides]: [string, Operand[]] = [
+    text(next),
+    [{ words: words.slice(from, to + 1) }],
+  ];
+  if (!COMPARING.test(operator)) {
+    const test = text(from - 1).replace(/[<>]/g, (sign) => (sign === "<" ? ">" : "<"));
+    return /^[<>=!]+$/.test(test)
+      ? [{ words: operandAt(words, from - 2, -1), test }, ...sides]
+      : undefined;
+  }
+  let at = operator === "in" || text(next + 1) === "not" ? next + 2 : next + 1;
+  do {
+    const test = operator === "between" ? `${"><"[sides.length - 1]}=` : operator;
+    const side = operandAt(words, at, 1);
+    sides.push({ words: side, test });
+    at += side.length + 1;
+  } while (operator === "in" ? text(at - 1) === "," : operator === "between" && sides.length < 3);
+  return sides;
 }

@@ -26,7 +26,7 @@ export async function confirmGuesses(): Promise<boolean> {
   const lines = createInterface({ input: process.stdin, signal });
   for await (const line of lines) {
     lines.close();
-    if (!/^\s*no?\s*$/i.test(line)) return /^\s*(y|yes)?\s*$/i.test(line);
+    if (!/^\s*n(?:o|ope|ah|ein|on)?\W*$/i.test(line)) return /^\s*(y|yes)?\s*$/i.test(line);
     throw new FatalError(
       "check_failed",
       "Nothing was stored: --dry-run shows what an option changes",

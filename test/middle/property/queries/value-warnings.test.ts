@@ -118,6 +118,9 @@ await write("shop", [
     id: 7,
     weight: "9 kg",
     sku: "ABC9",
+    month: "12/01/23 9:30 PM",
+    named: "31-Dec-2023",
+    bill: "536365",
     at: "2024-05-01T10:00:00Z",
   },
   {
@@ -128,11 +131,39 @@ await write("shop", [
     id: "A7",
     weight: "10 kg",
     sku: "ABC10",
+    month: "02/01/24 9:30 AM",
+    named: "05 Jan 2024",
+    bill: "C536379",
     at: "2024-05-02T00:00:00Z",
   },
 ]);
 
 test.each([
+  [
+    "1 from shop where time_ms between '2024-05' and date('now') limit 1",
+    "to_time(time_ms) between to_time('2024-05') and to_time(date('now'))",
+  ],
+  [
+    "1 from shop where time_ms/1000 > strftime('%s')",
+    "to_number(time_ms/1000) > to_number(strftime('%s'))",
+  ],
+  [
+    "1 from shop where value->>'month' >= '2024-02-01'",
+    "to_time(value->>'month', 'mdy') >= to_time('2024-02-01', 'mdy')",
+  ],
+  ["max(value->>'named') from shop order by value->>'bill'", "to_time(value->>'named')"],
+  [
+    "sum(t) from (select value->>'n' t from shop union all select value->>'took' from shop)",
+    "to_number(value->>'took')",
+  ],
+  [
+    "count(*) as t from (select value->>'took' as t from shop) where t > 10*5",
+    "to_number(t) > 10*5",
+  ],
+  [
+    "(with x(t) as (select coalesce(value->>'n', value->>'took') from shop) select sum(x.t) from x)",
+    "to_number(value->>'took')",
+  ],
   [
     "avg(json_extract(s.value, '$.price')) from shop s",
     "to_number(json_extract(s.value, '$.price'), ',')",
@@ -169,7 +200,7 @@ test.each([
   ],
 ])("select %s", async (rest, advice) => {
   const { warnings } = await ask("sql", `select ${rest}`);
-  expect(warnings.map((text) => text.split(": use ")[1])).toEqual(advice ? [advice] : []);
+  expect(warnings.map((text) => text.split(/: use |, which/)[1])).toEqual(advice ? [advice] : []);
 });
 
 test("CSV has skips and warnings in its headers, escaped", async () => {

@@ -65,6 +65,9 @@ function readerOf(all: readonly Scalar[]): Reader | undefined {
     read: (value) => toNumber(`${value}`.replace(unit, "")),
     around: (sql) => `to_number(replace(${sql}, '${unit}', ''))`,
   };
+  // Without other units of time, m may be metres or millions.
+  if (unit.trim() === "m" && !all.some((value) => /\d ?(?:[mµun]?s|h|d)/.test(`${value}`)))
+    return withoutUnit;
   let [best, most]: [Reader | undefined, number] = [undefined, values.length / 2 - 0.1];
   for (const reader of [...READERS, withoutUnit]) {
     if (most === values.length) break;

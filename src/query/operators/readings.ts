@@ -57,8 +57,7 @@ function secondsOf(text: string): number | undefined {
     (sum, part, i) => sum + Number(part ?? 0) * (ISO_SECONDS.at(i - parts.length) ?? 0),
     0,
   );
-  // A lone m may be metres, or millions.
-  if (/^-?(?![\d. ]+m$)(?:\d+(?:\.\d+)? ?[a-zµ]{1,3} ?)+$/.test(text))
+  if (/^-?(?:\d+(?:\.\d+)? ?[a-zµ]{1,3} ?)+$/.test(text))
     seconds =
       text
         .matchAll(/([\d.]+) ?([a-zµ]+)/g)
@@ -99,8 +98,9 @@ export function toTime(value: Scalar, order?: unknown): string | undefined {
 }
 
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
+/** It leaves out versions such as 1.2.10. */
 const YEAR_LAST =
-  /^(\d\d?|[a-z]{3,9})[ ./-](\d\d?|[a-z]{3,9}),?[ ./-](\d{4}|\d\d)(?:,? (\d\d?)(:[\d:.]+) ?([ap]m)?)?$/i;
+  /^(?!(?:\d\.\d+|\d+\.\d)\.\d\d$)(\d\d?|[a-z]{3,9})[ ./-](\d\d?|[a-z]{3,9}),?[ ./-](\d{4}|\d\d)(?:,? (\d\d?)(:[\d:.]+) ?([ap]m)?)?$/i;
 
 /** Rewrites a date as spreadsheets show it, or a month, in ISO 8601. Other text stays. */
 function yearFirst(text: string, order: unknown): string {

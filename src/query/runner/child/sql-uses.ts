@@ -1,17 +1,8 @@
 // Finds the fields that a statement names, and tells from their neighbouring words what it does with them.
 
 import type { Use } from "../../operators/mod.ts";
+import { type Column, type Field, Scopes } from "./sql-scopes.ts";
 import { comparisonAt, type Operand, sqlOf, type Word } from "./sql-words.ts";
-
-/** An expression over one column of some tables, and otherwise only constants. */
-export interface Field {
-  /** As the statement spells it. */
-  readonly written: string;
-  /** The same without its table and without parameters. */
-  readonly sql: string;
-  readonly column: string;
-  readonly tables: readonly string[];
-}
 
 /** A use of a field, with the sides of its comparison if it is one. */
 export interface FieldUse extends Pick<Use, "kind"> {
@@ -22,7 +13,6 @@ export interface FieldUse extends Pick<Use, "kind"> {
 type Span = readonly [first: number, last: number];
 
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
-const COLUMNS = oneOf("value key headers time_ms event_time_ms");
 const ARITHMETIC = oneOf("+ - * / %");
 const COMPUTING = oneOf(
   "sum total avg median percentile percentile_cont percentile_disc round abs ceil ceiling floor trunc sqrt pow power exp ln log log10 log2 mod sign",
@@ -37,7 +27,7 @@ const CHOOSING = oneOf("min max coalesce ifnull");
 const BEFORE_OPERAND =
   /^(?:|[-+*/%<>=!|&~(,.]+|select|distinct|where|having|on|by|and|or|not|when|then|else)$/;
 const FIELD_CHARS_MAX = 500;
-const NAMESAKES_MAX = 16;
+const COLUMN_FIELDS_MAX = 16;
 const USES_MAX = 200;
 
 /** The uses of fields in one statement. */
@@ -45,65 +35,47 @@ export class FieldUses {
   readonly all: FieldUse[] = [];
   readonly #sql: string;
   readonly #words: readonly Word[];
-  /** By a table's name or alias, and by the index of a `select`. */
-  readonly #tables = new Map<string | number, readonly string[]>();
-  /** The fields behind the columns of the subqueries read so far, by name. A name may stand for several. */
-  readonly #named = new Map<string, readonly Field[]>();
-  /** The same for the query being read, by number. The parts of a `union` share their columns. */
-  #columns: { name?: string; readonly fields: Field[] }[] = [];
+  readonly #scopes: Scopes;
+  /** The columns of the query being read, which the parts of a `union` share, and the place of the current one. */
+  #columns: Column[] = [];
+  #place = 0;
 
   constructor(sql: string, words: readonly Word[], tables: readonly string[]) {
     this.#sql = sql;
     this.#words = words;
-    for (const [i, { name, clause, select }] of words.entries()) {
-      const table =
-        clause === "from" &&
-        this.#text(i + 1) !== "." &&
-        tables.find((one) => one.toLowerCase() === name);
-      const alias = words[this.#text(i + 1) === "as" ? i + 2 : i + 1]?.name ?? name;
-      if (table)
-        for (const key of [name, alias, select])
-          this.#tables.set(key, [...new Set(this.#tables.get(key)).add(table)]);
-    }
-    // The rows of `json_each` have a `key` and a `value` too.
-    const unknown = /json_(?:each|tree)/i.test(sql) ? [] : tables;
+    this.#scopes = new Scopes(words, tables);
     // A subquery names its columns after the words that use them. Each `select` is read in the order of its end.
     const endOf = ({ select }: Word): number => (words[select]?.group.close ?? -1) >>> 0;
     const queries = Map.groupBy(words.keys(), (i) => endOf(words[i] as Word));
-    for (const [, places] of [...queries].sort(([one], [other]) => one - other))
-      this.#read(places, unknown);
+    for (const [, places] of [...queries].sort(([one], [other]) => one - other)) this.#read(places);
   }
 
-  #read(places: readonly number[], unknown: readonly string[]): void {
-    const [words, mentioned] = [this.#words, new Set<string>()];
+  #read(places: readonly number[]): void {
     this.#columns = [];
     for (const i of places) {
-      const { name, clause, item } = words[i] as Word;
-      const isLast = clause === "select" && /^(?:|[,)]|from)$/.test(this.#text(i + 1));
-      const isAlias =
-        isLast && (this.#text(i - 1) === ")" || !BEFORE_OPERAND.test(this.#text(i - 1)));
-      if (!isAlias && this.all.length < USES_MAX) {
-        mentioned.add(name);
-        this.#visit(i, unknown);
+      const { text, name, clause, select } = this.#words[i] as Word;
+      if (text === "select") this.#place = 0;
+      const isLast = clause === "select" && /^(?:|[,)]|from|union)$/.test(this.#text(i + 1));
+      const qualifier = this.#text(i - 1) === "." ? this.#words[i - 2]?.name : undefined;
+      const isAlias = isLast && !BEFORE_OPERAND.test(this.#text(i - 1));
+      if (!isAlias && this.all.length < USES_MAX) this.#visit(i, qualifier);
+      if (!isLast) continue;
+      for (const ended of text === "*"
+        ? this.#scopes.all(select, qualifier)
+        : [{ name, fields: [] }]) {
+        this.#add(ended.fields).name ??= ended.name;
+        this.#place += 1;
       }
-      if (isLast) this.#column(item).name ??= name;
     }
-    // As in `with sales(day, amount) as (…)`.
-    const open = words[places[0] ?? 0]?.group.open ?? -1;
-    const list =
-      this.#text(open - 1) === "as" && this.#text(open - 2) === ")"
-        ? words[open - 3]?.group
-        : undefined;
-    this.#columns.forEach(({ name: own = "", fields }, item) => {
-      const name = (list && words[list.open + 2 * item - 1]?.name) ?? own;
-      const others = mentioned.has(name) ? [] : (this.#named.get(name) ?? []);
-      this.#named.set(name, [...new Set([...others, ...fields])].slice(0, NAMESAKES_MAX));
-    });
+    this.#scopes.define(this.#words[places[0] ?? 0]?.group.open ?? -1, this.#columns);
   }
 
-  #column(item: number): { name?: string; readonly fields: Field[] } {
-    this.#columns[item] ??= { fields: [] };
-    return this.#columns[item];
+  #add(fields: Iterable<Field>): Column {
+    const column = this.#columns[this.#place] ?? { fields: new Set() };
+    this.#columns[this.#place] = column;
+    for (const field of fields)
+      if (column.fields.size < COLUMN_FIELDS_MAX) column.fields.add(field);
+    return column;
   }
 
   #text(i: number): string {
@@ -118,25 +90,16 @@ export class FieldUses {
     );
   }
 
-  #visit(i: number, unknown: readonly string[]): void {
-    const { name, select, clause, value } = this.#words[i] as Word;
+  #visit(i: number, qualifier: string | undefined): void {
+    const { text, name, select, clause, value } = this.#words[i] as Word;
     const isSorted = /^(?:group|order)$/.test(clause) && this.#isItem(i, i);
-    if (
-      /^[(.]$/.test(this.#text(i + 1)) ||
-      (!isSorted && (value !== undefined || !/\p{L}/u.test(name)))
-    )
-      return;
-    const from = this.#text(i - 1) === "." ? i - 2 : i;
-    const tables = this.#tables.get(from < i ? (this.#words[from]?.name ?? "") : select);
-    const own = this.#columns.find(
-      (one, item) => one && (value === undefined ? one.name === name : item === value),
-    )?.fields;
-    const isColumn = COLUMNS.has(name) && (tables !== undefined || !this.#named.has(name));
-    const below = isColumn
-      ? [{ written: this.#written(from, i), sql: name, column: name, tables: tables ?? unknown }]
-      : this.#named.get(name);
-    for (const field of [...((isSorted ? (own ?? below) : (below ?? own)) ?? [])])
-      this.#follow(field, from, i);
+    const isName = value === undefined && /^[\p{L}_"`[]/u.test(text) && text !== "end";
+    if (/^[(.]$/.test(this.#text(i + 1)) || !(isName || isSorted)) return;
+    const own = qualifier
+      ? undefined
+      : this.#columns.find((one, at) => (isName ? one.name === name : at + 1 === value));
+    const column = (isSorted && own) || (this.#scopes.find(select, qualifier, name) ?? own);
+    for (const field of [...(column?.fields ?? [])]) this.#follow(field, qualifier ? i - 2 : i, i);
   }
 
   #written(from: number, to: number): string {
@@ -178,13 +141,12 @@ export class FieldUses {
     const {
       clause,
       select,
-      item,
       group: { open, close },
     } = this.#words[from] as Word;
     const [before, after, call] = [this.#text(from - 1), this.#text(to + 1), this.#text(open - 1)];
     if (clause !== "") {
       if (!this.#isItem(from, to)) return;
-      if (clause === "select") this.#column(item).fields.push(field);
+      if (clause === "select") this.#add([field]);
       if (
         clause === "select"
           ? this.#text(select + 1) === "distinct"

@@ -10,8 +10,9 @@ import {
   WHOLE_NUMBER,
 } from "../../operators/mod.ts";
 import type { SqlRequest } from "../sql-request.ts";
+import type { Field } from "./sql-scopes.ts";
 import { unmarked } from "./sql-text.ts";
-import { type Field, type FieldUse, FieldUses } from "./sql-uses.ts";
+import { type FieldUse, FieldUses } from "./sql-uses.ts";
 import { type Operand, sqlOf, wordsOf } from "./sql-words.ts";
 
 /** The rows of one table that are judged. */
@@ -29,7 +30,7 @@ export function warningsByValues(
 ): string[] {
   const { all } = new FieldUses(sql, wordsOf(sql, params), tables);
   return tables.flatMap((table) => {
-    const own = all.filter(({ field }) => field.tables.includes(table));
+    const own = all.filter(({ field }) => field.table === table);
     const byField = [...Map.groupBy(own, ({ field }) => field.sql).values()].slice(0, FIELDS_MAX);
     const samples = samplesOf(
       database,

@@ -16,8 +16,6 @@ export interface Word {
   /** The indexes of the parentheses around it, or of `case` and `end`; -1 without any. */
   readonly group: { readonly open: number; close: number };
   readonly clause: string;
-  /** The number of its item in the clause's list, from 1. */
-  readonly item: number;
   /** The index of its `select`. */
   readonly select: number;
 }
@@ -30,7 +28,7 @@ const CLAUSE = /^(?:select|from|where|group|having|order|limit)$/;
 export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[]): Word[] {
   const words: Word[] = [];
   const { numberAt } = parametersOf(sql);
-  let scope = { group: { open: -1, close: -1 }, clause: "", item: 1, select: -1 };
+  let scope = { group: { open: -1, close: -1 }, clause: "", select: -1 };
   const outer: (typeof scope)[] = [];
   for (const { text: token, at } of tokensOf(sql)) {
     const last = words.at(-1);
@@ -48,11 +46,10 @@ export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[
       scope = outer.pop() ?? scope;
     }
     if (CLAUSE.test(text) || text === "by")
-      [scope.clause, scope.item] = [text === "by" ? (last?.text ?? "") : text, 1];
+      scope.clause = text === "by" ? (last?.text ?? "") : text;
     if (text === "select") scope.select = words.length;
-    if (text === ",") scope.item += 1;
     const [name, value] = [
-      /^["`[]/.test(text) ? text.slice(1, -1) : text,
+      /^["'`[]/.test(text) ? text.slice(1, -1) : text,
       typeof given === "boolean" ? Number(given) : given,
     ];
     words.push({ ...scope, text, name, at, end: at + written.length, value });

@@ -140,6 +140,19 @@ await write("shop", [
 
 test.each([
   [
+    "(with a as (select value->>'took' x from shop), b as (select sum(to_number(x)) x from a) select a.x / b.x from a, b)",
+    "to_number(value->>'took')",
+  ],
+  [
+    "sum(b.x) from (select value->>'took' x from shop) a, (select value->>'n' x from shop) b",
+    undefined,
+  ],
+  ["* from (select *, value->>'took' as '2024' from shop) order by 7", "to_number(value->>'took')"],
+  [
+    "sum(replace(value->>'took', '9s', '5m')) from shop",
+    "to_number(replace(value->>'took', '9s', '5m'))",
+  ],
+  [
     "1 from shop where time_ms between '2024-05' and date('now') limit 1",
     "to_time(time_ms) between to_time('2024-05') and to_time(date('now'))",
   ],

@@ -1,0 +1,90 @@
+// Tells which fields of records stand behind a name in a statement. Tables, subqueries and `with` are all lists of columns.
+
+import type { Word } from "./sql-words.ts";
+
+/** An expression over one column of a table, and otherwise only constants. */
+export interface Field {
+  /** As the statement spells it. */
+  readonly written: string;
+  /** The same without its table and without parameters. */
+  readonly sql: string;
+  readonly column: string;
+  readonly table: string;
+}
+
+/** It has several fields after `union` or `coalesce`, and none if it is computed in another way. */
+export interface Column {
+  name?: string | undefined;
+  readonly fields: Set<Field>;
+}
+
+const STORED = ["partition", "offset", "time_ms", "key", "value", "headers"];
+const OF_JSON_EACH = ["key", "value"].map((name) => ({ name, fields: new Set<Field>() }));
+
+/** What each `select` of a statement reads from. */
+export class Scopes {
+  readonly #words: readonly Word[];
+  /** By name, and for a subquery by the index of its parenthesis. */
+  readonly #relations = new Map<string | number, readonly Column[]>();
+  readonly #sources = new Map<
+    number,
+    { readonly key: string | number; readonly alias: string | undefined }[]
+  >();
+
+  constructor(words: readonly Word[], tables: readonly string[]) {
+    this.#words = words;
+    const names = words.some(({ name }) => name === "event_time_ms")
+      ? [...STORED, "event_time_ms", "header_list"]
+      : STORED;
+    for (const table of tables)
+      this.#relations.set(
+        table.toLowerCase(),
+        names.map((name) => ({
+          name,
+          fields: new Set(
+            /^(?:partition|offset)$/.test(name)
+              ? []
+              : [{ written: name, sql: name, column: name, table }],
+          ),
+        })),
+      );
+    for (const [i, { clause, select, name, text }] of words.entries()) {
+      if (clause !== "from" || !/^(?:from|join|,)$/.test(words[i - 1]?.text ?? "")) continue;
+      const open = [i, i + 1].find((at) => words[at]?.text === "(");
+      const next = (open === undefined ? i : (words[open + 1]?.group.close ?? i)) + 1;
+      const alias = words[words[next]?.text === "as" ? next + 1 : next]?.name;
+      this.#sources.getOrInsert(select, []).push({ key: text === "(" ? i : name, alias });
+    }
+  }
+
+  /** Takes the columns of the query in the parentheses that open at an index. */
+  define(open: number, columns: readonly Column[]): void {
+    const words = this.#words;
+    this.#relations.set(open, columns);
+    let at = open - 1;
+    while (/^(?:not|materialized)$/.test(words[at]?.text ?? "")) at -= 1;
+    if (words[at]?.text !== "as") return;
+    // As in `with sales(day, amount) as (…)`.
+    const list = words[at - 1]?.text === ")" ? words[at - 2]?.group.open : undefined;
+    const named = columns.map((one, i) =>
+      list === undefined ? one : { ...one, name: words[list + 2 * i + 1]?.name },
+    );
+    this.#relations.set(words[(list ?? at) - 1]?.name ?? "", named);
+  }
+
+  /** The columns of `*` in a `select`. */
+  all(select: number, qualifier: string | undefined): Column[] {
+    return (this.#sources.get(select) ?? [])
+      .filter(({ key, alias }) => [undefined, key, alias].includes(qualifier))
+      .flatMap(({ key }) => this.#relations.get(key) ?? OF_JSON_EACH);
+  }
+
+  /** Looks in a `select`, and then in those around it. */
+  find(select: number, qualifier: string | undefined, name: string): Column | undefined {
+    const outer = this.#words[this.#words[select]?.group.open ?? -1]?.select;
+    return (
+      this.all(select, qualifier).find((one) => one.name === name) ??
+      (outer === undefined ? undefined : this.find(outer, qualifier, name))
+    );
+  }
+}

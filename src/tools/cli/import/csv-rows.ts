@@ -126,7 +126,8 @@ async function typedRows(
     keyless,
     longest: longest && rowOf(longest),
     table: {
-      reading: JSON.stringify([names, options]),
+      // A note advises --text to confirm a guess, and that must not store a grown file again.
+      reading: JSON.stringify([names, { ...options, texts: [] }]),
       typedBy: (first) => typedRows(source, layout, options, () => undefined, first),
     },
     async *read() {

@@ -61,7 +61,7 @@ export async function storedRowsOf(load: Load, { note }: Listener): Promise<numb
   if (earlier === undefined || earlier.stored === 0) return 0;
   const digests = await digestsOf(load.rows, earlier.stored);
   if (digests.digest === earlier.digest) return earlier.stored;
-  if (await hasSameCells(load.rows, digests, earlier)) {
+  if (ofContent === undefined && (await hasSameCells(load.rows, digests, earlier))) {
     note(`The new rows change the type of a column; the ${earlier.stored} stored rows keep theirs`);
     return earlier.stored;
   }

@@ -74,9 +74,13 @@ export class Scopes {
 
   /** The columns of `*` in a `select`. */
   all(select: number, qualifier: string | undefined): Column[] {
-    return (this.#sources.get(select) ?? [])
-      .filter(({ key, alias }) => [undefined, key, alias].includes(qualifier))
-      .flatMap(({ key }) => this.#relations.get(key) ?? OF_JSON_EACH);
+    const sources = this.#sources.get(select) ?? [];
+    const by = sources.some(({ alias }) => alias === qualifier) ? "alias" : "key";
+    return sources
+      .filter((one) => qualifier === undefined || one[by] === qualifier)
+      .flatMap(
+        ({ key }) => this.#relations.get(key) ?? (/^json/.test(`${key}`) ? OF_JSON_EACH : []),
+      );
   }
 
   /** Looks in a `select`, and then in those around it. */

@@ -53,7 +53,7 @@ export class FieldUses {
   #read(places: readonly number[]): void {
     this.#columns = [];
     for (const i of places) {
-      const { text, name, clause, select } = this.#words[i] as Word;
+      const { text, name, clause, select, value } = this.#words[i] as Word;
       if (text === "select") this.#place = 0;
       const isLast = clause === "select" && /^(?:|[,)]|from|union)$/.test(this.#text(i + 1));
       const qualifier = this.#text(i - 1) === "." ? this.#words[i - 2]?.name : undefined;
@@ -62,7 +62,7 @@ export class FieldUses {
       if (!isLast) continue;
       for (const ended of text === "*"
         ? this.#scopes.all(select, qualifier)
-        : [{ name, fields: [] }]) {
+        : [{ name: isAlias || value === undefined ? name : "", fields: [] }]) {
         this.#add(ended.fields).name ??= ended.name;
         this.#place += 1;
       }
@@ -91,9 +91,15 @@ export class FieldUses {
   }
 
   #visit(i: number, qualifier: string | undefined): void {
-    const { text, name, select, clause, value } = this.#words[i] as Word;
-    const isSorted = /^(?:group|order)$/.test(clause) && this.#isItem(i, i);
-    const isName = value === undefined && /^[\p{L}_"`[]/u.test(text) && text !== "end";
+    const { text, name, select, clause, value, group } = this.#words[i] as Word;
+    const isSorted =
+      group === this.#words[select]?.group &&
+      /^(?:group|order)$/.test(clause) &&
+      this.#isItem(i, i);
+    const isName =
+      value === undefined &&
+      /^[\p{L}_"`[]/u.test(text) &&
+      (text !== "end" || qualifier !== undefined);
     if (/^[(.]$/.test(this.#text(i + 1)) || !(isName || isSorted)) return;
     const own = qualifier
       ? undefined
@@ -146,7 +152,7 @@ export class FieldUses {
     const [before, after, call] = [this.#text(from - 1), this.#text(to + 1), this.#text(open - 1)];
     if (clause !== "") {
       if (!this.#isItem(from, to)) return;
-      if (clause === "select") this.#add([field]);
+      if (clause === "select" && this.#text(select - 1) !== "except") this.#add([field]);
       if (
         clause === "select"
           ? this.#text(select + 1) === "distinct"

@@ -36,7 +36,9 @@ export function wordsOf(sql: string, params: readonly (Scalar | boolean | null)[
     [NUMBER.lastIndex, OPERATOR.lastIndex] = [at, at];
     const number = NUMBER.exec(sql)?.[0];
     const written = number ?? OPERATOR.exec(sql)?.[0] ?? token;
-    const text = written.toLowerCase();
+    // In `is distinct from`, no clause begins.
+    const text =
+      last?.text === "distinct" && /^from$/i.test(written) ? "!=" : written.toLowerCase();
     const given =
       number === undefined
         ? (params[(numberAt.get(at) ?? 0) - 1] ?? literalOf(written))

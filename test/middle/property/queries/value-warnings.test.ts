@@ -140,6 +140,19 @@ await write("shop", [
 
 test.each([
   [
+    "(with c(k) as (values (1)) select sum(value->>'took') from c, shop)",
+    "to_number(value->>'took')",
+  ],
+  [
+    "to_number(a) a, rank() over (order by a) from (select value->>'took' a from shop)",
+    "to_number(value->>'took')",
+  ],
+  ["key is distinct from 'a', value->>'took' a from shop order by a", "to_number(value->>'took')"],
+  [
+    "sum(a) from (select value->>'n' a from shop except select value->>'took' from shop)",
+    undefined,
+  ],
+  [
     "(with a as (select value->>'took' x from shop), b as (select sum(to_number(x)) x from a) select a.x / b.x from a, b)",
     "to_number(value->>'took')",
   ],

@@ -28,9 +28,9 @@ for (let i = 0; i < Number(values.starts); i++) {
 await using server = await startAyder(values.binary);
 const { hostname, port } = new URL(server.url);
 
-const residentMiB = async (): Promise<number> => {
+const residentMiB = async (field = "VmRSS"): Promise<number> => {
   const status = await Bun.file(`/proc/${server.pid}/status`).text();
-  return Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024;
+  return Number(new RegExp(`${field}:\\s+(\\d+)`).exec(status)?.[1]) / 1024;
 };
 
 /** CPU usage of the node over a few seconds, in percent of one core. */
@@ -65,8 +65,10 @@ function connect(): Promise<{ end(): void }> {
 
 // Measure CPU usage in the first seconds separately: the node is preallocating its next segment file and the JIT compiler runs.
 const firstPercent = await processorPercent();
+await Bun.sleep(5 * Number(values.seconds) * 1000);
 const restPercent = await processorPercent();
 const restMiB = await residentMiB();
+const privateMiB = await residentMiB("RssAnon");
 const open = [];
 for (let i = 0; i < Number(values.connections); i += 100) {
   open.push(...(await Promise.all(Array.from({ length: 100 }, connect))));
@@ -80,6 +82,7 @@ const result = {
   readyMsMedian: median(starts),
   readyMsWorst: Math.max(...starts),
   restMiB,
+  privateMiB,
   firstPercent,
   restPercent,
   connections: open.length,

@@ -108,6 +108,9 @@ try {
     rows.push([`${concurrency}`, our.toFixed(0), their.toFixed(0), (our / their).toFixed(2)]);
   }
   const trips: Record<"ayder" | "bullmq", number[]> = { ayder: [], bullmq: [] };
+  // Single tasks take other paths, which both compilers must have seen too.
+  for (let round = 0; values.tasks && round < 5; round++)
+    for (const candidate of [ours, theirs]) await roundTrip(candidate);
   for (let round = 0; values.tasks && round < Number(values.rounds); round++) {
     trips.ayder.push(await roundTrip(ours));
     trips.bullmq.push(await roundTrip(theirs));

@@ -20,6 +20,8 @@ export interface ClientWork {
   readonly seconds?: number;
   readonly clients?: number;
   readonly codec?: "gzip" | "zstd";
+  /** Only Kafka gets it, since Ayder compresses its files anyway. */
+  readonly topicCodec?: "zstd" | "";
   readonly topics?: number;
   /** Of each topic. */
   readonly partitions?: number;
@@ -89,6 +91,12 @@ export const LOADS: readonly Load[] = [
     reads: "write-1k",
     work: { kind: "read", ...LARGE, clients: 4 },
     figures: ["rate", "cpu"],
+  },
+  {
+    name: "write-stored",
+    title: "write 1 KB, Kafka's topic with zstd",
+    work: { kind: "write", ...LARGE, topicCodec: "zstd" },
+    figures: ["rate", "cpu", "written"],
   },
   {
     name: "write-zstd",

@@ -26,6 +26,9 @@ interface Options {
   readonly limitSeconds: number;
 }
 
+/** Round 0 repeats a read for this long, on every broker. One short read is over before either compiler is. */
+const WARM_MS = 4000;
+
 /** What one broker has done in one load. */
 interface Tally {
   /** Without round 0. */
@@ -149,6 +152,16 @@ class Comparison {
   }
 
   async #run(broker: Broker, load: Load, round: number): Promise<void> {
+    const endMs = performance.now() + WARM_MS * this.#options.scale;
+    const records = await this.#runOnce(broker, load, round);
+    this.#tallyOf(broker, load).records += records;
+    const mayRepeat = load.reads !== undefined || load.work.kind === "singles";
+    while (round === 0 && mayRepeat && performance.now() < endMs)
+      await this.#runOnce(broker, load, round);
+  }
+
+  /** Returns the number of records. */
+  async #runOnce(broker: Broker, load: Load, round: number): Promise<number> {
     const { rounds, scale, limitSeconds } = this.#options;
     const work = round === 0 ? (load.warmUp ?? load.work) : load.work;
     const topic = `${load.reads ?? load.name}${load.isWide ? "" : `-${round}`}`;
@@ -156,6 +169,7 @@ class Comparison {
     const ofRound = topics * Math.ceil(((work.records ?? 0) * scale) / topics);
     const run = await connectClient(broker.address, topic, {
       ...work,
+      ...(isAyder(broker) && { topicCodec: "" }),
       records: load.isWide && load.reads !== undefined ? ofRound * (rounds + 1) : ofRound,
       seconds: (work.seconds ?? 0) * scale,
       limit: limitSeconds,
@@ -165,7 +179,6 @@ class Comparison {
     const costs = costsOf(load, plus(usageOf(broker), before, -1), records);
     const [rate, tally] = [records / seconds, this.#tallyOf(broker, load)];
     if (round > 0) tally.runs.push({ rate, ...costs, fetched: fetchedBytes / records, p50, p99 });
-    tally.records += records;
     tally.hasStopped ||= hasStopped;
     tally.peak = mebibytesOf(broker, "VmHWM");
     const facts = [
@@ -174,6 +187,7 @@ class Comparison {
       ...(batches > 0 ? [`${(records / batches).toFixed(2)} records per batch`] : []),
     ];
     console.error(`round ${round}: ${load.name}, ${broker.name}: ${facts.join(", ")}`);
+    return records;
   }
 
   /** @param factor Extends the work of the measured rounds to all rounds. */

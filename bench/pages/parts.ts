@@ -24,6 +24,7 @@ type Idle = Numbers<
   | "readyMsMedian"
   | "readyMsWorst"
   | "restMiB"
+  | "privateMiB"
   | "moreMiB"
   | "connections"
   | "restPercent"
@@ -75,11 +76,11 @@ const idle = partOf<Idle>("idle", ({ settings, ...it }) => [
       ],
       [
         "memory when idle",
-        `${figure(it.restMiB)} MiB; ${figure(it.moreMiB)} MiB more with ${figure(it.connections)} idle connections`,
+        `${figure(it.restMiB)} MiB, of which ${figure(it.privateMiB)} are private and the rest pages of files; ${figure(it.moreMiB)} MiB more with ${figure(it.connections)} idle connections`,
       ],
       [
         "CPU when idle",
-        `${figure(it.restPercent, 1)} %; ${figure(it.firstPercent, 1)} % in the first ${settings["seconds"]} s, while the node prepares its next log file`,
+        `${figure(it.restPercent, 1)} % after ${6 * Number(settings["seconds"])} s; ${figure(it.firstPercent, 1)} % in the first ${settings["seconds"]} s, while the node prepares its next log file`,
       ],
     ],
   }),

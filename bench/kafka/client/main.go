@@ -32,6 +32,7 @@ var (
 	partitions = flag.Int("partitions", 8, "of each topic")
 	valueBytes = flag.Int("bytes", 100, "size of a value")
 	codec      = flag.String("codec", "none", "of the producer: none, gzip or zstd")
+	topicCodec = flag.String("topicCodec", "", "compression.type of the topics")
 	clients    = flag.Int("clients", 1, "for read, bursts and singles")
 	records    = flag.Int("records", 0, "for write, bursts, read and follow")
 	burst      = flag.Int("burst", 1, "for bursts: records that a producer sends at once")
@@ -120,8 +121,12 @@ func topicNames() []string {
 
 func createTopics() {
 	admin := kadm.NewClient(newClient())
+	settings := map[string]*string{}
+	if *topicCodec != "" {
+		settings["compression.type"] = topicCodec
+	}
 	for _, name := range topicNames() {
-		if _, err := admin.CreateTopic(ctx, int32(*partitions), 1, nil, name); !errors.Is(err, kerr.TopicAlreadyExists) {
+		if _, err := admin.CreateTopic(ctx, int32(*partitions), 1, settings, name); !errors.Is(err, kerr.TopicAlreadyExists) {
 			check(err)
 		}
 	}

@@ -146,10 +146,19 @@ export class MemoryPool {
   /** The bytes of each owner now, the largest first. */
   owners(): (readonly [owner: string, bytes: number])[] {
     const owners = Array.from(this.#owners, ([name, bytes]) => [name, bytes()] as const);
-    const each = Math.min(CODE.bytesMax, this.size.limitBytes * CODE.part);
-    const code = owners.reduce((sum, [, bytes]) => sum + Math.min(Math.max(0, bytes), each), 0);
-    owners.push(["code", Math.max(0, code - each)]);
+    owners.push(["code", this.#measure().code]);
     return owners.sort(([, one], [, other]) => other - one);
+  }
+
+  #measure(): { readonly state: number; readonly code: number } {
+    const each = Math.min(CODE.bytesMax, this.size.limitBytes * CODE.part);
+    let [state, code] = [0, -each];
+    for (const count of this.#owners.values()) {
+      const bytes = count();
+      state += bytes;
+      code += Math.min(Math.max(0, bytes), each);
+    }
+    return { state, code: Math.max(0, code) };
   }
 
   /** The allowance of a table, which each look updates. It has no end for a table that does not draw from the pool. */
@@ -166,7 +175,8 @@ export class MemoryPool {
   /** @param isNewLeader Whether another node has admitted what the tables have. They may then keep it. */
   look(isNewLeader = false): void {
     const hadRoom = this.usedBytes < this.fullBytes;
-    this.usedBytes = this.owners().reduce((sum, [, bytes]) => sum + bytes, 0);
+    const { state, code } = this.#measure();
+    this.usedBytes = state + code;
     const [free, unit] = [this.fullBytes - this.usedBytes, this.#unitBytes];
     for (const one of this.#tables.values()) {
       const { itemBytes, reserve = 0, short = 0, beyond = 0 } = one.draw;

@@ -15,7 +15,7 @@ import {
   CHUNK_COMMAND_BYTES,
 } from "../../base/model/command-codec.ts";
 import type { ProduceRequest } from "../../base/model/produce.ts";
-import { putRecord, recordSize } from "../../base/model/record.ts";
+import { putRecord, type RecordSlice, recordSize } from "../../base/model/record.ts";
 import {
   type ChainEnd,
   chainOf,
@@ -55,13 +55,16 @@ interface OpenChunk {
   bytes: number;
 }
 
+/** The only record of an open entry. Its bytes are valid until the next change. */
+export type LoneRecord = RecordSlice & Pick<OpenChunk, "topicId" | "partition">;
+
 /** Batches requests into log entries, and entries into disk writes. The entry and write being filled are called open. */
 export class Batcher {
   /** Whether the feature level allows `BATCH_GUARD`. */
   guardsBatches = false;
   /** Completed batches of log entries that wait to be written to the disk. */
   readonly queue: SealedWrite[] = [];
-  /** Number of requests accepted so far. A rising count shows that more requests are arriving. */
+  /** Number of changes so far, most of which are requests. A rising count shows that more requests are arriving. */
   added = 0;
   readonly #tail: TailBuffer;
   readonly #writeBytesMax: number;
@@ -88,6 +91,7 @@ export class Batcher {
   #dataEnd = 0;
   #timestampMs = 0;
   #records = 0;
+  #isLastEncoded = false;
   #chunks: OpenChunk[] = [];
   /** Bytes of their commands. */
   #chunkCommandBytes = 0;
@@ -152,6 +156,24 @@ export class Batcher {
     return this.#timestampMs;
   }
 
+  /** Undefined for a record from Kafka's port, which may belong to a transaction. */
+  get loneRecord(): LoneRecord | undefined {
+    const [chunk] = this.#chunks;
+    if (this.#records !== 1 || this.#isLastEncoded || !chunk || !this.#slab) return undefined;
+    const { topicId, partition, baseOffset } = chunk;
+    const [{ bytes }, end, timestampMs] = [this.#slab, this.#dataEnd, this.#timestampMs];
+    return {
+      topicId,
+      partition,
+      bytes,
+      start: end - chunk.bytes,
+      end,
+      baseOffset,
+      count: 1,
+      timestampMs,
+    };
+  }
+
   /**
    * Begins a change, and reserves `bytes` in one log entry for its records and commands. They include `CHUNK_COMMAND_BYTES`
    * for each chunk after the first, and `BATCH_FIELD_BYTES` for a whole batch. Only hot paths call this: others use `Writes.add` or `Writes.together`.
@@ -168,6 +190,7 @@ export class Batcher {
   close(): void {
     this.#takeReservation();
     this.#isChanging = false;
+    this.added += 1;
   }
 
   /** Throws an `InvariantError` if a change has begun and is not complete. */
@@ -280,7 +303,7 @@ export class Batcher {
     }
     this.#dataEnd = at;
     this.#records += count;
-    this.added += 1;
+    this.#isLastEncoded = request.isEncoded === true;
     const chunksPaid = Math.max(this.#chunks.length, this.#chunksFree);
     const batchBytes = request.isEncoded ? batchBytesAt(body, 0) : 0;
     this.#addRun(topicId, partition, baseOffset, count, start, batchBytes);
@@ -335,7 +358,6 @@ export class Batcher {
     write(this.#commands);
     this.#keepReservation(end - this.#commands.length);
     this.#commandCount += 1;
-    this.added += 1;
   }
 
   /** Appends the no-op log entry with which a new leader begins its term. */

@@ -8,7 +8,7 @@ import type { Membership } from "../../base/model/cluster.ts";
 import { type ControlCommand, encodeCommand } from "../../base/model/command-codec.ts";
 import { type ChainEnd, newEntryHeader, type RecoveredLog, readEntryHeader } from "../log/mod.ts";
 import { UnappliedEntries } from "./apply.ts";
-import { Batcher } from "./batcher.ts";
+import { Batcher, type LoneRecord } from "./batcher.ts";
 import type { Consensus } from "./consensus.ts";
 import type { LogClock } from "./log-clock.ts";
 import type { Clock } from "./ports.ts";
@@ -77,6 +77,11 @@ export class Writes {
   /** Timestamp of the log entry being built, or the current log time if none is being built. */
   get entryMs(): number {
     return this.batcher.isOpen ? this.batcher.timestampMs : this.#time.now();
+  }
+
+  /** The only record of the open entry, if no other entry is unapplied. */
+  get loneRecord(): LoneRecord | undefined {
+    return this.unapplied.isEmpty ? this.batcher.loneRecord : undefined;
   }
 
   /** Adds commands to one log entry, which other changes may share, and schedules its write. Returns the entry's index. */
@@ -251,7 +256,8 @@ export class Gathering {
    * Whether to delay a write further: until the expected requests arrive, several event-loop passes bring none, or time is up.
    */
   isOn(added: number, clock: Clock): boolean {
-    if (added - this.#submitted >= this.expected) return false;
+    // One request can make two changes, such as a record and its lease.
+    if (this.expected <= 2 || added - this.#submitted >= this.expected) return false;
     this.#emptyPasses = added === this.#seen ? this.#emptyPasses + 1 : 0;
     if (this.#emptyPasses >= this.#tuning.emptyPassesMax) return false;
     this.#seen = added;

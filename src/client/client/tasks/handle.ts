@@ -8,6 +8,7 @@ import { groupPathOf } from "../paths.ts";
 import { after, onAbort, orAbort, pause } from "../waiting.ts";
 import {
   GROUP,
+  keyOf,
   type Outcome,
   type Place,
   resultOf,
@@ -49,8 +50,11 @@ export class Handle<Result> implements TaskHandle<Result> {
   readonly #place: Place;
   /** The end that it has reported. The end of a later send with its id must not replace that. */
   #end: Look | undefined;
+  readonly #seen: ReadonlySet<string> | undefined;
 
-  constructor(shared: Shared, place: Place) {
+  /** @param seen `Results.seen` from before the send. */
+  constructor(shared: Shared, place: Place, seen?: ReadonlySet<string>) {
+    this.#seen = seen;
     this.#shared = shared;
     this.#place = place;
   }
@@ -159,6 +163,12 @@ export class Handle<Result> implements TaskHandle<Result> {
   ): Promise<Outcome> {
     const { results } = this.#shared;
     let [pauseMs, isThorough, wasEnded] = [LOOK_MS_MIN, false, false];
+    // A watch that is older than the task cannot miss its outcome, so the first look can wait.
+    if (this.#seen === results.seen && this.#seen?.has(keyOf("r", this.#place)) === false) {
+      const told = await nap(pauseMs);
+      if (told && told.error?.code !== "task_failed") return told;
+      isThorough = told === undefined;
+    }
     for (;;) {
       await results.watch();
       const look = await results

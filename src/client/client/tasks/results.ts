@@ -10,6 +10,7 @@ import { type Client, keyOf, type Outcome, type Place, stemOf } from "./record.t
 /** The watch outlasts its last waiter by this long, for the next one. */
 const LINGER_MS = 1000;
 const READS_MAX = 8;
+const SEEN_MAX = 1000;
 
 interface Page {
   readonly keys: readonly { readonly key: string; readonly cas: number; readonly value: string }[];
@@ -30,6 +31,8 @@ export class Results {
   readonly namespace: string;
   /** Number of tasks whose progress may not be written yet. */
   progressing = 0;
+  /** The keys of all outcomes since some moment. It is replaced when it is full, and undefined while no watch runs. */
+  seen: Set<string> | undefined;
   readonly #ayder: Client;
   /** By the key of a task without an id, and by the stem of one with. */
   readonly #waiters = new Map<string, Set<Waiter>>();
@@ -102,7 +105,7 @@ export class Results {
       if (this.#waiters.size > 0) return;
       this.#linger = setTimeout(() => {
         this.#watch?.end.abort();
-        this.#watch = undefined;
+        [this.#watch, this.seen] = [undefined, undefined];
       }, LINGER_MS);
     };
   }
@@ -116,15 +119,21 @@ export class Results {
     void page
       .then(({ batch_id: batchId }) => this.#follow(batchId + 1, end.signal))
       .catch(() => {
-        if (this.#watch?.end === end) this.#watch = undefined;
+        if (this.#watch?.end === end) [this.#watch, this.seen] = [undefined, undefined];
       });
     return this.#watch.begun;
   }
 
   async #follow(from: number, signal: AbortSignal): Promise<void> {
+    if (!signal.aborted) this.seen = new Set();
     for await (const event of this.#ayder.keys.watch(`${this.namespace}/r/`, { from, signal })) {
       if (event.kind !== "put") continue;
       const key = event.key.slice(this.namespace.length + 1);
+      if (this.seen?.add(key).size === SEEN_MAX) {
+        // Handles may keep the old set.
+        this.seen.clear();
+        this.seen = new Set();
+      }
       for (const waiter of this.#waiters.get(key) ?? []) waiter(event.entry.json());
       for (const waiter of this.#waiters.get(key.replace(/\d+$/, "")) ?? []) waiter(undefined);
     }

@@ -348,12 +348,17 @@ export class Tasks {
       if (outbox !== undefined)
         return void (await ayder.outbox.produce(outbox, topic, value, parts));
       await this.#prepared(limits);
-      const { partition, offset } = await ayder.produce(topic, value, {
+      const { seen } = this.#shared.results;
+      const { partition, offset, duplicate } = await ayder.produce(topic, value, {
         ...write,
         ...limits,
         ...parts,
       });
-      return new Handle(this.#shared, { priority, partition, offset, name, id });
+      return new Handle(
+        this.#shared,
+        { priority, partition, offset, name, id },
+        duplicate || id !== undefined ? undefined : seen,
+      );
     });
     if (this.#inline) return handle;
     const checking = this.#checkDelay(

@@ -64,6 +64,9 @@ export class JobChoice {
     this.#takeLine(first);
     this.#turns.count(first, this.#entry.leasedCount, dueCount);
     this.#takeLine(second);
+    const isIdle = this.#entry.isEmpty && this.#skipped.due + this.#skipped.fresh === 0;
+    if (isIdle && this.#wantsMore && this.#entry.queue.tracked.nextReadyMs > writes.entryMs)
+      this.#scan.leaseArriving();
     return {
       isUnfinished: this.#unfinished !== undefined,
       isBehind: this.#scan.isBehind,

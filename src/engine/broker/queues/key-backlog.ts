@@ -86,7 +86,9 @@ export class KeyBacklogs {
     const head = this.#changes.backlogHeadOf(queue, partition, keyHash);
     if (head?.offset !== offset) return this.#applied();
     search.offset = Math.max(search.offset, topic.startOffset[partition] ?? 0);
-    const endOffset = this.#changes.positionOf(queue, partition).nextOffset;
+    // The position may have passed a record that is not readable yet, and has no key.
+    const { nextOffset } = this.#changes.positionOf(queue, partition);
+    const endOffset = Math.min(nextOffset, topic.nextOffset[partition] ?? 0);
     const isOver = search.offset >= endOffset || found.length >= (head.followers ?? 0);
     if (isOver || found.length > 0) {
       this.#write(queue, head, found, isOver);

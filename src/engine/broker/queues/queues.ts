@@ -471,6 +471,8 @@ export class Queues {
 
   /** Lets the queues work that have had an event. */
   turn(): void {
+    const lone = this.#workers.isAnyWaiting ? this.#replica.writes.loneRecord : undefined;
+    if (lone !== undefined) this.#wakeups.topicChanged(lone.topicId);
     this.#wakeups.take(this.#work);
   }
 

@@ -11,7 +11,7 @@ import { mergeWindowEnd } from "./merging.ts";
 import { isKeyPaused } from "./pauses.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { ReadAhead } from "./read-ahead.ts";
-import { jobOf, type UnreadRecord } from "./unread-record.ts";
+import { describeAll, jobOf, type UnreadRecord } from "./unread-record.ts";
 
 /** What a scan depends on. */
 export interface ScanParts {
@@ -88,6 +88,31 @@ export class UnreadScan {
     if (windowEnd !== undefined)
       void this.trackAhead(partition, windowEnd, Math.max(roomAhead, this.#unleased + 1));
     this.isBehind ||= this.#positionOf(partition) < end;
+  }
+
+  /**
+   * Leases a record in the entry that stores it, so that both share one sync. The queue must have no other job to give. Only
+   * a job without a key or a delay qualifies, and only if nothing else is under way that could concern it.
+   */
+  leaseArriving(): void {
+    const { replica, changes } = this.#parts;
+    const { queue, topic, positions } = this.#entry;
+    const lone = replica.writes.loneRecord;
+    if (lone?.topicId !== topic.id || this.isBehind || changes.isFreeing(queue)) return;
+    const { partition, baseOffset: offset } = lone;
+    // Behind an open transaction of Kafka, the readable end is lower.
+    if (offset !== topic.nextOffset[partition] || offset !== this.#positionOf(partition)) return;
+    const batch = { slices: [lone], startOffset: offset, nextOffset: offset + 1 };
+    const [record] = describeAll(queue, partition, offset, batch).records;
+    if (
+      record?.keyHash !== 0 ||
+      record.notBeforeMs > 0 ||
+      record.isForeign ||
+      changes.roomFor(queue) === 0
+    )
+      return;
+    this.#add(jobOf(partition, offset, record, 0), true);
+    positions.set(partition, offset + 1);
   }
 
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */

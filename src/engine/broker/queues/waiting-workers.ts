@@ -94,6 +94,10 @@ export class WaitingWorkers {
     return Math.min(this.#rates.allowed(queue), this.#changes.leasesLeft(queue));
   }
 
+  get isAnyWaiting(): boolean {
+    return this.#workers.size > 0;
+  }
+
   /** Number of workers that wait for jobs of a queue. */
   sizeOf(queue: Queue): number {
     return this.#workers.get(queue)?.size ?? 0;

@@ -1,5 +1,6 @@
 // Decides when a work queue works: only after an event. The events are
 // - an applied entry that changes the queue or its topic: records, the end of a transaction, a settlement, a setting, a deletion;
+// - a lone record of its topic in the open entry, while workers wait;
 // - a new term;
 // - a call of `wake`, for a worker's request or the end of a read;
 // - a time that the queue has asked for, such as the end of a lease.

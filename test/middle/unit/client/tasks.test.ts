@@ -407,3 +407,16 @@ test("a hook cannot run a handler twice in one transaction", async () => {
   const handle = await tasks.define("t", () => undefined, { attempts: 1 }).send();
   await expect(handle.result()).rejects.toThrow("only once");
 });
+
+test("a sender whose watch runs does not look for a result before it waits", async () => {
+  await using world = await started();
+  const task = world.tasks.define("t", () => 1, KEPT);
+  const worker = world.tasks.work();
+  const looks = () => world.requests.filter((url) => url.includes("mail.results/")).length;
+  await waitUntil("a task needs no look", async () => {
+    const before = looks();
+    expect(await (await task.send()).result(SOON)).toBe(1);
+    return looks() === before || undefined;
+  });
+  await worker.stop();
+});

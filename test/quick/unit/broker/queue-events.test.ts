@@ -135,3 +135,20 @@ test("more queues than one turn takes are all served", () => {
   jobs.put("job");
   expect(leases.map((leased) => served(jobs, leased).offset)).toEqual(all.map(() => 0));
 });
+
+test("a waiting worker's lease shares the entry of its record, unless the queue is paused", () => {
+  const jobs = new Jobs();
+  const entries = [false, true].map((isPaused, offset) => {
+    pause(jobs, isPaused);
+    const leased = waiting(jobs);
+    runFor(jobs.node, 300);
+    const before = jobs.node.broker.replica.appliedIndex;
+    jobs.put("job");
+    if (isPaused) pause(jobs, false);
+    expect(served(jobs, leased).offset).toBe(offset);
+    return jobs.node.broker.replica.appliedIndex - before;
+  });
+  expect(entries).toEqual([1, 3]);
+  jobs.node = jobs.node.crashed();
+  expect(jobs.lease()).toEqual([]);
+});

@@ -3,7 +3,11 @@
 import { limits } from "../../base/config/mod.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { isBatch } from "../../base/model/batches/whole.ts";
-import { RecordCursor, type RecordSlice } from "../../base/model/record.ts";
+import {
+  PARTITIONS_PER_TOPIC_MAX,
+  RecordCursor,
+  type RecordSlice,
+} from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import {
   type ColdPartitions,
@@ -13,7 +17,7 @@ import {
   type SetRead,
 } from "../serving/mod.ts";
 import type { Call } from "./api.ts";
-import { SCAN_STEP_BYTES } from "./tuning.ts";
+import { SCAN_PLAN_FACTOR, SCAN_PLAN_MIN, SCAN_STEP_BYTES } from "./tuning.ts";
 
 /** What to read of one partition, and who takes it. */
 export interface Scan {
@@ -54,6 +58,8 @@ export interface Scanned {
 
 interface Running extends Scanned {
   readonly scan: Scan;
+  /** Its place in the order of an archive. */
+  readonly rank: number;
   isOver: boolean;
 }
 
@@ -73,25 +79,34 @@ export async function scanSet(
   page?: ScanPage,
 ): Promise<readonly Scanned[]> {
   const { reading } = call.serving;
-  const all = scans.map((scan): Running => ({ scan, offset: scan.from, isOver: false }));
+  const all = scans.map((scan): Running => {
+    const rank = scan.topic.id * PARTITIONS_PER_TOPIC_MAX + scan.partition;
+    return { scan, rank, offset: scan.from, isOver: false };
+  });
   let open = all;
+  // The first step plans for all, so every reply has the oldest records and no partition is left behind.
+  let likely: readonly Running[] | undefined;
   const step = (): undefined | Promise<undefined> => {
     const maxBytes = Math.min(SCAN_STEP_BYTES, page?.room() ?? Infinity);
     const reads: SetRead[] = [];
-    open = open.filter((one) => {
+    const planned = (likely ?? open).filter((one) => {
       const read = maxBytes > 0 ? nextRead(one, page?.cold) : undefined;
+      one.isOver = read === undefined;
       return read !== undefined && reads.push(read) > 0;
     });
-    if (open.length === 0) return undefined;
     const take = ({ batches, passedBytes }: HeldSet): undefined => {
       if (page !== undefined) page.passedBytes += passedBytes;
-      for (const [i, one] of open.entries()) {
+      const reached = planned.filter((one, i) => {
         const batch = batches[i];
         if (batch instanceof Error) [one.error, one.isOver] = [batch, true];
         else if (batch !== undefined) one.isOver = !visitBatch(one, batch);
-      }
+        return batch !== undefined;
+      });
       open = open.filter(({ isOver, offset, scan }) => !isOver && offset < scan.to);
+      // Where partitions are mixed in the log, those that are left out would need another pass over it.
+      likely = passedBytes < maxBytes ? likelyNext(open, reached) : undefined;
     };
+    if (planned.length === 0) return take({ batches: [], passedBytes: 0 });
     const maxPassedBytes = page?.maxPassedBytes ?? Infinity;
     const most = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes, maxPassedBytes };
     const set = page?.cold.read(reads, most) ?? HeldTopic.readSet(reads, most);
@@ -101,6 +116,19 @@ export async function scanSet(
   while (open.length > 0 && !call.signal.aborted) await reading.run(step);
   for (const one of all) one.offset = Math.min(one.offset, one.scan.to);
   return all;
+}
+
+/**
+ * The partitions that the next step will probably reach; undefined for all. An archive is sorted by partition, so they follow
+ * those that the last step has reached, and the next archive begins with the first again.
+ */
+function likelyNext(open: readonly Running[], reached: readonly Running[]): Running[] | undefined {
+  const width = Math.max(SCAN_PLAN_MIN, SCAN_PLAN_FACTOR * reached.length);
+  if (reached.length === 0 || width >= open.length) return undefined;
+  const last = reached.reduce((most, { rank }) => Math.max(most, rank), 0);
+  const sorted = open.toSorted((a, b) => a.rank - b.rank);
+  const next = sorted.filter(({ rank }) => rank >= last).slice(0, width);
+  return next.concat(sorted.slice(0, width - next.length));
 }
 
 /** Whether a page's reads have passed so much of the log that it ends, once it has a record. */

@@ -10,6 +10,9 @@ export const LARGE_REQUESTS_SHARE = 0.75;
 export const TURN_BYTES = 2_097_152;
 /** Most bytes of one read of records. It has room for a full batch of a producer, which would otherwise be read in parts. */
 export const SCAN_STEP_BYTES = 1_179_648;
+/** Such a read plans for this many times the partitions that the one before it has reached, and at least for so many. */
+export const SCAN_PLAN_FACTOR = 2;
+export const SCAN_PLAN_MIN = 16;
 /** Bytes of the first read of a search by time in one partition. */
 export const SEARCH_FIRST_BYTES = 4096;
 /** A batch that has shrunk by more than this factor is converted, which bounds how far opening can enlarge a file. */

@@ -145,26 +145,6 @@ async def main():
 asyncio.run(main())
 print(len(done) == 10)
 """,
-    "only the application's own calls are shown to an instrumentation of httpx": """
-import contextlib, contextvars, httpx, sys, types
-hidden, seen = contextvars.ContextVar("hidden", default=False), []
-@contextlib.contextmanager
-def suppress_instrumentation():
-    token = hidden.set(True)
-    yield
-    hidden.reset(token)
-tools = types.SimpleNamespace(suppress_instrumentation=suppress_instrumentation)
-sys.modules["opentelemetry.instrumentation.utils"] = tools
-send = httpx.AsyncHTTPTransport.handle_async_request
-def traced(self, request):
-    seen.extend([] if hidden.get() else [request.url.path])
-    return send(self, request)
-httpx.AsyncHTTPTransport.handle_async_request = traced
-with ayder.work(name, "q", lambda *_: ayder.keys.get(f"{name}/k")):
-    ayder.produce(name, 1)
-    time.sleep(2)
-print(seen == [f"/broker/topics/{name}/produce-batch", f"/kv/{name}"])
-""",
     "connections are kept beside many idle workers": """
 import sys
 workers = [ayder.work(name, f"q{n}", print) for n in range(40)]

@@ -144,3 +144,12 @@ def test_a_task_continues_the_trace_of_its_send(node, name, spans):
     send, process = spans()
     assert (send.name, process.name) == (f"send {name}.normal", f"process {name}.normal")
     assert process.parent.span_id == send.context.span_id
+
+
+def test_an_idle_worker_makes_no_spans(node, name, spans, until):
+    ayder = Ayder(node.url, trace=True)
+    with ayder.work(name, "q", print):
+        until(lambda: any(one.waiting_workers for one in ayder.queues.list(name)))
+        ayder.produce(f"{name}.other", 1)
+
+    assert [span.name for span in spans()] == [f"send {name}.other"]

@@ -74,8 +74,8 @@ export interface Library {
 
 const { AYDER_PYTHON: python = "" } = process.env;
 const hasPython = isAvailable(
-  "AYDER_PYTHON, a Python with httpx",
-  Bun.which(python) !== null && Bun.spawnSync([python, "-c", "import httpx"]).success,
+  "AYDER_PYTHON, a Python with httptools and certifi",
+  Bun.which(python) !== null && Bun.spawnSync([python, "-c", "import certifi, httptools"]).success,
 );
 
 export const JAVASCRIPT: Library = {

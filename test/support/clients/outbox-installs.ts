@@ -13,7 +13,7 @@ const PIP = `alembic==1.20.1 annotated-doc==0.0.7 annotated-types==0.9.0 fastapi
 export const hasPython = isAvailable(
   "AYDER_PYTHON, a Python with the drivers of PostgreSQL",
   Bun.which(python) !== null &&
-    Bun.spawnSync([python, "-c", "import httpx, asyncpg, django, psycopg, psycopg2"]).success,
+    Bun.spawnSync([python, "-c", "import httptools, asyncpg, django, psycopg, psycopg2"]).success,
 );
 
 export const npmPackages = () => fromNpm("outbox", NPM);

@@ -59,7 +59,7 @@ export const ON_NODE: Installers = {
   },
 };
 
-/** The Python client. @param python An interpreter that has httpx. */
+/** The Python client. @param python An interpreter that has httptools and certifi. */
 export const onPython = (python: string): Installers => ({
   async sources(folder) {
     const project = await Bun.file(join(PYTHON_PACKAGE, "pyproject.toml")).text();

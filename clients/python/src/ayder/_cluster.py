@@ -19,23 +19,21 @@ from collections.abc import (
     Iterator,
     Mapping,
 )
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import wraps
 from itertools import count
 from time import monotonic, time_ns
 from typing import Any, Concatenate, ParamSpec, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
-import httpx
-
-from ._connections import Connections
+from ._connections import ConnectError, Connections, request_of
 from ._errors import AyderError, with_outcome
+from ._http import Response
 from ._log import log
 from ._records import Encoder, dumps
 from ._runtime import Runtime, in_thread, runtime
-from ._tracing import untraced
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -45,9 +43,6 @@ FORMING_FAILURES_MAX = 20
 # How often a token function is asked while its token has expired.
 RENEWAL_SECONDS = 0.5
 WARNINGS_KEPT = 1000
-
-in_background = ContextVar("ayder_in_background", default=False)
-"""Set for the requests of workers and consumers, of which each would be a trace of its own."""
 
 
 @dataclass
@@ -66,7 +61,7 @@ class Call:
     unsent_until: float = math.inf
     """An earlier deadline, which holds while no attempt can have been stored."""
     may_be_stored: bool = False
-    on_given_up: Callable[[asyncio.Future[httpx.Response]], None] | None = None
+    on_given_up: Callable[[asyncio.Future[Response]], None] | None = None
     """Takes over each request that is given up without a reply, which then stays open."""
 
 
@@ -92,7 +87,7 @@ class _Links:
 
     def __init__(self, verify: ssl.SSLContext | bool) -> None:
         self.runtime = runtime()
-        self.connections = Connections(self.runtime, verify)
+        self.connections = Connections(verify)
         self.probes: dict[str, asyncio.Task[bool]] = {}
         self.asking: asyncio.Task[str] | None = None
         self.runtime.kept.add(self.connections)
@@ -102,7 +97,7 @@ class _Links:
 def _close(owner: Runtime, connections: Connections) -> None:
     if owner.is_current:
         owner.kept.discard(connections)
-        owner.submit(connections.close())
+        owner.loop.call_soon_threadsafe(connections.close)
 
 
 class Cluster:
@@ -179,7 +174,7 @@ class Cluster:
         try:
             reply = json.loads(response.content)
         except ValueError:
-            error = AyderError("bad_reply", f"The reply is not JSON: {response.text[:100]}")
+            error = AyderError("bad_reply", f"The reply is not JSON: {response.excerpt}")
             raise with_outcome(error, call.method != "GET") from None
         for warning in reply.get("warnings", ()):
             self.warn(warning)
@@ -188,19 +183,19 @@ class Cluster:
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         """Yields nothing but an empty piece when the reply begins, and then its pieces."""
         node, response = await self._repeat(call, is_stream=True)
+        assert response.stream is not None
         try:
             yield b""
-            pieces = response.aiter_bytes()
-            while (piece := await self._watched(node, anext(pieces, None), math.inf)) is not None:
+            while piece := await self._watched(node, response.stream.read(), math.inf):
                 yield piece
-        except (httpx.TransportError, OSError) as cause:
+        except OSError as cause:
             error = _lost(node, cause, is_sent=False)
             self._turn_away(node, error, 0)
             raise error from cause
         finally:
-            await response.aclose()
+            response.stream.close()
 
-    async def _repeat(self, call: Call, is_stream: bool) -> tuple[str, httpx.Response]:
+    async def _repeat(self, call: Call, is_stream: bool) -> tuple[str, Response]:
         end = (self.deadline() if call.timeout is None else monotonic() + call.timeout) + call.wait
         was_refused, untrusted, failures, fresh_end = False, 0, 0, math.inf
         while True:
@@ -238,23 +233,22 @@ class Cluster:
             await asyncio.sleep(pause)
         raise with_outcome(error, call.may_be_stored)
 
-    async def _attempt(self, node: str, call: Call, end: float, is_stream: bool) -> httpx.Response:
+    async def _attempt(self, node: str, call: Call, end: float, is_stream: bool) -> Response:
         links = self._links
         token = await self._ask_token(end)
         asked = links.asking
         headers = {**call.headers, "authorization": f"Bearer {token}"}
         if self._wants_forward:
             headers["ayder-forward"] = "1"
-        request = httpx.Request(call.method, node + call.path, headers=headers, content=call.body)
-        exchange = links.connections.open_stream if is_stream else links.connections.exchange
+        request = request_of(node, call.method, call.path, headers, call.body)
         try:
-            with untraced() if in_background.get() else nullcontext():
-                response = await self._watched(node, exchange(request), end, call.on_given_up)
-        except (httpx.TransportError, OSError) as cause:
-            raise _lost(node, cause, not isinstance(cause, httpx.ConnectError)) from cause
+            reply = links.connections.send(node, request, is_stream)
+            response = await self._watched(node, reply, end, call.on_given_up)
+        except OSError as cause:
+            raise _lost(node, cause, not isinstance(cause, ConnectError)) from cause
         if response.is_success:
             return response
-        if response.status_code == 401 and links.asking is asked:
+        if response.status == 401 and links.asking is asked:
             links.asking = None
         raise _error_of(response)
 
@@ -300,26 +294,20 @@ class Cluster:
                 if monotonic() >= end:
                     raise TimeoutError("The deadline of the call has passed")
         except (TimeoutError, asyncio.CancelledError):
-            if on_given_up is None:
-                task.cancel()
-            else:
-                on_given_up(task)
+            (on_given_up or _hang_up)(task)
             raise
         return task.result()
 
     def _probe(self, node: str) -> asyncio.Task[bool]:
         links = self._links
 
-        async def ask() -> None:
-            with untraced():
-                await links.connections.exchange(httpx.Request("GET", f"{node}/health"))
-
         async def is_alive() -> bool:
+            request = request_of(node, "GET", "/health", {}, b"")
             try:
-                await asyncio.wait_for(ask(), self._silence)
+                await asyncio.wait_for(links.connections.send(node, request), self._silence)
             except asyncio.TimeoutError:
                 return False
-            except (httpx.TransportError, OSError):
+            except OSError:
                 pass  # A node that refuses is stopping, and still answers the requests that it has.
             return True
 
@@ -395,6 +383,14 @@ def query_of(**parameters: object) -> str:
     return "?" + "&".join(pairs) if pairs else ""
 
 
+def _hang_up(request: asyncio.Future[Any]) -> None:
+    """Gives up a request, even one whose stream has just begun."""
+    if request.cancel() or request.cancelled() or request.exception():
+        return
+    if isinstance(response := request.result(), Response) and response.stream:
+        response.stream.close()
+
+
 def _checked(token: object) -> str:
     if not isinstance(token, str) or not re.fullmatch("[ -~]+", token := token.strip()):
         raise TypeError("A token must be a str with one line of ASCII, not empty")
@@ -403,10 +399,12 @@ def _checked(token: object) -> str:
 
 def _address_of(node: str) -> str:
     """An address without a slash at its end. A proxy may serve the node under a path."""
-    url = httpx.URL(node.strip() if "://" in node else f"http://{node.strip()}")
-    if url.scheme not in ("http", "https") or not url.host:
+    url = urlsplit(node.strip() if "://" in node else f"http://{node.strip()}")
+    if url.scheme not in ("http", "https") or not url.hostname:
         raise ValueError(f"{node!r} is no address of a node, like http://localhost:1109")
-    return f"{url.scheme}://{url.netloc.decode()}{url.path.rstrip('/')}"
+    host = f"[{url.hostname}]" if ":" in url.hostname else url.hostname.encode("idna").decode()
+    port = "" if url.port in (None, 443 if url.scheme == "https" else 80) else f":{url.port}"
+    return f"{url.scheme}://{host}{port}{url.path.rstrip('/')}"
 
 
 def _lost(node: str, cause: BaseException, is_sent: bool) -> AyderError:
@@ -422,14 +420,14 @@ def _lost(node: str, cause: BaseException, is_sent: bool) -> AyderError:
     return with_outcome(AyderError(code, message), is_sent)
 
 
-def _error_of(response: httpx.Response) -> AyderError:
-    status = response.status_code
+def _error_of(response: Response) -> AyderError:
+    status = response.status
     with suppress(ValueError, KeyError, TypeError):
-        reply = response.json()
+        reply = json.loads(response.content)
         # A gateway's own JSON can have an `error` too, and says nothing about the outcome.
         if reply["ok"] is False:
             return AyderError(reply["error"], reply["message"], status, reply)
-    seconds = response.headers.get("retry-after", "")
-    asked = {"retry_after": int(seconds)} if seconds.isdecimal() and int(seconds) > 0 else None
-    error = AyderError("bad_reply", f"Status {status}: {response.text[:100]}", status, asked)
+    seconds = response.headers.get(b"retry-after", b"")
+    asked = {"retry_after": int(seconds)} if seconds.isdigit() and int(seconds) > 0 else None
+    error = AyderError("bad_reply", f"Status {status}: {response.excerpt}", status, asked)
     return with_outcome(error, status >= 500)

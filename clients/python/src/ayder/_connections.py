@@ -1,62 +1,107 @@
-"""Keeps the connections of one client in one process.
-
-httpcore's pool compares each idle connection with all others in every request, and counts busy ones
-against its limit of idle ones. So each request borrows a pool of its own, with one connection.
-"""
+"""Keeps the connections of one client in one process, and sends requests over them."""
 
 from __future__ import annotations
 
+import asyncio
+import os
 import ssl
-from collections import deque
+from collections import defaultdict, deque
+from collections.abc import Mapping
 from functools import cache
 from time import monotonic
+from urllib.parse import quote, urlsplit
 
-import httpx
+import certifi
 
-from ._runtime import Runtime
+from ._http import Connection, Response
 
 IDLE_MAX = 128
 IDLE_SECONDS = 5
+# How long one address of a name is tried alone.
+HEAD_START_SECONDS = 0.25
+SAFE_IN_TARGET = "%/?:@!$&'()*+,;=[]"
+
+
+class ConnectError(OSError):
+    """Nothing of the request was sent."""
 
 
 @cache
 def _trust(verify: bool) -> ssl.SSLContext:
     """Loading the authorities holds up the loop, and so all clients: it happens only once."""
-    return httpx.create_ssl_context(verify)
+    if not verify:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        return context
+    file, folder = os.environ.get("SSL_CERT_FILE"), os.environ.get("SSL_CERT_DIR")
+    if folder and not file:
+        return ssl.create_default_context(capath=folder)
+    return ssl.create_default_context(cafile=file or certifi.where())
+
+
+def request_of(node: str, method: str, path: str, headers: Mapping[str, str], body: bytes) -> bytes:
+    """One piece, so that it takes one write."""
+    if not method.isalpha():
+        raise ValueError(f"{method!r} is no method of HTTP")
+    url = urlsplit(node)
+    head = f"{method.upper()} {quote(url.path + path, SAFE_IN_TARGET)} HTTP/1.1\r\n"
+    head += f"host: {url.netloc}\r\n"
+    for name, value in headers.items():
+        head += f"{name}: {value}\r\n"
+    if body or method != "GET":
+        head += f"content-length: {len(body)}\r\n"
+    return f"{head}\r\n".encode() + body
 
 
 class Connections:
     """As many as requests are under way: with a limit, calls would wait behind long polls."""
 
-    def __init__(self, owner: Runtime, verify: ssl.SSLContext | bool) -> None:
-        self._runtime = owner
-        self._trust = _trust(verify) if isinstance(verify, bool) else verify
-        unkept = httpx.Limits(max_connections=None, max_keepalive_connections=0)
-        self._streams = httpx.AsyncHTTPTransport(verify=self._trust, limits=unkept)
-        self._all = {self._streams}
-        self._idle: deque[tuple[float, httpx.AsyncHTTPTransport]] = deque()
+    def __init__(self, verify: ssl.SSLContext | bool) -> None:
+        self._verify = verify
+        self.open: set[Connection] = set()
+        self._idle: defaultdict[str, deque[tuple[float, Connection]]] = defaultdict(deque)
 
-    async def exchange(self, request: httpx.Request) -> httpx.Response:
-        """Sends a request, and reads its whole reply."""
-        pool = self._idle.pop()[1] if self._idle else httpx.AsyncHTTPTransport(verify=self._trust)
-        self._all.add(pool)
+    def send(self, node: str, request: bytes, is_stream: bool = False) -> asyncio.Future[Response]:
+        """Reads the whole reply, unless a stream begins. On a kept connection it takes no task."""
+        now = monotonic()
+        for idle in self._idle.values():
+            while idle and now - idle[0][0] > IDLE_SECONDS:
+                idle.popleft()[1].close()
+        while not is_stream and (idle := self._idle[node]):
+            if not (connection := idle.pop()[1]).is_closed:
+                return connection.send(request, is_stream)
+        return asyncio.create_task(self._send_on_new(node, request, is_stream))
+
+    async def _send_on_new(self, node: str, request: bytes, is_stream: bool) -> Response:
+        url, tls = urlsplit(node), None
         try:
-            response = await pool.handle_async_request(request)
-            await response.aread()
-            return response
-        finally:
-            self._idle.append((now := monotonic(), pool))
-            while len(self._idle) > IDLE_MAX or now - self._idle[0][0] > IDLE_SECONDS:
-                self._all.discard(spare := self._idle.popleft()[1])
-                self._runtime.spawn(spare.aclose())
+            if url.scheme == "https":
+                tls = _trust(self._verify) if isinstance(self._verify, bool) else self._verify
+                tls.set_alpn_protocols(["http/1.1"])
+            _, connection = await asyncio.get_running_loop().create_connection(
+                lambda: Connection(self, node),
+                str(url.hostname),
+                url.port or (443 if tls else 80),
+                ssl=tls,
+                happy_eyeballs_delay=HEAD_START_SECONDS,
+            )
+        except OSError as cause:
+            raise ConnectError(str(cause)) from cause
+        if connection.is_closed:
+            raise ConnectError("It has hung up")
+        try:
+            return await connection.send(request, is_stream)
+        except asyncio.CancelledError:
+            if is_stream:
+                connection.close()  # It may just have begun, and has no reader.
+            raise
 
-    async def open_stream(self, request: httpx.Request) -> httpx.Response:
-        """Sends a request, and reads its reply only if that is an error."""
-        response = await self._streams.handle_async_request(request)
-        if not response.is_success:
-            await response.aread()
-        return response
+    def take_back(self, connection: Connection) -> None:
+        idle = self._idle[connection.node]
+        idle.append((monotonic(), connection))
+        if len(idle) > IDLE_MAX:
+            idle.popleft()[1].close()
 
-    async def close(self) -> None:
-        while self._all:
-            await self._all.pop().aclose()
+    def close(self) -> None:
+        while self.open:
+            self.open.pop().close()

@@ -6,12 +6,12 @@ A node that has only stalled still answers them. After a hang-up, those jobs wou
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
-import httpx
-
 from ._errors import AyderError
+from ._http import Response
 from ._records import Wire
 from ._runtime import runtime
 
@@ -25,7 +25,7 @@ class LateLeases:
         self._open: set[asyncio.Task[None]] = set()
         self.releasing = 0
 
-    def keep(self, request: asyncio.Future[httpx.Response], seconds: float) -> None:
+    def keep(self, request: asyncio.Future[Response], seconds: float) -> None:
         if len(self._open) >= OPEN_MAX:
             request.cancel()
             return
@@ -33,10 +33,10 @@ class LateLeases:
         self._open.add(task)
         task.add_done_callback(self._open.discard)
 
-    async def _outwait(self, request: asyncio.Future[httpx.Response], seconds: float) -> None:
-        with suppress(asyncio.TimeoutError, httpx.HTTPError, OSError, ValueError, AyderError):
+    async def _outwait(self, request: asyncio.Future[Response], seconds: float) -> None:
+        with suppress(asyncio.TimeoutError, OSError, ValueError, AyderError):
             response = await asyncio.wait_for(request, seconds)
-            if response.is_success and (messages := response.json().get("messages")):
+            if response.is_success and (messages := json.loads(response.content).get("messages")):
                 self.releasing += 1
                 try:
                     await self._release(messages)

@@ -95,7 +95,7 @@ class Runtime:
         """Runs a coroutine on the loop. Raises if the loop takes no step for `timeout`."""
         if threading.current_thread() is self._thread:
             coroutine.close()
-            raise RuntimeError("A log handler must not call Ayder for the messages of httpcore")
+            raise RuntimeError("A log handler must not call Ayder for the messages of asyncio")
         future, pulse = self.submit(coroutine), _Pulse(self.loop, timeout)
         try:
             while not future.done():

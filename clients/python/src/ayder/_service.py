@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from . import _django
-from ._cluster import Cluster, in_background
+from ._cluster import Cluster
 from ._log import log
 from ._records import Duration, seconds_of
 from ._runtime import runtime
@@ -195,7 +195,6 @@ class Service:
         self._task = self._runtime.submit(self._live())
 
     async def _live(self) -> None:
-        in_background.set(True)
         try:
             await self._run()
         except asyncio.CancelledError:

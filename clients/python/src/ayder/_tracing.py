@@ -14,7 +14,7 @@ LINKS_MAX = 128
 
 
 def untraced() -> AbstractContextManager[object]:
-    """Hides requests from OpenTelemetry's instrumentation of httpx, if the application has that."""
+    """Hides queries from OpenTelemetry's instrumentation, if the application has that."""
     tools = sys.modules.get("opentelemetry.instrumentation.utils")
     hiding: AbstractContextManager[object] = getattr(
         tools, "suppress_instrumentation", nullcontext

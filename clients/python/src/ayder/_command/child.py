@@ -12,7 +12,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NoReturn
 
-from .._cluster import in_background
 from .._errors import failure_of
 from .._job import Job
 from .._records import Wire
@@ -92,7 +91,6 @@ class Parent:
         sys.exit(order)
 
     async def _listen(self) -> None:
-        in_background.set(True)
         self._channel = await Channel.open(self._socket)
         self._channel.send("ready")
         while (message := await self._channel.receive()) and message["kind"] != "exit":

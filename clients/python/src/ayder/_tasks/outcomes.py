@@ -24,6 +24,7 @@ READS_MAX = 8
 FIRST_LOOK_SECONDS = 0.25
 LOOK_SECONDS_MAX = 10
 LINGER_SECONDS = 1
+NOTES_MAX = 1000
 
 
 @dataclass(frozen=True)
@@ -189,6 +190,28 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
     return taken > 0
 
 
+class Unanswered:
+    """The sends whose outcomes a running watch has yet to bring. They need no first look."""
+
+    def __init__(self) -> None:
+        # By the outcome's key. False if that has come, which can be before the reply to the send.
+        self._notes: dict[str, bool] = {}
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._notes) >= NOTES_MAX
+
+    def add(self, place: Place) -> None:
+        if not self.is_full:
+            self._notes.setdefault(place.key("r"), True)
+
+    def answer(self, key: str) -> None:
+        self._notes[key] = False
+
+    def take(self, place: Place) -> bool:
+        return self._notes.pop(place.key("r"), False)
+
+
 class Waiting:
     """All who wait for results. They share one watch, and look at their tasks now and then."""
 
@@ -200,6 +223,8 @@ class Waiting:
         self._watch: asyncio.Task[None] | None = None
         self._has_begun = asyncio.Event()
         self._closing: asyncio.TimerHandle | None = None
+        self.unanswered: Unanswered | None = None
+        """Read it before a send: one that is made later may have missed the outcome."""
 
     async def outcome(
         self, place: Place, seconds: float | None, has_ended: bool
@@ -232,20 +257,23 @@ class Waiting:
     def _close(self) -> None:
         if self._watch is not None:
             self._watch.cancel()
-        self._watch = None
+        self._watch = self.unanswered = None
 
     async def _follow(
         self, place: Place, arrived: asyncio.Queue[Found], has_ended: bool
     ) -> TaskStatus[Any]:
         pause, is_thorough, was_ended = FIRST_LOOK_SECONDS, False, False
+        is_unanswered = self.unanswered is not None and self.unanswered.take(place)
+        status: TaskStatus[Any] = TaskStatus("waiting")
         while True:
             if self._watch is None or self._watch.done():
                 self._has_begun = asyncio.Event()
                 self._watch = runtime().spawn(self._listen(self._has_begun))
             await self._has_begun.wait()
             try:
-                async with self._reads:
-                    status = await look(self._cluster, place, is_thorough, has_ended)
+                if is_thorough or not is_unanswered:
+                    async with self._reads:
+                        status = await look(self._cluster, place, is_thorough, has_ended)
             except AyderError as error:
                 if not is_transient(error):
                     raise
@@ -269,6 +297,7 @@ class Waiting:
     async def _listen(self, has_begun: asyncio.Event) -> None:
         try:
             page = await self._cluster.get(f"/kv/{self._namespace}", prefix="r/", limit=1)
+            self.unanswered = Unanswered()
             has_begun.set()
             watch = _keys.watch(self._cluster, f"{self._namespace}/r/", start=page["batch_id"] + 1)
             async with aclosing(watch) as pages:
@@ -279,9 +308,14 @@ class Waiting:
         except (AyderError, ValueError) as error:
             self._cluster.warn(f"The watch of {self._namespace} begins anew: {error}")
         finally:
+            self.unanswered = None
             has_begun.set()
 
     def _tell(self, entry: _keys.Entry) -> None:
+        if self.unanswered is not None:
+            self.unanswered.answer(entry.key)
+            if self.unanswered.is_full:
+                self.unanswered = Unanswered()
         for arrived, place in self._waiters.get(entry.key[:-16], {}).items():
             offset = int(entry.key[-16:])
             is_own = offset == place.offset or (offset > place.offset and place.id is not None)

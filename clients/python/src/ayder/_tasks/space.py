@@ -148,6 +148,7 @@ class Space:
     async def send(
         self, sends: Sequence[Prepared[Any]], encoded: dict[str, list[Pending]]
     ) -> list[Place]:
+        unanswered = self.waiting.unanswered
         # As in `produce_many`, each further batch has a deadline of its own.
         with self.cluster.one_deadline() if len(sends) == 1 else nullcontext():
             await self.set_up_to_send()
@@ -157,8 +158,12 @@ class Space:
             for send in sends:
                 if delay := send.due_in:
                     await self.retention[send.priority].check(delay)
-        pairs = ((send, next(stored[self.topic_of(send)])) for send in sends)
-        return [
-            Place(self.name, send.priority, at.partition, send.name, send.id, at.offset)
-            for send, at in pairs
-        ]
+        places = []
+        for send in sends:
+            at = next(stored[self.topic_of(send)])
+            place = Place(self.name, send.priority, at.partition, send.name, send.id, at.offset)
+            # With an id, or as a duplicate, it can have the outcome of another send.
+            if unanswered is not None and send.id is None and not at.duplicate:
+                unanswered.add(place)
+            places.append(place)
+        return places

@@ -12,7 +12,6 @@ import ssl
 import weakref
 from collections.abc import (
     AsyncGenerator,
-    Awaitable,
     Callable,
     Coroutine,
     Iterable,
@@ -33,7 +32,7 @@ from ._errors import AyderError, with_outcome
 from ._http import Response
 from ._log import log
 from ._records import Encoder, dumps
-from ._runtime import Runtime, in_thread, runtime
+from ._runtime import Runtime, ends_within, in_thread, runtime
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -272,20 +271,20 @@ class Cluster:
     async def _watched(
         self,
         node: str,
-        awaitable: Awaitable[T],
+        task: asyncio.Future[T],
         end: float,
         on_given_up: Callable[[asyncio.Future[T]], None] | None = None,
     ) -> T:
         """Waits for a node. Only its health tells a long poll from a machine that is lost."""
-        task = asyncio.ensure_future(awaitable)
         try:
             while True:
-                await asyncio.wait([task], timeout=min(self._silence, end - monotonic()))
+                await ends_within(task, min(self._silence, end - monotonic()))
                 is_alive = True
                 if not task.done() and monotonic() < end:
                     probe = self._probe(node)
                     left = min(2 * self._silence, end - monotonic())
-                    await asyncio.wait([task, probe], timeout=left, return_when="FIRST_COMPLETED")
+                    both: list[asyncio.Future[Any]] = [task, probe]
+                    await asyncio.wait(both, timeout=left, return_when="FIRST_COMPLETED")
                     is_alive = not probe.done() or probe.result()
                 if task.done():
                     break

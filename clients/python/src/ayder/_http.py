@@ -50,7 +50,7 @@ class Connection(asyncio.BufferedProtocol):
         self._reply: asyncio.Future[Response] | None = None
         self._response: Response | None = None
         self._unread = bytearray()
-        self._changed = asyncio.Event()
+        self._reading: asyncio.Future[bytes] | None = None
         self._error: OSError | None = None
         self.is_closed = False
 
@@ -62,28 +62,34 @@ class Connection(asyncio.BufferedProtocol):
         self._transport.write(request)
         return reply
 
-    async def read(self) -> bytes:
+    def read(self) -> asyncio.Future[bytes]:
         """What a stream has brought since the last read. It is empty at the end."""
-        while not (self._unread or self.is_closed):
-            self._changed.clear()
+        self._reading = asyncio.get_running_loop().create_future()
+        self._hand_over()
+        if not self.is_closed:
             self._transport.resume_reading()
-            await self._changed.wait()
-        if self._error is not None and not self._unread:
-            raise self._error
-        return self._take()
+        return self._reading
 
     def close(self, error: OSError | None = None) -> None:
         if self.is_closed:
             return
         self.is_closed, self._error = True, error
         self._pool.open.discard(self)
-        self._changed.set()
+        self._hand_over()
         if self._reply is not None and not self._reply.done():
             self._reply.set_exception(error or ConnectionError("The connection was closed"))
         # A forked child holds the socket too, so closing alone would tell the node nothing.
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         self._transport.abort()
+
+    def _hand_over(self) -> None:
+        if self._reading is None or self._reading.done():
+            return
+        if self._error is not None and not self._unread:
+            self._reading.set_exception(self._error)
+        elif self._unread or self.is_closed:
+            self._reading.set_result(self._take())
 
     def _take(self) -> bytes:
         content = bytes(self._unread)
@@ -121,6 +127,10 @@ class Connection(asyncio.BufferedProtocol):
             self._parser.feed_data(_buffer[:nbytes])
         except (HttpParserError, HttpParserUpgrade) as cause:
             self.close(ConnectionError(f"The reply is malformed: {cause.__context__ or cause}"))
+        if self._response and self._response.stream and not self.is_closed:
+            self._hand_over()
+            if len(self._unread) >= UNREAD_BYTES_MAX:
+                self._transport.pause_reading()
 
     def eof_received(self) -> None:
         # A reply that states no length ends with its connection.
@@ -156,10 +166,6 @@ class Connection(asyncio.BufferedProtocol):
 
     def on_body(self, body: bytes) -> None:
         self._unread += self._unpack(body) if self._unpack else body
-        if self._response and self._response.stream:
-            self._changed.set()
-            if len(self._unread) >= UNREAD_BYTES_MAX:
-                self._transport.pause_reading()
 
     def on_message_complete(self) -> None:
         if self._response:

@@ -11,6 +11,7 @@ import concurrent.futures
 import os
 import queue
 import threading
+from collections import deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
@@ -58,7 +59,10 @@ class Runtime:
         self.kept: set[object] = set()
         """What has sockets. A child must not free it: it shares the parent's epoll."""
         self._tasks: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
-        self._idle = threading.Semaphore(0)
+        # A mark for each idle thread. Threads would queue up at a semaphore's lock.
+        self._idle: deque[None] = deque()
+        self._posted: deque[Callable[[], object]] = deque()
+        self._is_woken = False
         self._thread = threading.Thread(target=self.loop.run_forever, name="ayder", daemon=True)
         self._thread.start()
 
@@ -81,6 +85,22 @@ class Runtime:
         self.loop.call_soon_threadsafe(wait)
         parked.wait(PARK_SECONDS)
 
+    def post(self, callback: Callable[[], object]) -> None:
+        """Calls back on the loop. Posts share a wake-up, since each costs a switch of threads."""
+        self._posted.append(callback)
+        if not self._is_woken:
+            self._is_woken = True
+            try:
+                self.loop.call_soon_threadsafe(self._take_posted)
+            except BaseException:
+                self._is_woken = False  # Such as a KeyboardInterrupt.
+                raise
+
+    def _take_posted(self) -> None:
+        self._is_woken = False
+        while self._posted:
+            self.loop.call_soon(self._posted.popleft())
+
     def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
@@ -96,22 +116,31 @@ class Runtime:
         if threading.current_thread() is self._thread:
             coroutine.close()
             raise RuntimeError("A log handler must not call Ayder for the messages of asyncio")
-        future, pulse = self.submit(coroutine), _Pulse(self.loop, timeout)
+        # A bare lock: a concurrent future would add a condition and a chain of callbacks.
+        ended, pulse = threading.Lock(), _Pulse(self.loop, timeout)
+        ended.acquire()
+        begun: list[asyncio.Task[T]] = []
+
+        def begin() -> None:
+            begun.append(self.loop.create_task(coroutine))
+            begun[0].add_done_callback(lambda _: ended.release())
+
+        self.loop.call_soon_threadsafe(begin)
         try:
-            while not future.done():
-                try:
-                    future.exception(PULSE_SECONDS)
-                except concurrent.futures.TimeoutError:
-                    pulse.check()
-            return future.result()
-        finally:
-            future.cancel()
+            while not ended.acquire(timeout=PULSE_SECONDS):
+                pulse.check()
+        except BaseException:
+            self.loop.call_soon_threadsafe(lambda: begun[0].cancel())
+            raise
+        if begun[0].cancelled():
+            raise concurrent.futures.CancelledError
+        return begun[0].result()
 
     async def defer(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
         """Like `block`, for another event loop."""
         future, pulse = asyncio.wrap_future(self.submit(coroutine)), _Pulse(self.loop, timeout)
         try:
-            while not (await asyncio.wait([future], timeout=PULSE_SECONDS))[0]:
+            while not (await ends_within(future, PULSE_SECONDS)):
                 pulse.check()
             return future.result()
         finally:
@@ -119,17 +148,24 @@ class Runtime:
 
     def offload(self, task: Callable[[], None]) -> None:
         """Runs a task that may never end. An executor's threads would hold up the exit."""
-        if not self._idle.acquire(blocking=False):
+        if not self._claim_idle():
             threading.Thread(target=self._serve, name="ayder-handler", daemon=True).start()
         self._tasks.put(task)
+
+    def _claim_idle(self) -> bool:
+        try:
+            self._idle.pop()
+        except IndexError:
+            return False
+        return True
 
     def _serve(self) -> None:
         while True:
             try:
                 self._tasks.get(timeout=IDLE_SECONDS)()
-                self._idle.release()
+                self._idle.append(None)
             except queue.Empty:
-                if self._idle.acquire(blocking=False):
+                if self._claim_idle():
                     return
 
 
@@ -143,6 +179,8 @@ _inherited: list[Runtime | None] = []
 def runtime() -> Runtime:
     """The runtime of this process, which starts at the first call."""
     global _current
+    if (known := _current) is not None and known.is_current:
+        return known
     with _locks.setdefault(os.getpid(), threading.Lock()):
         if _current is None or not _current.is_current:
             _inherited.append(_current)
@@ -194,6 +232,24 @@ def _offloaded(function: Callable[[], T]) -> Future[T]:
     except RuntimeError:
         call()  # Some versions of Python start no thread after the main one has ended.
     return future
+
+
+async def ends_within(future: asyncio.Future[Any], seconds: float) -> bool:
+    """A cheaper `asyncio.wait` for one future, which it never cancels."""
+    woken = (loop := future.get_loop()).create_future()
+
+    def wake(_: object = None) -> None:
+        if not woken.done():
+            woken.set_result(None)
+
+    timer = loop.call_later(seconds, wake)
+    future.add_done_callback(wake)
+    try:
+        await woken
+    finally:
+        timer.cancel()
+        future.remove_done_callback(wake)
+    return future.done()
 
 
 async def wait_for(event: asyncio.Event, seconds: float) -> bool:

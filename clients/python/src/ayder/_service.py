@@ -95,7 +95,7 @@ class Handler:
         owner = runtime()
 
         def end(failure: BaseException | None) -> None:
-            owner.loop.call_soon_threadsafe(attempt.end, failure)
+            owner.post(lambda: attempt.end(failure))
 
         def call() -> None:
             in_handler.set(True)

@@ -190,6 +190,20 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
     return taken > 0
 
 
+async def _next_within(arrived: asyncio.Queue[Found | None], seconds: float) -> Found | None:
+    """Before Python 3.12, `wait_for` would take a task and three more turns of the loop."""
+
+    def give_up() -> None:
+        if arrived.empty():
+            arrived.put_nowait(None)
+
+    timer = asyncio.get_running_loop().call_later(seconds, give_up)
+    try:
+        return await arrived.get()
+    finally:
+        timer.cancel()
+
+
 class Unanswered:
     """The sends whose outcomes a running watch has yet to bring. They need no first look."""
 
@@ -218,7 +232,7 @@ class Waiting:
     def __init__(self, cluster: Cluster, space: str) -> None:
         self._cluster, self._namespace = cluster, f"{space}.results"
         # By the key of an outcome without its offset.
-        self._waiters: dict[str, dict[asyncio.Queue[Found], Place]] = {}
+        self._waiters: dict[str, dict[asyncio.Queue[Found | None], Place]] = {}
         self._reads = asyncio.Semaphore(READS_MAX)
         self._watch: asyncio.Task[None] | None = None
         self._has_begun = asyncio.Event()
@@ -241,7 +255,7 @@ class Waiting:
 
     async def _wait(self, place: Place, has_ended: bool) -> TaskStatus[Any]:
         loop, stem = asyncio.get_running_loop(), place.key("r")[:-16]
-        arrived: asyncio.Queue[Found] = asyncio.Queue(1)
+        arrived: asyncio.Queue[Found | None] = asyncio.Queue(1)
         self._waiters.setdefault(stem, {})[arrived] = place
         if self._closing is not None:
             self._closing.cancel()
@@ -260,7 +274,7 @@ class Waiting:
         self._watch = self.unanswered = None
 
     async def _follow(
-        self, place: Place, arrived: asyncio.Queue[Found], has_ended: bool
+        self, place: Place, arrived: asyncio.Queue[Found | None], has_ended: bool
     ) -> TaskStatus[Any]:
         pause, is_thorough, was_ended = FIRST_LOOK_SECONDS, False, False
         is_unanswered = self.unanswered is not None and self.unanswered.take(place)
@@ -284,9 +298,7 @@ class Waiting:
             ):
                 return status
             is_thorough, was_ended = True, status.state == "ended"
-            try:
-                found = await asyncio.wait_for(arrived.get(), pause)
-            except asyncio.TimeoutError:
+            if (found := await _next_within(arrived, pause)) is None:
                 pause = min(2 * pause, LOOK_SECONDS_MAX)
                 continue
             # The outcome of a later send counts only if no earlier one comes before it.

@@ -295,6 +295,8 @@ export class Worker {
       if (messages.length === 0) this.#streak = 0;
       this.#conclude(acks, this.#queues.finder(results));
       this.#take(messages, this.#renewedMs(sentMs));
+      // The queue is empty, so the result of a quick job goes ahead of the next poll.
+      if (waitMs > 0 && messages.length === 1 && limit > 1) await pause(0);
     } catch (error) {
       this.#acks.push(...(signal.aborted ? acks : this.#worthAnotherCall(acks, error)));
       if (!signal.aborted) await this.#failed(error);

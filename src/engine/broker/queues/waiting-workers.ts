@@ -173,6 +173,10 @@ export class WaitingWorkers {
       this.#wakeups.wakeAt(queue, Math.min(writes.entryMs + waitMs, queue.tracked.nextMoveMs));
       return "empty";
     }
+    // Most queues that a worker of tasks names have no job at all.
+    const isBare = queue.tracked.size === 0 && !this.#changes.isFreeing(queue);
+    if (isBare && topic.reservedOffset.every((end, partition) => queue.nextOf(partition) >= end))
+      return "empty";
     if (known === undefined && this.#prefetch(queue, topic, worker)) return "blocking";
     const merge =
       queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });

@@ -94,8 +94,8 @@ test("RF_MEMORY_BYTES states a hidden limit, and raises none", () => {
   expect(load(8192, { RF_MEMORY_BYTES: "512MiB" }).config).toEqual(load(512).config);
   expect(sizeWith(512, "1GiB")).toEqual({
     limitBytes: 512 * MIB,
-    poolBytes: 344 * MIB,
-    workBytes: 96 * MIB,
+    poolBytes: 372 * MIB,
+    workBytes: 68 * MIB,
   });
   expect(sizeWith(512, "OFF").poolBytes).toBe(NONE);
   expect(() => sizeWith(512, "0")).toThrow("such as 512MiB");

@@ -50,7 +50,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   readonly #place: Place;
   /** The end that it has reported. The end of a later send with its id must not replace that. */
   #end: Look | undefined;
-  readonly #seen: ReadonlySet<string> | undefined;
+  #seen: ReadonlySet<string> | undefined;
 
   /** @param seen `Results.seen` from before the send. */
   constructor(shared: Shared, place: Place, seen?: ReadonlySet<string>) {
@@ -128,6 +128,8 @@ export class Handle<Result> implements TaskHandle<Result> {
 
   async result({ timeoutMs, signal }: CallOptions = {}): Promise<Result> {
     checkMs("timeoutMs", timeoutMs);
+    // A stalled watch must not make a short wait miss a stored result.
+    if ((timeoutMs ?? Infinity) < 4 * LOOK_MS_MIN) this.#seen = undefined;
     const end = new AbortController();
     const forget = onAbort(signal, () => end.abort(signal?.reason));
     const late = () =>
@@ -165,6 +167,7 @@ export class Handle<Result> implements TaskHandle<Result> {
     let [pauseMs, isThorough, wasEnded] = [LOOK_MS_MIN, false, false];
     // A watch that is older than the task cannot miss its outcome, so the first look can wait.
     if (this.#seen === results.seen && this.#seen?.has(keyOf("r", this.#place)) === false) {
+      this.#seen = undefined;
       const told = await nap(pauseMs);
       if (told && told.error?.code !== "task_failed") return told;
       isThorough = told === undefined;

@@ -243,6 +243,9 @@ class Waiting:
     async def outcome(
         self, place: Place, seconds: float | None, has_ended: bool
     ) -> TaskStatus[Any]:
+        # A stalled watch must not make a short wait miss a stored result.
+        if seconds is not None and seconds < 4 * FIRST_LOOK_SECONDS and self.unanswered is not None:
+            self.unanswered.take(place)
         try:
             if seconds != 0:
                 return await asyncio.wait_for(self._wait(place, has_ended), seconds)

@@ -1,6 +1,7 @@
 // The pages of the documentation, embedded in the program: nodes serve them as HTML, so that the links in error replies work
 // without internet access, and `ayder docs` prints them.
 
+import celery from "../../../docs/concepts/celery.md" with { type: "text" };
 import comparison from "../../../docs/concepts/comparison.md" with { type: "text" };
 import durability from "../../../docs/concepts/durability.md" with { type: "text" };
 import engines from "../../../docs/concepts/engines.md" with { type: "text" };
@@ -95,6 +96,7 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/import", "Import and export", importing, "file-formats"),
   entry("concepts/javascript", "The JavaScript client", javascript, "javascript-api"),
   entry("concepts/python", "The Python client", python, "python-api"),
+  entry("concepts/celery", "Celery", celery),
   entry("concepts/testing", "Testing an application", testing),
   entry("concepts/other-languages", "Other languages", otherLanguages),
   entry("concepts/kafka", "Kafka clients", kafka, "kafka-differences"),

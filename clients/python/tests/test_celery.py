@@ -1,0 +1,286 @@
+"""Celery's own workers and commands on a node."""
+
+import json
+import os
+import random
+import re
+import signal
+import subprocess
+import sys
+import time
+from contextlib import suppress
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from celery import chord, group
+from celery.app.task import Context
+from celery.exceptions import ImproperlyConfigured
+from celery_app import create
+from kombu import Exchange, Queue
+from kombu.exceptions import EncodeError, OperationalError
+
+from ayder.celery._address import Address, address_of
+from ayder.celery._routes import Binding
+from ayder.testing import start_node
+
+HERE = Path(__file__).parent
+
+
+@pytest.fixture
+def shop(node, name, tmp_path):
+    workers, notes, log = [], tmp_path / "notes", tmp_path / "log"
+    notes.touch()
+
+    def make(on=node, query="lease=3", **more):
+        url = f"ayder://:{on.token}@127.0.0.1:1,{on.url.removeprefix('http://')}/{name}?{query}"
+        settings = {"broker_url": url, "result_backend": url, **more}
+
+        def work(*options):
+            command = [
+                sys.executable,
+                "-m",
+                "celery",
+                "-A",
+                "celery_app",
+                "worker",
+                "-c2",
+                "-lINFO",
+            ]
+            env = os.environ | {"SETTINGS": json.dumps(settings), "NOTES": str(notes)}
+            with log.open("a") as out:
+                place = {"cwd": HERE, "env": env, "stdout": out, "stderr": out}
+                command += ["--without-mingle", *options]
+                workers.append(subprocess.Popen(command, start_new_session=True, **place))
+            return workers[-1]
+
+        app = create(settings)
+        return SimpleNamespace(
+            app=app,
+            task=lambda task, *args: app.signature(task, args),
+            work=work,
+            log=log.read_text,
+            notes=lambda: [json.loads(line) for line in notes.read_text().splitlines()],
+            queue=lambda: on.client.queues.get(f"{name}.q1.celery", "celery"),
+        )
+
+    yield make
+    for worker in workers:
+        with suppress(ProcessLookupError):
+            os.killpg(worker.pid, signal.SIGKILL)
+        worker.wait()
+    if workers:
+        print(log.read_text()[-3000:])
+
+
+def drained(app, queue="celery"):
+    """The first argument of each task that is due."""
+    with app.connection() as connection:
+        take = lambda: connection.default_channel.basic_get(queue, no_ack=True)  # noqa: E731
+        return [message.payload[0][0] for message in iter(take, None)]
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent"])
+def test_a_pool_runs_workflows_and_leaves_nothing(pool, shop, ayder, name, until):
+    it = shop()
+    worker, task = it.work("-P", pool, "-E"), it.task
+
+    assert (task("note", 1) | task("note")).delay().get(60) == 1
+    assert task("again").delay().get(30) == 2
+    assert chord([task("note", n) for n in range(30)])(task("note")).get(30) == [*range(30)]
+    assert group(task("note", n) for n in "ab").delay().get(30) == ["a", "b"]
+    assert len(it.app.control.ping(limit=1, timeout=20)) == 1
+    long = task("note", "long", 4).delay()
+    until(lambda: "long" in it.notes())
+    worker.terminate()
+
+    assert worker.wait(30) == 0
+    assert long.get(5) == "long"
+    assert (it.queue().ready, it.queue().leased, it.notes().count("long")) == (0, 0, 1)
+    assert list(ayder.keys.list(f"{name}.chords")) == []
+
+
+def test_the_token_is_shown_nowhere(shop):
+    with start_node(token="hush-hush-0123456789") as own:
+        it = shop(own)
+        it.work("-P", "solo", "-lDEBUG")
+        it.task("note", 1).delay().get(60)
+        inspect = it.app.control.inspect(limit=1, timeout=20)
+
+        for shown in (inspect.stats(), inspect.conf(), it.app.bugreport(), it.log()):
+            assert "ayder://" in str(shown)
+            assert "hush" not in str(shown)
+
+
+def test_bad_tasks_fail_or_become_dead_letters(shop, ayder, name, until):
+    it = shop()
+    it.task("refuse").delay()
+    ayder.queues.put(f"{name}.q1.celery", "celery", max_attempts=2)
+    it.task("crash").delay()
+    ayder.produce(f"{name}.q1.celery", "no message")
+    it.work()
+
+    failing = chord([it.task("note", 1), it.task("large")], it.task("note"))
+    for sent in (it.task("large"), it.task("large", True), failing):
+        with pytest.raises(EncodeError, match="Too large"):
+            sent.delay().get(60)
+    with pytest.raises(EncodeError, match="Too large"):
+        it.task("note", "x" * 2_000_000).delay()
+    until(lambda: it.queue().dead == 3)
+    assert it.notes().count("crash") == 2
+    ayder.queues.redrive(f"{name}.q1.celery", "celery")
+    until(lambda: it.notes().count("refuse") == 2)
+
+
+def test_a_task_that_kills_its_worker_dies_alone(shop, ayder, name, until):
+    it = shop(query="lease=1")
+    for sent in (it.task("crash"), it.task("note", 1), it.task("note", 2)):
+        sent.delay()
+    ayder.queues.put(f"{name}.q1.celery", "celery", max_attempts=5)
+
+    def has_ended():
+        return (queue := it.queue()).ready + queue.leased + queue.delayed == 0
+
+    while not has_ended():
+        worker = it.work("-P", "solo")
+        until(lambda worker=worker: worker.poll() or has_ended())
+
+    assert it.queue().dead == 1
+    assert set(it.notes()) == {"crash", 1, 2}
+
+
+def test_a_worker_outlives_its_topics(shop, ayder, name, until):
+    it = shop()
+    it.work("-P", "threads")
+    assert it.task("note", 1).delay().get(60) == 1
+    for _ in range(3):
+        assert it.app.control.ping(limit=1, timeout=20)
+
+    for topic in ("q1.celery", "control", "replies"):
+        ayder.topics.delete(f"{name}.{topic}")
+
+    assert it.task("note", 2).delay().get(30) == 2
+    assert it.app.control.ping(limit=1, timeout=20)
+
+
+def test_a_result_waits_for_room(shop, until):
+    with start_node({"RF_SHARED_ENTRIES": 2}) as own:
+        it = shop(own)
+        own.client.keys.put("other/key", 1)
+        result = it.task("note", 1).delay()
+        it.work("-P", "solo")
+        until(lambda: "RF_SHARED_ENTRIES" in it.log())
+
+        own.client.keys.delete("other/key")
+
+        assert (result.get(30), it.notes()) == (1, [1])
+
+
+def test_replies_need_no_backend_of_ayder(shop):
+    it = shop(result_backend="rpc://")
+    it.work("-P", "solo")
+
+    assert [it.task("note", n).delay().get(60) for n in range(3)] == [0, 1, 2]
+
+
+def test_delays_wait_in_the_node_until_a_purge(shop, ayder, name):
+    it = shop()
+    naive = datetime.now(timezone.utc).replace(tzinfo=None) + timedelta(hours=1)
+    for when in ({"countdown": 400 * 86400}, {"countdown": 600}, {"eta": naive}):
+        it.task("note", 1).apply_async(**when)
+
+    assert drained(it.app) == []
+    [timer] = ayder.schedules.list(f"{name}.q1.celery")
+    assert (timer.headers, it.queue().delayed) == ({"task": "note"}, 2)
+    assert [it.app.control.purge(), it.app.control.purge()] == [3, 0]
+
+
+def test_a_send_raises_at_the_limit_of_timers_and_without_nodes(shop):
+    with start_node({"RF_SCHEDULE_BYTES": 1 << 20}) as own:
+        it = shop(own, "timeout=2")
+        with pytest.raises(OperationalError, match="RF_SCHEDULE_BYTES"):
+            for _ in range(30):
+                it.task("note", "x" * 50_000).apply_async(countdown=2 * 86400)
+    began = time.monotonic()
+    with pytest.raises(OperationalError, match="unreachable"):
+        it.task("note", 1).delay()
+    assert time.monotonic() - began < 20
+
+
+@pytest.mark.parametrize(("top", "order"), [(None, [0, 5, 9]), (9, [9, 5, 0])])
+def test_priorities(top, order, shop):
+    it = shop(task_queue_max_priority=top)
+    for priority in (5, 0, 9):
+        it.task("note", priority).apply_async(priority=priority)
+
+    assert drained(it.app) == order
+
+
+def test_exchanges_route_and_drop_no_task(shop):
+    it, feed = shop(), Exchange("feed", "topic")
+    with it.app.connection() as connection:
+        for queue, pattern in (("all news", "news.#"), ("sport", "*.sport")):
+            Queue(queue, feed, pattern)(connection).declare()
+
+    for key in ("news", "news.sport", "tv.sport"):
+        it.task("note", key).apply_async(exchange="feed", routing_key=key)
+    with pytest.raises(OperationalError, match="No queue is bound"):
+        it.task("note", 1).apply_async(exchange="feed", routing_key="tv")
+
+    assert drained(it.app, "all news") == ["news", "news.sport"]
+    assert drained(it.app, "sport") == ["news.sport", "tv.sport"]
+
+
+@pytest.mark.parametrize(
+    ("queue", "named"),
+    [
+        (Queue("w@host.dq2"), "worker_direct"),
+        (Queue("a", max_length=1), "x-max-length"),
+        (Queue("a", Exchange("h", "headers")), "headers"),
+        (Queue("a", auto_delete=True), "auto_delete"),
+    ],
+)
+def test_what_is_not_supported_is_named(queue, named, shop):
+    with pytest.raises(ImproperlyConfigured, match=named):
+        shop().task("note", 1).apply_async(queue=queue)
+
+
+@pytest.mark.parametrize("step", ["_backend.Backend._send_body", "_chords.Tally.clear"])
+def test_a_chord_ends_once_if_its_last_member_is_cut_off(step, shop, monkeypatch):
+    it = shop()
+    backend, body = it.app.backend, it.task("note")
+    backend.set_chord_size("g", 2)
+
+    def end(at):
+        backend.mark_as_done(
+            f"m{at}", at, Context(id=f"m{at}", group="g", group_index=at, chord=body)
+        )
+
+    end(1), end(1)
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr(f"ayder.celery.{step}", lambda *_: sys.exit())
+        end(0)
+    sent = drained(it.app)
+    assert (backend.get_state("m0") == "SUCCESS") == bool(sent)
+    end(0), end(0)
+
+    assert sent + drained(it.app) == [[0, 1]]
+
+
+def test_urls_and_patterns_by_chance():
+    draw = random.Random(1)
+    for _ in range(2000):
+        token = "hush" + "".join(draw.choices("a:/@?;,%#+= ", k=4))
+        hosts = tuple(draw.choices(["a:1", "b.c:1109", "[::1]:2"], k=draw.randint(1, 3)))
+        url = (address := Address("ayders", token, hosts, "shop", "ca=/a.pem")).url(token)
+        assert address_of(url) == address
+        at = draw.randrange(len(url))
+        try:
+            address_of(url[:at] + draw.choice(":/@?;,") + url[at + 1 :])
+        except ImproperlyConfigured as error:
+            assert "hush" not in str(error)
+
+        parts, words = (draw.choices(it, k=draw.randint(0, 4)) for it in ("ab*#", "ab"))
+        expected = re.fullmatch("".join(parts).replace("*", ".").replace("#", ".*"), "".join(words))
+        assert Binding("", "topic", ".".join(parts)).matches(".".join(words)) == bool(expected)

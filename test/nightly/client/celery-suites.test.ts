@@ -1,0 +1,86 @@
+// Celery's integration tests and Kombu's transport tests, from their source packages, beside Redis as the control.
+
+import { expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { $ } from "bun";
+import { hasTools } from "../../support/available.ts";
+import { celeryPackages, NEWEST, pathWithWheel } from "../../support/celery/install.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { python } from "../../support/packages.ts";
+import { freePorts } from "../../support/process/network.ts";
+import { startNode } from "../../support/process/node.ts";
+
+/** The tests that pass only on Redis, with the reason. */
+const DIFFERENCES: Record<string, string> = {};
+
+const SUITES = [
+  { name: "kombu", words: ["--pyargs", "kombu_mixins"], shares: 1, least: 35 },
+  // They mostly wait, so many run side by side.
+  { name: "celery", words: ["t/integration"], shares: 8, least: 350 },
+];
+
+const packages = await celeryPackages();
+
+for (const { name, words, shares, least } of SUITES)
+  test.if(packages !== "" && hasTools("redis-server"))(
+    `what passes of ${name}'s tests on Redis passes on Ayder`,
+    async () => {
+      const folder = testDirectory();
+      const pin = NEWEST.split(" ").find((it) => it.startsWith(name)) ?? "";
+      await $`${python} -m pip download -q --no-deps --no-binary ${name} -d ${folder} ${pin}`.quiet();
+      await $`tar xf ${pin.replace("==", "-")}.tar.gz --strip-components=1`.cwd(folder);
+      const PYTHONPATH = await pathWithWheel(folder, packages);
+      await using node = await startNode({ dataDir: testDirectory() });
+
+      async function run(system: string, share: number, port: number): Promise<string> {
+        // The tests' tasks write to Redis, whatever the broker is.
+        await using _redis = Bun.spawn(
+          ["redis-server", "--bind", "127.0.0.1", "--port", `${port}`, "--save", ""],
+          { cwd: folder, stdout: "ignore" },
+        );
+        const isRedis = system === "redis";
+        const url = isRedis
+          ? `redis://127.0.0.1:${port}/0`
+          : `ayder://:dev@${new URL(node.url).host}/s${share}`;
+        const env = {
+          PATH: `${packages}/bin:${process.env["PATH"]}`,
+          PYTHONPATH,
+          REDIS_PORT: `${port}`,
+          TEST_BROKER: url,
+          TEST_BACKEND: isRedis ? url : `redislike+${url}`,
+          SHARE: `${share}/${shares}`,
+          PASSED: join(folder, `${system}.passed`),
+        };
+        const options =
+          "-p shard -q --tb=short --show-capture=no --timeout=90 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
+        const log = join(folder, `${system}-${share}.log`);
+        await $`${python} -m pytest ${options.split(" ")} ${words} &> ${log}`
+          .cwd(folder)
+          .env(env)
+          .nothrow();
+        return (
+          readFileSync(log, "utf8")
+            .match(/^(FAILED|ERROR) .*\n/gm)
+            ?.join("") ?? ""
+        );
+      }
+      async function passing(system: string): Promise<Set<string>> {
+        const file = join(folder, `${system}.passed`);
+        writeFileSync(file, "");
+        const ports = freePorts("127.0.0.1", shares);
+        const failures = await Promise.all(ports.map((port, share) => run(system, share, port)));
+        const passed = new Set(readFileSync(file, "utf8").trim().split("\n"));
+        console.log(`${name} on ${system}: ${passed.size} passed\n${failures.join("")}`);
+        return passed;
+      }
+
+      const ours = await passing("ayder");
+      const theirs = await passing("redis");
+
+      const isListed = (id: string) => Object.keys(DIFFERENCES).some((it) => id.includes(it));
+      expect([...theirs.difference(ours)].filter((id) => !isListed(id))).toEqual([]);
+      expect(theirs.size).toBeGreaterThanOrEqual(least);
+    },
+    1_200_000,
+  );

@@ -55,6 +55,7 @@ const PLAN: readonly Benchmark[] = [
     "bench/workers.ts --tasks --jobs 10000 --concurrency 16,64 --name tasks",
   ),
   entry("python-workers", programs("redis-server", "python3"), "bench/python-workers.ts"),
+  entry("celery", programs("redis-server", "python3"), "bench/celery.ts"),
   entry("compaction", programs(), "bench/compaction.ts --seconds 3"),
   entry("import", programs(), "bench/import.ts --mb 200"),
   entry(

@@ -151,6 +151,11 @@ const pythonWorkers = partOf<Tasks<"celery">>(
   ],
 );
 
+const celery = partOf<Rows>("celery", ({ settings, header, rows }) => [
+  `One [Celery application](celery.md) runs on one node and on Redis with \`appendfsync always\`, in turns. One process sends ${counted(settings["tasks"], "empty task")}. Then a prefork worker with two children and late acks runs them, and stores their results (medians of ${counted(settings["rounds"], "round")}).`,
+  table({ header, rows }),
+]);
+
 const compaction = partOf<Compaction>(
   "compaction",
   ({ settings, liveMiB, byItself, whenAsked, p99 }) => [
@@ -178,6 +183,7 @@ export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   workers,
   tasks,
   "python-workers": pythonWorkers,
+  celery,
   compaction,
   import: importing,
 };

@@ -14,9 +14,9 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from celery import chord, group
+from celery import VERSION, chord, group
 from celery.app.task import Context
-from celery.exceptions import ImproperlyConfigured
+from celery.exceptions import ImproperlyConfigured, TaskRevokedError
 from celery_app import create
 from kombu import Exchange, Queue
 from kombu.exceptions import EncodeError, OperationalError
@@ -34,7 +34,7 @@ def shop(node, name, tmp_path):
     notes.touch()
 
     def make(on=node, query="lease=3", **more):
-        url = f"ayder://:{on.token}@127.0.0.1:1,{on.url.removeprefix('http://')}/{name}?{query}"
+        url = f"ayder://:{on.token}@127.0.0.2,{on.url.removeprefix('http://')}/{name}?{query}"
         settings = {"broker_url": url, "result_backend": url, **more}
 
         def work(*options):
@@ -97,7 +97,9 @@ def test_a_pool_runs_workflows_and_leaves_nothing(pool, shop, ayder, name, until
 
     assert worker.wait(30) == 0
     assert long.get(5) == "long"
-    assert (it.queue().ready, it.queue().leased, it.notes().count("long")) == (0, 0, 1)
+    # At its end, the gevent worker of Celery 5.4 never passes its last acks to the transport.
+    left = int(pool == "gevent" and VERSION < (5, 5))
+    assert (it.queue().ready, it.queue().leased, it.notes().count("long")) == (left, 0, 1)
     assert list(ayder.keys.list(f"{name}.chords")) == []
 
 
@@ -192,8 +194,39 @@ def test_delays_wait_in_the_node_until_a_purge(shop, ayder, name):
 
     assert drained(it.app) == []
     [timer] = ayder.schedules.list(f"{name}.q1.celery")
-    assert (timer.headers, it.queue().delayed) == ({"task": "note"}, 2)
+    assert (timer.headers["task"], it.queue().delayed) == ("note", 2)
     assert [it.app.control.purge(), it.app.control.purge()] == [3, 0]
+
+
+@pytest.mark.parametrize("serializer", ["json", "pickle"])
+def test_a_revoke_lasts_until_its_task_is_due(serializer, shop, ayder, name, monkeypatch):
+    monkeypatch.setenv("C_FORCE_ROOT", "1")
+    it = shop(task_serializer=serializer, accept_content=["json", serializer])
+    near, far, kept = (it.task("note", n).apply_async(countdown=n) for n in (1, 400 * 86400, 2))
+    it.app.control.revoke([near.id, far.id])
+    it.work("-P", "solo")
+
+    with pytest.raises(TaskRevokedError):
+        near.get(60)
+    assert (kept.get(30), it.notes()) == (2, [2])
+    assert ayder.request("GET", f"/kv/{name}.revoked/task-{far.id}/meta")["ttl_ms"] > 400 * 864e5
+
+
+def test_a_reply_that_is_too_large_says_so(shop, until):
+    it = shop()
+    for _ in range(2):
+        it.task("note", "x" * 600_000, 60).delay()
+    it.work("-P", "threads")
+    inspect = it.app.control.inspect(limit=1, timeout=2)
+
+    until(lambda: "Too large" in str(inspect.active()))
+
+
+def test_the_first_queue_brings_all_shared_topics(shop, ayder, name):
+    shop().task("note", 1).delay()
+
+    for topic in ("control", "replies", "events", "broadcast", "dead"):
+        assert ayder.topics.get(f"{name}.{topic}")
 
 
 def test_a_send_raises_at_the_limit_of_timers_and_without_nodes(shop):

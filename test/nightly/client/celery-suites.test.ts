@@ -1,7 +1,7 @@
 // Celery's integration tests and Kombu's transport tests, from their source packages, beside Redis as the control.
 
 import { expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
 import { hasTools } from "../../support/available.ts";
@@ -12,12 +12,25 @@ import { freePorts } from "../../support/process/network.ts";
 import { startNode } from "../../support/process/node.ts";
 
 /** The tests that pass only on Redis, with the reason. */
-const DIFFERENCES: Record<string, string> = {};
+const DIFFERENCES: Record<string, string> = {
+  "test_BasePriority::test_simple_buffer": "a temporary queue has no priorities",
+  test_failover_switches_to_alternate_url: "the client fails over itself, so Kombu's URL stays",
+  "test_redis_backend.py": "they use Redis's own client and options",
+  test_chord_on_error: "it looks into Redis's keys",
+  test_redis_subscribed_channels_leak: "it looks into Redis's channels",
+  "test_Inspect::test_scheduled": "delayed tasks wait in the node",
+  test_mem_leak_: "they use no broker, and count the allocations of every thread",
+};
 
 const SUITES = [
   { name: "kombu", words: ["--pyargs", "kombu_mixins"], shares: 1, least: 35 },
   // They mostly wait, so many run side by side.
-  { name: "celery", words: ["t/integration"], shares: 8, least: 350 },
+  {
+    name: "celery",
+    words: ["-p", "celery.contrib.pytest", "t/integration"],
+    shares: 8,
+    least: 350,
+  },
 ];
 
 const packages = await celeryPackages();
@@ -28,9 +41,17 @@ for (const { name, words, shares, least } of SUITES)
     async () => {
       const folder = testDirectory();
       const pin = NEWEST.split(" ").find((it) => it.startsWith(name)) ?? "";
-      await $`${python} -m pip download -q --no-deps --no-binary ${name} -d ${folder} ${pin}`.quiet();
-      await $`tar xf ${pin.replace("==", "-")}.tar.gz --strip-components=1`.cwd(folder);
+      const archive = join(packages, `${pin.replace("==", "-")}.tar.gz`);
+      if (!existsSync(archive))
+        await $`${python} -m pip download -q --no-deps --no-binary ${name} -d ${packages} ${pin}`.quiet();
+      await $`tar xf ${archive} --strip-components=1`.cwd(folder);
       const PYTHONPATH = await pathWithWheel(folder, packages);
+      // Also for the workers that tests start. Many tests run only if the backend's URL begins with "redis".
+      writeFileSync(
+        join(folder, "site/sitecustomize.py"),
+        `import ayder.celery, celery.app.backends as it\nit.BACKEND_ALIASES["redislike"] = "ayder.celery:Backend"`,
+      );
+      const free = [...freePorts("127.0.0.1", 2 * shares)];
       await using node = await startNode({ dataDir: testDirectory() });
 
       async function run(system: string, share: number, port: number): Promise<string> {
@@ -53,7 +74,7 @@ for (const { name, words, shares, least } of SUITES)
           PASSED: join(folder, `${system}.passed`),
         };
         const options =
-          "-p shard -q --tb=short --show-capture=no --timeout=90 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
+          "-p shard -q --tb=short --show-capture=no --timeout=300 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
         const log = join(folder, `${system}-${share}.log`);
         await $`${python} -m pytest ${options.split(" ")} ${words} &> ${log}`
           .cwd(folder)
@@ -68,17 +89,17 @@ for (const { name, words, shares, least } of SUITES)
       async function passing(system: string): Promise<Set<string>> {
         const file = join(folder, `${system}.passed`);
         writeFileSync(file, "");
-        const ports = freePorts("127.0.0.1", shares);
+        const ports = free.splice(0, shares);
         const failures = await Promise.all(ports.map((port, share) => run(system, share, port)));
         const passed = new Set(readFileSync(file, "utf8").trim().split("\n"));
         console.log(`${name} on ${system}: ${passed.size} passed\n${failures.join("")}`);
         return passed;
       }
 
-      const ours = await passing("ayder");
-      const theirs = await passing("redis");
+      const [ours, theirs] = await Promise.all([passing("ayder"), passing("redis")]);
 
       const isListed = (id: string) => Object.keys(DIFFERENCES).some((it) => id.includes(it));
+      console.log("only on Redis:", [...theirs.difference(ours)]);
       expect([...theirs.difference(ours)].filter((id) => !isListed(id))).toEqual([]);
       expect(theirs.size).toBeGreaterThanOrEqual(least);
     },

@@ -1,24 +1,21 @@
-"""A plugin of pytest: runs one share of an outside suite, and appends each outcome to a file."""
+"""A plugin of pytest: runs one share of an outside suite, and lists the tests that pass."""
 
 import os
 
-from celery.app.backends import BACKEND_ALIASES
-
-import ayder.celery  # noqa: F401
-
-# Many tests run only if the backend's URL begins with "redis".
-BACKEND_ALIASES["redislike"] = "ayder.celery:Backend"
+spoilt = set()
 
 
 def pytest_collection_modifyitems(items):
     share, shares = map(int, os.environ["SHARE"].split("/"))
     items[:] = items[share::shares]
-    for item in items:
-        if getattr(item.module, "TIMEOUT", 0) > 20:
-            item.module.TIMEOUT = 20
 
 
 def pytest_runtest_logreport(report):
-    if report.when == "call" and report.passed:
+    """Subtests report under the name of their test."""
+    if report.outcome == "rerun":
+        spoilt.discard(report.nodeid)
+    elif not report.passed:
+        spoilt.add(report.nodeid)
+    elif report.when == "teardown" and report.nodeid not in spoilt:
         with open(os.environ["PASSED"], "a") as file:
             file.write(report.nodeid.split("/")[-1] + "\n")

@@ -7,14 +7,17 @@ from queue import Empty
 from typing import Any
 from uuid import uuid4
 
-from kombu.exceptions import ChannelError
+from kombu.exceptions import ChannelError, EncodeError
+from kombu.serialization import registry
 from kombu.transport import base, virtual
+from kombu.utils.functional import maybe_list
 
 from .._records import Wire
 from .._runtime import Runtime, runtime
 from ._broker import Broker, refusal
-from ._bus import Mailbox
+from ._bus import Mailbox, lane_of
 from ._intake import Intake
+from ._revokes import remember
 from ._routes import Binding
 from ._site import Site
 
@@ -112,8 +115,29 @@ class Channel(virtual.Channel):
         return (body, None) if isinstance(body, str) else super().encode_body(body, "base64")
 
     def basic_publish(self, message: Wire, exchange: str, routing_key: str, **_: Any) -> None:
-        self._inplace_augment_message(message, exchange or "", routing_key or "")
-        self._broker.publish(message, exchange or "", routing_key or "")
+        exchange, key = exchange or "", routing_key or ""
+        self._inplace_augment_message(message, exchange, key)
+        if exchange.endswith(".pidbox"):
+            self._publish_control(message, exchange, key)
+        else:
+            self._broker.publish(message, exchange, key)
+
+    def _publish_control(self, message: Wire, exchange: str, key: str) -> None:
+        kind, is_reply = message["content-type"], lane_of(exchange) == "replies"
+        sent = self.Message(message, channel=self, accept={kind})
+        try:
+            self._broker.publish(message, exchange, key)
+        except EncodeError as error:
+            if not is_reply:
+                raise
+            # A silent worker would pass for one that is gone.
+            short = {worker: {"error": str(error)} for worker in sent.decode()}
+            body, _ = self.encode_body(registry.dumps(short, registry.type_to_name[kind])[2])
+            self._broker.publish(message | {"body": body}, exchange, key)
+        command = {} if is_reply else sent.decode()
+        if command.get("method") == "revoke":
+            ids = list(maybe_list(command["arguments"].get("task_id")) or ())
+            self._site.run(lambda: remember(self._site, ids))
 
     def basic_consume(self, queue: str, no_ack: bool, *more: Any, **options: Any) -> None:
         super().basic_consume(queue, no_ack, *more, **options)

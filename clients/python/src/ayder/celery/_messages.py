@@ -10,7 +10,7 @@ from datetime import datetime, timezone
 from kombu.utils import json
 
 from .._records import Wire
-from ._site import BANDS
+from ._site import BANDS, plain
 
 # A delay holds back its topic's retention. A timer does not, but takes memory.
 DELAY_MS_MAX = 86_400_000
@@ -19,6 +19,11 @@ TIMERS = "celery-"
 
 def is_task(message: Wire) -> bool:
     return "task" in message["headers"]
+
+
+def timers_of(task: object) -> str:
+    """What the names of a task's timers begin with."""
+    return f"{TIMERS}{plain(str(task))}:"
 
 
 def band_of(message: Wire, top: int | None) -> int:
@@ -33,7 +38,8 @@ def record_of(message: Wire, topic: str) -> Wire:
     record: Wire = {"topic": topic, "value": json.dumps(message)}
     if is_task(message):
         headers = message["headers"]
-        record |= {"key": str(headers.get("id")), "headers": {"task": str(headers["task"])}}
+        shown = {name: str(headers[name]) for name in ("task", "eta") if headers.get(name)}
+        record |= {"key": str(headers.get("id")), "headers": shown}
     return record
 
 
@@ -42,7 +48,8 @@ def parts_of(message: Wire, topics: list[str]) -> Wire:
     records, due = [record_of(message, topic) for topic in topics], _due_ms(message)
     ahead = due - time.time() * 1000
     if records and ahead > DELAY_MS_MAX:
-        timer = {"name": TIMERS + message["properties"]["delivery_tag"], "at_ms": due}
+        name = timers_of(message["headers"].get("id")) + message["properties"]["delivery_tag"]
+        timer = {"name": name, "at_ms": due}
         return {"schedule": [record | timer for record in records]}
     return {"produce": [it | {"not_before_ms": due} if ahead > 0 else it for it in records]}
 

@@ -26,6 +26,7 @@ T = TypeVar("T")
 
 GROUP = "celery"
 BANDS = 3
+LANES = ("control", "replies", "events", "broadcast")
 ATTEMPTS = 20
 AN_HOUR = {"ttl_ms": 3_600_000}
 FOR_EVER = {"ttl_ms": 2**53 - 1, "max_bytes": 2**53 - 1}
@@ -97,6 +98,9 @@ class Site:
     async def _create(self, topic: str) -> None:
         await self._create_topic(topic, AN_HOUR)
         if topic.startswith(f"{self.prefix}.q"):
+            # Whoever first sends to these may lack the right to create them.
+            for lane in LANES:
+                await self._create_topic(f"{self.prefix}.{lane}", AN_HOUR)
             await self._create_topic(dead := f"{self.prefix}.dead", FOR_EVER)
             queue: Wire = {"mode": "queue", "from": "earliest", "retain": True, "dead_letter": dead}
             queue |= {"max_attempts": ATTEMPTS, "backoff_ms": [0]}

@@ -16,7 +16,7 @@ from types import SimpleNamespace
 import pytest
 from celery import VERSION, chord, group
 from celery.app.task import Context
-from celery.exceptions import ImproperlyConfigured, TaskRevokedError
+from celery.exceptions import ChordError, ImproperlyConfigured, TaskRevokedError
 from celery_app import create
 from kombu import Exchange, Queue
 from kombu.exceptions import EncodeError, OperationalError
@@ -177,6 +177,19 @@ def test_a_result_waits_for_room(shop, until):
         own.client.keys.delete("other/key")
 
         assert (result.get(30), it.notes()) == (1, [1])
+
+
+def test_a_chord_that_fills_the_keys_fails_and_frees_them(shop, name):
+    with start_node({"RF_KV_BYTES": 1 << 20}) as own:
+        it = shop(own, "timeout=2", result_expires=1, result_chord_expires=600)
+        result = chord([it.task("note", "x" * 150_000) for _ in range(9)])(it.task("note"))
+        it.work("-P", "solo")
+
+        with pytest.raises(ChordError, match="do not fit"):
+            result.get(60)
+        assert it.task("note", 1).delay().get(30) == 1
+        left = own.client.request("GET", f"/kv/{name}.chords")["keys"]
+        assert all("part-" not in key["key"] and key["ttl_ms"] <= 600_000 for key in left)
 
 
 def test_replies_need_no_backend_of_ayder(shop):

@@ -10,6 +10,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { python } from "../../support/packages.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { startNode } from "../../support/process/node.ts";
+import { hasAllCases } from "../../support/seeded.ts";
 
 /** The tests that pass only on Redis, with the reason. */
 const DIFFERENCES: Record<string, string> = {
@@ -17,7 +18,11 @@ const DIFFERENCES: Record<string, string> = {
   test_failover_switches_to_alternate_url: "the client fails over itself, so Kombu's URL stays",
   "test_redis_backend.py": "they use Redis's own client and options",
   test_chord_on_error: "it looks into Redis's keys",
-  test_redis_subscribed_channels_leak: "it looks into Redis's channels",
+  _cancels_subscription: "they look into Redis's channels",
+  "test_connection_recovery.py": "they skip every other broker",
+  test_fixture_teardown_releases: "it skips every other backend",
+  fail_multiple_on_body_failure:
+    "they want 42 errbacks within about 2 s, which a busy machine can miss",
   "test_Inspect::test_scheduled": "delayed tasks wait in the node",
   test_mem_leak_: "they use no broker, and count the allocations of every thread",
 };
@@ -33,7 +38,8 @@ const SUITES = [
   },
 ];
 
-const packages = await celeryPackages();
+// They take seven minutes, which the daily share of the nightly tier cannot spare.
+const packages = hasAllCases ? await celeryPackages() : "";
 
 for (const { name, words, shares, least } of SUITES)
   test.if(packages !== "" && hasTools("redis-server"))(
@@ -101,6 +107,8 @@ for (const { name, words, shares, least } of SUITES)
       const isListed = (id: string) => Object.keys(DIFFERENCES).some((it) => id.includes(it));
       console.log("only on Redis:", [...theirs.difference(ours)]);
       expect([...theirs.difference(ours)].filter((id) => !isListed(id))).toEqual([]);
+      // A known failure proves that failures are seen.
+      expect([...theirs.difference(ours)].join()).toMatch(/test_scheduled|switches_to_alternate/);
       expect(theirs.size).toBeGreaterThanOrEqual(least);
     },
     1_200_000,

@@ -2,7 +2,7 @@
 
 import os
 
-spoilt = set()
+called, spoilt = set(), set()
 
 
 def pytest_collection_modifyitems(items):
@@ -16,6 +16,10 @@ def pytest_runtest_logreport(report):
         spoilt.discard(report.nodeid)
     elif not report.passed:
         spoilt.add(report.nodeid)
-    elif report.when == "teardown" and report.nodeid not in spoilt:
-        with open(os.environ["PASSED"], "a") as file:
-            file.write(report.nodeid.split("/")[-1] + "\n")
+    elif report.when == "call":
+        called.add(report.nodeid)
+
+
+def pytest_sessionfinish():
+    with open(os.environ["PASSED"], "a") as file:
+        file.write("".join(it.split("/")[-1] + "\n" for it in called - spoilt))

@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 from celery import signature, states
+from celery.app.task import Context
 from celery.exceptions import ChordError
 from celery.result import GroupResult, allow_join_result, result_from_tuple
 from celery.utils.log import get_logger
@@ -18,17 +19,28 @@ from .._transaction import Transaction
 from ._broker import withholding
 from ._chords import Ended, Part, Tally
 from ._results import Results
-from ._site import Site
+from ._site import Site, Step, T
 
 logger = get_logger("ayder.celery")
+# A request without a chord: one that is ending must not also be given up.
+UNGUARDED = Context()
 
 
 class Backend(Results):
     """For `result_backend = "ayder://…"`."""
 
     def _tally(self, group: str) -> Tally:
-        seconds = self.prepare_expires(self.app.conf.get("result_chord_expires"))
-        return Tally(self._site, group, seconds)
+        expires = self.app.conf.get("result_chord_expires")
+        return Tally(self._site, group, expires and self.prepare_expires(expires))
+
+    def _run_for(self, request: Any, step: Step[T]) -> T:
+        if getattr(request, "chord", None) and request.group:
+            try:
+                return super()._run_for(request, partial(self._tally(request.group).guard, step))
+            except ChordError as error:
+                logger.exception("Chord %r raised: %r", request.group, error)
+                self.chord_error_from_stack(signature(request.chord, app=self.app), error)
+        return super()._run_for(request, step)
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
         self._tally(group_id).note(size=chord_size, run=new_key())
@@ -68,7 +80,7 @@ class Backend(Results):
 
         def count(outcome: bytes) -> Ended | None:
             part = Part(position, is_result, outcome)
-            return self._site.run(lambda: tally.count(request.id, part), is_patient=True)
+            return self._run_for(request, lambda: tally.count(request.id, part))
 
         encoded = self.encode_result(result, state)
         meta = self._get_result_meta(encoded, state, None, request if is_result else None)
@@ -88,7 +100,7 @@ class Backend(Results):
         except Exception as error:
             logger.exception("Chord %r raised: %r", request.group, error)
             if own:
-                self._replace(request.id, own, is_patient=True)
+                self._replace(request.id, own, UNGUARDED)
             is_named = isinstance(error, ChordError)
             self.chord_error_from_stack(
                 body, error if is_named else ChordError(f"Callback error: {error!r}")
@@ -99,7 +111,7 @@ class Backend(Results):
         stored = self.mget([self.get_key_for_task(it) for it in results])
         for (task_id, outcome), value in zip(results.items(), stored, strict=True):
             if value is None or self.decode(value)["status"] != states.SUCCESS:
-                self._replace(task_id, outcome, is_patient=True)
+                self._replace(task_id, outcome, UNGUARDED)
 
     def _joined(self, metas: list[Wire], shape: bytes | None) -> Any:
         for meta in metas:

@@ -135,7 +135,7 @@ class Channel(virtual.Channel):
             body, _ = self.encode_body(registry.dumps(short, registry.type_to_name[kind])[2])
             self._broker.publish(message | {"body": body}, exchange, key)
         command = {} if is_reply else sent.decode()
-        if command.get("method") == "revoke":
+        if command.get("method") in ("revoke", "terminate"):
             ids = list(maybe_list(command["arguments"].get("task_id")) or ())
             self._site.run(lambda: remember(self._site, ids))
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from time import monotonic
 from typing import NamedTuple
 
+from celery.exceptions import ChordError
+
 from .. import _keys
-from .._cluster import new_key, query_of
-from .._errors import unless
+from .._cluster import is_keys_full, new_key, query_of
+from .._errors import AyderError, unless
 from .._transaction import Transaction, store
-from ._site import Site, plain
+from ._site import Site, Step, T, plain
 
 # Only a chord that never ends keeps its keys so long.
 KEPT_SECONDS = 30 * 86_400
@@ -32,9 +35,10 @@ class Ended(NamedTuple):
 
 class Tally:
     def __init__(self, site: Site, group: str, seconds: float | None) -> None:
-        self._site, self._ttl = site, max(seconds or 0, KEPT_SECONDS)
+        self._site, self._ttl = site, seconds or KEPT_SECONDS
         self._namespace, self._name = f"{site.prefix}.chords", plain(str(group))
         self._folder = f"{self._namespace}/{self._name}/"
+        self._patient_until = monotonic() + site.cluster.timeout
 
     def note(self, **values: object) -> None:
         txn = Transaction()
@@ -46,11 +50,31 @@ class Tally:
         txn, once = self._adding(added=1), new_key()
         self._site.run(lambda: store(self._site.cluster, txn, once))
 
+    async def guard(self, write: Step[T]) -> T:
+        """Gives the chord up if a member's write waits for room that only its end would free."""
+        try:
+            return await write()
+        except AyderError as error:
+            if not (is_keys_full(error) and await self._is_deadlocked()):
+                raise
+            await self.clear()
+            await _keys.put(self._site.cluster, self._folder + "failed", "", ttl=self._ttl)
+            raise ChordError(f"The chord's results do not fit into Ayder's keys: {error}") from None
+
+    async def _is_deadlocked(self) -> bool:
+        """Whether the chord itself holds room, and no result is left that could expire."""
+        get, results = self._site.cluster.get, f"/kv/{self._site.prefix}.results"
+        if monotonic() < self._patient_until or (await get(results, limit=1))["keys"]:
+            return False
+        page = await get(f"/kv/{self._namespace}", prefix=f"{self._name}/part-", limit=1)
+        return bool(page["keys"])
+
     async def count(self, member: str, part: Part) -> Ended | None:
         """Returns all parts to the last member, and to any that runs again before `clear`."""
         cluster, key = self._site.cluster, f"{self._folder}part-{plain(str(member))}"
         # Adding 0 reads a counter in the same step.
-        txn = self._adding(ended=1, size=0, added=0).expect(key, 0)
+        txn = self._adding(ended=1, size=0, added=0)
+        txn.expect(key, 0).expect(self._folder + "failed", 0)
         stored = None
         with unless("cas_mismatch"):
             stored = await store(cluster, txn.put(key, b"%d %d %b" % part, ttl=self._ttl))

@@ -24,7 +24,7 @@ from .._records import Wire, bytes_of, ms_of
 from .._runtime import runtime
 from .._streams import follow
 from ._address import address_of
-from ._site import site_of
+from ._site import Step, T, site_of
 
 # What one read returns, whatever size the node allows for a value.
 READABLE_BYTES = 16 << 20
@@ -89,7 +89,7 @@ class Results(KeyValueStoreBackend):
         **_: Any,
     ) -> Any:
         def store(outcome: bytes) -> None:
-            self._replace(task_id, outcome, is_patient=request is not None)
+            self._replace(task_id, outcome, request)
 
         self._fitted(store, task_id, self._get_result_meta(result, state, traceback, request))
         return result
@@ -108,11 +108,15 @@ class Results(KeyValueStoreBackend):
         meta = self._get_result_meta(short, state, None, None)
         return store(bytes_of(self.encode(meta | {"task_id": str(task_id), "children": []})))
 
-    def _replace(self, task_id: str, outcome: bytes, is_patient: bool) -> None:
+    def _run_for(self, request: Any, step: Step[T]) -> T:
+        """Only a worker has a request, and it waits for as long as it takes."""
+        return self._site.run(step, is_patient=request is not None)
+
+    def _replace(self, task_id: str, outcome: bytes, request: Any) -> None:
         """A success is final. Most tasks store one state, so it writes before it reads."""
         key, cas = self.get_key_for_task(task_id), 0
-        while not self._site.run(partial(self._put, key, outcome, cas), is_patient):
-            [entry] = self._site.run(lambda: self._read([key]), is_patient)
+        while not self._run_for(request, partial(self._put, key, outcome, cas)):
+            [entry] = self._run_for(request, lambda: self._read([key]))
             if entry and self.decode(entry.value)["status"] == states.SUCCESS:
                 return
             cas = entry.cas if entry else 0

@@ -23,6 +23,7 @@ from .._runtime import runtime
 from ._address import Address
 
 T = TypeVar("T")
+Step = Callable[[], Coroutine[Any, Any, T]]
 
 GROUP = "celery"
 BANDS = 3
@@ -45,7 +46,7 @@ class Site:
         )._core
         self.prefix, self.lease = address.prefix, address.seconds("lease")
 
-    def run(self, call: Callable[[], Coroutine[Any, Any, T]], is_patient: bool = False) -> T:
+    def run(self, call: Step[T], is_patient: bool = False) -> T:
         """Raises Kombu's errors. A task outwaits trouble, which would else break its workflow."""
         while True:
             try:

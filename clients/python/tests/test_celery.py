@@ -197,6 +197,7 @@ def test_replies_need_no_backend_of_ayder(shop):
     it.work("-P", "solo")
 
     assert [it.task("note", n).delay().get(60) for n in range(3)] == [0, 1, 2]
+    it.app.backend.result_consumer.stop()
 
 
 def test_delays_wait_in_the_node_until_a_purge(shop, ayder, name):

@@ -413,14 +413,15 @@ def test_a_type_checker_sees_wrong_arguments_and_results(checker, tmp_path, monk
 
 
 def test_a_first_send_and_its_set_up_share_one_deadline(node, name, monkeypatch):
-    ends, attempt = [], Cluster._attempt
+    ends, attempt, client = [], Cluster._attempt, Ayder(node.url)
 
     async def slow(self, node, call, end, is_stream):
-        ends.append(end)
+        if self is client._core:
+            ends.append(end)
         await asyncio.sleep(0.1)
         return await attempt(self, node, call, end, is_stream)
 
     monkeypatch.setattr(Cluster, "_attempt", slow)
-    Ayder(node.url).tasks(name).send("t")
+    client.tasks(name).send("t")
     assert len(ends) > 15
     assert max(ends) - min(ends) < 1

@@ -22,6 +22,7 @@ STATES_OF_ERRORS: dict[str, State] = {"cancelled": "cancelled", "result_unavaila
 SEARCH_SECONDS = 1
 READS_MAX = 8
 FIRST_LOOK_SECONDS = 0.25
+SHORT_WAIT_SECONDS = 1
 LOOK_SECONDS_MAX = 10
 LINGER_SECONDS = 1
 NOTES_MAX = 1000
@@ -244,7 +245,7 @@ class Waiting:
         self, place: Place, seconds: float | None, has_ended: bool
     ) -> TaskStatus[Any]:
         # A stalled watch must not make a short wait miss a stored result.
-        if seconds is not None and seconds < 4 * FIRST_LOOK_SECONDS and self.unanswered is not None:
+        if seconds is not None and seconds < SHORT_WAIT_SECONDS and self.unanswered is not None:
             self.unanswered.take(place)
         try:
             if seconds != 0:

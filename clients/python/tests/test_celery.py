@@ -188,8 +188,49 @@ def test_a_chord_that_fills_the_keys_fails_and_frees_them(shop, name):
         with pytest.raises(ChordError, match="do not fit"):
             result.get(60)
         assert it.task("note", 1).delay().get(30) == 1
-        left = own.client.request("GET", f"/kv/{name}.chords")["keys"]
-        assert all("part-" not in key["key"] and key["ttl_ms"] <= 600_000 for key in left)
+        assert list(own.client.keys.list(f"{name}.chords")) == []
+
+
+def test_any_task_that_waits_for_room_drops_only_the_largest_chord(shop):
+    with start_node({"RF_KV_BYTES": 1 << 20}) as own:
+        it = shop(own, "timeout=2")
+        backend, bodies = it.app.backend, {name: it.task("note") for name in ("a", "b")}
+
+        def end(name, at, value):
+            request = Context(id=f"{name}{at}", group=name, group_index=at, chord=bodies[name])
+            backend.mark_as_done(request.id, value, request, store_result=False)
+
+        for name, size in (("a", 1), ("b", 800_000)):
+            bodies[name].freeze()
+            backend.set_chord_size(name, 2)
+            end(name, 0, "x" * size)
+        backend.mark_as_done("other", "x" * 400_000, Context(id="other"))
+        end("a", 1, "y"), end("b", 1, "y")
+
+        assert drained(it.app) == [["x", "y"]]
+        assert "do not fit" in str(bodies["b"].freeze().result)
+
+
+def test_a_chord_fails_before_its_last_member_has_a_result(shop):
+    it, seen = shop(), []
+    backend = it.app.backend
+
+    @it.app.task(name="errback", shared=False)
+    def errback(request, error, traceback):
+        seen.append(it.app.AsyncResult("m1").get(5))
+        if len(seen) == 1:
+            sys.exit()
+
+    (body := it.task("note").on_error(errback.s())).freeze()
+    first, last = (Context(id=f"m{at}", group="g", group_index=at, chord=body) for at in (0, 1))
+    backend.set_chord_size("g", 2)
+    backend.mark_as_failure("m0", ValueError(), request=first)
+    with pytest.raises(SystemExit):
+        backend.mark_as_done("m1", 1, last)
+    assert backend.get_state("m1") == "PENDING"
+    backend.mark_as_done("m1", 1, last)
+
+    assert (seen, backend.get_state("m1"), body.freeze().state) == ([1, 1], "SUCCESS", "FAILURE")
 
 
 def test_replies_need_no_backend_of_ayder(shop):
@@ -218,6 +259,7 @@ def test_a_revoke_lasts_until_its_task_is_due(serializer, shop, ayder, name, mon
     it = shop(task_serializer=serializer, accept_content=["json", serializer])
     near, far, kept = (it.task("note", n).apply_async(countdown=n) for n in (1, 400 * 86400, 2))
     it.app.control.revoke([near.id, far.id])
+    ayder.keys.put(f"{name}.revoked/task-{kept.id}", int(time.time()) - 4 * 3600)
     it.work("-P", "solo")
 
     with pytest.raises(TaskRevokedError):
@@ -293,7 +335,7 @@ def test_what_is_not_supported_is_named(queue, named, shop):
         shop().task("note", 1).apply_async(queue=queue)
 
 
-@pytest.mark.parametrize("step", ["_backend.Backend._send_body", "_chords.Tally.clear"])
+@pytest.mark.parametrize("step", ["_backend.Backend._finish", "_chords.Tally.clear"])
 def test_a_chord_ends_once_if_its_last_member_is_cut_off(step, shop, monkeypatch):
     it = shop()
     backend, body = it.app.backend, it.task("note")

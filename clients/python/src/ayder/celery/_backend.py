@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from celery import signature, states
-from celery.app.task import Context
 from celery.exceptions import ChordError
 from celery.result import GroupResult, allow_join_result, result_from_tuple
 from celery.utils.log import get_logger
@@ -19,11 +19,9 @@ from .._transaction import Transaction
 from ._broker import withholding
 from ._chords import Ended, Part, Tally
 from ._results import Results
-from ._site import Site, Step, T
+from ._site import Site
 
 logger = get_logger("ayder.celery")
-# A request without a chord: one that is ending must not also be given up.
-UNGUARDED = Context()
 
 
 class Backend(Results):
@@ -32,15 +30,6 @@ class Backend(Results):
     def _tally(self, group: str) -> Tally:
         expires = self.app.conf.get("result_chord_expires")
         return Tally(self._site, group, expires and self.prepare_expires(expires))
-
-    def _run_for(self, request: Any, step: Step[T]) -> T:
-        if getattr(request, "chord", None) and request.group:
-            try:
-                return super()._run_for(request, partial(self._tally(request.group).guard, step))
-            except ChordError as error:
-                logger.exception("Chord %r raised: %r", request.group, error)
-                self.chord_error_from_stack(signature(request.chord, app=self.app), error)
-        return super()._run_for(request, step)
 
     def set_chord_size(self, group_id: str, chord_size: int) -> None:
         self._tally(group_id).note(size=chord_size, run=new_key())
@@ -95,23 +84,24 @@ class Backend(Results):
             pairs = zip(metas, ended.parts, strict=True)
             results = {meta["task_id"]: part.outcome for meta, part in pairs if part.is_result}
             own = results.pop(str(request.id), None)
-            self._catch_up(results)
-            self._send_body(body, self._joined(metas, ended.shape), ended.run, request.id, own)
+            self._catch_up(results, request)
+            if not ended.is_whole:
+                raise ChordError("The chord's results do not fit into Ayder's keys (RF_KV_BYTES)")
+            send = partial(body.delay, self._joined(metas, ended.shape))
+            self._finish(send, ended.run, request.id, own)
         except Exception as error:
             logger.exception("Chord %r raised: %r", request.group, error)
-            if own:
-                self._replace(request.id, own, UNGUARDED)
             is_named = isinstance(error, ChordError)
-            self.chord_error_from_stack(
-                body, error if is_named else ChordError(f"Callback error: {error!r}")
-            )
+            cause = error if is_named else ChordError(f"Callback error: {error!r}")
+            fail = partial(self.chord_error_from_stack, body, cause)
+            self._finish(fail, f"{ended.run}-failed", request.id, own)
 
-    def _catch_up(self, results: dict[str, bytes]) -> None:
+    def _catch_up(self, results: dict[str, bytes], request: Any) -> None:
         """Stores the results of members that have only counted so far. The body may read them."""
         stored = self.mget([self.get_key_for_task(it) for it in results])
         for (task_id, outcome), value in zip(results.items(), stored, strict=True):
             if value is None or self.decode(value)["status"] != states.SUCCESS:
-                self._replace(task_id, outcome, UNGUARDED)
+                self._replace(task_id, outcome, request)
 
     def _joined(self, metas: list[Wire], shape: bytes | None) -> Any:
         for meta in metas:
@@ -134,13 +124,18 @@ class Backend(Results):
             else [*values.values()]
         )
 
-    def _send_body(self, body: Any, values: Any, run: str, task_id: str, own: bytes | None) -> None:
+    def _finish(self, end: Callable[[], object], run: str, task_id: str, own: bytes | None) -> None:
         """On Ayder's transport each send counts once, and the last has this member's result."""
-        with withholding() as sends:
-            body.delay(values)
+        key = self.get_key_for_task(task_id)
+        self._unstored[key] = own
+        try:
+            with withholding() as sends:
+                end()
+        finally:
+            self._unstored.pop(key, None)
         if own and sends and sends[-1][0] is self._site:
-            key = f"{self._namespace}/{self.get_key_for_task(task_id)}"
-            sends[-1][1].update(Transaction().put(key, own, ttl=self.expires or None)._parts())
+            txn = Transaction().put(f"{self._namespace}/{key}", own, ttl=self.expires or None)
+            sends[-1][1].update(txn._parts())
         for at, (site, parts) in enumerate(sends):
             site.run(partial(_commit_once, site, parts, f"{run}-{at}"), is_patient=True)
 

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from time import monotonic
 from typing import NamedTuple
 
-from celery.exceptions import ChordError
-
 from .. import _keys
-from .._cluster import is_keys_full, new_key, query_of
-from .._errors import AyderError, unless
+from .._cluster import new_key
+from .._errors import unless
 from .._transaction import Transaction, store
-from ._site import Site, Step, T, plain
+from ._room import PART, delete_all
+from ._site import Site, plain
 
 # Only a chord that never ends keeps its keys so long.
 KEPT_SECONDS = 30 * 86_400
@@ -31,6 +29,7 @@ class Ended(NamedTuple):
     """Differs if the same chord is sent again."""
     shape: bytes | None
     parts: list[Part]
+    is_whole: bool
 
 
 class Tally:
@@ -38,7 +37,6 @@ class Tally:
         self._site, self._ttl = site, seconds or KEPT_SECONDS
         self._namespace, self._name = f"{site.prefix}.chords", plain(str(group))
         self._folder = f"{self._namespace}/{self._name}/"
-        self._patient_until = monotonic() + site.cluster.timeout
 
     def note(self, **values: object) -> None:
         txn = Transaction()
@@ -50,31 +48,12 @@ class Tally:
         txn, once = self._adding(added=1), new_key()
         self._site.run(lambda: store(self._site.cluster, txn, once))
 
-    async def guard(self, write: Step[T]) -> T:
-        """Gives the chord up if a member's write waits for room that only its end would free."""
-        try:
-            return await write()
-        except AyderError as error:
-            if not (is_keys_full(error) and await self._is_deadlocked()):
-                raise
-            await self.clear()
-            await _keys.put(self._site.cluster, self._folder + "failed", "", ttl=self._ttl)
-            raise ChordError(f"The chord's results do not fit into Ayder's keys: {error}") from None
-
-    async def _is_deadlocked(self) -> bool:
-        """Whether the chord itself holds room, and no result is left that could expire."""
-        get, results = self._site.cluster.get, f"/kv/{self._site.prefix}.results"
-        if monotonic() < self._patient_until or (await get(results, limit=1))["keys"]:
-            return False
-        page = await get(f"/kv/{self._namespace}", prefix=f"{self._name}/part-", limit=1)
-        return bool(page["keys"])
-
     async def count(self, member: str, part: Part) -> Ended | None:
         """Returns all parts to the last member, and to any that runs again before `clear`."""
-        cluster, key = self._site.cluster, f"{self._folder}part-{plain(str(member))}"
+        cluster, key = self._site.cluster, f"{self._folder}{PART}{plain(str(member))}"
         # Adding 0 reads a counter in the same step.
         txn = self._adding(ended=1, size=0, added=0)
-        txn.expect(key, 0).expect(self._folder + "failed", 0)
+        txn.expect(key, 0)
         stored = None
         with unless("cas_mismatch"):
             stored = await store(cluster, txn.put(key, b"%d %d %b" % part, ttl=self._ttl))
@@ -85,16 +64,16 @@ class Tally:
     async def _read(self, count: int) -> Ended | None:
         pages = _keys.entries(self._site.cluster, self._folder)
         found = {it.key[len(self._folder) :]: it.value async for page in pages for it in page}
-        fields = [value.split(b" ", 2) for name, value in found.items() if name.startswith("part-")]
-        if len(fields) < count or "run" not in found:
+        fields = [value.split(b" ", 2) for name, value in found.items() if name.startswith(PART)]
+        if "run" not in found:
             return None  # Another member has ended the chord meanwhile.
         parts = [Part(int(position), flag == b"1", outcome) for position, flag, outcome in fields]
-        return Ended(found["run"].decode(), found.get("shape"), sorted(parts))
+        return Ended(found["run"].decode(), found.get("shape"), sorted(parts), len(parts) >= count)
 
     async def clear(self) -> None:
-        path = f"/kv/{self._namespace}{query_of(prefix=f'{self._name}/')}"
-        while (await self._site.cluster.request("DELETE", path, repeatable=True))["truncated"]:
-            pass
+        # `run` goes first and is listed after the parts, so no reader takes them for lost.
+        await _keys.delete(self._site.cluster, self._folder + "run")
+        await delete_all(self._site.cluster, self._namespace, f"{self._name}/")
 
     def _adding(self, **steps: int) -> Transaction:
         txn = Transaction()

@@ -64,13 +64,9 @@ class Leases:
             for topic in topics:
                 await self._site.set_up(topic)
             return []
-        revoked = await recall(self._site, jobs)
+        await recall(self._site, jobs)
         jobs.sort(key=lambda job: job["attempt"] <= SHARED_ATTEMPTS)
         taken = [(job["topic"], message) for job in jobs if (message := self._admit(job))]
-        for _, message in taken:
-            if revoked and message["headers"].get("id") in revoked:
-                # Celery revokes a task that has expired.
-                message["headers"]["expires"] = "2000-01-01T00:00:00+00:00"
         if jobs and jobs[0]["attempt"] > SHARED_ATTEMPTS:
             # The others must be given back before this one can kill the process.
             async with surviving("Settling tasks"):

@@ -39,6 +39,8 @@ def record_of(message: Wire, topic: str) -> Wire:
     if is_task(message):
         headers = message["headers"]
         shown = {name: str(headers[name]) for name in ("task", "eta") if headers.get(name)}
+        if "eta" in shown:
+            shown["sent"] = str(int(time.time()))
         record |= {"key": str(headers.get("id")), "headers": shown}
     return record
 
@@ -68,6 +70,9 @@ def message_of(record: Wire) -> Wire | None:
         message: Wire = json.loads(record["value"])
         properties = message["properties"]
         properties["delivery_info"]["redelivered"] = record.get("attempt", 1) > 1
+        if record.get("is_revoked"):
+            # Celery revokes a task that has expired.
+            message["headers"]["expires"] = "2000-01-01T00:00:00+00:00"
         # A worker must see an expired task, to mark it as revoked.
         life = math.inf if is_task(message) else float(properties.get("expiration") or math.inf)
     except Exception as cause:

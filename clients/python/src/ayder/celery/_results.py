@@ -40,6 +40,8 @@ class Results(KeyValueStoreBackend):
         self._address = address_of(url or "ayder://")
         self._site = site_of(self._address)
         self._namespace = f"{self._site.prefix}.results"
+        self._unstored: dict[str, bytes | None] = {}
+        """The result of the member that is ending a chord, for errbacks that run inside it."""
 
     def __reduce__(self, args: tuple[Any, ...] = (), kwargs: Wire | None = None) -> Any:
         return super().__reduce__(
@@ -56,7 +58,8 @@ class Results(KeyValueStoreBackend):
         return self.mget([key])[0]
 
     def mget(self, keys: Sequence[str]) -> list[bytes | None]:
-        return [it.value if it else None for it in self._site.run(lambda: self._read(keys))]
+        found = zip(keys, self._site.run(lambda: self._read(keys)), strict=True)
+        return [self._unstored.get(key) or (it.value if it else None) for key, it in found]
 
     def set(self, key: str, value: str | bytes) -> None:
         self._site.run(lambda: self._put(key, bytes_of(value)))
@@ -149,7 +152,7 @@ class Results(KeyValueStoreBackend):
         """Yields each value of a key, and None in the pauses."""
         end = monotonic() + (math.inf if timeout is None else timeout)
         # A watch may not even begin within a short wait.
-        if timeout is not None and timeout < LOOK_SECONDS:
+        if key in self._unstored or (timeout is not None and timeout < LOOK_SECONDS):
             yield self.get(key)
         arrived: queue.Queue[bytes] = queue.Queue()
         watch = runtime().submit(self._watch(key, arrived.put))

@@ -14,6 +14,8 @@ from ._site import Site, plain
 
 # The longest delay, and time for a backlog.
 KEPT_SECONDS = 7 * 86_400
+# As long as a worker remembers it, a revoke also covers later sends, such as retries.
+COVERED_SECONDS = 3 * 3600
 BATCH = 100
 
 
@@ -28,19 +30,26 @@ async def remember(site: Site, ids: list[str]) -> None:
             txn, now = Transaction(), time.time()
             for task in ids[at : at + BATCH]:
                 due = max([now, *await due_times(timers_of(task))]) if has_timers else now
-                txn.put(_key_of(site, task), "", ttl=due - now + KEPT_SECONDS)
+                txn.put(_key_of(site, task), int(now), ttl=due - now + KEPT_SECONDS)
             await store(site.cluster, txn)
     except AyderError as error:
         log.warning("Only the running workers know of this revoke: %s", error)
 
 
-async def recall(site: Site, jobs: list[Wire]) -> set[str]:
-    """The ids of the delayed jobs that are revoked."""
-    if ids := [job["key"] for job in jobs if "key" in job and "eta" in job.get("headers", ())]:
-        with unless("forbidden"):
-            found = await _keys.get_many(site.cluster, [_key_of(site, task) for task in ids])
-            return {task for task, entry in zip(ids, found, strict=True) if entry}
-    return set()
+async def recall(site: Site, jobs: list[Wire]) -> None:
+    """Sets `is_revoked` in the delayed jobs."""
+    delayed = [it for it in jobs if "key" in it and _sent(it)]
+    if not delayed:
+        return
+    with unless("forbidden"):
+        found = await _keys.get_many(site.cluster, [_key_of(site, it["key"]) for it in delayed])
+        for job, entry in zip(delayed, found, strict=True):
+            job["is_revoked"] = entry and _sent(job) <= int(entry.value) + COVERED_SECONDS
+
+
+def _sent(job: Wire) -> int:
+    text = str(job.get("headers", {}).get("sent"))[:20]
+    return int(text) if text.isdecimal() else 0
 
 
 def _key_of(site: Site, task: str) -> str:

@@ -15,12 +15,13 @@ from celery import current_task
 from kombu.exceptions import EncodeError, OperationalError
 
 from .._client import Client
-from .._cluster import group_path, optional_keys
+from .._cluster import group_path, is_keys_full, optional_keys
 from .._errors import AyderError, is_transient, unless
 from .._log import log
 from .._records import Wire
 from .._runtime import runtime
 from ._address import Address
+from ._room import Room
 
 T = TypeVar("T")
 Step = Callable[[], Coroutine[Any, Any, T]]
@@ -48,6 +49,7 @@ class Site:
 
     def run(self, call: Step[T], is_patient: bool = False) -> T:
         """Raises Kombu's errors. A task outwaits trouble, which would else break its workflow."""
+        room, refusals = Room(self.cluster, self.prefix), 0
         while True:
             try:
                 with optional_keys():
@@ -60,6 +62,9 @@ class Site:
                 if not (may_pass and (is_patient or is_in_task())):
                     raise OperationalError(str(error)) from error
                 log.warning("A request to Ayder has failed, and is tried again: %s", error)
+                refusals += is_keys_full(error)
+                if is_keys_full(error) and refusals > self.cluster.timeout:
+                    runtime().block(room.make(), self.cluster.timeout)
             time.sleep(1)
 
     def topics(self, queue: str) -> list[str]:

@@ -1,0 +1,48 @@
+"""Ends a deadlock: workers wait for room in the keys, which only the end of a chord would free."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+
+from .. import _keys
+from .._cluster import Cluster, query_of
+from .._errors import AyderError
+from .._log import log
+
+PART = "part-"
+
+
+class Room:
+    """One wait for room. A chord that has lost its parts fails when its last member ends."""
+
+    def __init__(self, cluster: Cluster, prefix: str) -> None:
+        self._cluster, self._prefix = cluster, prefix
+        self._chosen: str | None = None
+
+    async def make(self) -> None:
+        """Chooses in one call and drops in the next, so that many workers drop one chord."""
+        chosen, self._chosen = self._chosen, None
+        with suppress(AyderError):
+            if chosen:
+                log.error("The keys stay full, so the chord %s loses its results", chosen)
+                await delete_all(self._cluster, f"{self._prefix}.chords", f"{chosen}/{PART}")
+            # Results expire, and make room without a loss.
+            elif not (await self._cluster.get(f"/kv/{self._prefix}.results", limit=1))["keys"]:
+                self._chosen = await self._largest()
+
+    async def _largest(self) -> str | None:
+        sizes: Counter[str] = Counter()
+        path = f"/kv/{self._prefix}.chords"
+        async for page in _keys.pages(self._cluster, path, limit=1000, values=1, value_bytes=1):
+            for entry in page["keys"]:
+                chord, is_part, _ = entry["key"].partition(f"/{PART}")
+                if is_part:
+                    sizes[chord] += entry["size"]
+        return max(sizes, key=sizes.__getitem__, default=None)
+
+
+async def delete_all(cluster: Cluster, namespace: str, prefix: str) -> None:
+    path = f"/kv/{namespace}{query_of(prefix=prefix)}"
+    while (await cluster.request("DELETE", path, repeatable=True))["truncated"]:
+        pass

@@ -193,7 +193,8 @@ def test_a_chord_that_fills_the_keys_fails_and_frees_them(shop, name):
 
 def test_any_task_that_waits_for_room_drops_only_the_largest_chord(shop):
     with start_node({"RF_KV_BYTES": 1 << 20}) as own:
-        it = shop(own, "timeout=2")
+        it = shop(own, "timeout=2", result_expires=None)
+        it.app.backend.mark_as_done("lasting", 1)
         backend, bodies = it.app.backend, {name: it.task("note") for name in ("a", "b")}
 
         def end(name, at, value):
@@ -211,12 +212,29 @@ def test_any_task_that_waits_for_room_drops_only_the_largest_chord(shop):
         assert "do not fit" in str(bodies["b"].freeze().result)
 
 
+def test_a_chord_outlasts_keys_that_others_have_filled(shop):
+    with start_node({"RF_KV_BYTES": 1 << 20}) as own:
+        it = shop(own, "timeout=2")
+        backend, body = it.app.backend, it.task("note")
+        first, last = (Context(id=f"m{at}", group="g", group_index=at, chord=body) for at in (0, 1))
+        backend.set_chord_size("g", 2)
+        backend.mark_as_done("m0", 0, first, store_result=False)
+        own.client.keys.put("other/key", "x" * 900_000, ttl=6)
+
+        backend.mark_as_done("other", "x" * 400_000, Context(id="other"))
+        backend.mark_as_done("m1", 1, last)
+
+        assert drained(it.app) == [[0, 1]]
+
+
 def test_a_chord_fails_before_its_last_member_has_a_result(shop):
     it, seen = shop(), []
     backend = it.app.backend
 
     @it.app.task(name="errback", shared=False)
     def errback(request, error, traceback):
+        with pytest.raises(EncodeError):
+            it.task("note", "x" * 2_000_000).delay()
         seen.append(it.app.AsyncResult("m1").get(5))
         if len(seen) == 1:
             sys.exit()
@@ -335,7 +353,7 @@ def test_what_is_not_supported_is_named(queue, named, shop):
         shop().task("note", 1).apply_async(queue=queue)
 
 
-@pytest.mark.parametrize("step", ["_backend.Backend._finish", "_chords.Tally.clear"])
+@pytest.mark.parametrize("step", ["_backend.Backend._send_body", "_chords.Tally.clear"])
 def test_a_chord_ends_once_if_its_last_member_is_cut_off(step, shop, monkeypatch):
     it = shop()
     backend, body = it.app.backend, it.task("note")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from functools import partial
 from typing import Any
 
@@ -87,14 +86,16 @@ class Backend(Results):
             self._catch_up(results, request)
             if not ended.is_whole:
                 raise ChordError("The chord's results do not fit into Ayder's keys (RF_KV_BYTES)")
-            send = partial(body.delay, self._joined(metas, ended.shape))
-            self._finish(send, ended.run, request.id, own)
+            self._send_body(body, self._joined(metas, ended.shape), ended.run, request.id, own)
         except Exception as error:
             logger.exception("Chord %r raised: %r", request.group, error)
             is_named = isinstance(error, ChordError)
             cause = error if is_named else ChordError(f"Callback error: {error!r}")
-            fail = partial(self.chord_error_from_stack, body, cause)
-            self._finish(fail, f"{ended.run}-failed", request.id, own)
+            self._unstored[key := self.get_key_for_task(request.id)] = own
+            try:
+                self.chord_error_from_stack(body, cause)
+            finally:
+                self._unstored.pop(key, None)
 
     def _catch_up(self, results: dict[str, bytes], request: Any) -> None:
         """Stores the results of members that have only counted so far. The body may read them."""
@@ -124,18 +125,13 @@ class Backend(Results):
             else [*values.values()]
         )
 
-    def _finish(self, end: Callable[[], object], run: str, task_id: str, own: bytes | None) -> None:
+    def _send_body(self, body: Any, values: Any, run: str, task_id: str, own: bytes | None) -> None:
         """On Ayder's transport each send counts once, and the last has this member's result."""
-        key = self.get_key_for_task(task_id)
-        self._unstored[key] = own
-        try:
-            with withholding() as sends:
-                end()
-        finally:
-            self._unstored.pop(key, None)
+        with withholding() as sends:
+            body.delay(values)
         if own and sends and sends[-1][0] is self._site:
-            txn = Transaction().put(f"{self._namespace}/{key}", own, ttl=self.expires or None)
-            sends[-1][1].update(txn._parts())
+            key = f"{self._namespace}/{self.get_key_for_task(task_id)}"
+            sends[-1][1].update(Transaction().put(key, own, ttl=self.expires or None)._parts())
         for at, (site, parts) in enumerate(sends):
             site.run(partial(_commit_once, site, parts, f"{run}-{at}"), is_patient=True)
 

@@ -64,7 +64,7 @@ class Site:
                 log.warning("A request to Ayder has failed, and is tried again: %s", error)
                 refusals += is_keys_full(error)
                 if is_keys_full(error) and refusals > self.cluster.timeout:
-                    runtime().block(room.make(), self.cluster.timeout)
+                    runtime().block(room.make(error), self.cluster.timeout)
             time.sleep(1)
 
     def topics(self, queue: str) -> list[str]:

@@ -240,6 +240,8 @@ export const LEASE_WEIGHT_MAX = 1000;
 export const QUEUE_COUNT_MS_MAX = 1000;
 /** Milliseconds after which a page of a queue's jobs ends, even if it is not full. */
 export const JOB_SEARCH_MS_MAX = 2000;
+/** The same for a search in several queues, whose client shows its progress. */
+export const JOB_SEARCH_STEP_MS = 100;
 /** Bytes of a job's key, and of its value, that a list of jobs shows. */
 export const JOB_SHOWN_BYTES_MAX = 1024;
 /** A listed job shows so many headers, if their names and values are at most so long. */

@@ -61,15 +61,24 @@ export function headerTexts(
   { bytes, flags }: PackedHeaders,
   names: readonly string[],
 ): readonly (string | undefined)[] {
-  const text = decodeLatin1(bytes);
-  const bounds = names.map(() => ({ start: -1, end: -1 }));
+  const bounds = new Array<number>(2 * names.length).fill(-1);
   eachHeader(bytes, 0, bytes.length, flags, (nameStart, nameEnd, start, end) => {
-    const at = names.indexOf(text.slice(nameStart, nameEnd));
-    if (at >= 0) bounds[at] = { start, end };
+    for (let at = 0; at < names.length; at++) {
+      if (!isText(bytes, nameStart, nameEnd, names[at] as string)) continue;
+      bounds[2 * at] = start;
+      bounds[2 * at + 1] = end;
+    }
   });
-  return bounds.map(({ start, end }) =>
-    start < 0 ? undefined : decodeText(bytes.subarray(start, end)),
-  );
+  return names.map((_, at) => {
+    const start = bounds[2 * at] as number;
+    return start < 0 ? undefined : decodeText(bytes.subarray(start, bounds[2 * at + 1]));
+  });
+}
+
+function isText(bytes: Uint8Array, start: number, end: number, ascii: string): boolean {
+  if (end - start !== ascii.length) return false;
+  for (let i = start; i < end; i++) if (bytes[i] !== ascii.charCodeAt(i - start)) return false;
+  return true;
 }
 
 /** Encodes a record with changed headers, so that it can be written. */

@@ -22,7 +22,15 @@ export type { TransactionError, Transactor } from "./kafka/transaction-protocol.
 export type { TransactionView } from "./kafka/transaction-views.ts";
 export type { KeyChange, KeyChangesFound } from "./kv/key-changes.ts";
 export { NodeProbe } from "./probe.ts";
-export type { Job, JobState, KeptMark, Letters } from "./queues/job-search.ts";
+export type {
+  Job,
+  JobLens,
+  JobState,
+  KeptMark,
+  Letters,
+  SearchedState,
+} from "./queues/job-search.ts";
+export type { Totals as QueueTotals } from "./queues/job-totals.ts";
 export type { NamedQueueStatus, QueueStatus } from "./queues/queue-status.ts";
 export type { Stall } from "./queues/stalls.ts";
 export type { Portion, QueueName } from "./queues/waiting-workers.ts";

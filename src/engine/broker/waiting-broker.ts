@@ -156,6 +156,8 @@ export const WAITING_BROKER = {
     keptJobs: () => [].values(),
     deadLimitNear: () => undefined,
     letters: () => fail(REFUSAL),
+    lens: () => fail(REFUSAL),
+    totals: () => [],
     unsettled: () => fail(REFUSAL),
     lease: () => ({ leased: refused(), leave: nothing }),
     settle: refused,

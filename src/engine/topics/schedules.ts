@@ -37,6 +37,7 @@ interface OfTopic {
   shrinkableBytes: number;
   /** Number of fired timers in their short form. */
   shortCount: number;
+  firedCount: number;
 }
 
 /** The schedules of all topics. */
@@ -78,6 +79,11 @@ export class ScheduleTable {
   namedCountOf(topicId: number): number {
     const topic = this.#byTopic.get(topicId);
     return topic === undefined ? 0 : topic.names.size - topic.shortCount;
+  }
+
+  /** The same without any fired timer. */
+  unfiredCountOf(topicId: number): number {
+    return this.namedCountOf(topicId) - (this.#byTopic.get(topicId)?.firedCount ?? 0);
   }
 
   /** The bytes of each topic that has schedules. */
@@ -184,6 +190,7 @@ export class ScheduleTable {
       bytes: 0,
       shrinkableBytes: 0,
       shortCount: 0,
+      firedCount: 0,
     };
     this.#byTopic.set(topicId, topic);
     return topic;
@@ -223,6 +230,7 @@ export class ScheduleTable {
     topic.bytes += bytes;
     if (isFired(row)) topic.shrinkableBytes += bytes - sign * scheduleBytes(...SHORT_LENGTHS);
     if (isShortKey(name)) topic.shortCount += sign;
+    else if (isFired(row)) topic.firedCount += sign;
     this.bytes += bytes;
     this.size += sign;
     return topic.sum.print().number(this.#field(address, SLOT.topicId)).bytes(name).bytes(row);

@@ -14,6 +14,7 @@ import { groupRoutes } from "./routes/groups.ts";
 import { healthRoutes } from "./routes/health.ts";
 import { hookListRoutes } from "./routes/hook-list.ts";
 import { hookRoutes } from "./routes/hooks.ts";
+import { jobSearchRoute } from "./routes/job-search.ts";
 import { kafkaTransactionRoutes } from "./routes/kafka-transactions.ts";
 import { kvRoutes } from "./routes/kv.ts";
 import { memberRoutes } from "./routes/members.ts";
@@ -54,6 +55,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...queueRoutes(services),
     ...queueSteeringRoutes(services),
     ...queueListRoutes(services),
+    jobSearchRoute(services),
     ...scheduleRoutes(services),
     ...scheduleSteeringRoutes(services),
     ...retentionRoutes(services),

@@ -26,6 +26,7 @@ import {
   problemsOfShares,
   worstFirst,
 } from "./problems.ts";
+import { QueueHistory } from "./queue-history.ts";
 import { Rounds } from "./rounds.ts";
 
 /** Milliseconds between two reports: after each round, but at least this often. */
@@ -60,6 +61,7 @@ interface Rates {
 /** The monitor of one node. */
 export class Monitor {
   readonly history = new History();
+  readonly queueHistory = new QueueHistory();
   readonly #sources: MonitorSources;
   readonly #access: AccessWatch | undefined;
   #survey: Survey | undefined;
@@ -299,6 +301,11 @@ export class Monitor {
     const view = this.#rounds && this.cluster;
     const { writesPerSecond: writes, readsPerSecond: reads, latency, lag, readyJobs } = view ?? {};
     this.history.add({ timeMs, writes, reads, ...latency, lag, readyJobs });
+    const survey = this.#survey;
+    this.queueHistory.add(
+      timeMs,
+      survey?.own.isLeading ? survey.broker.queues.totals() : undefined,
+    );
   }
 }
 

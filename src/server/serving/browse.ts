@@ -23,6 +23,8 @@ export interface Browse<T> {
   readonly from: Position;
   readonly isBackward: boolean;
   readonly limit: number;
+  /** Set if passing offsets without records is work too, after which a page may end. */
+  readonly areHolesCostly?: boolean;
   /** Copies what the page needs of a record, which must be small; undefined leaves the record out. */
   keep(cursor: RecordCursor, partition: number): T | undefined;
   /** Whether the page should end early, given how much it has read. It reads each partition at least once, so it always advances. */
@@ -166,7 +168,7 @@ async function advance<T>(source: Source, request: Browse<T>, lane: Lane<T>): Pr
   lane.reachedMs = (isBackward ? window.firstMs : window.lastMs) ?? lane.reachedMs;
   lane.found = isBackward ? window.found : window.found.reverse();
   // Empty windows are cheap and double in size, so a page crosses a hole of any length.
-  lane.hasAdvanced ||= window.records > 0;
+  lane.hasAdvanced ||= window.records > 0 || request.areHolesCostly === true;
   lane.isDone = isBackward ? lane.at <= startOf() : lane.at >= lane.end;
   return window;
 }

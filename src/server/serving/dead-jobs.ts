@@ -9,7 +9,7 @@ import { packedCopyOf } from "../../base/model/packed-headers.ts";
 import type { Job, Letters, RecordBatch } from "../../engine/broker/mod.ts";
 import { type Browse, browse, endOf, isAtStart, type Source } from "./browse.ts";
 import type { Grant } from "./grant.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import type { HeldRead, HeldTopic } from "./held-topic.ts";
 import type { ServingParts } from "./parts.ts";
 import { findReadable } from "./topic-access.ts";
 
@@ -62,17 +62,23 @@ export async function newestDeadJobs<T>(
   return succeed({ items, next: isAtStart(source, ahead.to) ? undefined : [...ahead.to.values()] });
 }
 
-/** The topic without the letters that a redrive has passed. Damaged records count as missing: they must not hide the other jobs. */
+/** The topic without the letters that a redrive has passed. */
 const unpassed = (topic: HeldTopic, letters: Letters): Source["topic"] => ({
   name: topic.name,
   partition: (at) => ({ ...topic.partition(at), startOffset: letters.firstOffset(at) }),
-  read(request) {
-    const batch = topic.read(request);
-    if (!(batch instanceof Promise)) return batch;
-    return batch.catch((error: unknown): RecordBatch => {
-      if (!(error instanceof DamagedRecords) || error instanceof ColdFailure) throw error;
-      const startOffset = error.nextOffset ?? request.offset + 1;
-      return { ...topic.partition(request.partition), slices: [], startOffset };
-    });
-  },
+  read: (request) => readIntact(topic, request),
 });
+
+/** Damaged records count as missing: they must not hide the other jobs. */
+export function readIntact(
+  topic: HeldTopic,
+  request: HeldRead,
+): RecordBatch | Promise<RecordBatch> {
+  const batch = topic.read(request);
+  if (!(batch instanceof Promise)) return batch;
+  return batch.catch((error: unknown): RecordBatch => {
+    if (!(error instanceof DamagedRecords) || error instanceof ColdFailure) throw error;
+    const startOffset = error.nextOffset ?? request.offset + 1;
+    return { ...topic.partition(request.partition), slices: [], startOffset };
+  });
+}

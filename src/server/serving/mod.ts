@@ -33,6 +33,7 @@ export {
 export { type HeldSet, HeldTopic, Overtaken, outcomeOf, type SetRead } from "./held-topic.ts";
 export { tokenRights } from "./holders.ts";
 export { type HookFault, Hooks } from "./hooks.ts";
+export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { type Lane, laneOf, readerLane } from "./look-turns.ts";

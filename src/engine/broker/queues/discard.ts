@@ -25,6 +25,8 @@ import { noSuchQueue } from "./waiting-workers.ts";
 export interface Unwanted {
   readonly key: Uint8Array | undefined;
   readonly place: JobPlace | undefined;
+  /** Of each partition, the first offset that stays. Not for dead jobs. */
+  readonly endOffsets?: readonly number[] | undefined;
   readonly max: number;
 }
 
@@ -105,7 +107,8 @@ export class Discard {
     await term.settled();
     for (const [partition, written] of ends.entries()) {
       if ((place?.partition ?? partition) !== partition) continue;
-      const end = Math.min(written, (place?.offset ?? Infinity) + 1);
+      const bound = run.endOffsets ? (run.endOffsets[partition] ?? 0) : Infinity;
+      const end = Math.min(written, bound, (place?.offset ?? Infinity) + 1);
       for (let offset = place?.offset ?? 0; offset < end && !result.more; ) {
         const refusal = this.#refusal(run);
         if (refusal !== undefined) return fail(refusal);

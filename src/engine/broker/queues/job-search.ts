@@ -4,22 +4,29 @@ import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { DeadJob } from "../../../base/model/dead-job.ts";
+import { type PackedHeaders, packedHeadersOf } from "../../../base/model/packed-headers.ts";
 import { REDRIVE_GROUP, REDRIVEN_QUEUE, type TrackedJob } from "../../../base/model/queue.ts";
+import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Replica } from "../../replica/mod.ts";
-import { newestFirst, type Queue, type Topic } from "../../topics/mod.ts";
+import { type Budget, newestFirst, type Queue, type Topic } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { failureOf, originOf } from "./letter-headers.ts";
 import { copiesOf, type ReadRecords, type RecordRange, type TimedRecord } from "./record-range.ts";
 import type { UnreadIndex } from "./unread-index.ts";
-import { describeAll } from "./unread-record.ts";
+import { describeAll, describe as describeRecord, type UnreadRecord } from "./unread-record.ts";
 
 /** The states of a job, as the counts of its queue name them. */
 export type JobState = "ready" | "leased" | "delayed" | "dead";
 
+/** A job that is none of those is settled. */
+export type SearchedState = JobState | "settled";
+
 /** What a queue knows of a job. */
 interface JobFacts extends PartitionOffset {
   readonly attempts: number;
+  /** Set while a cancelled job is still with its worker. */
+  readonly isCancelled?: true;
   readonly mergedFrom?: number | undefined;
   /** Of a delayed job: `delay`, `backoff` or `key`. Of a dead one: what its letter says. */
   readonly reason?: string;
@@ -60,6 +67,18 @@ export interface Letters {
   firstOffset(partition: number): number;
   /** Undefined for the letter of another queue, and for one that was brought back or discarded. */
   jobOf(letter: PartitionOffset, record: TimedRecord): Job | undefined;
+}
+
+/** Tells a reader of a topic which of its records are one queue's jobs in one state. */
+export interface JobLens {
+  /** The topic to read: the queue's own, or that of its dead letters. */
+  readonly topic: string;
+  readonly queueTopic: string;
+  /** Passes offsets that have no such job, with bounded work. */
+  seek(partition: number, from: number): number;
+  /** There is no such job from this offset on. */
+  endOffset?(partition: number): number | undefined;
+  factsOf(cursor: RecordCursor, partition: number): JobFacts | undefined;
 }
 
 /** Where a page of kept dead jobs ends. */
@@ -103,36 +122,93 @@ export class JobSearch {
     { state, from }: JobRequest,
   ): Promise<FoundJobs> {
     const budget = { left: this.#tuning.queueCountedPerStep };
-    const nowMs = this.#replica.writes.entryMs;
     for (let { partition, offset } = from; partition < topic.partitions; partition++, offset = 0) {
-      const startOffset = topic.startOffset[partition] ?? 0;
-      const position = Math.max(queue.nextOf(partition), startOffset);
-      const end = state === "leased" ? position : (topic.nextOffset[partition] ?? 0);
-      const tracked = queue.tracked.offsetsOf(partition);
-      offset = Math.max(offset, startOffset, Math.min(tracked.oldest(budget), position));
-      for (; ; offset++, budget.left--) {
-        if (offset < position) offset = Math.min(tracked.seek(offset, position, budget), position);
-        if (offset >= position && state === "delayed")
-          offset = index.seek(partition, offset, end, budget);
-        if (offset >= end) break;
-        const place = { partition, offset };
-        const job =
-          offset < position
-            ? describe(queue.tracked.find(partition, offset), queue.tracked, nowMs)
-            : describe(index.jobAt(partition, offset), index, nowMs);
-        const next = { partition, offset: offset + 1 };
-        if (job?.state === state) {
-          const mergedFrom = queue.mergedFrom(partition, offset);
-          return this.#records(topic, place, 1).then(({ records: [record], to }) =>
-            record === undefined && to > offset
-              ? { jobs: [], next: { partition, offset: to } }
-              : { jobs: [{ ...job, mergedFrom, record }], next },
-          );
-        }
-        if (budget.left <= 0) return Promise.resolve({ jobs: [], next });
+      const found = this.#seek(topic, index, { state, from: { partition, offset } }, budget);
+      if (typeof found === "number") {
+        if (found >= (topic.nextOffset[partition] ?? 0)) continue;
+        return Promise.resolve({ jobs: [], next: { partition, offset: found } });
       }
+      const place = { partition, offset: found.offset };
+      const mergedFrom = queue.mergedFrom(partition, found.offset);
+      return this.#records(topic, place, 1).then(({ records: [record], to }) =>
+        record === undefined && to > found.offset
+          ? { jobs: [], next: { partition, offset: to } }
+          : {
+              jobs: [{ ...found, mergedFrom, record }],
+              next: { partition, offset: found.offset + 1 },
+            },
+      );
     }
     return Promise.resolve({ jobs: [], next: undefined });
+  }
+
+  /** The next unsettled job of a partition in a state, or else the offset at which the budget or the partition ends. */
+  #seek(
+    topic: Topic,
+    index: UnreadIndex,
+    { state, from }: JobRequest,
+    budget: Budget,
+  ): JobFacts | number {
+    const [{ queue }, { partition }] = [index, from];
+    const nowMs = this.#replica.writes.entryMs;
+    const startOffset = topic.startOffset[partition] ?? 0;
+    const position = Math.max(queue.nextOf(partition), startOffset);
+    const nextOffset = topic.nextOffset[partition] ?? 0;
+    const end = state === "leased" ? position : nextOffset;
+    const tracked = queue.tracked.offsetsOf(partition);
+    let offset = Math.max(from.offset, startOffset, Math.min(tracked.oldest(budget), position));
+    for (; ; offset++, budget.left--) {
+      if (offset < position) offset = Math.min(tracked.seek(offset, position, budget), position);
+      if (offset >= position && state === "delayed")
+        offset = index.seek(partition, offset, end, budget);
+      if (offset >= end) return nextOffset;
+      const job =
+        offset < position
+          ? describe(queue.tracked.find(partition, offset), queue.tracked, nowMs)
+          : describe(index.jobAt(partition, offset), index, nowMs);
+      if (job?.state === state) return job;
+      if (budget.left <= 0) return offset + 1;
+    }
+  }
+
+  /** Undefined for the dead jobs of a queue without a dead-letter topic. */
+  lens(queue: Queue, topic: Topic, index: UnreadIndex, state: SearchedState): JobLens | undefined {
+    const queueTopic = topic.name;
+    if (state === "dead") {
+      const letters = this.#replica.state.byName(queue.settings.deadLetter);
+      if (letters?.mode !== "sealed") return undefined;
+      return {
+        topic: letters.name,
+        queueTopic,
+        seek: (partition, from) => Math.max(from, this.#firstLetter(letters, partition)),
+        factsOf: (cursor, partition) =>
+          this.#letterFacts(
+            queue,
+            letters,
+            { partition, offset: cursor.offset },
+            packedHeadersOf(cursor),
+          ),
+      };
+    }
+    return {
+      topic: queueTopic,
+      queueTopic,
+      endOffset: (partition) => (state === "settled" ? settledEndOf(queue, partition) : undefined),
+      seek: (partition, offset) => {
+        const budget = { left: this.#tuning.queueCountedPerStep };
+        const request = { from: { partition, offset } };
+        const found =
+          state === "settled"
+            ? seekSettled(queue, topic, request.from, budget)
+            : this.#seek(topic, index, { ...request, state }, budget);
+        return typeof found === "number" ? found : found.offset;
+      },
+      factsOf: (cursor, partition) => {
+        const unread = describeRecord(cursor, queue, partition);
+        const job = this.#factsAt(index, { partition, offset: cursor.offset }, unread);
+        return job.state === state && !unread.isForeign ? job : undefined;
+      },
+    };
   }
 
   /** Finds the next letters of a queue that a redrive has neither brought back nor skipped. */
@@ -164,21 +240,33 @@ export class JobSearch {
     const batch = record && this.#read({ topicId: topic.id, ...place, maxRecords: 1, maxBytes: 1 });
     const found = batch instanceof Promise ? await batch : batch;
     const [facts] = found ? describeAll(queue, partition, offset, found).records : [];
+    const job = this.#factsAt(index, place, facts);
+    if (job.state !== "settled") return { ...job, record };
+    const nowMs = this.#replica.writes.entryMs;
+    return { ...job, record, successor: this.#successor(queue, place, facts?.keyHash ?? 0, nowMs) };
+  }
+
+  /** @param facts Undefined if the record cannot be read. */
+  #factsAt(
+    index: UnreadIndex,
+    place: PartitionOffset,
+    facts: UnreadRecord | undefined,
+  ): JobFacts & { readonly state: SearchedState } {
+    const [{ queue }, { partition, offset }] = [index, place];
     const nowMs = this.#replica.writes.entryMs;
     const tracked = describe(queue.tracked.find(partition, offset), queue.tracked, nowMs);
-    const dead = record && queue.dead.find(partition, offset);
+    const dead = facts && queue.dead.find(partition, offset);
     if (tracked !== undefined)
-      return { ...tracked, mergedFrom: queue.mergedFrom(partition, offset), record };
-    if (dead !== undefined) return { ...dead, state: "dead", record };
-    const job = { ...place, attempts: 0, record };
+      return { ...tracked, mergedFrom: queue.mergedFrom(partition, offset) };
+    if (dead !== undefined) return { ...dead, state: "dead" };
+    const job = { partition, offset, attempts: 0 };
     const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
     const isFollower = offset > (queue.tracked.backlogHeadOf(partition, keyHash)?.offset ?? offset);
     const isSettled =
       isForeign ||
       queue.cancelMarks.has(partition, offset) ||
       (offset < queue.nextOf(partition) && !isFollower);
-    if (isSettled)
-      return { ...job, state: "settled", successor: this.#successor(queue, place, keyHash, nowMs) };
+    if (isSettled) return { ...job, state: "settled" };
     if (
       queue.tracked.hasKey(partition, keyHash) ||
       describe(index.jobAt(partition, offset), index, nowMs)?.reason === "key"
@@ -229,11 +317,29 @@ export class JobSearch {
     letter: PartitionOffset,
     record: TimedRecord,
   ): Job | undefined {
-    const origin = originOf(record.headers);
+    const facts = this.#letterFacts(queue, topic, letter, record.headers);
+    return facts && { ...facts, record };
+  }
+
+  #letterFacts(
+    queue: Queue,
+    topic: Topic,
+    letter: PartitionOffset,
+    headers: PackedHeaders,
+  ): JobFacts | undefined {
+    const origin = originOf(headers);
     if (origin?.topic !== queue.topicName || origin.group !== queue.group) return undefined;
     const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
     if (marks?.find(letter.partition, letter.offset) !== undefined) return undefined;
-    return { ...origin, ...failureOf(record.headers), letter, record };
+    const { attempts, reason, stackTrace } = failureOf(headers);
+    return {
+      partition: origin.partition,
+      offset: origin.offset,
+      attempts,
+      reason,
+      stackTrace,
+      letter,
+    };
   }
 
   #letters(queue: Queue, topic: Topic, from: PartitionOffset): Promise<FoundJobs> {
@@ -268,6 +374,21 @@ export class JobSearch {
   }
 }
 
+const settledEndOf = (queue: Queue, partition: number): number =>
+  queue.cancelMarks
+    .unreadIn(partition, 0, Number.MAX_SAFE_INTEGER)
+    .reduce((end, offset) => Math.max(end, offset + 1), queue.nextOf(partition));
+
+/** Among the records that a queue has not read, only the cancelled ones are settled. */
+function seekSettled(queue: Queue, topic: Topic, from: PartitionOffset, { left }: Budget): number {
+  let { partition, offset } = from;
+  if (offset < queue.nextOf(partition)) return offset;
+  const end = topic.nextOffset[partition] ?? 0;
+  if (queue.cancelMarks.size === 0) return end;
+  while (offset < end && left-- > 0 && !queue.cancelMarks.has(partition, offset)) offset += 1;
+  return offset;
+}
+
 /** The state of a tracked or indexed job. */
 function describe(
   found: TrackedJob | undefined,
@@ -277,7 +398,13 @@ function describe(
   if (found === undefined) return undefined;
   const { partition, offset, attempts, followers, leasedUntilMs, readyMs } = found;
   const job = { partition, offset, attempts, ...(followers !== undefined && { followers }) };
-  if (leasedUntilMs > nowMs) return { ...job, state: "leased", untilMs: leasedUntilMs };
+  if (leasedUntilMs > nowMs)
+    return {
+      ...job,
+      state: "leased",
+      untilMs: leasedUntilMs,
+      ...(found.isCancelled && { isCancelled: true }),
+    };
   if (keys.waitsForKey(found)) return { ...job, state: "delayed", reason: "key" };
   if (readyMs <= nowMs) return { ...job, state: "ready" };
   const reason = job.attempts === 0 ? "delay" : "backoff";

@@ -40,6 +40,7 @@ const ORIGIN = [
   FIRST_RECORD,
   STACK_TRACE,
 ];
+const PLACE = ORIGIN.slice(0, 4);
 /** The prefix under which a dead letter keeps those headers of its job that would mean something else in the letter. */
 const KEPT = "origin_header_";
 const DELAYS = [DELAY_HEADER, NOT_BEFORE_HEADER];
@@ -96,7 +97,7 @@ export function failureOf(headers: PackedHeaders): JobFailure & { attempts: numb
 
 /** The origin that a record names; undefined when it is not a dead letter. */
 export function originOf(headers: PackedHeaders): Origin | undefined {
-  const [topic, partition = "", offset = "", group] = headerTexts(headers, ORIGIN);
+  const [topic, partition = "", offset = "", group] = headerTexts(headers, PLACE);
   const isWhole = /^\d{1,3}$/.test(partition) && /^\d{1,15}$/.test(offset);
   return topic === undefined || group === undefined || !isWhole
     ? undefined

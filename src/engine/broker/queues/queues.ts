@@ -31,13 +31,16 @@ import { oldestOffsetOf } from "./job-retention.ts";
 import {
   type FoundJobs,
   type Job,
+  type JobLens,
   type JobRequest,
   JobSearch,
   type JobState,
   type KeptMark,
   keptJobsOf,
   type Letters,
+  type SearchedState,
 } from "./job-search.ts";
+import type { Totals } from "./job-totals.ts";
 import { type DeadLimit, KeptJobs } from "./kept-jobs.ts";
 import { KeyBacklogs } from "./key-backlog.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
@@ -86,6 +89,8 @@ export type QueueApi = Pick<
   | "keptJobs"
   | "deadLimitNear"
   | "letters"
+  | "lens"
+  | "totals"
   | "lease"
   | "settle"
   | "resend"
@@ -467,6 +472,24 @@ export class Queues {
   letters(topic: string, group: string): Result<Letters | undefined, Refusal> {
     const found = this.#find(topic, group);
     return found.ok ? succeed(this.#search.lettersOf(found.value.queue)) : found;
+  }
+
+  /** The jobs of a queue in one state, for a reader of their topic. */
+  lens(name: QueueName, state: SearchedState): Result<JobLens | undefined, Refusal> {
+    const found = this.#find(name.topic, name.group);
+    if (!found.ok) return found;
+    const { queue, topic } = found.value;
+    const lens = this.#search.lens(queue, topic, this.#counts.indexOf(queue), state);
+    const isEmpty =
+      state !== "dead" && state !== "settled" && !this.#counts.of(queue, topic)[state];
+    return succeed(lens && isEmpty ? { ...lens, seek: (at) => topic.nextOffset[at] ?? 0 } : lens);
+  }
+
+  /** The counters of all queues, or of one. Each queue keeps its object. */
+  totals(name?: QueueName): readonly Totals[] {
+    const found = name && this.#find(name.topic, name.group);
+    const queues = found ? (found.ok ? [found.value.queue] : []) : this.#replica.state.queues.all();
+    return Array.from(queues, (queue) => this.#changes.totals.of(queue));
   }
 
   /** Lets the queues work that have had an event. */

@@ -6,7 +6,8 @@ import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { PackedRecord } from "../../../base/model/packed-headers.ts";
+import { causeOf, comparedOf } from "../../../base/model/failure-cause.ts";
+import { headerTexts, type PackedRecord } from "../../../base/model/packed-headers.ts";
 import {
   newJob,
   type QueueSettings,
@@ -52,6 +53,10 @@ export interface LetterFilter {
   /** The place of the letter in the dead-letter topic. */
   readonly partition?: number | undefined;
   readonly offset?: number | undefined;
+  /** Makes `offset` the first of a range of letters. */
+  readonly lastOffset?: number | undefined;
+  readonly header?: { readonly name: string; readonly value: string } | undefined;
+  readonly cause?: string | undefined;
   /** The place of the job in its own topic. */
   readonly place?: Pick<Origin, "partition" | "offset"> | undefined;
 }
@@ -190,7 +195,10 @@ export class Redrive {
       if ((only.partition ?? partition) !== partition) continue;
       const first = this.#firstLetter(from, partition);
       run.offset = Math.max(first, only.offset ?? 0);
-      run.endOffset = Math.min(from.nextOffset[partition] ?? 0, (only.offset ?? Infinity) + 1);
+      run.endOffset = Math.min(
+        from.nextOffset[partition] ?? 0,
+        (only.lastOffset ?? only.offset ?? Infinity) + 1,
+      );
       run.hasGap = run.offset > first;
     }
     return true;
@@ -327,7 +335,7 @@ const NOT_YET = refuse(
 );
 
 function matches(
-  { topic, group, key, place }: LetterFilter = {},
+  { topic, group, key, place, header, cause }: LetterFilter = {},
   letter: PackedRecord,
   origin: Origin | undefined,
   queue: Queue | undefined,
@@ -340,5 +348,8 @@ function matches(
   const isAtPlace =
     place === undefined ||
     (place.partition === origin?.partition && place.offset === origin.offset);
-  return hasKey && isOfQueue && isAtPlace;
+  const textOf = (name: string) => headerTexts(letter.headers, [name])[0];
+  const hasHeader = header === undefined || comparedOf(textOf(header.name)) === header.value;
+  const hasCause = cause === undefined || causeOf(textOf("reason")) === cause;
+  return hasKey && isOfQueue && isAtPlace && hasHeader && hasCause;
 }

@@ -432,9 +432,10 @@ export class Schedules {
     );
   }
 
-  /** Number of a topic's schedules that `list` shows. */
-  count(topicId: number): number {
-    return this.#replica.state.schedules.namedCountOf(topicId);
+  /** Number of a topic's schedules that `list` shows, or of those that are no fired timers. */
+  count(topicId: number, only?: "unfired"): number {
+    const { schedules } = this.#replica.state;
+    return only ? schedules.unfiredCountOf(topicId) : schedules.namedCountOf(topicId);
   }
 
   /** An applied schedule. Its record is valid until the next command is applied, like those of `list`. */

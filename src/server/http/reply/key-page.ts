@@ -72,19 +72,22 @@ export async function namedKeys(
   services: HttpServices,
   namespace: string,
   names: readonly Uint8Array[],
-  encoding: KeyEncoding,
+  query: { readonly encoding?: KeyEncoding; readonly value_bytes?: number | undefined },
 ): Promise<Result<KeyPage, Refusal>> {
-  const { broker } = services;
+  const [{ broker }, { encoding, value_bytes: shownBytes }] = [services, query];
   const found = names.map((key) => broker.readKey(namespace, key));
   const expiries = found.filter((one) => one instanceof Promise);
   if (expiries.length > 0) {
     const refused = (await Promise.all(expiries.map((one) => services.deadlines.bound(one)))).find(
       (ended) => !ended.ok,
     );
-    return refused ?? namedKeys(services, namespace, names, encoding);
+    return refused ?? namedKeys(services, namespace, names, query);
   }
   const entries = found.filter((one): one is KeyEntry => one !== undefined);
-  const bytes = entries.reduce((sum, { value }) => sum + value.length, 0);
+  const bytes = entries.reduce(
+    (sum, { value }) => sum + Math.min(value.length, shownBytes ?? Infinity),
+    0,
+  );
   const bytesMax = limits.CONSUME_BYTES_MAX;
   if (entries.length > 1 && bytes > bytesMax) {
     const message = `The values of these keys have ${bytes} bytes: the limit is ${bytesMax}`;
@@ -94,7 +97,8 @@ export async function namedKeys(
     key: decodeText(key),
     cas,
     ttl_ms: broker.timeLeft(deadlineMs),
-    ...shownValue(value, encoding),
+    ...shownValue(value.subarray(0, shownBytes), encoding),
+    ...(shownBytes !== undefined && { size: value.length }),
   }));
   return succeed({ keys, count: keys.length, next_after: null });
 }

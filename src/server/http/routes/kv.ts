@@ -297,7 +297,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
     // The key listing includes all changes up to this batch id (log index), and may include later changes.
     const batchId = services.broker.appliedBatchId;
     const page = await (keys.length > 0
-      ? namedKeys(services, namespace, keys, encoding)
+      ? namedKeys(services, namespace, keys, query.value)
       : pageOfKeys(services, namespace, query.value));
     return page.ok
       ? largeJsonReply(services, call.grant.scope, {

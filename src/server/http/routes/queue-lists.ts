@@ -7,12 +7,19 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { smallHeaders } from "../../../base/model/packed-headers.ts";
 import type { Job, JobState, KeptMark, QueueName } from "../../../engine/broker/mod.ts";
-import { newestDeadJobs, topicRefusal } from "../../serving/mod.ts";
+import {
+  findTopic,
+  type Grant,
+  newestDeadJobs,
+  searchJobs,
+  topicRefusal,
+} from "../../serving/mod.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
+import { QueueHistoryReply } from "../schemas/job-search.ts";
 import {
   JobPath,
   JobQuery,
@@ -68,17 +75,32 @@ const JOB: RouteDoc = {
   reply: JobReply,
 };
 
+const HISTORY: RouteDoc = {
+  method: "GET",
+  path: "/broker/groups/:topic/:group/history",
+  id: "queueHistory",
+  summary: "Show the counters of a work queue in the last hour",
+  description: "One reading a minute, oldest first. A new leader begins without readings.",
+  tag: "queues",
+  access: "read",
+  params: GroupPath,
+  reply: QueueHistoryReply,
+  mayRedirect: true,
+};
+
 /** Creates the HTTP routes that list work queues and their jobs. */
 export const queueListRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, QUEUES, (call) => listQueues(services, call)),
   guarded(services, JOBS, (call) => listJobs(services, call)),
   guarded(services, JOB, (call) => showJob(services, call)),
+  guarded(services, HISTORY, (call) => showHistory(services, call)),
 ];
 
-function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
+async function listQueues(services: HttpServices, { request, grant }: Call): Promise<Outcome> {
   const query = checkQuery(QueuesQuery, request.url);
   if (!query.ok) return query;
   const { topic: only, after = "/", limit = limits.GROUPS_SHOWN_DEFAULT } = query.value;
+  const { prefix = "", group, activity } = query.value;
   const refusal =
     (only === undefined ? undefined : topicRefusal(grant, "read", only)) ??
     services.broker.leaderGate();
@@ -91,15 +113,70 @@ function listQueues(services: HttpServices, { request, grant }: Call): Outcome {
     .filter(
       ({ topic }) => (only ?? topic) === topic && topicRefusal(grant, "read", topic) === undefined,
     )
+    .filter((name) => name.topic.startsWith(prefix) && (group ?? name.group) === name.group)
     .filter((name) => compare(name, mark) > 0)
     .sort(compare);
   const queues = names.slice(0, limit).flatMap((name) => {
     const found = services.broker.queues.show(name.topic, name.group);
     return found.ok ? [shownQueue(name, found.value)] : [];
   });
+  const lateMs = performance.now() + 3 * limits.JOB_SEARCH_STEP_MS;
+  for (const queue of activity ? queues : []) {
+    const maySearch = queue.ready > 0 && performance.now() < lateMs;
+    const oldest = maySearch ? await oldestReadyMs(services, grant, queue) : undefined;
+    Object.assign(queue, { ...activityOf(services, grant, queue), oldest_ready_ms: oldest });
+  }
   const last = names.length > limit ? names[limit - 1] : undefined;
   const next = last === undefined ? null : `${last.topic}/${last.group}`;
   return largeJsonReply(services, grant.scope, { ok: true, queues, next_after: next });
+}
+
+function activityOf(services: HttpServices, grant: Grant, queue: QueueName): object {
+  const { broker, monitor } = services;
+  const [[totals], held] = [broker.queues.totals(queue), findTopic(services, grant, queue.topic)];
+  const rate = totals && monitor.queueHistory.rateOf(totals, Date.now());
+  return {
+    done_per_second: rate && Number(rate.toPrecision(3)),
+    schedules: held.ok ? broker.schedules.count(held.value.id, "unfired") : 0,
+  };
+}
+
+/** A topic that cannot be read, as in an outage of the bucket, must not hold up the list. */
+async function oldestReadyMs(
+  services: HttpServices,
+  grant: Grant,
+  { topic, group }: QueueName,
+): Promise<number | undefined> {
+  const keep = ({ record }: Job) => record && Math.max(0, Date.now() - record.timestampMs);
+  const search = searchJobs(services, grant, {
+    topics: [topic],
+    group,
+    state: "ready",
+    limit: 1,
+    keep,
+  });
+  const found = await Promise.race([
+    search.catch(() => undefined),
+    Bun.sleep(2 * limits.JOB_SEARCH_STEP_MS),
+  ]);
+  return found?.ok ? found.value.items[0] : undefined;
+}
+
+function showHistory({ broker, monitor }: HttpServices, call: Call): Outcome {
+  const path = checkPath(GroupPath, call.params);
+  if (!path.ok) return path;
+  const gate = broker.leaderGate();
+  const found = gate ? fail(gate) : broker.queues.show(path.value.topic, path.value.group);
+  if (!found.ok) return found;
+  const readings = broker.queues
+    .totals(path.value)
+    .flatMap((totals) => monitor.queueHistory.of(totals))
+    .map(({ timeMs, runMs, ...counts }) => ({
+      time_ms: timeMs,
+      ...counts,
+      run_ms: Math.round(runMs),
+    }));
+  return succeed(jsonReply({ ok: true, now_ms: Date.now(), readings }));
 }
 
 async function showJob({ broker, deadlines }: HttpServices, call: Call): Promise<Outcome> {
@@ -231,7 +308,8 @@ async function byOffset(
 const markBefore = ({ partition, offset }: Pick<Job, "partition" | "offset">): string =>
   `${partition}/${offset - 1}`;
 
-function shownJob({ record, ...job }: Job, isBase64: boolean): object {
+/** A job, as replies show it. */
+export function shownJob({ record, ...job }: Job, isBase64: boolean): object {
   const part = (name: string, bytes: Uint8Array | undefined): object => {
     const start = bytes?.subarray(0, limits.JOB_SHOWN_BYTES_MAX);
     const text = start === undefined ? null : isBase64 ? start.toBase64() : decodeText(start);
@@ -247,6 +325,7 @@ function shownJob({ record, ...job }: Job, isBase64: boolean): object {
     ...part("value", record?.isNull ? undefined : record?.value),
     headers: headers.length > 0 ? Object.fromEntries(headers) : undefined,
     attempts: job.attempts,
+    cancelled: job.isCancelled,
     merged_from: job.mergedFrom,
     reason: job.reason,
     stack_trace: job.stackTrace,

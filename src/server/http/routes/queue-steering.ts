@@ -127,7 +127,9 @@ async function discard(
 ): Promise<Outcome> {
   const chosen = chosenBy(call, body);
   if (!chosen.ok) return chosen;
-  const { state = "waiting", all = false } = body;
+  const { state = "waiting", all = false, end_offsets: endOffsets } = body;
+  if (endOffsets !== undefined && state === "dead")
+    return fail(invalidParameter("end_offsets", "set", "is not for dead jobs"));
   const isNamed = (chosen.value.key ?? chosen.value.place) !== undefined;
   if (all && isNamed) return fail(invalidParameter("all", all, "excludes a key and a place"));
   if (!all && !isNamed)
@@ -137,7 +139,9 @@ async function discard(
         'Name the jobs by key, key_b64, or partition and offset, or set "all":true',
       ),
     );
-  const done = await deadlines.bound(broker.queues.steering.discard({ ...chosen.value, state }));
+  const done = await deadlines.bound(
+    broker.queues.steering.discard({ ...chosen.value, state, endOffsets }),
+  );
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }
 

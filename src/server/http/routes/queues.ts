@@ -104,11 +104,17 @@ async function redrive(
   if (refusal !== undefined) return fail(refusal);
   if (offset !== undefined && partition === undefined)
     return fail(invalidParameter("offset", offset, "needs partition"));
+  const { last_offset: lastOffset, header: name, header_value: value, cause } = body;
+  if (lastOffset !== undefined && partition === undefined)
+    return fail(invalidParameter("last_offset", lastOffset, "needs partition"));
+  if ((name === undefined) !== (value === undefined))
+    return fail(invalidParameter("header", name ?? "", "goes together with header_value"));
+  const header = name === undefined ? undefined : { name, value: value ?? "" };
   const key = keyIn(body);
   if (!key.ok) return key;
   const mayWrite = (queue: QueueName): boolean =>
     groupRefusal(call.grant, queue, "write") === undefined;
-  const only = { topic, group, key: key.value, partition, offset };
+  const only = { topic, group, key: key.value, partition, offset, lastOffset, header, cause };
   const sent = await services.deadlines.bound(
     services.broker.queues.resend({ topic: from, max: limit, only, mayWrite }),
   );

@@ -7,8 +7,10 @@ import {
   anyCase,
   atMost,
   bytes,
+  flag,
   integerInBody,
   labelInBody,
+  labelInQuery,
   nameInBody,
   nameInQuery,
   offsetInPath,
@@ -186,6 +188,14 @@ export const DiscardBody = v.object({
   all: v.optional(
     v.pipe(v.boolean("must be true or false"), v.description("`true`: every job in that state.")),
   ),
+  end_offsets: v.optional(
+    v.pipe(
+      v.array(integerInBody(0, Number.MAX_SAFE_INTEGER, "An offset."), "must be a list of offsets"),
+      v.description(
+        "For each partition, the offset from which jobs stay. Further partitions keep all. Not for dead jobs.",
+      ),
+    ),
+  ),
   ...someJobs,
 });
 
@@ -218,6 +228,16 @@ export const RedriveBody = v.object({
       "Only the letter at this offset of the dead-letter topic. Needs `partition`.",
     ),
   ),
+  last_offset: v.optional(
+    integerInBody(
+      0,
+      Number.MAX_SAFE_INTEGER,
+      "Only the letters from `offset`, or the first, up to this one. Needs `partition`.",
+    ),
+  ),
+  header: v.optional(nameInBody("Only jobs in which this header has `header_value`.")),
+  header_value: v.optional(textInBody("As a search shows it.")),
+  cause: v.optional(textInBody("Only jobs with this cause, as a search shows it.")),
 });
 
 /** URL parameters of the request that lists a work queue's unsettled messages. */
@@ -341,14 +361,25 @@ const nextAfter = v.pipe(
 /** URL parameters of the list of work queues. */
 export const QueuesQuery = v.object({
   topic: nameInQuery("Only the queues of this topic."),
+  prefix: nameInQuery("Only the queues of topics whose name begins with this."),
+  group: labelInQuery("Only the queues with this name."),
+  activity: flag("`1`: each queue also has `done_per_second`, `oldest_ready_ms` and `schedules`."),
   limit: atMost(limits.GROUP_LIST_MAX, "Maximum number of queues, up to 1000. Default 100."),
   after: pageMark("Start after this queue: the `next_after` of the page before."),
 });
 
+const activity = {
+  done_per_second: v.optional(v.pipe(v.number(), v.description("In the last 10 to 15 seconds."))),
+  oldest_ready_ms: v.optional(
+    v.pipe(count, v.description("The age of the oldest ready job, if a short search finds one.")),
+  ),
+  schedules: v.optional(v.pipe(count, v.description("Those of its topic, without fired timers."))),
+};
+
 /** Reply that lists work queues. */
 export const QueuesReply = v.strictObject({
   ok: yes,
-  queues: v.array(v.strictObject(queueEntries)),
+  queues: v.array(v.strictObject({ ...queueEntries, ...activity })),
   next_after: nextAfter,
 });
 
@@ -398,6 +429,7 @@ const job = {
   value_bytes: count,
   headers: v.optional(described(v.record(v.string(), v.string()), "The first small ones.")),
   attempts: described(count, "How often it was handed out."),
+  cancelled: v.optional(described(yes, "A leased job that is discarded when its lease ends.")),
   merged_from: v.optional(
     described(
       count,

@@ -102,7 +102,9 @@ describe("services", () => {
         const target = placeOf(normalize(join(dirname(file), path)));
         if (target.folder === module.folder || /\.(json|md)$/.test(path)) continue;
         used.add(`${module.name} -> ${target.name}`);
-        const isOpen = target.file === "mod.ts" || ["lib", "model"].includes(target.name);
+        const isOpen =
+          ["mod.ts", "board/mod.ts"].includes(target.file) ||
+          ["lib", "model"].includes(target.name);
         if (!isOpen || target.layer > module.layer) wrong.push(`${file} -> ${path}`);
       }
     }

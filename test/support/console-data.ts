@@ -149,6 +149,34 @@ async function fillQueues(ayder: Ayder): Promise<void> {
   });
 }
 
+/** Fills the tasks `mail`: 1,243 dead ones of three causes, finished, running and scheduled ones. Returns their worker. */
+export async function fillTasks(ayder: Ayder) {
+  const tasks = ayder.tasks("mail");
+  const failing = (name: string, errorOf: (n: number) => Error) =>
+    tasks.define(name, ({ order }) => Promise.reject(errorOf(order)), { attempts: 1 });
+  const receipt = failing("receipt", (n) =>
+    n % 31 === 0
+      ? new Error(`SMTP 550: no mailbox for ${customer(n)}@example.com`)
+      : new TypeError(`Order ${n} has no field total`),
+  );
+  const invoice = failing("invoice", () => new Error("HTTP 503 from the PDF service"));
+  const welcome = tasks.define("welcome", () => ({ sent: true }), { resultTtlMs: DAY_MS });
+  const report = tasks.define("report", (_, job) => {
+    job.progress({ rows: 1200 });
+    return new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+  });
+  const quiet = { concurrency: 32, onError: () => undefined };
+  await times(1240, (n) => receipt.send({ order: 50_000 + n }, { id: `order-${50_000 + n}` }));
+  await times(3, (n) => invoice.send({ order: 51_237 + n }, { priority: "low" }));
+  await times(20, (n) => welcome.send({ user: customer(n) }, { priority: "high" }));
+  await tasks.work({ ...quiet, untilEmpty: true }).done;
+  await times(6, (n) => welcome.send({ user: customer(n) }, { delayMs: (n + 1) * 3_600_000 }));
+  await report.schedule("weekly", { cron: "0 9 * * 1" }, { days: 7 });
+  await welcome.debounce("customer-7", DAY_MS, { user: "customer-7" });
+  await times(16, (n) => report.send({ days: 30 }, { id: `shop-${n}` }));
+  return tasks.work({ ...quiet, concurrency: 2 });
+}
+
 /** Starts members of groups, a worker for `webhooks/deliver`, and writes that rise and fall around `perSecond`. Call `fillShop` first. */
 export function runShop(ayder: Ayder, perSecond = 300): Shop {
   const onError = (): void => undefined;

@@ -19,6 +19,7 @@ import { consume, tail } from "./client/records.ts";
 import { schedules } from "./client/schedules.ts";
 import { sql } from "./client/sql.ts";
 import { status } from "./client/status.ts";
+import { task } from "./client/task.ts";
 import { topics } from "./client/topics.ts";
 import { transactions } from "./client/transactions.ts";
 import { completionOf, isShell } from "./completion.ts";
@@ -151,6 +152,8 @@ async function run(
       return client(givenTo(name, argv, input), keys);
     case "schedules":
       return client(givenTo(name, argv, input), schedules);
+    case "task":
+      return client(givenTo(name, argv, input), task);
     case "queue":
       return client(givenTo(name, argv, input), queue);
     case "sql":

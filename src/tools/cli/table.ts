@@ -452,7 +452,7 @@ export type CommandName = keyof typeof COMMANDS;
 export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandName[]>> = {
   "Run a node": ["serve", "status", "cluster", "check-config", "healthcheck", "certs"],
   "Write and read": ["produce", "consume", "tail", "import", "export", "sql", "kv"],
-  "Manage topics and jobs": ["topics", "groups", "queue", "schedules", "transactions"],
+  "Manage topics and jobs": ["topics", "groups", "task", "queue", "schedules", "transactions"],
   "Back up and recover": ["backup", "verify", "restore", "inspect", "repair", "reload", "claim"],
   "Try it out": ["prove", "bench", "sandbox"],
   Help: ["help", "docs", "completion", "version"],

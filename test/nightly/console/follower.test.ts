@@ -109,7 +109,7 @@ describe.if(hasTools("chromium"))("the console at a follower", () => {
     await open("queues", async (page) => {
       await row(page, "deliver").getByText("waiting").waitFor();
       const worker = ayder.work("webhooks", "deliver", () => undefined, { concurrency: 12 });
-      await page.getByRole("row", { name: "deliver webhooks working 0 0 0 0" }).waitFor();
+      await page.getByRole("row", { name: "webhooks deliver working 0 0 0 0" }).waitFor();
       await worker.stop();
       await shoot(page, "queues");
       await page.goto(`${url}/#/queues/emails/send?state=dead`);

@@ -20,6 +20,7 @@ import { OverviewView } from "./views/overview/view.tsx";
 import { QueuesView } from "./views/queues/view.tsx";
 import { SchedulesView } from "./views/schedules/view.tsx";
 import { SqlView } from "./views/sql/view.tsx";
+import { TasksView } from "./views/tasks/view.tsx";
 import { TopicsView } from "./views/topics/view.tsx";
 
 const VIEWS: readonly (readonly [
@@ -31,6 +32,7 @@ const VIEWS: readonly (readonly [
   ["", "Overview", "overview", OverviewView],
   ["topics", "Topics", "topics", TopicsView],
   ["groups", "Groups", "groups", GroupsView],
+  ["tasks", "Tasks", "tasks", TasksView],
   ["queues", "Queues", "queues", QueuesView],
   ["schedules", "Schedules", "schedules", SchedulesView],
   ["hooks", "Hooks", "hooks", HooksView],

@@ -5,6 +5,7 @@ import type { Call } from "../../../client/client/mod.ts";
 import { ask, type Fields } from "./node.ts";
 
 const REFRESH_MS = 2000;
+const REST_MS_MAX = 60_000;
 const refreshers = new Set<() => void>();
 
 /** Loads everything on the page again at once, as after an action. */
@@ -23,11 +24,13 @@ export interface Loaded<T> {
 /**
  * Runs `load` when `key` changes, and again after every action and `everyMs` after each result. Undefined as key: nothing is loaded.
  * @param everyMs `Infinity`: only when the key changes.
+ * @param restFactor The pause is at least so many times as long as the load.
  */
 export function useLoaded<T>(
   key: string | undefined,
   load: (signal: AbortSignal) => Promise<T>,
   everyMs = REFRESH_MS,
+  restFactor = 0,
 ): Loaded<T> {
   const [state, setState] = useState<Loaded<T> & { readonly key?: string }>({});
   useEffect(() => {
@@ -41,11 +44,16 @@ export function useLoaded<T>(
     const refresh = (): void => {
       stop();
       control = new AbortController();
-      const { signal } = control;
+      const [{ signal }, beganMs] = [control, performance.now()];
       const end = (outcome: Loaded<T>): void => {
         if (signal.aborted) return;
         setState((old) => ({ key, data: old.key === key ? old.data : undefined, ...outcome }));
-        if (everyMs < Infinity) timer = setTimeout(() => document.hidden || refresh(), everyMs);
+        const restMs = "data" in outcome ? restFactor * (performance.now() - beganMs) : 0;
+        if (everyMs < Infinity)
+          timer = setTimeout(
+            () => document.hidden || refresh(),
+            Math.max(everyMs, Math.min(restMs, REST_MS_MAX)),
+          );
       };
       load(signal).then(
         (data) => end({ data }),

@@ -2,6 +2,7 @@
 
 import type { InferOutput } from "valibot";
 import type { HooksReply } from "../../http/schemas/hooks.ts";
+import type { QueueHistoryReply } from "../../http/schemas/job-search.ts";
 import type { MembersReply } from "../../http/schemas/members.ts";
 import type { MessagesReply as Many, MessageReply as One } from "../../http/schemas/messages.ts";
 import type { ProblemsReply } from "../../http/schemas/monitor.ts";
@@ -29,6 +30,8 @@ export type Problem = ProblemList["problems"][number];
 export type QueuePage = InferOutput<typeof QueuesReply>;
 /** A queue with its settings and counts. */
 export type QueueFacts = Omit<InferOutput<typeof QueueReply>, "ok">;
+/** The counters of a queue in the last hour. */
+export type QueueHistory = InferOutput<typeof QueueHistoryReply>;
 /** A page of jobs. */
 export type JobPage = InferOutput<typeof JobsReply>;
 /** One job. */

@@ -50,7 +50,8 @@ export function queue(given: Given<"queue">): Plan {
   };
 }
 
-function timeOf(flag: string, text: string): number {
+/** The milliseconds of an option. Throws a usage error. */
+export function timeOf(flag: string, text: string): number {
   const ms = durationMs(text);
   if (ms !== undefined) return ms;
   throw new FatalError("invalid_arguments", `${flag} ${text}: must be a time like 30s`);

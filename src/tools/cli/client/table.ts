@@ -4,6 +4,7 @@ import { limits } from "../../../base/config/mod.ts";
 import type { CommandFacts, Option } from "../option.ts";
 import { CLIENT_OPTIONS, CONTEXT_OPTION, DECODE_OPTION } from "./options.ts";
 import { QUEUE_COMMAND } from "./queue-table.ts";
+import { TASK_COMMAND } from "./task-table.ts";
 
 const PARTITION = {
   summary: "Only this partition.",
@@ -293,6 +294,7 @@ export const CLIENT_COMMANDS = {
     options: { force: { summary: "Confirm what the command has described." }, ...CLIENT_OPTIONS },
     examples: ["ayder claim --curl"],
   },
+  task: TASK_COMMAND,
   queue: QUEUE_COMMAND,
   schedules: {
     summary: "List, set, run, pause and delete the schedules and timers of a topic.",

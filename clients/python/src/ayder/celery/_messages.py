@@ -14,6 +14,7 @@ from ._site import BANDS, plain
 
 # A delay holds back its topic's retention. A timer does not, but takes memory.
 DELAY_MS_MAX = 86_400_000
+ARGS_BYTES = 200
 TIMERS = "celery-"
 
 
@@ -41,6 +42,10 @@ def record_of(message: Wire, topic: str) -> Wire:
         shown = {name: str(headers[name]) for name in ("task", "eta") if headers.get(name)}
         if "eta" in shown:
             shown["sent"] = str(int(time.time()))
+        # Celery's own short forms, which a sender can redact. Lists of jobs leave out long headers.
+        args = (str(headers.get(name) or "") for name in ("argsrepr", "kwargsrepr"))
+        text = " ".join(it for it in args if it not in ("()", "[]", "{}"))
+        shown["args"] = text.encode(errors="replace")[:ARGS_BYTES].decode(errors="ignore")
         record |= {"key": str(headers.get("id")), "headers": shown}
     return record
 

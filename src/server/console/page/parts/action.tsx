@@ -17,6 +17,9 @@ const TOAST_MS = 6000;
 let showToast: (toast: { readonly text: string; readonly isBad: boolean }) => void = () =>
   undefined;
 
+/** Tells the user of an outcome. */
+export const tell = (text: string, isBad = false): void => showToast({ text, isBad });
+
 /** The place where the outcome of an action appears, also when its button is gone by then. */
 export function Toast(): VNode {
   const [toast, setToast] = useState({ text: "", isBad: false });
@@ -70,7 +73,7 @@ interface ActionProps {
   /** Builds the call from the form's values. It may throw an error that names a wrong value. */
   readonly call: (values: Values) => Call;
   /** Makes the call, if one request is not enough. */
-  readonly send?: (call: Call) => Promise<Fields>;
+  readonly send?: (call: Call, values: Values) => Promise<Fields>;
   /** Runs after a success, and returns what the user is told. */
   readonly done: (reply: Fields, values: Values) => string;
   /** For a destructive action: what will be lost, or undefined if these values lose nothing. The user is asked first. */
@@ -92,7 +95,7 @@ function useRun(
     setBusy(true);
     showToast({ text: "", isBad: false });
     try {
-      showToast({ text: done(await send(call(values)), values), isBad: false });
+      showToast({ text: done(await send(call(values), values), values), isBad: false });
       succeeded?.();
     } catch (error) {
       const typed = [values["topic"], values["name"], values["group"]];
@@ -106,7 +109,8 @@ function useRun(
 }
 
 /** Asks whether a destructive call should be made. */
-const Question = ({
+export const Question = ({
+  refusal = "Cancel",
   label,
   warning,
   call,
@@ -114,17 +118,18 @@ const Question = ({
 }: {
   readonly label: string;
   readonly warning: string;
-  readonly call: Call;
+  readonly refusal?: string;
+  readonly call?: Call;
   readonly answer: (isSure: boolean) => void;
 }): VNode => (
   <Dialog title={`${label}?`} onClose={() => answer(false)}>
     <p>
       <Words>{warning}</Words>
     </p>
-    <Command call={call} />
+    {call && <Command call={call} />}
     <footer>
       <button type="button" autofocus onClick={() => answer(false)}>
-        Cancel
+        {refusal}
       </button>
       <button type="button" class="primary danger" onClick={() => answer(true)}>
         {label}

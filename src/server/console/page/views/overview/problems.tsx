@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { setOfQueue } from "../../../../../client/client/board/mod.ts";
 import { href } from "../../address.ts";
 import { useReply } from "../../loading.ts";
 import { sentenceOf } from "../../names.ts";
@@ -25,6 +26,9 @@ function Cause({ problem }: { readonly problem: Problem }): VNode | null {
   if (topic === undefined) return node === undefined ? null : <ShowNode node={node} />;
   if (code === "schedule_refused")
     return <a href={href(["topics", topic], { tab: "schedules" })}>Show schedules</a>;
+  const set = topic.endsWith(".dead") ? undefined : setOfQueue({ topic, group: queue ?? "" });
+  if (code.startsWith("dead_") && set !== undefined)
+    return <a href={href(["tasks", set], { tab: "dead" })}>Show dead tasks</a>;
   if (code.startsWith("dead_") && queue !== undefined)
     return <a href={href(["queues", topic, queue], { state: "dead" })}>Show dead jobs</a>;
   if (queue !== undefined) return <a href={href(["queues", topic, queue])}>Show queue</a>;

@@ -1,24 +1,53 @@
-// The charts of a queue since its view was opened: done and retried jobs, and their run time.
+// The charts of one or more queues, from the last hour on: done and retried jobs, and their run time.
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { counted, duration, short, whole } from "../../format.ts";
+import { useLoaded } from "../../loading.ts";
+import { ask } from "../../node.ts";
 import { Chart } from "../../parts/chart.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueFacts } from "../../replies.ts";
-import { pointsOf, type Reading, withReading } from "./samples.ts";
+import type { QueueFacts, QueueHistory } from "../../replies.ts";
+import { groupPath } from "../groups/reset.tsx";
+import { pointsOf, type Reading, sumOf, withReading } from "./samples.ts";
 
 const HEIGHT = 110;
+const HOUR_MS = 3_600_000;
+
+interface Props {
+  readonly topics: readonly string[];
+  readonly group: string;
+  /** Their sums, as a new object after each refresh. */
+  readonly counters: Pick<QueueFacts, "done" | "retried" | "merged" | "runs" | "run_ms">;
+}
+
+/** The leader's readings, by the browser's clock. */
+async function lastHourOf({ topics, group }: Props): Promise<readonly Reading[]> {
+  const replies: QueueHistory[] = await Promise.all(
+    topics.map((topic) => ask({ path: `${groupPath({ topic, group })}/history` })),
+  );
+  const aheadMs = Date.now() - (replies[0]?.now_ms ?? 0);
+  return sumOf(
+    replies.map(({ readings }) =>
+      readings.map((one) => ({ ...one, timeMs: one.time_ms + aheadMs })),
+    ),
+  );
+}
 
 /** The charts; nothing while the leader is a node without the counters. */
-export function Activity({ queue }: { readonly queue: QueueFacts }): VNode | null {
-  const { done, retried, merged, runs, run_ms } = queue;
+export function Activity(props: Props): VNode | null {
+  const { done, retried, merged, runs, run_ms } = props.counters;
+  const past = useLoaded(props.topics.join(), () => lastHourOf(props), Infinity).data;
   const [readings, setReadings] = useState<readonly Reading[]>([]);
   useEffect(() => {
     const next = { timeMs: Date.now(), done, retried, runs, run_ms };
     if (done !== undefined) setReadings((old) => withReading(old, next));
-  }, [queue]);
-  const points = useMemo(() => pointsOf(readings), [readings]);
+  }, [props.counters]);
+  const points = useMemo(() => {
+    const [firstMs, oldMs] = [readings[0]?.timeMs ?? 0, Date.now() - HOUR_MS];
+    const earlier = past?.filter(({ timeMs }) => timeMs > oldMs && timeMs < firstMs - 1000) ?? [];
+    return pointsOf([...earlier, ...readings]);
+  }, [past, readings]);
   const timesMs = useMemo(() => points.map(({ timeMs }) => timeMs), [points]);
   if (done === undefined) return null;
   const totals = [

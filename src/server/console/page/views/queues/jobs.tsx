@@ -45,11 +45,16 @@ function reasonOf({ reason = "", followers }: Job, state: State): string | undef
 
 const taskOf = ({ headers }: Job): string | undefined => headers?.["task"];
 
+/** The value of Celery's task is an envelope, so its transport puts the arguments into a header. */
+const celeryArgsOf = ({ group }: QueueFacts, { headers }: Job): string | undefined =>
+  group === "celery" ? headers?.["args"] : undefined;
+
 /** A job can die twice, so one with a letter is known by that. */
 const idOf = ({ partition, offset, letter }: Job): string =>
   letter ? `letter/${letter.partition}/${letter.offset}` : `${partition}/${offset}`;
 
-const timeOf = (timeMs: number | null | undefined): VNode =>
+/** How long ago a moment was, or how far ahead it is. */
+export const timeOf = (timeMs: number | null | undefined): VNode =>
   typeof timeMs === "number" ? (
     <time title={moment(timeMs)}>{relative(timeMs)}</time>
   ) : (
@@ -100,6 +105,7 @@ function Detail({
   const isLong = reason?.includes("\n") === true;
   const facts: Readonly<Record<string, ComponentChildren>> = {
     Task: taskOf(job),
+    Arguments: celeryArgsOf(queue, job),
     Reason: !isLong && reason,
     Key: key ? (
       <a href={href(["queues", queue.topic, queue.group], { state, key })}>{key}</a>
@@ -171,12 +177,14 @@ function columnsOf(
       ),
     },
     {
-      label: "Value",
+      label: queue.group === "celery" && hasTasks ? "Arguments" : "Value",
       kind: "wide",
       isMinor: isDead,
       cell: (job) =>
         job.timestamp_ms === null ? (
           <i class="quiet">cannot be read</i>
+        ) : celeryArgsOf(queue, job) !== undefined ? (
+          <code>{celeryArgsOf(queue, job)}</code>
         ) : (
           <Preview bytes={bytesOf(job.value_b64 ?? null)} />
         ),

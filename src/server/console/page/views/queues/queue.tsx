@@ -1,7 +1,8 @@
-// One work queue: its steering, its charts, its counts, a tab for the jobs of each state, and its settings.
+// One work queue: a tab for the jobs of each state and for its settings, and below them its steering and its charts.
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
+import { setOfQueue } from "../../../../../client/client/board/mod.ts";
 import { type Address, go, href } from "../../address.ts";
 import { counted, moment, size, whole } from "../../format.ts";
 import { useReply } from "../../loading.ts";
@@ -64,9 +65,16 @@ export function Queue({
   useEffect(() => void (isGroup && location.replace(href(["groups", topic, group]))), [isGroup]);
   const state = Object.hasOwn(STATES, query["state"] ?? "") ? (query["state"] as State) : "ready";
   const tab = query["tab"] === "settings" ? "settings" : state;
+  const set = setOfQueue(name);
   const note = (
     <>
+      {data?.paused && "Paused. "}
       Hands out the messages of <a href={href(["topics", topic])}>{topic}</a>.{" "}
+      {set && (
+        <>
+          It belongs to the <a href={href(["tasks", set])}>tasks {set}</a>.{" "}
+        </>
+      )}
       {data !== undefined &&
         data.waiting_workers > 0 &&
         `${counted(data.waiting_workers, "worker waits", "workers wait")} for a job.`}
@@ -75,7 +83,10 @@ export function Queue({
   return (
     <Page
       title={group}
-      above={[["Queues", href(["queues"])]]}
+      above={[
+        ["Queues", href(["queues"])],
+        [topic, href(["queues"], { topic })],
+      ]}
       note={note}
       actions={data && <DeleteQueue {...name} />}
     >
@@ -100,14 +111,14 @@ export function Queue({
               </p>
             )}
             <Retained queue={queue} />
-            <Steering queue={queue} state={stateOf(queue, stuck)} />
-            <Activity queue={queue} />
             <Tabs current={tab} tabs={tabsOf(queue)} />
             {tab === "settings" ? (
               <Settings queue={queue} />
             ) : (
               <Jobs queue={queue} state={state} query={query} />
             )}
+            <Steering queue={queue} state={stateOf(queue, stuck)} />
+            <Activity topics={[topic]} group={group} counters={queue} />
           </div>
         )}
       </Shown>

@@ -17,8 +17,8 @@ export interface Point {
   readonly meanRunMs: number | null;
 }
 
-/** Half an hour of a visible page. */
-const READINGS_MAX = 900;
+/** An hour of a visible page. */
+const READINGS_MAX = 1800;
 /** An action reloads the queue at once, and so short a step would make a spike. */
 const STEP_MS_MIN = 1000;
 
@@ -28,6 +28,25 @@ export function withReading(readings: readonly Reading[], next: Reading): readon
   // A clock that was set back starts the chart again.
   if (stepMs < 0) return [next];
   return stepMs < STEP_MS_MIN ? readings : [...readings.slice(1 - READINGS_MAX), next];
+}
+
+/** Adds up the histories of several queues, at the times of the longest. A queue has no readings before its first job. */
+export function sumOf(histories: readonly (readonly Reading[])[]): readonly Reading[] {
+  const [longest = []] = histories.toSorted(
+    (one, other) => (one[0]?.timeMs ?? Infinity) - (other[0]?.timeMs ?? Infinity),
+  );
+  return longest.map(({ timeMs }) => {
+    const then = histories.map((all) => all.findLast((one) => one.timeMs <= timeMs) ?? all[0]);
+    const sum = (name: keyof Reading): number =>
+      then.reduce((all, one) => all + (one?.[name] ?? 0), 0);
+    return {
+      timeMs,
+      done: sum("done"),
+      retried: sum("retried"),
+      runs: sum("runs"),
+      run_ms: sum("run_ms"),
+    };
+  });
 }
 
 /** One point for each reading. A counter that falls belongs to a restarted node or a new leader, and leaves a gap. */

@@ -1,11 +1,12 @@
 // The work queues of all topics, with their counts.
 
 import type { VNode } from "preact";
+import { GROUP, setOfQueue, setsIn, TABS } from "../../../../../client/client/board/mod.ts";
 import { type Address, href } from "../../address.ts";
 import { counted, whole } from "../../format.ts";
-import { useReply } from "../../loading.ts";
+import { useLoaded } from "../../loading.ts";
 import { named } from "../../names.ts";
-import { queryOf, withJson } from "../../node.ts";
+import { ask, queryOf, withJson } from "../../node.ts";
 import { Icon } from "../../parts/icon.tsx";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
@@ -17,10 +18,38 @@ import { stateOf, useStuck } from "./state.tsx";
 
 const PAGE_QUEUES = 50;
 
-const linkTo = ({ topic, group }: QueueFacts, state?: string): string =>
-  href(["queues", topic, group], { state });
+/** A queue, or with `set` the sum of the queues of a set of tasks. */
+type Row = QueueFacts & { readonly set?: string };
 
-const countColumn = (state: State, isMinor = false): Column<QueueFacts> => ({
+function linkTo({ topic, group, set }: Row, state?: string): string {
+  if (set === undefined) return href(["queues", topic, group], { state });
+  return href(["tasks", set], { tab: Object.entries(TABS).find(([, its]) => its === state)?.[0] });
+}
+
+/** Gives each set one row, in the place of its normal priority. @param all The queues of all sets, which a page may split. */
+function folded(page: readonly QueueFacts[], all: readonly QueueFacts[]): Row[] {
+  const sets = new Map(setsIn(all).map((facts) => [facts.set, facts]));
+  return page.flatMap((queue): Row[] => {
+    const facts = sets.get(setOfQueue(queue) ?? "");
+    if (facts === undefined) return [queue];
+    const { set, waiting: ready, running: leased, scheduled: delayed, dead } = facts;
+    if (queue.topic !== `${set}.normal`) return [];
+    const own = all.filter((one) => setOfQueue(one) === set);
+    const trouble = own.find((one) => one.trouble !== null)?.trouble ?? null;
+    const agoMs = Math.min(...own.map((one) => one.done_ago_ms ?? Infinity));
+    const state = { trouble, paused: facts.paused.length > 0, done_ago_ms: agoMs };
+    return [{ ...queue, ...state, set, ready, leased, delayed, dead }];
+  });
+}
+
+async function rowsOf(path: string, isFolded: boolean, signal: AbortSignal) {
+  const page: QueuePage = await ask({ path, signal, attemptsMax: 3 });
+  if (!isFolded || !page.queues.some(setOfQueue)) return page;
+  const all: QueuePage = await ask({ path: `/broker/queues?group=${GROUP}&limit=1000`, signal });
+  return { ...page, queues: folded(page.queues, all.queues) };
+}
+
+const countColumn = (state: State, isMinor = false): Column<Row> => ({
   label: STATES[state].label,
   kind: "number",
   isMinor,
@@ -35,21 +64,22 @@ const countColumn = (state: State, isMinor = false): Column<QueueFacts> => ({
   },
 });
 
-const columnsOf = (stuckOf: ReturnType<typeof useStuck>): readonly Column<QueueFacts>[] => [
+const columnsOf = (stuckOf: ReturnType<typeof useStuck>): readonly Column<Row>[] => [
   {
-    label: "Queue",
+    label: "Topic",
     kind: "wide",
-    cell: (queue) => (
-      <a href={linkTo(queue)}>
-        {(queue.trouble ?? stuckOf(queue)) && <Icon name="alert" />} {queue.group}
+    cell: (row) => (
+      <a href={linkTo(row)}>
+        {(row.trouble ?? stuckOf(row)) && <Icon name="alert" />}{" "}
+        {row.set ? `${row.set}.*` : row.topic}
       </a>
     ),
   },
   {
-    label: "Topic",
-    cell: ({ topic }) => (
-      <a class="key quiet" href={href(["topics", topic])}>
-        {topic}
+    label: "Queue",
+    cell: (row) => (
+      <a class="key quiet" href={linkTo(row)}>
+        {row.set ? "set of tasks" : row.group}
       </a>
     ),
   },
@@ -72,7 +102,9 @@ function Queues({ query: { after, topic } }: Address): VNode {
         call={call}
         isFlush
       >
-        <Shown of={useReply<QueuePage>(call)}>
+        <Shown
+          of={useLoaded(call.path, (signal) => rowsOf(call.path, topic === undefined, signal))}
+        >
           {({ queues, next_after: next }) =>
             queues.length === 0 ? (
               <Empty title="No queues yet" call={example}>

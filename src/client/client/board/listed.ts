@@ -1,0 +1,143 @@
+// A task as lists show it, and the short address by which people name it.
+
+import { unless } from "../errors.ts";
+import { Content } from "../messages.ts";
+import { segmentOf } from "../paths.ts";
+import {
+  type Client,
+  keyOf,
+  type Outcome,
+  type Place,
+  type Priority,
+  stateOf,
+} from "../tasks/record.ts";
+
+/** Names one send within its set. */
+export type TaskRef = Pick<Place, "priority" | "partition" | "offset">;
+/** A place in the set's dead-letter topic. */
+export type Letter = Pick<Place, "partition" | "offset">;
+
+/** A job as the node shows it. */
+export interface WireJob extends Letter {
+  readonly topic: string;
+  readonly timestamp_ms: number | null;
+  readonly key?: string | null;
+  readonly value?: string | null;
+  readonly value_bytes?: number;
+  readonly header_value?: string | undefined;
+  readonly attempts: number;
+  readonly cancelled?: true;
+  readonly merged_from?: number;
+  readonly reason?: string;
+  readonly cause?: string;
+  readonly stack_trace?: string;
+  readonly until_ms?: number;
+  readonly letter?: Letter;
+}
+
+/** The name of a record that is no task is empty. */
+export interface ListedTask extends Place {
+  /** `ended`: it is over, and no outcome is known. `failed`: its stored outcome is an error. */
+  readonly state:
+    | "waiting"
+    | "running"
+    | "cancelling"
+    | "scheduled"
+    | "dead"
+    | "done"
+    | "failed"
+    | "cancelled"
+    | "ended";
+  /** JSON, or with `isCut` its beginning. */
+  readonly args: string;
+  readonly isCut: boolean;
+  /** When it was sent, or when a dead one died. */
+  readonly timeMs: number | undefined;
+  /** A queue forgets those of a finished task. */
+  readonly attempts: number | undefined;
+  /** Why it is dead, or why it is scheduled: `delay`, `backoff` or `key`. */
+  readonly reason: string | undefined;
+  readonly cause: string | undefined;
+  readonly dueMs: number | undefined;
+  readonly letter: Letter | undefined;
+}
+
+const SHOWN_BYTES = 1024;
+const STATES = {
+  ready: "waiting",
+  leased: "running",
+  delayed: "scheduled",
+  dead: "dead",
+  settled: "ended",
+} as const;
+/** The keys of one request must fit into its address. */
+const QUERY_CHARS_MAX = 4000;
+/** No outcome has a longer key. */
+const KEY_CHARS_MAX = 1000;
+
+/** `normal:17`, or with a partition other than 0 `normal:2:17`. */
+export const refText = ({ priority, partition, offset }: TaskRef): string =>
+  [priority, ...(partition === 0 ? [] : [partition]), offset].join(":");
+
+/** The reverse of `refText`. It also takes the string of a handle of this set. */
+export function refIn(set: string, text: string): TaskRef | undefined {
+  const [, priority, partition = 0, offset] =
+    (text.startsWith(`${set}/`)
+      ? /^[^/]+\/(high|normal|low)\/(\d{1,3})\/.*\/(\d{1,15})$/.exec(text)
+      : /^(high|normal|low):(?:(\d{1,3}):)?(\d{1,15})$/.exec(text)) ?? [];
+  if (offset === undefined) return undefined;
+  return { priority: priority as Priority, partition: Number(partition), offset: Number(offset) };
+}
+
+/** The id in the key of a task. */
+export const idIn = (name: string, key: string | null | undefined): string | undefined =>
+  key?.startsWith(`${name}/`) ? key.slice(name.length + 1) : undefined;
+
+/** The task of a job. */
+export function listedOf(state: keyof typeof STATES, job: WireJob): ListedTask {
+  const { topic, partition, offset, header_value: name = "", reason, cause, letter } = job;
+  return {
+    priority: topic.slice(topic.lastIndexOf(".") + 1) as Priority,
+    partition,
+    offset,
+    name,
+    id: idIn(name, job.key),
+    state: job.cancelled ? "cancelling" : STATES[state],
+    args: job.value ?? "",
+    isCut: (job.value_bytes ?? 0) > SHOWN_BYTES,
+    timeMs: job.timestamp_ms ?? undefined,
+    attempts: state === "settled" ? undefined : job.attempts,
+    reason,
+    cause,
+    dueMs: state === "delayed" ? job.until_ms : undefined,
+    letter,
+  };
+}
+
+/** Whether a record's name and id fit into the key of an outcome. */
+export const mayHaveOutcome = (task: Place): boolean =>
+  task.name !== "" && keyOf("r", task).length <= KEY_CHARS_MAX;
+
+/** Gives finished tasks the states of their own stored outcomes. It reads only the beginning of each. */
+export async function withOutcomes(
+  { cluster }: Client,
+  set: string,
+  tasks: readonly ListedTask[],
+  signal?: AbortSignal,
+): Promise<ListedTask[]> {
+  const states = new Map<string, ListedTask["state"]>();
+  const left = tasks.filter(mayHaveOutcome).map((task) => keyOf("r", task));
+  while (left.length > 0) {
+    let path = `/kv/${segmentOf(`${set}.results`)}?values=1&value_bytes=64`;
+    while (left.length > 0 && path.length < QUERY_CHARS_MAX)
+      path += `&key=${encodeURIComponent(left.pop() ?? "")}`;
+    const page = await cluster
+      .json<{ keys: { key: string; value: string }[] }>({ path, signal })
+      .catch(unless("forbidden"));
+    for (const { key, value } of page?.keys ?? []) {
+      const [, code] = /^\{"error": ?\{"code": ?"(\w+)"/.exec(new Content(value).text()) ?? [];
+      states.set(key, stateOf({ error: code && { code } } as Outcome));
+    }
+  }
+  return tasks.map((task) => ({ ...task, state: states.get(keyOf("r", task)) ?? task.state }));
+}

@@ -1,0 +1,187 @@
+// One task: its state, arguments, progress, and result or stack trace.
+
+import type { ComponentChildren, VNode } from "preact";
+import { useMemo, useRef } from "preact/hooks";
+import {
+  type Progress,
+  readTask,
+  refText,
+  sendText,
+  type TaskDetail,
+  type TaskRef,
+} from "../../../../../client/client/board/mod.ts";
+import { href } from "../../address.ts";
+import { indented, isJson } from "../../exact-json.ts";
+import { moment, relative } from "../../format.ts";
+import { ayder, withJson } from "../../node.ts";
+import { FormButton, type Values } from "../../parts/action.tsx";
+import { Field } from "../../parts/field.tsx";
+import { Card, Page, Shown } from "../../parts/layout.tsx";
+import { ValueView } from "../../parts/value.tsx";
+import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
+import { reachOf, useSearch } from "./searching.ts";
+import { Steer } from "./verbs.tsx";
+
+interface Props {
+  readonly set: string;
+  readonly task: TaskDetail;
+}
+
+/** Indenting longer arguments could take them over the limit of a record. */
+const INDENTED_CHARS_MAX = 20_000;
+const FINISHED = ["done", "failed", "cancelled", "ended"];
+
+function Copy({ set, task }: Props): VNode {
+  const { args, priority } = task;
+  const shown = args.length < INDENTED_CHARS_MAX && isJson(args) ? indented(args) : args;
+  const copyOf = ({ args: typed = "", id }: Values) =>
+    sendText(set, { ...task, args: typed === shown ? args : typed, id: id || undefined });
+  return (
+    <FormButton
+      opener={FINISHED.includes(task.state) ? "Run again" : "Send a copy"}
+      label="Send copy"
+      needs="produce"
+      on={{ name: `${set}.${priority}` }}
+      call={(values) => {
+        const { path, body } = copyOf(values).call;
+        return withJson(path, body);
+      }}
+      send={(_, values) => copyOf(values).send(ayder)}
+      done={(sent: TaskRef) => {
+        location.hash = taskHref(set, sent);
+        return "The copy is sent";
+      }}
+    >
+      <Field label="Arguments" name="args" type="area" value={shown} />
+      <Field
+        label="Id"
+        name="id"
+        value={task.id}
+        hint="Waiting sends with one id run once, with the newest arguments."
+      />
+    </FormButton>
+  );
+}
+
+function Json({ title, text }: { readonly title: string; readonly text: string }): VNode {
+  const bytes = useMemo(() => encoded(text), [text]);
+  return (
+    <Card title={title}>
+      <ValueView bytes={bytes} />
+    </Card>
+  );
+}
+
+function Facts({ set, task }: Props): VNode {
+  const { name, id, cause, priority, partition, offset, later, state } = task;
+  const when = (timeMs: number | undefined) => timeMs && `${moment(timeMs)}, ${relative(timeMs)}`;
+  const facts: [string, ComponentChildren][] = Object.entries({
+    Id: id,
+    Priority: priority,
+    Attempts: task.attempts?.toString() ?? <span class="quiet">not kept after the end</span>,
+    Sent: when(task.sentMs),
+    Died: state === "dead" && when(task.timeMs),
+    Waits: state === "scheduled" && WAITS[task.reason ?? ""],
+    Due: when(task.dueMs),
+    Cause: cause && <a href={href(["tasks", set], { tab: "dead", name, cause })}>{cause}</a>,
+    "Later send": later && (
+      <>
+        <a href={taskHref(set, later)}>{refText(later)}</a> may have taken its place
+      </>
+    ),
+    "Trace id": task.traceId && <code>{task.traceId}</code>,
+    Headers: Object.entries(task.headers)
+      .map((pair) => pair.join(": "))
+      .join("\n"),
+    Record: (
+      <a href={href(["topics", `${set}.${priority}`], { partition, offset })}>{refText(task)}</a>
+    ),
+  });
+  return (
+    <Card title="Facts">
+      <div class="job">
+        <dl>
+          {facts.flatMap(([label, fact]) =>
+            fact ? [<dt key={label}>{label}</dt>, <dd key={`${label} is`}>{fact}</dd>] : [],
+          )}
+        </dl>
+      </div>
+    </Card>
+  );
+}
+
+function noteOf({ state, isPartial }: TaskDetail): string | false {
+  if (isPartial) return "This token may not read the set's results or dead tasks.";
+  if (state === "cancelling") return "Its worker learns it when it next extends the lease.";
+  return (
+    state === "ended" && "No outcome is stored. It may have succeeded, or been merged or dropped."
+  );
+}
+
+/** The view of one task. */
+export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }): VNode {
+  const loaded = useSearch<TaskDetail | Progress>(refText(at), (signal, onSearch) =>
+    readTask(ayder, set, at, { signal, onSearch, isGentle: true }),
+  );
+  // A slow refresh must not close an open form.
+  const last = useRef<TaskDetail>(undefined);
+  if (loaded.data && "state" in loaded.data) last.current = loaded.data;
+  const task = last.current;
+  return (
+    <Page
+      title={task ? nameOf(task) : refText(at)}
+      above={[
+        ["Tasks", href(["tasks"])],
+        [set, href(["tasks", set])],
+      ]}
+      note={
+        task && (
+          <>
+            <TaskState state={task.state} /> {noteOf(task)}
+          </>
+        )
+      }
+      actions={
+        task && (
+          <>
+            <Steer set={set} task={task} />
+            {task.name && <Copy set={set} task={task} />}
+          </>
+        )
+      }
+    >
+      <Shown of={loaded}>
+        {(data) =>
+          task === undefined ? (
+            <p class="loading">Searching the dead tasks: {reachOf(data as Progress)}…</p>
+          ) : (
+            <>
+              {task.error && (
+                <Card
+                  title={
+                    task.state === "dead" || task.state === "failed" ? "Stack trace" : "Outcome"
+                  }
+                >
+                  <div class="value">
+                    <pre class="wrapped">{task.error}</pre>
+                  </div>
+                </Card>
+              )}
+              <div class="columns">
+                {Object.entries({
+                  Arguments: task.args,
+                  Result: task.result,
+                  Progress: task.progress,
+                }).map(
+                  ([title, text]) =>
+                    text !== undefined && <Json key={title} title={title} text={text} />,
+                )}
+                <Facts set={set} task={task} />
+              </div>
+            </>
+          )
+        }
+      </Shown>
+    </Page>
+  );
+}

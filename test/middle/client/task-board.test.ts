@@ -75,7 +75,7 @@ test("send waits for the result, and a terminal gets no escape of a task", async
       Bun.spawn([...program, "task", ...words, "--url", it.url], { terminal }).exited,
       promise,
     ]);
-    expect([text.includes("Error: \\u001b]"), text.includes("\x1b]")], text).toEqual([true, false]);
+    expect([text.includes("\\u001b]"), text.includes("\x1b]")], text).toEqual([true, false]);
   }
   await worker.stop();
   const finished = await lines("jobs", "calc", "--state", "finished");
@@ -92,6 +92,23 @@ test("a retry leaves what has died since its count, and can be repeated", async 
     await kill();
     expect(await board.retryCauses(it.ayder, "again", items[0])).toEqual({ redriven, skipped: 0 });
   }
+});
+
+test("emptying spares the tasks that were running or dead at its count", async () => {
+  const [tasks, queue] = [it.ayder.tasks("outage"), { topic: "outage.normal", group: "tasks" }];
+  const post = (verb, body) =>
+    it.ayder.cluster.json({ path: `/broker/${verb}`, body: { ...queue, ...body } });
+  await Promise.all([1, 2, 3].map(() => tasks.send("a")));
+  const [first, second] = (await post("lease", { limit: 2 })).messages.map(({ lease }) => [
+    { lease },
+  ]);
+  await post("settle", { reject: first });
+  const plan = await board.planEmptying(it.ayder, "outage");
+  await post("settle", { retry: second });
+  expect([plan.count, await plan.run()]).toEqual([1, 1]);
+  await tasks.retryDead();
+  await expect(plan.run()).rejects.toThrow("Nothing was dropped");
+  expect((await run("pause", "outage", "--curl")).out.match(/outage\.\w+/g)).toHaveLength(3);
 });
 
 test.each([0, 1, 2])("cancelling send %i of an id leaves the others their result", async (at) => {

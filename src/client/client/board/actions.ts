@@ -1,6 +1,6 @@
 // What a person does to tasks. Each action takes only what was shown: one offset, or a range that ends at the last one counted.
 
-import { unless } from "../errors.ts";
+import { AyderError, unless } from "../errors.ts";
 import { groupPathOf } from "../paths.ts";
 import {
   type Client,
@@ -17,6 +17,7 @@ import { deleteKeys } from "../tasks/setup.ts";
 import type { Counted } from "./causes.ts";
 import { jobOf } from "./detail.ts";
 import { type Letter, type ListedTask, mayHaveOutcome } from "./listed.ts";
+import { searchTasks } from "./search.ts";
 
 /** The most offsets of one redrive, and jobs of one discard. */
 const REDRIVE_STEP = 1000;
@@ -86,7 +87,9 @@ export async function cancelTask(ayder: Client, set: string, task: ListedTask): 
   });
   if (discarded + cancelled === 0) return false;
   if (!mayHaveOutcome(task)) return true;
-  if (id !== undefined)
+  // A throttle lasts as long as the delay of its send.
+  const isThrottling = (job.timestamp_ms ?? 0) + Number(job.headers?.["delay-ms"]) > Date.now();
+  if (id !== undefined && isThrottling)
     await ayder.keys.delete(throttleKeyOf(set, name, id)).catch(unless("forbidden"));
   // A handle takes the first outcome from its send on, so this one would hide the result of an earlier send that is merged past it.
   const isUnsure = id !== undefined && job.attempts === 0 && uncounted > 0;
@@ -157,11 +160,20 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
       }>({
         path: `/broker/topics/${topic}?consistency=linearizable`,
       });
-      const { ready, delayed } = await ayder.queues.get(topic, GROUP);
+      // A running task waits again if its attempt fails before the discard.
+      const running = await Array.fromAsync(
+        searchTasks(ayder, set, "running", { priority }, Infinity),
+      );
+      const except = running.flatMap(({ items }) =>
+        items.map((one) => `${one.partition}:${one.offset}`),
+      );
+      const { ready, delayed, dead } = await ayder.queues.get(topic, GROUP);
       const timers = new Map(await Array.fromAsync(debouncesOf(ayder, topic)));
       return {
         topic,
         ends: partitions.map((one) => one.next_offset),
+        except: except.join() || undefined,
+        dead,
         timers,
         jobs: ready + delayed,
       };
@@ -169,13 +181,21 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
   );
   const run = async (onCount?: OnCount): Promise<number> => {
     let count = 0;
-    for (const { topic, ends, timers } of parts) {
+    // A task that is run again has its old offset.
+    for (const { topic, dead } of parts)
+      if ((await ayder.queues.get(topic, GROUP)).dead < dead)
+        throw new AyderError(
+          "cas_mismatch",
+          "Nothing was dropped, because the dead tasks have changed since the count: try again",
+          { status: 409 },
+        );
+    for (const { topic, ends, except, timers } of parts) {
       for await (const [name, atMs] of debouncesOf(ayder, topic)) {
         const isShown = timers.has(name) && timers.get(name) === atMs;
         if (isShown && (await ayder.schedules.cancel(topic, name)) === "cancelled") count += 1;
         onCount?.(count);
       }
-      const body = { all: true, end_offsets: ends, limit: DISCARD_STEP };
+      const body = { all: true, end_offsets: ends, except, limit: DISCARD_STEP };
       const call = { path: `${groupPathOf(topic, GROUP)}/discard`, body, isRepeatable: true };
       for (let more = true; more; onCount?.(count)) {
         const reply = await ayder.cluster.json<{ discarded: number; more: boolean }>(call);

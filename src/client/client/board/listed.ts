@@ -24,6 +24,7 @@ export interface WireJob extends Letter {
   readonly key?: string | null;
   readonly value?: string | null;
   readonly value_bytes?: number;
+  readonly headers?: Readonly<Record<string, string>>;
   readonly header_value?: string | undefined;
   readonly attempts: number;
   readonly cancelled?: true;

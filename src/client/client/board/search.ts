@@ -48,7 +48,7 @@ type Query = Parameters<typeof queryOf>[0];
 
 /** A gentle search works for this long without a rest, and then rests so many times as long as it works. */
 const BURST_MS = 500;
-const REST_FACTOR = 2;
+const REST_FACTOR = 4;
 const PAGE_MAX = 1000;
 
 /** The request of a search. */

@@ -99,7 +99,8 @@ function matches(query: Query, cursor: RecordCursor): boolean {
 }
 
 /** What a job has in common with its group. */
-interface Hit extends Pick<Job, "partition" | "offset" | "letter"> {
+interface Hit extends Pick<Job, "partition" | "offset"> {
+  readonly letter: Job["letter"];
   readonly topic: string;
   readonly header_value: string | undefined;
   readonly cause: string | undefined;

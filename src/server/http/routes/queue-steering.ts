@@ -127,7 +127,10 @@ async function discard(
 ): Promise<Outcome> {
   const chosen = chosenBy(call, body);
   if (!chosen.ok) return chosen;
-  const { state = "waiting", all = false, end_offsets: endOffsets } = body;
+  const { state = "waiting", all = false, end_offsets: endOffsets, except } = body;
+  if (except !== undefined && (state === "dead" || !all))
+    return fail(invalidParameter("except", "set", "needs all, and is not for dead jobs"));
+  const spared = except === undefined ? undefined : new Set(except.split(","));
   if (endOffsets !== undefined && state === "dead")
     return fail(invalidParameter("end_offsets", "set", "is not for dead jobs"));
   const isNamed = (chosen.value.key ?? chosen.value.place) !== undefined;
@@ -140,7 +143,7 @@ async function discard(
       ),
     );
   const done = await deadlines.bound(
-    broker.queues.steering.discard({ ...chosen.value, state, endOffsets }),
+    broker.queues.steering.discard({ ...chosen.value, state, endOffsets, spared }),
   );
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }

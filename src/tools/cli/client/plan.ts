@@ -29,6 +29,8 @@ export interface NodeRequest {
 export interface Plan {
   /** The request that `--curl` prints: the command's first request, or a representative one. */
   readonly request: NodeRequest;
+  /** Further paths to which the command sends the same request. */
+  readonly morePaths?: readonly string[];
   /** A second request that the output depends on. `--curl` prints it below its note. */
   readonly sequel?: { readonly note: string; readonly request: NodeRequest } | undefined;
   /** Runs the client command: sends its HTTP request, and prints the result. */
@@ -57,7 +59,7 @@ export interface Session {
 
 /** Runs a client command, or with `--curl` prints its HTTP request. Returns the exit status. */
 export async function runPlan(
-  { request, sequel, run }: Plan,
+  { request, morePaths = [], sequel, run }: Plan,
   { values }: { readonly values: ClientValues },
   voice: Voice,
 ): Promise<number> {
@@ -72,7 +74,8 @@ export async function runPlan(
   };
   const urls = [urlOf(first), ...others.map(urlOf)] as const;
   if (values.curl) {
-    voice.print(curlOf(urls[0], values, request, voice.isTerminal));
+    for (const path of [request.path, ...morePaths])
+      voice.print(curlOf(urls[0], values, { ...request, path }, voice.isTerminal));
     if (sequel !== undefined)
       voice.print(`# ${sequel.note}\n${curlOf(urls[0], values, sequel.request, voice.isTerminal)}`);
     return EXIT_CODES.ok;

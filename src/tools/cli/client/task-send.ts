@@ -72,7 +72,9 @@ export function send(given: Given<"task">, set: string): Plan {
       .result({ timeoutMs })
       .then(
         // The stored text has the exact digits of large numbers.
-        async (value) => (await readTask(ayder, set, sent)).result ?? JSON.stringify(value),
+        async (value) =>
+          (await readTask(ayder, set, sent).catch(() => undefined))?.result ??
+          JSON.stringify(value),
         (error: unknown) => {
           if (!(error instanceof AyderError && ENDS.includes(error.code))) throw error;
           throw new FatalError("check_failed", `Task ${address}: ${error.code}: ${error.message}`);

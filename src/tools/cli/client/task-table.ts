@@ -14,6 +14,7 @@ export const TASK_COMMAND = {
     "retry runs dead tasks again: one, those that the options choose, or all. Tasks that die meanwhile stay dead.",
     "cancel takes one task. With --name and --id it takes all sends, debounces and schedules of that id.",
     "empty drops the waiting, delayed and debounced tasks. On a terminal it asks first. Running and dead tasks, and recurring schedules, stay.",
+    "--curl prints the requests to the queues, and none for timers and stored outcomes.",
   ].join("\n\n"),
   arguments: [
     {

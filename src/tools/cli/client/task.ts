@@ -80,8 +80,13 @@ export function task(given: Given<"task">): Plan {
     const facts = await readSet(session.connection.ayder, set);
     await run(session, { ...filterOf(values), isGentle: isBusy(facts) });
   };
+  const isForEachQueue =
+    ref === undefined && ["pause", "resume", "empty", "cancel"].includes(action);
+  const pathAt = (priority: string): string =>
+    request.path.replace(queuePath(set), queuePath(set, priority));
   return {
     request: { act, ...request },
+    morePaths: isForEachQueue ? ["high", "low"].map(pathAt) : [],
     run: (session) => session.connection.during(act, whole(session)),
   };
 }

@@ -13,6 +13,10 @@ test.each([
   ["SMTP 550: a.b+c@example.com", "SMTP 550: *"],
   ["S3Error: 3f2b8c1e-aaaa-4bbb-8ccc-0123456789ab is gone", "S3Error: * is gone"],
   ["KeyError: 'total'", "KeyError: 'total'"],
+  ["Error: \nInvalid call:\n\nNot unique\nat x", "Error: Invalid call: Not unique"],
+  ["HTTPError: 429 Client Error for /u/404", "HTTPError: 429 Client Error for /u/*"],
+  ["SMTPDataError: (550, b'x')", "SMTPDataError: (550, b'x')"],
+  ["Error: \x1b[31mred\x1b[0m\tx ", "Error: red x"],
   ["", "No reason given"],
 ])("the cause of %j", (reason, cause) => expect(causeOf(reason)).toBe(cause));
 

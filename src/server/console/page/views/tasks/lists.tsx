@@ -135,7 +135,7 @@ function columnsOf(set: string, tab: Tab): Column<ListedTask>[] {
     ...sendColumns(isDead),
     isDead && {
       label: "Error",
-      cell: ({ reason }) => cut(reason?.trim().split("\n", 1)[0], "reason"),
+      cell: ({ reason }) => cut(reason?.slice(0, 300), "reason"),
     },
     isDelayed && { label: "Reason", isMinor: true, cell: ({ reason = "" }) => WAITS[reason] },
     tab !== "finished" &&

@@ -57,7 +57,7 @@ function Copy({ set, task }: Props): VNode {
         label="Id"
         name="id"
         value={task.id}
-        hint="Waiting sends with one id run once, with the newest arguments."
+        hint="Sends with one id run in order, and those that wait together run once. Clear it to pass a delayed one."
       />
     </FormButton>
   );
@@ -114,7 +114,8 @@ function noteOf({ state, isPartial }: TaskDetail): string | false {
   if (isPartial) return "This token may not read the set's results or dead tasks.";
   if (state === "cancelling") return "Its worker learns it when it next extends the lease.";
   return (
-    state === "ended" && "No outcome is stored. It may have succeeded, or been merged or dropped."
+    state === "ended" &&
+    "No outcome is stored. It may have succeeded, or been merged, cancelled or dropped."
   );
 }
 

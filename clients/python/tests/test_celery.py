@@ -268,6 +268,7 @@ def test_delays_wait_in_the_node_until_a_purge(shop, ayder, name):
     assert drained(it.app) == []
     [timer] = ayder.schedules.list(f"{name}.q1.celery")
     assert (timer.headers["task"], it.queue().delayed) == ("note", 2)
+    assert timer.headers["args"] == "(1,)"
     assert [it.app.control.purge(), it.app.control.purge()] == [3, 0]
 
 

@@ -90,11 +90,14 @@ test("a retry leaves what has died since its count, and can be repeated", async 
   const [{ items }] = await Array.fromAsync(board.searchCauses(it.ayder, "again", {}));
   for (const redriven of [1, 0]) {
     await kill();
-    expect(await board.retryCauses(it.ayder, "again", items[0])).toEqual({ redriven, skipped: 0 });
+    expect(await board.retryCauses(it.ayder, "again", items[0])).toMatchObject({
+      redriven,
+      exact: true,
+    });
   }
 });
 
-test("emptying spares the tasks that were running or dead at its count", async () => {
+test("emptying takes the earlier sends that wait, and no later, running or dead one", async () => {
   const [tasks, queue] = [it.ayder.tasks("outage"), { topic: "outage.normal", group: "tasks" }];
   const post = (verb, body) =>
     it.ayder.cluster.json({ path: `/broker/${verb}`, body: { ...queue, ...body } });
@@ -104,10 +107,10 @@ test("emptying spares the tasks that were running or dead at its count", async (
   ]);
   await post("settle", { reject: first });
   const plan = await board.planEmptying(it.ayder, "outage");
-  await post("settle", { retry: second });
+  await tasks.send("later");
   expect([plan.count, await plan.run()]).toEqual([1, 1]);
-  await tasks.retryDead();
-  await expect(plan.run()).rejects.toThrow("Nothing was dropped");
+  await post("settle", { release: second });
+  expect(await tasks.counts()).toMatchObject({ waiting: 2, dead: 1 });
   expect((await run("pause", "outage", "--curl")).out.match(/outage\.\w+/g)).toHaveLength(3);
 });
 

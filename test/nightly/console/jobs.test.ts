@@ -352,7 +352,7 @@ describe.if(hasTools("chromium"))("groups and queues in the console", () => {
           await page.getByText("1 of 1 job").waitFor();
           await link(page, "Queues").first().click();
           await page.getByRole("columnheader", { name: "Leased" }).waitFor();
-          await row(page, "Queues", "mail jobs waiting 1 0 0 0").waitFor();
+          await row(page, "Queues", "jobs mail waiting 1 0 0 0").waitFor();
           expect(await page.getByText(/NaN|not ready/).count()).toBe(0);
 
           await page.goto(`${follower.url}/swagger`);

@@ -1,6 +1,6 @@
 // What a person does to tasks. Each action takes only what was shown: one offset, or a range that ends at the last one counted.
 
-import { AyderError, unless } from "../errors.ts";
+import { unless } from "../errors.ts";
 import { groupPathOf } from "../paths.ts";
 import {
   type Client,
@@ -26,28 +26,63 @@ const DISCARD_STEP = 10_000;
 /** Gets the number of tasks that an action has taken so far. */
 type OnCount = (count: number) => void;
 
-/** `skipped` counts the letters that are damaged, or whose queue the token may not change. */
-interface Retried {
-  readonly redriven: number;
-  readonly skipped: number;
+/** What retries have done. */
+export interface Retried {
+  redriven: number;
+  /** Tasks that have a new address, because their records were deleted. */
+  copied: number;
+  /** Letters that are damaged, or whose queue the token may not change. */
+  skipped: number;
+  /** False after a lost reply, whose tasks are back too but not counted. */
+  exact: boolean;
 }
 
-const redrive = ({ cluster }: Client, set: string, which: object): Promise<Retried> =>
-  cluster.json({
-    path: "/broker/redrive",
-    body: { from: `${set}.dead`, group: GROUP, ...which },
-    isRepeatable: true,
-  });
+/** Adds up the replies to several redrives. */
+async function redrive(
+  { cluster }: Client,
+  set: string,
+  requests: Iterable<object>,
+  onCount?: OnCount,
+): Promise<Retried> {
+  const sum = { redriven: 0, copied: 0, skipped: 0, exact: true };
+  for (const which of requests) {
+    const call = {
+      path: "/broker/redrive",
+      body: { from: `${set}.dead`, group: GROUP, ...which },
+      headers: { "ayder-forward": "1" },
+      isRepeatable: true,
+    };
+    // Even a refusal can follow some of the work, if the leader has changed in its middle.
+    const reply = await cluster.json<Retried>({ ...call, attemptsMax: 1 }).catch(() => {
+      sum.exact = false;
+      return cluster.json<Retried>(call);
+    });
+    for (const name of ["redriven", "copied", "skipped"] as const) sum[name] += reply[name];
+    onCount?.(sum.redriven);
+  }
+  return sum;
+}
 
-/** Runs the task of one letter again. */
-export const retryTask = (
+/** What a person is told of retries. */
+export function retriedText({ redriven, copied, skipped, exact }: Retried): string {
+  if (exact && redriven + skipped === 0) return "Nothing was left to run again";
+  const tasks = `${redriven.toLocaleString("en-US")} ${redriven === 1 ? "task is" : "tasks are"}`;
+  return [
+    `${exact ? "" : "A request was repeated, so at least "}${tasks} back in the queue`,
+    ...(copied > 0 ? [`${copied} under a new address`] : []),
+    ...(skipped > 0 ? [`${skipped} skipped`] : []),
+  ].join("; ");
+}
+
+/** Runs the tasks of some letters again. */
+export const retryTasks = (
   ayder: Client,
   set: string,
-  { partition, offset }: Letter,
-): Promise<Retried> => redrive(ayder, set, { partition, offset });
+  letters: readonly Letter[],
+): Promise<Retried> => redrive(ayder, set, letters);
 
 /** Runs the tasks again that a search has counted. One that dies again has a later letter, and stays dead. */
-export async function retryCauses(
+export function retryCauses(
   ayder: Client,
   set: string,
   counted: Counted,
@@ -56,7 +91,7 @@ export async function retryCauses(
   const { name, cause, priority, letters } = counted;
   const named = name !== undefined && { header: "task", header_value: name };
   const which = { ...named, cause, topic: priority && `${set}.${priority}`, limit: REDRIVE_STEP };
-  const sum = { redriven: 0, skipped: 0 };
+  const requests: object[] = [];
   for (const [partition, [first, last]] of letters)
     for (let offset = first; offset <= last; offset += REDRIVE_STEP) {
       // The first request begins at the oldest letter, so that the node can free its marks of earlier redrives.
@@ -64,12 +99,9 @@ export async function retryCauses(
         offset: offset === first ? undefined : offset,
         last_offset: Math.min(last, offset + REDRIVE_STEP - 1),
       };
-      const { redriven, skipped } = await redrive(ayder, set, { ...which, partition, ...range });
-      sum.redriven += redriven;
-      sum.skipped += skipped;
-      onCount?.(sum.redriven);
+      requests.push({ ...which, partition, ...range });
     }
-  return sum;
+  return redrive(ayder, set, requests, onCount);
 }
 
 /** Cancels one send, and no other with its id. Resolves to false if it had ended. */
@@ -138,7 +170,7 @@ export function sendText(set: string, { priority, name, id, args, headers, delay
 /** The waiting, delayed and debounced tasks of a set at one moment. */
 interface Emptying {
   readonly count: number;
-  /** Drops those that still wait, and resolves to their number. */
+  /** Drops all that were sent before that moment and wait now, and resolves to their number. */
   run(onCount?: OnCount): Promise<number>;
 }
 
@@ -152,6 +184,8 @@ async function* debouncesOf(
 
 /** Counts what `tasks.empty` would drop. Tasks and debounces from later on stay. */
 export async function planEmptying(ayder: Client, set: string): Promise<Emptying> {
+  // An older leader would refuse only after the timers are gone.
+  await searchTasks(ayder, set, "running", {}, 1).next();
   const parts = await Promise.all(
     PRIORITIES.map(async (priority) => {
       const topic = `${set}.${priority}`;
@@ -160,20 +194,11 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
       }>({
         path: `/broker/topics/${topic}?consistency=linearizable`,
       });
-      // A running task waits again if its attempt fails before the discard.
-      const running = await Array.fromAsync(
-        searchTasks(ayder, set, "running", { priority }, Infinity),
-      );
-      const except = running.flatMap(({ items }) =>
-        items.map((one) => `${one.partition}:${one.offset}`),
-      );
-      const { ready, delayed, dead } = await ayder.queues.get(topic, GROUP);
+      const { ready, delayed } = await ayder.queues.get(topic, GROUP);
       const timers = new Map(await Array.fromAsync(debouncesOf(ayder, topic)));
       return {
         topic,
         ends: partitions.map((one) => one.next_offset),
-        except: except.join() || undefined,
-        dead,
         timers,
         jobs: ready + delayed,
       };
@@ -181,22 +206,14 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
   );
   const run = async (onCount?: OnCount): Promise<number> => {
     let count = 0;
-    // A task that is run again has its old offset.
-    for (const { topic, dead } of parts)
-      if ((await ayder.queues.get(topic, GROUP)).dead < dead)
-        throw new AyderError(
-          "cas_mismatch",
-          "Nothing was dropped, because the dead tasks have changed since the count: try again",
-          { status: 409 },
-        );
-    for (const { topic, ends, except, timers } of parts) {
+    for (const { topic, ends, timers } of parts) {
       for await (const [name, atMs] of debouncesOf(ayder, topic)) {
         const isShown = timers.has(name) && timers.get(name) === atMs;
         if (isShown && (await ayder.schedules.cancel(topic, name)) === "cancelled") count += 1;
         onCount?.(count);
       }
-      const body = { all: true, end_offsets: ends, except, limit: DISCARD_STEP };
-      const call = { path: `${groupPathOf(topic, GROUP)}/discard`, body, isRepeatable: true };
+      const body = { all: true, end_offsets: ends, limit: DISCARD_STEP };
+      const call = { path: `${groupPathOf(topic, GROUP)}/discard`, body };
       for (let more = true; more; onCount?.(count)) {
         const reply = await ayder.cluster.json<{ discarded: number; more: boolean }>(call);
         [count, more] = [count + reply.discarded, reply.more];

@@ -127,9 +127,13 @@ export async function readTask(
   const letter = dead?.letter && (await recordAt(ayder, `${set}.dead`, dead.letter));
   const record = letter ? originalOf(letter) : await recordAt(ayder, job.topic, ref);
   if (record === undefined)
-    throw new AyderError("not_found", `The record of the task ${refText(ref)} is deleted`, {
-      status: 404,
-    });
+    throw new AyderError(
+      "not_found",
+      `The record of the task ${refText(ref)} is deleted. If it was run again, it has a new address`,
+      {
+        status: 404,
+      },
+    );
   const { key = null, value, headers = {} } = record;
   const whole = { key, value, value_bytes: 0, header_value: headers["task"] };
   const task = listedOf(dead ? "dead" : job.state, { ...(dead ?? job), ...whole });

@@ -1,7 +1,15 @@
 // What the console and `ayder task` show of tasks, and do to them. It is no part of the published package.
 
 export { GROUP, PRIORITIES, type Priority } from "../tasks/record.ts";
-export { cancelTask, planEmptying, retryCauses, retryTask, sendText } from "./actions.ts";
+export {
+  cancelTask,
+  planEmptying,
+  type Retried,
+  retriedText,
+  retryCauses,
+  retryTasks,
+  sendText,
+} from "./actions.ts";
 export { type Cause, type Causes, searchCauses } from "./causes.ts";
 export { readTask, type TaskDetail } from "./detail.ts";
 export { type ListedTask, refIn, refText, type TaskRef } from "./listed.ts";

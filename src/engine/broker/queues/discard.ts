@@ -27,8 +27,6 @@ export interface Unwanted {
   readonly place: JobPlace | undefined;
   /** Of each partition, the first offset that stays. Not for dead jobs. */
   readonly endOffsets?: readonly number[] | undefined;
-  /** Further jobs that stay, as `partition:offset`. */
-  readonly spared?: ReadonlySet<string> | undefined;
   readonly max: number;
 }
 
@@ -253,7 +251,6 @@ export class Discard {
     const { replica, changes } = this.#parts;
     const isLeased = job.leasedUntilMs > replica.writes.entryMs;
     if (isLeased && run.state === "waiting") run.result.leased += 1;
-    if (run.spared?.has(`${job.partition}:${job.offset}`)) return;
     const isWanted = !job.isCancelled && run.state !== (isLeased ? "waiting" : "leased");
     if (!isWanted || !count(run, isLeased ? "cancelled" : "discarded")) return;
     replica.writes.together(MESSAGE_HELD_BYTES, () => {

@@ -127,10 +127,7 @@ async function discard(
 ): Promise<Outcome> {
   const chosen = chosenBy(call, body);
   if (!chosen.ok) return chosen;
-  const { state = "waiting", all = false, end_offsets: endOffsets, except } = body;
-  if (except !== undefined && (state === "dead" || !all))
-    return fail(invalidParameter("except", "set", "needs all, and is not for dead jobs"));
-  const spared = except === undefined ? undefined : new Set(except.split(","));
+  const { state = "waiting", all = false, end_offsets: endOffsets } = body;
   if (endOffsets !== undefined && state === "dead")
     return fail(invalidParameter("end_offsets", "set", "is not for dead jobs"));
   const isNamed = (chosen.value.key ?? chosen.value.place) !== undefined;
@@ -143,7 +140,7 @@ async function discard(
       ),
     );
   const done = await deadlines.bound(
-    broker.queues.steering.discard({ ...chosen.value, state, endOffsets, spared }),
+    broker.queues.steering.discard({ ...chosen.value, state, endOffsets }),
   );
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }

@@ -196,18 +196,6 @@ export const DiscardBody = v.object({
       ),
     ),
   ),
-  except: v.optional(
-    v.pipe(
-      v.string("must be a text"),
-      v.check(
-        (text) => text.split(",").every((one) => /^(?:0|[1-9]\d*):(?:0|[1-9]\d*)$/.test(one)),
-        "must be like 0:5,0:7",
-      ),
-      v.description(
-        "With `all`: jobs that stay, by partition and offset, like `0:5,0:7`. Not for dead jobs.",
-      ),
-    ),
-  ),
   ...someJobs,
 });
 

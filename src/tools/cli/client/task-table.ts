@@ -13,7 +13,7 @@ export const TASK_COMMAND = {
     "send takes the task's name and one JSON object, or - for standard input. It creates a set that is missing. With --wait it prints the result, and exits with 1 if there is none.",
     "retry runs dead tasks again: one, those that the options choose, or all. Tasks that die meanwhile stay dead.",
     "cancel takes one task. With --name and --id it takes all sends, debounces and schedules of that id.",
-    "empty drops the waiting, delayed and debounced tasks. On a terminal it asks first. Running and dead tasks, and recurring schedules, stay.",
+    "empty drops the waiting, delayed and debounced tasks. On a terminal it asks first. Later sends and recurring schedules stay.",
     "--curl prints the requests to the queues, and none for timers and stored outcomes.",
   ].join("\n\n"),
   arguments: [

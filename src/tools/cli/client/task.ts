@@ -11,12 +11,14 @@ import {
   type Priority,
   type Progress,
   planEmptying,
+  type Retried,
   readSet,
   readTask,
   refIn,
   refText,
+  retriedText,
   retryCauses,
-  retryTask,
+  retryTasks,
   searchCauses,
   searchPath,
   searchTasks,
@@ -219,13 +221,9 @@ function jobs(set: string, values: Values): Step {
   ];
 }
 
-function printRetried(
-  session: Session,
-  { redriven, skipped }: Awaited<ReturnType<typeof retryTask>>,
-): void {
+function printRetried(session: Session, retried: Retried): void {
   session.voice.progress("");
-  const sentence = `${tasksText(redriven)} sent back${skipped > 0 ? `, ${skipped} skipped` : ""}`;
-  printOutcome(session, { ok: true, redriven, skipped }, sentence);
+  printOutcome(session, { ok: true, ...retried }, retriedText(retried));
 }
 
 function retryMany(set: string, values: Values): Step {
@@ -237,16 +235,9 @@ function retryMany(set: string, values: Values): Step {
       return printRetried(session, await retryCauses(ayder, set, all, onCount));
     }
     const steps = await Array.fromAsync(searchTasks(ayder, set, "dead", filter, Infinity));
-    const sum = { redriven: 0, skipped: 0 };
+    const letters = steps.flatMap(({ items }) => items.flatMap((one) => one.letter ?? []));
     // Sends of one id run in their order.
-    for (const letter of steps
-      .flatMap(({ items }) => items.flatMap((one) => one.letter ?? []))
-      .reverse()) {
-      const { redriven, skipped } = await retryTask(ayder, set, letter);
-      sum.redriven += redriven;
-      sum.skipped += skipped;
-    }
-    printRetried(session, sum);
+    printRetried(session, await retryTasks(ayder, set, letters.reverse()));
   };
   const { name, id, cause, priority } = values;
   if (id !== undefined && name === undefined) throw usage("--id needs --name");
@@ -279,9 +270,11 @@ function steerOne(action: string, set: string, ref: TaskRef): Step {
     if (found.letter === undefined)
       throw new FatalError(
         "check_failed",
-        `The task ${refText(ref)} is not dead: its state is ${found.state}`,
+        found.isPartial
+          ? `This token sees no dead task ${refText(ref)}: give it write on ${set}.*`
+          : `The task ${refText(ref)} is not dead: its state is ${found.state}`,
       );
-    printRetried(session, await retryTask(ayder, set, found.letter));
+    printRetried(session, await retryTasks(ayder, set, [found.letter]));
   };
   return [{ method: "POST", path: `${queuePath(set, priority)}/${verb}`, body }, run];
 }
@@ -321,7 +314,12 @@ const emptySet = (set: string, { yes }: Values): Step => [
   async (session) => {
     const { count, run } = await planEmptying(session.connection.ayder, set);
     const asks = !yes && count > 0 && process.stdin.isTTY && session.voice.isTerminal;
-    if (asks && !confirm(`Drop ${tasksText(count)} of ${set} for good?`))
+    if (
+      asks &&
+      !confirm(
+        `Drop ${tasksText(count)} of ${set} for good, and any earlier one that waits again by then?`,
+      )
+    )
       throw new FatalError("check_failed", "Nothing was dropped");
     const discarded = await run((done) => session.voice.progress(`${done} of ${count} dropped`));
     session.voice.progress("");

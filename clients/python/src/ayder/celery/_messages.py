@@ -45,7 +45,8 @@ def record_of(message: Wire, topic: str) -> Wire:
         # Celery's own short forms, which a sender can redact. Lists of jobs leave out long headers.
         args = (str(headers.get(name) or "") for name in ("argsrepr", "kwargsrepr"))
         text = " ".join(it for it in args if it not in ("()", "[]", "{}"))
-        shown["args"] = text.encode(errors="replace")[:ARGS_BYTES].decode(errors="ignore")
+        start = text.encode(errors="replace")[:ARGS_BYTES].decode(errors="ignore")
+        shown["args"] = start + "…" * (len(start) < len(text))
         record |= {"key": str(headers.get("id")), "headers": shown}
     return record
 

@@ -13,7 +13,7 @@ import {
 import { href } from "../../address.ts";
 import { indented, isJson } from "../../exact-json.ts";
 import { moment, relative } from "../../format.ts";
-import { ayder, withJson } from "../../node.ts";
+import { ayder, codeOf, withJson } from "../../node.ts";
 import { FormButton, type Values } from "../../parts/action.tsx";
 import { Field } from "../../parts/field.tsx";
 import { Card, Page, Shown } from "../../parts/layout.tsx";
@@ -127,7 +127,7 @@ export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }
   // A slow refresh must not close an open form.
   const last = useRef<TaskDetail>(undefined);
   if (loaded.data && "state" in loaded.data) last.current = loaded.data;
-  const task = last.current;
+  const task = codeOf(loaded.error) === "not_found" ? undefined : last.current;
   return (
     <Page
       title={task ? nameOf(task) : refText(at)}

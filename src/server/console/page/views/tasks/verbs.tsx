@@ -10,8 +10,9 @@ import {
   PRIORITIES,
   planEmptying,
   refText,
+  retriedText,
   retryCauses,
-  retryTask,
+  retryTasks,
   type SetFacts,
 } from "../../../../../client/client/board/mod.ts";
 import { counted, whole } from "../../format.ts";
@@ -88,11 +89,6 @@ function Verb({ label, confirmation = label, set, parts, look, plan }: VerbProps
   );
 }
 
-function retried({ redriven, skipped }: Awaited<ReturnType<typeof retryTask>>): string {
-  if (redriven + skipped === 0) return "Nothing was left to run again";
-  return `${counted(redriven, "task is", "tasks are")} back in the queue${skipped > 0 ? `; ${whole(skipped)} skipped` : ""}`;
-}
-
 /** Runs a dead task again, or cancels an unfinished one. */
 export function Steer({
   set,
@@ -103,7 +99,7 @@ export function Steer({
 }): VNode | null {
   const { letter, priority, state } = task;
   if (letter !== undefined) {
-    const run = () => retryTask(ayder, set, letter).then(retried);
+    const run = () => retryTasks(ayder, set, [letter]).then(retriedText);
     return <Verb label="Run again" set={set} parts={[priority, "dead"]} plan={() => ({ run })} />;
   }
   if (!["waiting", "running", "scheduled"].includes(state)) return null;
@@ -144,7 +140,7 @@ export function RetryMany({
     tell(`${whole(done)} of ${whole(count)} are back so far. Keep this page open.`);
   const plan = (): Planned => ({
     warning: `This runs ${counted(count, "dead task")}${which} again, from the first attempt. Tasks that have died since this count stay dead.`,
-    run: () => retryCauses(ayder, set, tasks, onCount).then(retried),
+    run: () => retryCauses(ayder, set, tasks, onCount).then(retriedText),
   });
   const parts = [...(priority ? [priority] : PRIORITIES), "dead"];
   return (
@@ -174,7 +170,7 @@ export function SetVerbs({ set, paused }: SetFacts): VNode {
     const onCount = (done: number): void =>
       tell(`${whole(done)} of ${whole(count)} are dropped so far. Keep this page open.`);
     return {
-      warning: `This drops ${counted(count, "waiting, delayed or debounced task")} of ${named(set)} for good. Running and dead tasks, recurring schedules, and all that is sent from now on stay.`,
+      warning: `This drops ${counted(count, "waiting, delayed or debounced task")} of ${named(set)} for good, and with them any earlier task that waits again by then, as after a failed attempt. Recurring schedules and all that is sent from now on stay.`,
       run: async () => `${counted(await run(onCount), "task is", "tasks are")} dropped`,
     };
   };

@@ -64,7 +64,7 @@ export const BUCKET_FIELDS = {
     0,
     0,
     Number.MAX_SAFE_INTEGER,
-    "Bytes of live records on a node's disk above which the oldest move to RF_BUCKET, which then has their only copy. That cannot be undone. 0: all records stay on the disks.",
+    "Turns on tiered storage: the bytes of live records on a node's disk above which the oldest move to RF_BUCKET, which then has their only copy. That cannot be undone. 0: all records stay on the disks.",
   ),
   RF_BUCKET_MEMORY_BYTES: size(
     undefined,

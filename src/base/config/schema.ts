@@ -81,25 +81,25 @@ export const ConfigSchema = v.object({
   RF_KAFKA_COMPRESSION: oneOf(
     "uncompressed",
     ["uncompressed", "producer"],
-    "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../concepts/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. The leader's value counts.",
+    "How Kafka consumers get the records of topics that set no `compression.type`. With `producer`, records that arrive in a compressed batch are [served in its codec](../concepts/kafka.md#compression), as Kafka does. Every consumer must then have that codec: kafkajs by itself reads only gzip. In a cluster, the leader's value applies.",
   ),
   RF_GROUP_INITIAL_DELAY_MS: duration(
     3000,
     0,
     1_800_000,
-    "How long a new or empty Kafka group of the classic protocol waits for another member before it assigns partitions, like Kafka's `group.initial.rebalance.delay.ms`. Use 0 in tests. The leader's value counts.",
+    "How long a new or empty Kafka group of the classic protocol waits for another member before it assigns partitions, like Kafka's `group.initial.rebalance.delay.ms`. Use 0 in tests. In a cluster, the leader's value applies.",
   ),
   RF_KAFKA_CONSUMER_SESSION_MS: duration(
     CONSUMER_SESSION_MS_DEFAULT,
     1000,
     1_800_000,
-    "The time without a heartbeat after which a Kafka consumer with `group.protocol=consumer` loses its partitions, like Kafka's `group.consumer.session.timeout.ms`. A static member has that long to restart. The leader's value counts.",
+    "The time without a heartbeat after which a Kafka consumer with `group.protocol=consumer` loses its partitions, like Kafka's `group.consumer.session.timeout.ms`. A static member has that long to restart. In a cluster, the leader's value applies.",
   ),
   RF_KAFKA_TRANSACTION_TIMEOUT_MAX_MS: duration(
     900_000,
     1,
     2 ** 31 - 1,
-    "The longest `transaction.timeout.ms` that a Kafka producer may choose, like Kafka's `transaction.max.timeout.ms`. An open transaction holds back the readers of its partitions for up to that long. Flink's default needs one hour. The leader's value counts.",
+    "The longest `transaction.timeout.ms` that a Kafka producer may choose, like Kafka's `transaction.max.timeout.ms`. An open transaction holds back the readers of its partitions for up to that long. Flink's default needs one hour. In a cluster, the leader's value applies.",
   ),
   RF_DATA_DIR: directory(
     "./data",
@@ -107,7 +107,7 @@ export const ConfigSchema = v.object({
     "--data",
   ),
   RF_BEARER_TOKENS: tokenList(
-    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The word of a scope cannot be a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
+    "The bearer tokens that clients may use. A token can have a scope: `scope` or `admin` (everything), `write` or `read`. A scope can be restricted to topics, several of them joined by `+`: `write=orders.*+payments`. The name of a scope, such as `read`, cannot be used as a token. A token can have a rate limit: requests per second, burst, requests per day, as in `token@100`, `token@100:200` or `token@100:200:50000`; 0 means no limit. Scope and rate limit together: `token@read=orders.*@10:20:1000`. Without RF_BEARER_TOKENS and RF_USERS, the only token is `dev`, or that of RF_GENERATE_TOKEN. While `dev` is valid, the node listens on 127.0.0.1 and refuses requests whose `Host` header is not a loopback name.",
   ),
   RF_USERS: field(
     v.string(),
@@ -124,7 +124,7 @@ export const ConfigSchema = v.object({
     1_000_000,
     1,
     50_000_000,
-    "How many events of webhooks the cluster remembers in order to know repeats, at up to 128 bytes each. Beyond that, new events get `overloaded` until old ones expire. The leader's value counts.",
+    "How many events of webhooks the cluster remembers for deduplication, at up to 128 bytes each. Beyond that, new events get `overloaded` until old ones expire. In a cluster, the leader's value applies.",
   ),
   RF_HTTP_INSECURE: onOff(
     false,
@@ -158,7 +158,7 @@ export const ConfigSchema = v.object({
     2,
     0,
     1000,
-    "How many of the newest full log segments stay, even if all their records are deleted. A full disk, the erasure, and a timed or requested compaction of a compacted topic rewrite them all the same.",
+    "How many of the newest full log segments stay, even if all their records are deleted. They are still rewritten on a full disk, by the daily erasure of deleted data, and by a timed or requested compaction of a compacted topic.",
   ),
   RF_HOLD_BYTES: size(
     1024 * MIB,
@@ -178,7 +178,7 @@ export const ConfigSchema = v.object({
   ),
   RF_SORT_SEGMENTS: onOff(
     true,
-    "Whether the node sorts full log segments with many small batches into archives, so that a read of old records passes no other partition's. Archives have no log entries, so a watch of keys can resume only within a day.",
+    "Whether the node sorts full log segments with many small batches into archives, so that reading a partition's old records does not scan those of other partitions. Archives have no log entries, so a watch of keys can resume only within a day.",
   ),
   RF_DISK: oneOf(
     "auto",
@@ -205,7 +205,7 @@ export const ConfigSchema = v.object({
     undefined,
     MIB,
     64 * 1024 * MIB,
-    "Memory in bytes for the request bodies in flight. Beyond it, the node refuses requests with `overloaded` before it reads their body. Kafka's requests wait instead, and one that is larger than this limit closes its connection. Replies that clients have not read yet may take as much again. Default: 1/16 of the memory of the machine or container, at most 256 MiB and at least RF_BODY_BYTES_MAX.",
+    "Memory in bytes for the request bodies in flight. Beyond it, the node applies backpressure: it refuses requests with `overloaded` before it reads their body. Kafka's requests wait instead, and one that is larger than this limit closes its connection. Replies that clients have not read yet may take as much again. Default: 1/16 of the memory of the machine or container, at most 256 MiB and at least RF_BODY_BYTES_MAX.",
   ),
   RF_WAITING_READERS_MAX: wholeNumber(
     undefined,
@@ -298,13 +298,13 @@ export const ConfigSchema = v.object({
     256 * MIB,
     2 * MIB,
     64 * 1024 * MIB,
-    "Memory in bytes for the records of all rocket topics. Beyond it, the node evicts the oldest records.",
+    "Memory in bytes for the records of all in-memory (`rocket`) topics. Beyond it, the node evicts the oldest records.",
   ),
   RF_ROCKET_PARTITION_BYTES: size(
     64 * MIB,
     2 * MIB,
     64 * 1024 * MIB,
-    "Memory in bytes for one partition of a rocket topic. Beyond it, the node evicts the oldest records of the partition. One request may write at most half of it.",
+    "Memory in bytes for one partition of an in-memory topic. Beyond it, the node evicts the oldest records of the partition. One request may write at most half of it.",
   ),
   RF_SHARED_ENTRIES: wholeNumber(
     undefined,
@@ -314,7 +314,7 @@ export const ConfigSchema = v.object({
   ),
   RF_MEMORY_BYTES: sizeOrOff(
     64 * MIB,
-    "The memory of the node, where it cannot read its container's limit. Default: that limit, or the machine's memory. With `off`, full memory refuses and evicts nothing, and the kernel may kill the node.",
+    "The memory of the node, where it cannot read its container's limit. Default: that limit, or the machine's memory. With `off`, the node neither refuses writes nor evicts data when its memory is full, and the kernel may kill it.",
   ),
   RF_KV_BYTES: size(
     undefined,
@@ -385,7 +385,7 @@ export const ConfigSchema = v.object({
     "Milliseconds without a heartbeat from a leader after which a node starts an election. Each node adds a random time of up to the same length. The value must be at least 4 times `RF_HA_HEARTBEAT_MS`. Default: 6 times `RF_HA_HEARTBEAT_MS`, and at least 300.",
   ),
   RF_HA_SECRET: secret(
-    "The shared secret with which nodes without TLS authenticate each other. It must be the same on all nodes. Default: a secret derived from `RF_BEARER_TOKENS`, which must then be the same on all nodes. Users never give one.",
+    "The shared secret with which nodes without TLS authenticate each other. It must be the same on all nodes. Default: a secret derived from `RF_BEARER_TOKENS`, which must then be the same on all nodes. No secret is derived from RF_USERS.",
   ),
   RF_HA_SECRET_ALSO: secret(
     "A second secret that this node accepts from other nodes while you change the secret of a cluster. `tokens` stands for the secret that is derived from `RF_BEARER_TOKENS`.",

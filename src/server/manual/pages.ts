@@ -37,9 +37,11 @@ import space from "../../../docs/operating/space.md" with { type: "text" };
 import tls from "../../../docs/operating/tls.md" with { type: "text" };
 import accessRules from "../../../docs/reference/access-rules.md" with { type: "text" };
 import alerts from "../../../docs/reference/alerts.md" with { type: "text" };
+import celeryRules from "../../../docs/reference/celery-rules.md" with { type: "text" };
 import clusterRules from "../../../docs/reference/cluster-rules.md" with { type: "text" };
 import commandLine from "../../../docs/reference/command-line.md" with { type: "text" };
 import configuration from "../../../docs/reference/configuration.md" with { type: "text" };
+import crashTest from "../../../docs/reference/crash-test.md" with { type: "text" };
 import damage from "../../../docs/reference/damage.md" with { type: "text" };
 import deployment from "../../../docs/reference/deployment.md" with { type: "text" };
 import errors from "../../../docs/reference/errors.md" with { type: "text" };
@@ -96,7 +98,7 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/import", "Import and export", importing, "file-formats"),
   entry("concepts/javascript", "The JavaScript client", javascript, "javascript-api"),
   entry("concepts/python", "The Python client", python, "python-api"),
-  entry("concepts/celery", "Celery", celery),
+  entry("concepts/celery", "Celery", celery, "celery-rules"),
   entry("concepts/testing", "Testing an application", testing),
   entry("concepts/other-languages", "Other languages", otherLanguages),
   entry("concepts/kafka", "Kafka clients", kafka, "kafka-differences"),
@@ -116,7 +118,7 @@ export const MANUAL: readonly Page[] = [
   entry("operating/backup", "Backup", backup, "storage"),
   entry("operating/bucket", "Buckets and tiered storage", bucket, "storage"),
   entry("operating/recovery", "Recovery", recovery, "damage"),
-  entry("operating/prove", "Crash test", prove),
+  entry("operating/prove", "Crash test", prove, "crash-test"),
   { ...entry("operating/upgrading", "Upgrading", upgrading), file: "UPGRADING.md" },
   entry("reference/http", "HTTP", http),
   entry("reference/errors", "Errors", errors),
@@ -130,6 +132,7 @@ export const MANUAL: readonly Page[] = [
   entry("reference/file-formats", "Import and export formats", fileFormats),
   entry("reference/javascript-api", "JavaScript API", javascriptApi),
   entry("reference/python-api", "Python API", pythonApi),
+  entry("reference/celery-rules", "Rules of Celery", celeryRules),
   entry("reference/kafka-differences", "Differences from Kafka", kafkaDifferences),
   entry("reference/kafka-requests", "Kafka requests", kafkaRequests),
   entry("reference/deployment", "Packages and chart", deployment),
@@ -137,6 +140,7 @@ export const MANUAL: readonly Page[] = [
   entry("reference/access-rules", "Rules of access", accessRules),
   entry("reference/storage", "Storage and memory", storage),
   entry("reference/damage", "Damage and repair", damage),
+  entry("reference/crash-test", "Crash test report and sandbox", crashTest),
   entry("reference/alerts", "Alerts and logs", alerts),
   entry("reference/metrics", "Metrics", metrics),
   entry("reference/exit-statuses", "Exit statuses", exitStatuses),

@@ -12,7 +12,7 @@ Commands report errors on standard error. With \`--json\` they also print \`{"ok
 The [exit status](exit-statuses.md) is 64 for wrong arguments and 10 for unusable files.
 Commands print colours and progress only on a terminal. \`NO_COLOR\` turns colours off.
 On a terminal, client commands and error messages show control characters as escapes such as \`\\u001b\`, also with \`--raw\`. Pipes and files get the exact bytes.
-Words of a fixed list may have any letter case. A switch may have a value: \`true\`, \`false\`, \`yes\` or \`no\`, as in \`--dry-run=no\`. Words after \`--\` are not options.
+Enum values are case-insensitive. A switch may have a value: \`true\`, \`false\`, \`yes\` or \`no\`, as in \`--dry-run=no\`. Words after \`--\` are not options.
 Of an option that is given twice, the last one counts, unless it is repeatable. A note on standard error names what has no effect.
 The address of a node in \`--url\` may have a path, for a proxy that serves the node there.
 

@@ -90,7 +90,7 @@ export const CLIENT_COMMANDS = {
   produce: {
     summary: "Write records to a topic: one per line of standard input.",
     details:
-      "A topic that does not exist is created. The records of one partition keep their order. The command repeats a request without a reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16, or pretty-printed JSON; an array on several lines gives a record per item. For CSV and large arrays use `ayder import`.",
+      "A topic that does not exist is created. The records of one partition keep their order. The command retries a request that gets no reply, and no record is stored twice. A line that is a JSON string is stored as its text. The input may be compressed, in UTF-16, or pretty-printed JSON; an array on several lines gives a record per item. For CSV and large arrays use `ayder import`.",
     arguments: [TOPIC],
     options: {
       key: { summary: "The key of all records.", value: "KEY" },
@@ -147,7 +147,7 @@ export const CLIENT_COMMANDS = {
         choices: ["point", "comma"],
       },
       text: {
-        summary: "The columns that stay text, like zip,version.",
+        summary: "The columns that stay strings, like zip,version.",
         value: "NAMES",
         repeats: "commas",
       },
@@ -281,9 +281,10 @@ export const CLIENT_COMMANDS = {
     examples: ["ayder transactions", "ayder transactions abort billing-1 --curl"],
   },
   claim: {
-    summary: "Name a cluster as the owner of a folder in its bucket, and lift its fences.",
+    summary:
+      "Name a cluster as the owner of a folder in its bucket, so that it uploads and deletes there again.",
     details:
-      "Use it when the cluster reports that it is fenced, or that the owner of a folder is unclear (ayder docs bucket). If another cluster or a backup would suffer, the command says how and changes nothing.",
+      "Use it when the cluster reports that it is fenced, or that the owner of a folder is unclear (ayder docs bucket). If that would harm another cluster or discard a backup, the command says how and changes nothing.",
     arguments: [
       {
         name: "folder",

@@ -65,7 +65,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ],
   ["docs/concepts/queues.md", "from contextlib", "outbox-packages.test.ts runs it"],
   ["docs/reference/queue-rules.md", "CREATE TABLE", "outbox-packages.test.ts runs it"],
-  ["docs/concepts/queues.md", "const pool", "test/nightly/queues/outbox.test.ts runs it"],
+  ["docs/concepts/queues.md", "import { Ayder }", "test/nightly/queues/outbox.test.ts runs it"],
   ["docs/concepts/queues.md", "with psycopg", "test/nightly/queues/outbox.test.ts runs it"],
   [
     "docs/reference/http.md",

@@ -280,8 +280,10 @@ with psycopg.connect("${url}") as db:
       [
         process.execPath,
         "-e",
-        `import pg from "pg"; import { Ayder } from "./src/client/client/mod.ts";
-const [ayder, url] = [new Ayder({ nodes: ["${node.url}"] }), "${url}"];\n${block("js")}`,
+        `${block("js")}`
+          .replace("ayder/client", "./src/client/client/mod.ts")
+          .replace("http://localhost:1109", node.url)
+          .replace("process.env.DATABASE_URL", JSON.stringify(url)),
       ],
       [
         python,

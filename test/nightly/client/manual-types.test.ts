@@ -1,0 +1,92 @@
+// Every JavaScript and TypeScript block of the manual passes `tsc --strict`, against the declarations that the package ships.
+// JavaScript is checked as TypeScript too, since readers paste it there, unless its types are in JSDoc.
+
+import { expect, test } from "bun:test";
+import { cpSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { $ } from "bun";
+import { buildClient } from "../../../packaging/client.ts";
+import { buildTesting } from "../../../packaging/testing.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { blocksOf } from "../../support/process/samples.ts";
+
+const ROOT = join(import.meta.dir, "../../..");
+
+/** Stand-ins for the types of packages that the project does not install. */
+const FOREIGN = `
+declare module "vitest";
+declare function test(name: string, run: () => unknown): void;
+declare function beforeAll(run: () => unknown): void;
+declare function afterAll(run: () => unknown): void;
+declare function expect(value: unknown): any;
+declare module "@sentry/node" {
+  function init(options: { dsn?: string }): void;
+  function withIsolationScope<T>(run: (scope: { setTags(tags: object): void }) => T): T;
+  function captureException(error: unknown): string;
+  function flush(ms: number): Promise<boolean>;
+}
+declare module "pg" {
+  import { EventEmitter } from "node:events";
+  interface PoolClient extends EventEmitter {
+    query(text: string, values?: unknown[]): Promise<{ rows: any[] }>;
+    release(error?: Error | boolean): void;
+  }
+  class Pool extends EventEmitter {
+    constructor(options: { connectionString?: string });
+    readonly totalCount: number;
+    query: PoolClient["query"];
+    connect(): Promise<PoolClient>;
+  }
+}`;
+
+/** What the text of a page supplies to its blocks. */
+const GIVEN: Readonly<Record<string, string>> = { "reference/http.md": 'const token = "";\n' };
+
+/** Splits a page into programs. A block continues the one before it, unless it imports Ayder itself. */
+function programsOf(page: string): { body: string; isTyped: boolean }[] {
+  const programs: ReturnType<typeof programsOf> = [];
+  for (const { kind, body } of blocksOf(page)) {
+    if (!/^([cm]?[jt]s|javascript|typescript)$/.test(kind)) continue;
+    const last = programs.at(-1);
+    if (last === undefined || /(from |require\()"(\.\/)?ayder/.test(body))
+      programs.push({ body, isTyped: !kind.includes("j") });
+    else last.body += body;
+  }
+  return programs;
+}
+
+test("all JavaScript and TypeScript of the manual passes the strict type checker", async () => {
+  const app = testDirectory();
+  const modules = join(app, "node_modules");
+  await buildClient(join(modules, "ayder/dist/client"));
+  await buildTesting(join(modules, "ayder/dist/testing"));
+  cpSync(join(ROOT, "package.json"), join(modules, "ayder/package.json"));
+  symlinkSync(join(modules, "ayder/dist/client"), join(modules, "ayder-client"));
+  for (const name of ["@types", "openapi-fetch"])
+    symlinkSync(join(ROOT, "node_modules", name), join(modules, name));
+  // generated-client.test.ts checks that block against the generated types.
+  await Bun.write(join(app, "ayder.d.ts"), "export interface paths {}");
+  await Bun.write(join(app, "foreign.d.ts"), FOREIGN);
+  const files: string[] = [];
+  for (const page of new Bun.Glob("**/*.md").scanSync(join(ROOT, "docs"))) {
+    const programs = programsOf(await Bun.file(join(ROOT, "docs", page)).text());
+    for (const [i, { body, isTyped }] of programs.entries()) {
+      const languages = body.includes("/** @") ? ["js"] : ["js", "ts"];
+      for (const language of isTyped ? ["ts"] : languages) {
+        const form = body.includes("require(") ? "c" : "m";
+        const file = `${page.replace("/", "-")}-${i}-${language}.${form}${language}`;
+        await Bun.write(join(app, file), (GIVEN[page] ?? "") + body);
+        files.push(file);
+      }
+    }
+  }
+
+  const checked =
+    await $`${join(ROOT, "node_modules/.bin/tsc")} --ignoreConfig --noEmit --strict --allowJs --checkJs --skipLibCheck --types node --module nodenext --target esnext foreign.d.ts ${files}`
+      .cwd(app)
+      .nothrow()
+      .quiet();
+
+  expect(files).toContain("concepts-webhooks.md-0-ts.mts");
+  expect([`${checked.stdout}`, checked.exitCode]).toEqual(["", 0]);
+}, 120_000);

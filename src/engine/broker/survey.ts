@@ -206,7 +206,7 @@ export class Survey {
     const position = 2 * passed - queue.tracked.size;
     const status = shown?.ok ? shown.value.status : undefined;
     const seen = status && this.broker.stalls.check(queue, topic, status, position);
-    const unredriven = deadCountOf(queue);
+    const unredriven = status?.dead ?? deadCountOf(queue);
     // An open transaction in the dead-letter topic can hide letters.
     const mayHaveLetters =
       unredriven > 0 && (kept + queue.dead.size > 0 || (letters?.ranges.size ?? 0) > 0);

@@ -4,6 +4,7 @@ import type { Replica } from "../../replica/mod.ts";
 import { type Queue, recordCountOf, type Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { DeadLetters, DeadLetterTrouble } from "./dead-letters.ts";
+import type { DeletedLetters } from "./deleted-letters.ts";
 import { type Retained, RetainedJobs } from "./job-retention.ts";
 import type { Totals } from "./job-totals.ts";
 import type { QueueChanges } from "./queue-changes.ts";
@@ -12,7 +13,7 @@ import type { WaitingWorkers } from "./waiting-workers.ts";
 
 /** The job counts of a work queue by state, as the leader knows them. */
 export interface QueueStatus extends JobCounts, Readonly<Totals>, Retained {
-  /** Number of jobs that were given up and not redriven, discarded or forgotten, and of all that were ever given up. */
+  /** Number of jobs that were given up and not redriven, discarded, forgotten or deleted, and of all that were ever given up. */
   readonly dead: number;
   readonly deadTotal: number;
   /** Number of jobs whose records were deleted before they were settled. */
@@ -40,6 +41,7 @@ interface Parts {
   readonly counts: QueueCounts;
   readonly workers: WaitingWorkers;
   readonly deadLetters: DeadLetters;
+  readonly deleted: DeletedLetters;
 }
 
 /** Number of a queue's dead jobs: those that it keeps, and its letters while it has a dead-letter topic. */
@@ -67,11 +69,11 @@ export class QueueStatuses {
   }
 
   of(queue: Queue, topic: Topic): QueueStatus {
-    const { changes, counts, workers, deadLetters } = this.#parts;
+    const { changes, counts, workers, deadLetters, deleted } = this.#parts;
     const isFull = changes.isFull(queue);
     return {
       ...counts.of(queue, topic),
-      dead: deadCountOf(queue),
+      dead: deadCountOf(queue) - deleted.of(queue),
       deadTotal: queue.total("deadCount"),
       lost: queue.total("lostCount"),
       deadKept: queue.dead.size,

@@ -25,6 +25,7 @@ import { settled } from "../settled.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { Cancellations } from "./cancellations.ts";
 import { DeadLetters } from "./dead-letters.ts";
+import { DeletedLetters } from "./deleted-letters.ts";
 import { Discard } from "./discard.ts";
 import { HandOut } from "./hand-out.ts";
 import { oldestOffsetOf } from "./job-retention.ts";
@@ -126,6 +127,7 @@ export class Queues {
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
   readonly #kept: KeptJobs;
+  readonly #deleted: DeletedLetters;
   readonly #setup: QueueSetup;
 
   constructor(
@@ -171,7 +173,9 @@ export class Queues {
     this.#search = new JobSearch(replica, read, tuning);
     const watched = { replica, counts: this.#counts, workers: this.#workers, search: this.#search };
     this.stalls = new Stalls(watched, tuning);
-    this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters }, tuning);
+    const deleted = new DeletedLetters(replica, this.#search);
+    this.#deleted = deleted;
+    this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, deleted }, tuning);
     this.#settling = new Settling(replica, this.#changes, deadLetters);
     const discard = new Discard(
       { ...parts, handOut, cancellations, counts: this.#counts, read },
@@ -521,6 +525,7 @@ export class Queues {
     this.#workers.refuseIfClosed();
     this.#sweeper.tick();
     this.#kept.tick();
+    this.#deleted.tick();
     this.#counts.tick();
     this.#replica.state.queues.sweep(this.#tuning.queueStepJobsMax);
   }

@@ -308,7 +308,7 @@ const queueEntries = {
   dead: v.pipe(
     count,
     v.description(
-      "Messages that were given up, and not redriven, discarded or forgotten. Without a dead-letter topic it equals `dead_kept`.",
+      "Messages that were given up, and not redriven, discarded, forgotten or deleted. Without a dead-letter topic it equals `dead_kept`.",
     ),
   ),
   lost: v.pipe(count, v.description("Messages that were deleted before they were settled.")),

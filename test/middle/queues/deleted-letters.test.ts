@@ -1,0 +1,39 @@
+// A dead job whose letter is deleted no longer counts, and raises no problem.
+
+import { expect, test } from "bun:test";
+import { patientClient } from "../../support/console-data.ts";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { startNode, waitUntil } from "../../support/process/node.ts";
+
+test("queues with one dead-letter topic each count their own letters that are left", async () => {
+  await using node = await startNode({ dataDir: `${testDirectory()}/data` });
+  const ayder = patientClient([node.url]);
+  await ayder.topics.create("dead", { partitions: 1 });
+  const kill = async (topic, count) => {
+    await ayder.queues.put(topic, "w", { deadLetter: "dead" });
+    await Promise.all(Array.from({ length: count }, () => ayder.produce(topic, "x")));
+    await ayder.work(topic, "w", (job) => job.reject("no"), { untilEmpty: true, concurrency: 50 })
+      .done;
+  };
+  const counts = async () =>
+    (await Array.fromAsync(ayder.queues.list(), ({ dead }) => dead)).join();
+  await kill("a", 3);
+  await kill("b", 300);
+
+  await ayder.cluster.json({
+    path: "/broker/delete-before",
+    body: { topic: "dead", partition: 0, before_offset: 13 },
+  });
+
+  await waitUntil("the counts fall", async () => (await counts()) === "0,290", 20_000);
+  await kill("a", 1);
+  expect(await counts()).toBe("1,290");
+  for (const topic of ["a", "b"]) await ayder.queues.empty(topic, "w", { state: "dead" });
+  expect(await counts()).toBe("0,0");
+  const problems = async () => (await ayder.cluster.json({ path: "/admin/problems" })).problems;
+  await waitUntil(
+    "the problem ends",
+    async () => (await problems()).every(({ code }) => code !== "dead_letters"),
+    20_000,
+  );
+});

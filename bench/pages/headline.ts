@@ -14,7 +14,7 @@ const BESIDE_KAFKA: readonly (readonly [string, string, string, KafkaName])[] = 
   ["64 writers of single records", "64 writers of single records", FIGURES.rate, "kafka-fsync"],
   ["reads 100 B", "read 100 B", FIGURES.rate, "kafka"],
   [
-    "reads an old backlog in 1,000 partitions",
+    "reads an old backlog in 1,000 partitions of ten topics",
     "read an old backlog in all 1,000",
     FIGURES.rate,
     "kafka",

@@ -425,3 +425,12 @@ def test_a_first_send_and_its_set_up_share_one_deadline(node, name, monkeypatch)
     client.tasks(name).send("t")
     assert len(ends) > 15
     assert max(ends) - min(ends) < 1
+
+
+def test_a_set_keeps_the_retention_that_its_topic_has(ayder, name):
+    ayder.request("POST", "/broker/retention", {"topic": f"{name}.dead", "ttl_ms": 5000})
+
+    ayder.tasks(name).setup()
+
+    kept = ayder.request("GET", f"/broker/topics/{name}.dead")["retention"]
+    assert kept == {"ttl_ms": 5000, "max_bytes": 2**53 - 1}

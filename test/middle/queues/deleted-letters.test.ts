@@ -37,3 +37,26 @@ test("queues with one dead-letter topic each count their own letters that are le
     20_000,
   );
 });
+
+test("a set keeps the retention of its letters, and a restart counts none of an earlier topic", async () => {
+  const dataDir = `${testDirectory()}/data`;
+  await using node = await startNode({ dataDir });
+  const ayder = patientClient([node.url]);
+  const kill = async () => {
+    await ayder.topics.create("mail.dead", { ttlMs: 1e9 });
+    await ayder.tasks("mail").send("a");
+    await ayder.work("mail.normal", "tasks", (job) => job.reject("no"), { untilEmpty: true }).done;
+  };
+  await kill();
+  expect((await ayder.cluster.json({ path: "/broker/topics/mail.dead" })).retention.ttl_ms).toBe(
+    1e9,
+  );
+  await ayder.topics.delete("mail.dead");
+  await kill();
+  await ayder.queues.empty("mail.normal", "tasks", { state: "dead" });
+  await node.kill("SIGTERM");
+
+  await using again = await startNode({ dataDir });
+  const tasks = patientClient([again.url]).tasks("mail");
+  await waitUntil("none is dead", async () => (await tasks.counts()).dead === 0, 20_000);
+});

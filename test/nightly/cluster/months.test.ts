@@ -59,7 +59,7 @@ async function liveDay({ cluster, minio, place, time, brokers }, day) {
   time.skip(660);
   await Bun.sleep(1000);
   return {
-    ...(await figuresOf(cluster, minio)),
+    ...(await figuresOf(cluster, minio, ayder)),
     start_ms: Math.round(startMs),
     start_cpu_ms: startCpuMs,
     // Every day has the same number of records.

@@ -116,7 +116,7 @@ export async function httpDay({ ayder, day, nowMs }) {
       txn.schedule("payments", `remind-${day}-${n}`, { at: nowMs + DAY_MS / 2, value: "due" });
     txn.commit({ topic: "orders", group: `report-${day}`, offsets: { 0: 0 } });
   });
-  await ayder.queues.put(`import-${day}`, "load");
+  await ayder.queues.put(`import-${day}`, "load", { leaseMs: 3000 });
   await times(50, (n) =>
     ayder.produce(`import-${day}`, orderOf(day, n), { idempotencyKey: `${n}` }),
   );

@@ -33,7 +33,7 @@ export const cpuMsOf = (nodes) => {
 };
 
 /** The figures of one evening. The files are those of the first node, which never loses its disk, and the rest is the leader's. */
-export async function figuresOf(cluster, minio) {
+export async function figuresOf(cluster, minio, ayder) {
   const [{ dataDir }, node] = [cluster.node(0), await cluster.leader()];
   const sizes = readdirSync(dataDir, { recursive: true }).map((name) => [
     name,
@@ -41,7 +41,7 @@ export async function figuresOf(cluster, minio) {
   ]);
   const objects = await Array.fromAsync(listAll(minio.bucket, ""));
   const { tables, memory } = await (await node.ask("/admin/shares")).json();
-  const { queues } = await (await node.ask("/broker/queues")).json();
+  const { queues } = await ayder.cluster.json({ path: "/broker/queues" });
   const metrics = await (await node.ask("/metrics")).text();
   const metric = (name) => Number(new RegExp(`^${name} (.*)`, "m").exec(metrics)[1]);
   return {

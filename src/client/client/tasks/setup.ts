@@ -1,4 +1,4 @@
-// Creates the topics and queues of a set of tasks. It changes no queue that exists, so an operator's settings stay.
+// Creates the topics and queues of a set of tasks. It changes no queue or retention that exists, so an operator's settings stay.
 
 import { type CallOptions, type Limits, withOutcome } from "../cluster.ts";
 import { AyderError, unless } from "../errors.ts";
@@ -48,7 +48,14 @@ export async function setUp(
       const topic = `${set}.${part}`;
       if (await hasQueue(ayder, topic, limits)) continue;
       const isDead = part === "dead";
-      const isMissing = !(await ayder.topics.get(topic, limits).catch(unless("topic_not_found")));
+      const found = await ayder.cluster
+        .json<{ retention?: object }>({
+          ...limits,
+          path: `/broker/topics/${topic}?consistency=linearizable`,
+        })
+        .catch(unless("topic_not_found"));
+      const isMissing = found === undefined;
+      const own = Object.entries(found?.retention ?? {}).filter(([, limit]) => limit > 0);
       if (isMissing && !isDead) await forgetOutcomes(ayder, set, part, limits);
       if (isMissing)
         await ayder.topics
@@ -58,7 +65,7 @@ export async function setUp(
       await ayder.cluster.text({
         ...limits,
         path: "/broker/retention",
-        body: { topic, ...rule },
+        body: { topic, ...rule, ...Object.fromEntries(own) },
         isRepeatable: true,
       });
       await ayder.queues.put(

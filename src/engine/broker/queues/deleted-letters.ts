@@ -58,9 +58,7 @@ export class DeletedLetters {
     const topic = state.byName(queue.settings.deadLetter);
     if (written === 0 || topic?.mode !== "sealed") return written;
     const least = written - sum(topic.reservedOffset) + sum(topic.startOffset);
-    // A topic that starts at 0 has lost nothing, unless it was created again.
-    const stamp = least > 0 ? "" : `${topic.id} 0`;
-    const known = this.#known.getOrInsert(queue, { stamp, deleted: 0, againMs: -Infinity });
+    const known = this.#known.getOrInsert(queue, { stamp: "", deleted: 0, againMs: -Infinity });
     const isStale = known.stamp !== stampOf(topic) && clock.monotonicMs() >= known.againMs;
     if (isStale && this.#count?.queue !== queue) this.#wanted.add(queue);
     known.deleted = Math.min(written, Math.max(least, known.deleted));
@@ -104,7 +102,8 @@ export class DeletedLetters {
       offset < (count.ends[partition] ?? 0);
     count.deleted -= jobs.filter(({ letter }) => letter && isOld(letter)).length;
     // A letter that was sent back meanwhile would look deleted.
-    if (next === undefined) this.#end(count, count.redriven === count.queue.total("redrivenCount"));
+    if (next === undefined || count.deleted <= 0)
+      this.#end(count, count.redriven === count.queue.total("redrivenCount"));
     else count.from = isOld(next) ? next : { partition: next.partition + 1, offset: 0 };
   }
 

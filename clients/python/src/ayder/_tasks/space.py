@@ -122,6 +122,9 @@ class Space:
             for kind in "rp" if level != "dead" else "":
                 await self.delete_keys(f"{kind}/{level}/")
             await _topics.create(cluster, topic, partitions=1)
+        else:
+            found = await cluster.get(f"/broker/topics/{topic}", consistency="linearizable")
+            retention |= {name: limit for name, limit in found["retention"].items() if limit}
         rule = {"topic": topic, **retention}
         await cluster.request("POST", "/broker/retention", rule, repeatable=True)
         await set_up(cluster, topic, GROUP, queue)

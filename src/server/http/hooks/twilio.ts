@@ -4,6 +4,7 @@
 import { createHash } from "node:crypto";
 import { parse, stringify } from "node:querystring";
 import { decodeLatin1, encodeText } from "../../../base/lib/bytes.ts";
+import { queryUrlOf } from "../query-url.ts";
 import { FIELDS_MAX } from "./scan.ts";
 
 /** A form is decoded and sorted before it is verified. A message of Conversations has up to 32 KB, which encoding can triple. */
@@ -14,7 +15,7 @@ const HEX_DIGITS = Int8Array.from({ length: 256 }, (_, byte) =>
 );
 
 /** For JSON, the query has the hash of the body. */
-const bodyHashOf = (url: string): string | null => new URL(url).searchParams.get("bodySHA256");
+const bodyHashOf = (url: string): string | null => queryUrlOf(url).searchParams.get("bodySHA256");
 
 /** The largest body of a request to `url`. */
 export const twilioBytesMax = (url: string): number =>
@@ -30,7 +31,7 @@ export function twilioTexts(
   if (hash !== null && hash !== createHash("sha256").update(body).digest("hex")) return [];
   const text = hash === null ? sortedFields(body) : new Uint8Array(0);
   if (text === undefined) return [];
-  return queriesOf(new URL(url).search).flatMap((query) => {
+  return queriesOf(queryUrlOf(url).search).flatMap((query) => {
     // The order and spelling of fields are not signed, so the body's bytes cannot identify the event.
     const idOf = (): string => createHash("sha256").update(query).update(text).digest("hex");
     return addressesOf(address).map((spelled) => ({

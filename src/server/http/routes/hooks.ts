@@ -14,6 +14,7 @@ import { eventOf, eventWorkBytes } from "../hooks/event.ts";
 import { jsonOf } from "../hooks/fields.ts";
 import { echo, senderOf } from "../hooks/senders.ts";
 import { type Verified, Verifier } from "../hooks/verifier.ts";
+import { queryUrlOf } from "../query-url.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { guarded, type Route, type RouteDoc } from "../route.ts";
 import { nameInPath } from "../schemas/parameters.ts";
@@ -100,7 +101,7 @@ export function hookRoutes(services: HttpServices): readonly Route[] {
     const hook = services.hooks.get(name);
     if (hook?.scheme !== "meta")
       return fail(refuse("route_not_found", "Only a hook of the scheme meta takes GET"));
-    const query = new URL(request.url).searchParams;
+    const query = queryUrlOf(request.url).searchParams;
     const hash = (text: string): Buffer => createHash("sha256").update(text).digest();
     const isRight = timingSafeEqual(
       hash(query.get("hub.verify_token") ?? ""),

@@ -5,6 +5,7 @@ import { nearestOf } from "../../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
+import { queryUrlOf } from "../query-url.ts";
 
 /** What JSON writes without quotes. */
 const LITERAL = /^(?:0|-?[1-9]\d*|true|false)$/;
@@ -43,7 +44,7 @@ export function withUrlFields(
   const { entries } = schema as v.ObjectSchema<v.ObjectEntries, undefined>;
   const merged: Record<string, unknown> = { ...body };
   const unknown: [name: string, text: string][] = [];
-  for (const pair of new URL(url).search.slice(1).split("&")) {
+  for (const pair of queryUrlOf(url).search.slice(1).split("&")) {
     const [rawName = "", raw = ""] = pair.split(/=(.*)/s);
     const name = decoded(rawName) ?? rawName;
     // The route reads a dry run from the URL itself.

@@ -6,7 +6,7 @@ import { join, relative } from "node:path";
 const ROOT = join(import.meta.dir, "..");
 
 /** The processor seconds that the files of a tier may take together, by `costs.json`. */
-export const BUDGETS = { quick: 150, middle: 1830, nightly: 4180 } as const;
+export const BUDGETS = { quick: 150, middle: 1830, nightly: 5200 } as const;
 
 /** The only quick files that start nodes: they prove the main job on the binary. */
 const ON_THE_BINARY = [

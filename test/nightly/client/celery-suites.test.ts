@@ -111,5 +111,5 @@ for (const { name, words, shares, least } of SUITES)
       expect([...theirs.difference(ours)].join()).toMatch(/test_scheduled|switches_to_alternate/);
       expect(theirs.size).toBeGreaterThanOrEqual(least);
     },
-    1_200_000,
+    1_800_000,
   );

@@ -10,6 +10,8 @@ from celery import Celery, chord
 SECRET_KEY = "test"
 INSTALLED_APPS = ["django_celery_results", "django_celery_beat"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.sqlite"}}
+# A transaction that reads first fails at once if another process writes.
+DATABASES["default"]["OPTIONS"] = {"transaction_mode": "IMMEDIATE", "timeout": 60}
 CELERY_BROKER_TRANSPORT = "ayder.celery:Transport"
 CELERY_BROKER_URL = os.environ["URL"]
 CELERY_RESULT_BACKEND = os.environ.get("RESULTS", CELERY_BROKER_URL)

@@ -34,10 +34,16 @@ function checked(
 }
 
 /** A sender may have no right but `produce`. */
-async function prepare({ connection: { ayder }, voice }: Session, set: string): Promise<void> {
+async function prepare(
+  { connection: { ayder }, voice }: Session,
+  set: string,
+  waits: boolean,
+): Promise<void> {
   try {
     const [facts] = await listSets(ayder, set);
     if (facts === undefined) await ayder.tasks(set).setup();
+    // A script that only sends has nobody to tell.
+    if (!waits && !voice.isTerminal) return;
     if (facts?.paused.length) voice.complain(`The set ${set} is paused`);
     else if (!facts?.hasWorker) voice.complain(`The set ${set} has no worker at the moment`);
   } catch (error) {
@@ -57,7 +63,7 @@ export function send(given: Given<"task">, set: string): Plan {
     await sendForJson(session, { act, path: "/auth/token" });
     const sent = await connection.during(
       act,
-      prepare(session, set).then(() => task.send(ayder)),
+      prepare(session, set, wait).then(() => task.send(ayder)),
     );
     const address = refText(sent);
     if (!wait)

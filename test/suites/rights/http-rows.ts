@@ -128,6 +128,8 @@ const READS = [
   row(`GET ${GROUP}/members`, READ),
   row("GET /broker/queues", READ, listed),
   row(`GET ${GROUP}/leases`, READ, ofQueue),
+  row(`GET ${GROUP}/history`, READ, ofQueue),
+  row(`GET ${GROUP}/search`, READ, { ...ofQueue, query: "state=dead" }),
   row(`GET ${GROUP}/jobs/:partition/:offset`, READ, ofQueue),
   row(`GET ${GROUP}/jobs`, READ, { ...ofQueue, query: "state=dead" }),
   row(`GET ${GROUP}/jobs`, READ, {

@@ -50,18 +50,19 @@ export function renderPage(text: string, results: Results): string {
 
 /** Names every machine that a shown summary comes from, since a partial run can add another one. */
 function machine(results: Results): string {
-  const machines = new Set<string>();
+  const kernelsOf = new Map<string, Set<string>>();
   const noting: Results = <Figures>(name: string) => {
     const it = results<Figures>(name);
     if (it === undefined) return undefined;
-    const linux = it.kernel.split(".").slice(0, 2).join(".");
-    const facts = `${it.machine}, ${it.memoryGiB} GiB, ${it.disk.split(" ")[0]}, Linux ${linux}`;
-    machines.add(
-      `Ayder ${it.version}, writing through ${it.backend}, on a machine with ${counted(it.cores, "core")} (${facts})`,
-    );
+    const facts = `${it.machine}, ${it.memoryGiB} GiB, ${it.disk.split(" ")[0]}, writes through ${it.backend}`;
+    const kernels = kernelsOf.getOrInsert(`${counted(it.cores, "core")} (${facts}`, new Set());
+    kernels.add(it.kernel.split(".").slice(0, 2).join("."));
     return it;
   };
   for (const part of Object.values(MEASURED)) part(noting);
-  if (machines.size === 0) return NOT_MEASURED;
-  return `The figures are of ${[...machines].join(" and of ")}, which also ran the load generator.`;
+  if (kernelsOf.size === 0) return NOT_MEASURED;
+  const machines = [...kernelsOf].map(
+    ([facts, kernels]) => `a machine with ${facts}, Linux ${[...kernels].sort().join(" or ")})`,
+  );
+  return `The figures are from ${machines.join(" and ")}, which also ran the load generator. The command above each table names the version.`;
 }

@@ -37,7 +37,7 @@ export const partOf =
     return summary === undefined ? NOT_MEASURED : withCommands([summary], render(summary));
   };
 
-/** Joins paragraphs, below a block with the commands and commits that have produced their figures. */
+/** Joins paragraphs, below a block with the commands, versions and commits that have produced their figures. */
 export const withCommands = (
   summaries: readonly Summary[],
   paragraphs: readonly string[],
@@ -45,7 +45,7 @@ export const withCommands = (
   [
     [
       "```sh",
-      ...summaries.map(({ command, commit }) => `${command}  # at commit ${commit}`),
+      ...summaries.map((it) => `${it.command}  # Ayder ${it.version}, at commit ${it.commit}`),
       "```",
     ].join("\n"),
     ...paragraphs,

@@ -21,6 +21,7 @@ test("the pages and the chart equal what `npm run bench -- --pages` writes", asy
 test("a part shows the command and the rows of its summary, and the text around it stays", () => {
   const summary = {
     command: "bun x.ts",
+    version: "1.2.3",
     commit: "abc",
     settings: { rounds: 9 },
     header: ["a", "b"],
@@ -28,7 +29,7 @@ test("a part shows the command and the rows of its summary, and the text around 
   };
   const page = renderPage(marked("ratios", "old"), (() => summary) as Results);
   expect(page).toStartWith(
-    "before\n\n<!-- figures: ratios -->\n```sh\nbun x.ts  # at commit abc\n```\n\n",
+    "before\n\n<!-- figures: ratios -->\n```sh\nbun x.ts  # Ayder 1.2.3, at commit abc\n```\n\n",
   );
   expect(page).toContain("9 rounds");
   expect(page).toEndWith(
@@ -97,6 +98,14 @@ test("the comparison with Kafka chooses loads by name and by set, and refuses an
   const names = chooseLoads(["wide", "singles"]).map(({ name }) => name);
   expect(names).toEqual(["singles", "write-wide", "read-tenth", "read-wide"]);
   expect(() => chooseLoads(["read"])).toThrow('not "read"');
+});
+
+test("summaries of several versions and kernels name their machine once", () => {
+  const older = (name) => ({ ...savedResults(name), version: "0.0.1", kernel: "5.4.0" });
+  const results = ((name) => (name === "idle" ? older(name) : savedResults(name))) as Results;
+  const page = renderPage(marked("machine", ""), results);
+  expect(page).toContain("Linux 5.4 or ");
+  expect(page).not.toContain("0.0.1");
 });
 
 test("a part without a summary says so", () => {

@@ -1,9 +1,10 @@
 // A dead job whose letter is deleted no longer counts, and raises no problem.
 
 import { expect, test } from "bun:test";
+import { readFileSync, writeFileSync } from "node:fs";
 import { patientClient } from "../../support/console-data.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
-import { startNode, waitUntil } from "../../support/process/node.ts";
+import { SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 
 test("queues with one dead-letter topic each count their own letters that are left", async () => {
   await using node = await startNode({ dataDir: `${testDirectory()}/data` });
@@ -27,7 +28,7 @@ test("queues with one dead-letter topic each count their own letters that are le
 
   await waitUntil("the counts fall", async () => (await counts()) === "0,290", 20_000);
   await kill("a", 1);
-  expect(await counts()).toBe("1,290");
+  await waitUntil("a new letter counts", async () => (await counts()) === "1,290", 20_000);
   for (const topic of ["a", "b"]) await ayder.queues.empty(topic, "w", { state: "dead" });
   expect(await counts()).toBe("0,0");
   const problems = async () => (await ayder.cluster.json({ path: "/admin/problems" })).problems;
@@ -59,4 +60,55 @@ test("a set keeps the retention of its letters, and a restart counts none of an 
   await using again = await startNode({ dataDir });
   const tasks = patientClient([again.url]).tasks("mail");
   await waitUntil("none is dead", async () => (await tasks.counts()).dead === 0, 20_000);
+});
+
+test("a wrong dead-letter topic that is corrected at once hides no dead job", async () => {
+  await using node = await startNode({ dataDir: `${testDirectory()}/data` });
+  const ayder = patientClient([node.url]);
+  const dead = async (deadLetter) => {
+    await ayder.queues.put("a", "w", { deadLetter });
+    return (await ayder.queues.get("a", "w")).dead;
+  };
+  await dead("dead");
+  await Promise.all(Array.from({ length: 2000 }, () => ayder.produce("a", "x")));
+  await ayder.work("a", "w", (job) => job.reject("no"), { untilEmpty: true, concurrency: 200 })
+    .done;
+  await ayder.cluster.json({
+    path: "/broker/delete-before",
+    body: { topic: "dead", partition: 0, before_offset: 1 },
+  });
+  expect(await dead("dead")).toBe(1999);
+  // Lets a count end, after which the queue rests for seconds.
+  await Bun.sleep(1500);
+
+  expect([await dead("wrong"), await dead("dead")]).toEqual([0, 1999]);
+});
+
+test("a damaged letter still counts", async () => {
+  const dataDir = `${testDirectory()}/data`;
+  const env = { ...SMALL_SEGMENTS, RF_COMPRESS_FILES: "off", RF_SORT_SEGMENTS: "off" };
+  await using node = await startNode({ dataDir, env });
+  const ayder = patientClient([node.url]);
+  await ayder.queues.put("a", "w", { deadLetter: "dead" });
+  await ayder.produce("a", "x");
+  await ayder.work("a", "w", (job) => job.reject("the reason"), { untilEmpty: true }).done;
+  for (let i = 0; i < 16; i++) await ayder.produce("filler", "x".repeat(250_000));
+  await node.kill("SIGTERM");
+  const path = [...new Bun.Glob("**/*").scanSync({ cwd: dataDir, absolute: true })].find((file) =>
+    readFileSync(file).includes("the reason"),
+  );
+  const bytes = readFileSync(path);
+  bytes[bytes.indexOf("the reason")] ^= 1;
+  writeFileSync(path, bytes);
+
+  await using again = await startNode({ dataDir, env });
+  const dead = async () => (await patientClient([again.url]).queues.get("a", "w")).dead;
+  const before = await dead();
+  await Bun.sleep(1000);
+
+  expect(
+    (await patientClient([again.url]).cluster.json({ path: "/broker/groups/a/w/jobs?state=dead" }))
+      .jobs,
+  ).toEqual([]);
+  expect([before, await dead()]).toEqual([1, 1]);
 });

@@ -1,24 +1,28 @@
 // Counts the dead jobs whose letters are deleted, as by retention. The log does not say whose letters those were, so the leader
-// counts the ones that are left. This is not replicated state.
+// counts the ones that are left. It remembers only finished counts, and takes every other letter to exist. This is not
+// replicated state.
 
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
+import type { QueueSettings } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
-import type { Queue, Topic } from "../../topics/mod.ts";
+import type { Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import type { FoundJobs, JobSearch } from "./job-search.ts";
 
 /** After a count, its queue rests this many times as long. */
 const REST_FACTOR = 20;
 
-/** The last count of a queue. `stamp` names the dead-letter topic and its start. */
-interface Known {
-  stamp: string;
+/** A number of deleted letters, and what it was counted under. */
+interface Tally {
+  readonly settings: QueueSettings;
+  readonly topicId: number;
+  readonly start: number;
   deleted: number;
-  againMs: number;
 }
 
-/** A count in progress. `deleted` falls with each letter before `ends`. */
-interface Count extends Omit<Known, "againMs"> {
+/** A count in progress. Its tally falls with each letter before `ends`. */
+interface Count {
+  readonly tally: Tally;
   readonly queue: Queue;
   readonly ends: readonly number[];
   readonly redriven: number;
@@ -29,7 +33,6 @@ interface Count extends Omit<Known, "againMs"> {
 
 const sum = (offsets: ArrayLike<number>): number =>
   Array.from(offsets).reduce((all, one) => all + one, 0);
-const stampOf = ({ id, startOffset }: Topic): string => `${id} ${sum(startOffset)}`;
 /** The letters that a queue has written and not got back. */
 const writtenOf = (queue: Queue): number =>
   Math.max(0, queue.total("deadCount") - queue.total("redrivenCount") - queue.dead.size);
@@ -38,7 +41,8 @@ const writtenOf = (queue: Queue): number =>
 export class DeletedLetters {
   readonly #replica: Replica;
   readonly #search: JobSearch;
-  readonly #known = new WeakMap<Queue, Known>();
+  readonly #tallies = new WeakMap<Queue, Readonly<Tally>>();
+  readonly #againMs = new WeakMap<Queue, number>();
   readonly #wanted = new Set<Queue>();
   #count: Count | undefined;
 
@@ -57,12 +61,14 @@ export class DeletedLetters {
     const written = queue.settings.deadLetter === "" || !isLeading ? 0 : writtenOf(queue);
     const topic = state.byName(queue.settings.deadLetter);
     if (written === 0 || topic?.mode !== "sealed") return written;
-    const least = written - sum(topic.reservedOffset) + sum(topic.startOffset);
-    const known = this.#known.getOrInsert(queue, { stamp: "", deleted: 0, againMs: -Infinity });
-    const isStale = known.stamp !== stampOf(topic) && clock.monotonicMs() >= known.againMs;
-    if (isStale && this.#count?.queue !== queue) this.#wanted.add(queue);
-    known.deleted = Math.min(written, Math.max(least, known.deleted));
-    return known.deleted;
+    const start = sum(topic.startOffset);
+    const last = this.#tallies.get(queue);
+    const tally = last?.topicId === topic.id ? last : undefined;
+    const isCurrent = tally?.start === start && tally.settings === queue.settings;
+    const isRested = clock.monotonicMs() >= (this.#againMs.get(queue) ?? -Infinity);
+    if (!isCurrent && isRested && this.#count?.queue !== queue) this.#wanted.add(queue);
+    const least = written - (sum(topic.reservedOffset) - start);
+    return Math.min(written, Math.max(0, least, tally?.deleted ?? 0));
   }
 
   tick(): void {
@@ -88,8 +94,12 @@ export class DeletedLetters {
     if (topic === undefined || sum(topic.reservedOffset) > sum(topic.nextOffset)) return undefined;
     return {
       queue,
-      stamp: stampOf(topic),
-      deleted: writtenOf(queue),
+      tally: {
+        settings: queue.settings,
+        topicId: topic.id,
+        start: sum(topic.startOffset),
+        deleted: writtenOf(queue),
+      },
       ends: Array.from(topic.nextOffset),
       redriven: queue.total("redrivenCount"),
       beganMs: clock.monotonicMs(),
@@ -97,13 +107,15 @@ export class DeletedLetters {
     };
   }
 
-  #take(count: Count, { jobs, next }: FoundJobs): void {
+  #take(count: Count, { jobs, next, unreadable = 0 }: FoundJobs): void {
+    const { queue, tally, ends } = count;
     const isOld = ({ partition, offset }: PartitionOffset): boolean =>
-      offset < (count.ends[partition] ?? 0);
-    count.deleted -= jobs.filter(({ letter }) => letter && isOld(letter)).length;
-    // A letter that was sent back meanwhile would look deleted.
-    if (next === undefined || count.deleted <= 0)
-      this.#end(count, count.redriven === count.queue.total("redrivenCount"));
+      offset < (ends[partition] ?? 0);
+    tally.deleted -= unreadable + jobs.filter(({ letter }) => letter && isOld(letter)).length;
+    // A letter would look deleted if it was sent back meanwhile, or if the queue has turned to another topic.
+    if (count.redriven !== queue.total("redrivenCount") || tally.settings !== queue.settings)
+      this.#end(count, false);
+    else if (next === undefined || tally.deleted <= 0) this.#end(count, true);
     else count.from = isOld(next) ? next : { partition: next.partition + 1, offset: 0 };
   }
 
@@ -111,8 +123,7 @@ export class DeletedLetters {
     if (this.#count !== count) return;
     this.#count = undefined;
     const nowMs = this.#replica.clock.monotonicMs();
-    const { stamp = "", deleted = 0 } = (isValid ? count : this.#known.get(count.queue)) ?? {};
-    const againMs = nowMs + REST_FACTOR * (nowMs - count.beganMs);
-    this.#known.set(count.queue, { stamp, deleted: Math.max(0, deleted), againMs });
+    this.#againMs.set(count.queue, nowMs + REST_FACTOR * (nowMs - count.beganMs));
+    if (isValid) this.#tallies.set(count.queue, count.tally);
   }
 }

@@ -52,6 +52,8 @@ export type Job = JobFacts & { readonly record: TimedRecord | undefined };
 export interface FoundJobs {
   readonly jobs: readonly Job[];
   readonly next: PartitionOffset | undefined;
+  /** Number of letters that the step has passed because they are damaged, or were just deleted. */
+  readonly unreadable?: number;
 }
 
 /** One step of a search. The places of dead jobs are those of their letters. */
@@ -350,7 +352,8 @@ export class JobSearch {
           (record, i) =>
             this.#deadJob(queue, topic, { partition, offset: offsets[i] ?? 0 }, record) ?? [],
         );
-        return { jobs, next: { partition, offset: Math.max(from.offset + 1, to) } };
+        const offset = Math.max(from.offset + 1, to);
+        return { jobs, next: { partition, offset }, unreadable: offset - to };
       },
     );
   }

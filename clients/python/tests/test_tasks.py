@@ -229,12 +229,17 @@ def test_timers_schedules_times_and_transactions(ayder, name, tasks, until):
     assert ayder.schedules.get(f"{name}.normal", "note/s") is None
 
 
-def test_set_up_keeps_settings_and_forgets_the_results_of_a_deleted_topic(ayder, name, tasks):
+@pytest.mark.parametrize("is_created", [False, True])
+def test_set_up_keeps_settings_and_forgets_the_results_of_a_deleted_topic(
+    ayder, name, tasks, is_created
+):
     one = tasks.task(lambda: 1, name="one", result_ttl=60)
     kept, lost = one.send(), one.using(priority="low").send()
     tasks.work(until_empty=True).wait()
     ayder.queues.put(f"{name}.normal", "tasks", max_leased=3)
     ayder.topics.delete(f"{name}.low")
+    if is_created:
+        ayder.topics.create(f"{name}.low", partitions=1)
 
     again = ayder.tasks(name).send("one", priority="low")
 

@@ -29,7 +29,8 @@ const hasQueue = async (
   topic: string,
   limits: CallOptions,
 ): Promise<boolean> => {
-  const path = groupPathOf(topic, GROUP);
+  // With `members`, the leader answers: a follower may not know a new queue yet.
+  const path = `${groupPathOf(topic, GROUP)}?members=1`;
   const found = await cluster
     .json<{ mode?: string }>({ ...limits, path })
     .catch(unless("not_found", "topic_not_found"));
@@ -46,18 +47,16 @@ export async function setUp(
   try {
     for (const part of ["dead", ...PRIORITIES]) {
       const topic = `${set}.${part}`;
-      if (await hasQueue(ayder, topic, limits)) continue;
       const isDead = part === "dead";
+      // Outcomes that are older than the queue would pass for those of a new topic's offsets.
+      const outcomes = isDead ? [] : await outcomePrefixes(ayder, set, part, limits);
+      if (await hasQueue(ayder, topic, limits)) continue;
+      for (const prefix of outcomes) await deleteKeys(ayder, set, prefix, limits);
       const found = await ayder.cluster
-        .json<{ retention?: object }>({
-          ...limits,
-          path: `/broker/topics/${topic}?consistency=linearizable`,
-        })
+        .json<{ retention?: object }>({ ...limits, path: `/broker/topics/${topic}` })
         .catch(unless("topic_not_found"));
-      const isMissing = found === undefined;
       const own = Object.entries(found?.retention ?? {}).filter(([, limit]) => limit > 0);
-      if (isMissing && !isDead) await forgetOutcomes(ayder, set, part, limits);
-      if (isMissing)
+      if (found === undefined)
         await ayder.topics
           .create(topic, { ...limits, partitions: 1 })
           .catch(unless("topic_exists"));
@@ -118,14 +117,22 @@ export function setUpOnce(ayder: Client, set: string): (limits: Limits) => Promi
 const unsent = (error: unknown): unknown =>
   error instanceof AyderError ? withOutcome(error, false) : error;
 
-/** A new topic begins at offset 0 again, so the keys of an earlier one would be taken for its own. */
-async function forgetOutcomes(
-  ayder: Client,
+/** The prefixes of a priority's results and progress that have keys. */
+async function outcomePrefixes(
+  { cluster }: Client,
   set: string,
   priority: string,
   limits: CallOptions,
-): Promise<void> {
-  for (const kind of ["r", "p"]) await deleteKeys(ayder, set, `${kind}/${priority}/`, limits);
+): Promise<string[]> {
+  const used: string[] = [];
+  for (const prefix of [`r/${priority}/`, `p/${priority}/`]) {
+    const path = `/kv/${segmentOf(`${set}.results`)}${queryOf({ prefix, limit: 1 })}`;
+    const page = await cluster
+      .json<{ count: number }>({ ...limits, path })
+      .catch(unless("forbidden"));
+    if (page?.count) used.push(prefix);
+  }
+  return used;
 }
 
 /** Deletes the keys of a set that have a prefix. */

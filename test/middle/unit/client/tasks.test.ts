@@ -420,3 +420,45 @@ test("a sender whose watch runs does not look for a result before it waits", asy
   });
   await worker.stop();
 });
+
+test.each([
+  ["its set-up", () => undefined],
+  ["an operator", (ayder) => ayder.topics.create("mail.low", { partitions: 1, ttlMs: 1e9 })],
+])("a topic that %s creates again has none of the earlier results", async (_, create) => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const one = tasks.define("one", () => 1, KEPT);
+  const [kept, lost] = [await one.send(), await one.send({}, { priority: "low" })];
+  await tasks.work(DRAIN).done;
+  await ayder.topics.delete("mail.low");
+  await create(ayder);
+
+  const again = await ayder.tasks("mail").send("one", {}, { priority: "low" });
+
+  expect([`${again}`, await again.state(), await kept.result()]).toEqual([`${lost}`, "waiting", 1]);
+});
+
+test("a set-up that another overtakes deletes no result", async () => {
+  await using node = await startHttpNode().then((it) => ({
+    ...it,
+    [Symbol.asyncDispose]: it.stop,
+  }));
+  const tasks = new Ayder({ nodes: [node.url] }).tasks("mail");
+  const one = tasks.define("one", () => 1, KEPT);
+  let handle: Awaited<ReturnType<typeof one.send>> | undefined;
+  const late = new Ayder({
+    nodes: [node.url],
+    fetch: async (url, init) => {
+      const reply = await fetch(url, init);
+      if (handle === undefined && `${url}`.includes("/groups/mail.normal/")) {
+        handle = await one.send();
+        await tasks.work(DRAIN).done;
+      }
+      return reply;
+    },
+  });
+
+  await late.tasks("mail").setup();
+
+  expect(await handle?.result({ timeoutMs: 1000 })).toBe(1);
+});

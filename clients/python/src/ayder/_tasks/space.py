@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from .. import _topics
 from .._cluster import Cluster, query_of
-from .._errors import AyderError
+from .._errors import AyderError, unless
 from .._producer import Pending, Producer, prepare
 from .._queues import describe, set_up
 from .._records import Wire
@@ -105,8 +105,22 @@ class Space:
         with self.cluster.one_deadline():
             # The low queue is the last, so it stands for all.
             for level in ("dead", *PRIORITIES) if await self._missing("low") else ():
+                # Outcomes that are older than the queue would pass for those of a new topic.
+                outcomes = [] if level == "dead" else await self._outcome_prefixes(level)
                 if missing := await self._missing(level):
+                    for prefix in outcomes:
+                        await self.delete_keys(prefix)
                     await self._create(level, has_topic=missing != "topic_not_found")
+
+    async def _outcome_prefixes(self, level: str) -> list[str]:
+        """The prefixes of a priority's results and progress that have keys."""
+        used = []
+        for prefix in (f"r/{level}/", f"p/{level}/"):
+            with unless("forbidden"):
+                page = await self.cluster.get(f"/kv/{self.name}.results", prefix=prefix, limit=1)
+                if page["count"]:
+                    used.append(prefix)
+        return used
 
     async def _create(self, level: str, has_topic: bool) -> None:
         cluster, topic = self.cluster, f"{self.name}.{level}"
@@ -118,12 +132,9 @@ class Space:
             queue |= {"max_attempts": 1000, "backoff_ms": [1000]}
             queue |= {"dead_letter": f"{self.name}.dead"}
         if not has_topic:
-            # Those of an earlier topic would pass for the outcomes of the new one's offsets.
-            for kind in "rp" if level != "dead" else "":
-                await self.delete_keys(f"{kind}/{level}/")
             await _topics.create(cluster, topic, partitions=1)
         else:
-            found = await cluster.get(f"/broker/topics/{topic}", consistency="linearizable")
+            found = await cluster.get(f"/broker/topics/{topic}")
             retention |= {name: limit for name, limit in found["retention"].items() if limit}
         rule = {"topic": topic, **retention}
         await cluster.request("POST", "/broker/retention", rule, repeatable=True)

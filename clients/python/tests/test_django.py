@@ -240,11 +240,20 @@ def test_results_expire_or_are_not_stored(shop, configure, reaches, until, ayder
         result.refresh()
 
 
-def test_a_result_outlives_its_record(shop, configure, reaches, until, ayder, name):
-    with configure(result_ttl=timedelta(days=30)).work("default"):
+@pytest.mark.parametrize(
+    ("days", "retention"),
+    [(30, {"ttl_ms": 7 * 86_400_000}), (1, {"ttl_ms": 3_600_000}), (1, {"max_bytes": 2**30})],
+)
+def test_a_result_outlives_its_record(
+    shop, configure, reaches, until, ayder, name, days, retention
+):
+    topic = f"{name}.default.normal"
+    ayder.request(
+        "POST", "/broker/topics", {"name": topic, "partitions": 1, "retention": retention}
+    )
+    with configure(result_ttl=timedelta(days=days)).work("default"):
         good = reaches(shop.add.enqueue(1, 2), "SUCCESSFUL")
         bad = reaches(shop.fail.enqueue(until=9), "FAILED")
-    topic = f"{name}.default.normal"
     ayder.request("POST", "/broker/retention", {"topic": topic, "ttl_ms": 1})
     until(lambda: not ayder.request("GET", f"/broker/consume/{topic}/reader/0")["messages"])
     assert shop.add.get_result(good.id) == good

@@ -14,15 +14,12 @@ from .._job import Job
 from .._log import log
 from .._records import Wire, dumps
 from .._running import Worker
-from .._tasks.definition import DAY
 from .._tasks.worker import TaskWorkOptions
 from ._framework import base, normalize_json, signals
 from ._lookup import find_task
 from ._results import Call, History, Place, as_enqueued, result_of
 from ._store import Store
 
-# The retention that the set-up gives the record of a finished task, from when it was enqueued.
-RECORD_SECONDS = 7 * DAY
 # A key holds 1 MiB, and the history shares it.
 VALUE_BYTES_MAX = 900_000
 LOST = "Its attempt has not ended: its time was over, or its worker has crashed or stopped"
@@ -101,7 +98,7 @@ class Runner:
         history.worker_ids += [self._id] * max(1, job.attempt - len(history.worker_ids))
         history.started_at, history.last_attempted_at = history.started_at or now, now
         history.ended_at, history.is_final = None, False
-        if now + store.history_seconds > call.enqueued_at + RECORD_SECONDS:
+        if now + store.history_seconds > call.enqueued_at + store.record_seconds(place):
             history.call = vars(call)
         store.keep(place, history)
         return history

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 import re
+from contextlib import suppress
+from time import monotonic
 from typing import Any
 
 from .. import _keys
@@ -20,6 +23,7 @@ from ._results import Call, History, Place
 
 # The client would repeat a put for its whole timeout while the keys are full.
 KEEP_SECONDS = 2
+RETENTION_READ_SECONDS = 60
 DEFAULTS = {"prefix": "django", "attempts": 1, "backoff": 1, "timeout": None, "result_ttl": DAY}
 # `timeout` is that of a task, and Django allows only what JSON can hold.
 _CLIENT_OPTIONS = inspect.signature(Ayder).parameters.keys() - {"timeout", "json_default"}
@@ -54,6 +58,8 @@ class Store:
             it or 0 for it in (checked.timeout, checked.backoff, checked.result_ttl)
         )
         self._tasks: dict[str, Tasks] = {}
+        # By topic: when to read its retention again, and what it was.
+        self._retention: dict[str, tuple[float, float]] = {}
 
     def tasks(self, queue: str) -> Tasks:
         """For sends, which share one set-up."""
@@ -89,6 +95,21 @@ class Store:
                     return None
                 return call if call.token == place.token else None
         return None if history.call is None else Call(**history.call)
+
+    def record_seconds(self, place: Place) -> float:
+        """For how long retention surely keeps a task's record. 0 if that is unknown."""
+        name = self._topic(place)
+        again, seconds = self._retention.get(name, (0, 0))
+        if monotonic() >= again:
+            cluster, seconds = self.client._core, 0
+            read = asyncio.wait_for(cluster.get(f"/broker/topics/{name}"), KEEP_SECONDS)
+            with suppress(AyderError, asyncio.TimeoutError):
+                topic = runtime().block(read, cluster.timeout)
+                own, default = topic["retention"], topic.get("default_retention", {})
+                if not (own["max_bytes"] or default.get("max_bytes")):
+                    seconds = (own["ttl_ms"] or default.get("ttl_ms") or math.inf) / 1000
+            self._retention[name] = (monotonic() + RETENTION_READ_SECONDS, seconds)
+        return seconds
 
     def history_key(self, place: Place) -> str:
         return f"{self._prefix}.{place.queue}.results/django/{place}"

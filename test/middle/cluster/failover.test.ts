@@ -173,11 +173,13 @@ test("without a majority, nodes refuse writes, but answer local reads, and recov
   expect(late.fields).toMatchObject({ error: "not_leader" });
   expect(late.status).toBe(503);
   expect(late.headers.get("retry-after")).not.toBeNull();
-  const path = `/broker/consume/${TOPIC}/g/0?offset=0&consistency=linearizable&timeout_ms=300`;
-  expect(await send(leader, "GET", path)).toMatchObject({
-    status: 503,
-    fields: { error: "no_quorum" },
-  });
+  for (const path of [`/broker/consume/${TOPIC}/g/0?offset=0&`, `/broker/topics/${TOPIC}?`])
+    expect(
+      await send(leader, "GET", `${path}consistency=linearizable&timeout_ms=300`),
+    ).toMatchObject({
+      status: 503,
+      fields: { error: "no_quorum" },
+    });
   expect(await valuesOf(leader, TOPIC)).toEqual(names("before", 3));
   // A node without a quorum cannot redirect its clients, so it must report that it is not ready, for load balancers to skip it.
   await cluster.until("it is not ready", async () => !(await leader.isReady()));

@@ -32,9 +32,11 @@ import {
   CreateTopicQuery,
   TopicListQuery,
   TopicPath,
+  TopicQuery,
   TopicSettingsBody,
 } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { timeoutOf } from "../waiters.ts";
 
 const CREATE: RouteDoc = {
   method: "POST",
@@ -72,6 +74,7 @@ const GET: RouteDoc = {
   tag: "topics",
   access: "read",
   params: TopicPath,
+  query: TopicQuery,
   reply: TopicReply,
 };
 
@@ -152,7 +155,14 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     );
     return listTopics(services, call.grant.scope, names, query.value);
   }),
-  guarded(services, GET, (call) => {
+  guarded(services, GET, async (call) => {
+    const query = checkQuery(TopicQuery, call.request.url);
+    if (!query.ok) return query;
+    if (query.value.consistency === "linearizable") {
+      const timeoutMs = timeoutOf(query.value.timeout_ms, services.config);
+      const confirmed = await services.broker.readBarrier(timeoutMs);
+      if (!confirmed.ok) return confirmed;
+    }
     const refusal = readGate(services);
     if (refusal !== undefined) return fail(refusal);
     const { topic: name = "" } = call.params;

@@ -62,6 +62,21 @@ export const GroupPath = v.object({
   group: labelInPath("Name of the consumer group.", "billing"),
 });
 
+/** URL parameters for the consistency of a read that is local by default. */
+const localConsistency = {
+  consistency: word(
+    ["local", "linearizable"],
+    "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. Default `local`.",
+  ),
+  timeout_ms: readTimeout(
+    limits.WRITE_TIMEOUT_MS_MAX,
+    "Milliseconds that a `linearizable` read waits for a majority.",
+  ),
+};
+
+/** URL parameters of a read of one topic. */
+export const TopicQuery = v.object(localConsistency);
+
 /** URL parameters of a backup. */
 export const BackupQuery = v.object({
   ...consistency,
@@ -173,14 +188,7 @@ const consumed = {
     limits.CONSUME_BYTES_MAX,
     "Maximum bytes of keys, headers and values in the reply, up to 16 MiB. The first record is always returned. Default 4 MiB.",
   ),
-  consistency: word(
-    ["local", "linearizable"],
-    "`linearizable`: any node can answer, after it has confirmed with a majority that it is up to date. Default `local`.",
-  ),
-  timeout_ms: readTimeout(
-    limits.WRITE_TIMEOUT_MS_MAX,
-    "Milliseconds that a `linearizable` read waits for a majority.",
-  ),
+  ...localConsistency,
   strict: flag(
     "`1`: refuse an `offset` whose record was deleted by retention, instead of starting at the first readable offset.",
   ),

@@ -242,7 +242,7 @@ def test_results_expire_or_are_not_stored(shop, configure, reaches, until, ayder
 
 @pytest.mark.parametrize(
     ("days", "retention"),
-    [(30, {"ttl_ms": 7 * 86_400_000}), (1, {"ttl_ms": 3_600_000}), (1, {"max_bytes": 2**30})],
+    [(30, {"ttl_ms": 7 * 86_400_000}), (1, {"ttl_ms": 3_600_000})],
 )
 def test_a_result_outlives_its_record(
     shop, configure, reaches, until, ayder, name, days, retention
@@ -258,6 +258,26 @@ def test_a_result_outlives_its_record(
     until(lambda: not ayder.request("GET", f"/broker/consume/{topic}/reader/0")["messages"])
     assert shop.add.get_result(good.id) == good
     assert shop.fail.get_result(bad.id) == bad
+
+
+def test_an_old_id_gets_no_result_of_a_later_topic(shop, configure, reaches, until, ayder, name):
+    topic = f"{name}.default.normal"
+
+    def run(*numbers):
+        with configure(result_ttl=timedelta(days=30)).work("default"):
+            return reaches(shop.add.enqueue(*numbers), "SUCCESSFUL")
+
+    old = run(1, 2)
+    ayder.topics.delete(topic)
+    ayder.tasks(f"{name}.default").setup()
+    new = run(100, 200)
+    ayder.request("POST", "/broker/retention", {"topic": topic, "ttl_ms": 1})
+    until(lambda: not ayder.request("GET", f"/broker/consume/{topic}/reader/0")["messages"])
+
+    assert shop.add.get_result(new.id).return_value == 300
+    with pytest.raises(Exception, match=old.id) as raised:
+        shop.add.get_result(old.id)
+    assert raised.typename == "TaskResultDoesNotExist"
 
 
 def test_mistakes_are_named_at_once(shop, backend, configure):

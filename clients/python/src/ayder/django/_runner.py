@@ -85,7 +85,7 @@ class Runner:
             tell(signals.task_finished, "SUCCESSFUL", value)
         if is_kept and history.call is None:
             self.tasks.current.txn.delete(store.history_key(place))
-        return {"value": value, "history": vars(history) | {"call": None}}
+        return {"value": value, "history": vars(history) | {"call": None}, "token": call.token}
 
     def _begin(self, job: Job, place: Place, call: Call) -> History:
         store, history, now = self._store, History(), time()
@@ -98,7 +98,11 @@ class Runner:
         history.worker_ids += [self._id] * max(1, job.attempt - len(history.worker_ids))
         history.started_at, history.last_attempted_at = history.started_at or now, now
         history.ended_at, history.is_final = None, False
-        if now + store.history_seconds > call.enqueued_at + store.record_seconds(place):
+        record_ends_at = call.enqueued_at + store.record_seconds(place)
+        if (
+            now + store.history_seconds > record_ends_at
+            and len(job.value or b"") <= VALUE_BYTES_MAX
+        ):
             history.call = vars(call)
         store.keep(place, history)
         return history

@@ -97,7 +97,7 @@ class Store:
         return None if history.call is None else Call(**history.call)
 
     def record_seconds(self, place: Place) -> float:
-        """For how long retention surely keeps a task's record. 0 if that is unknown."""
+        """The age at which retention deletes a task's record. 0 if that is unknown."""
         name = self._topic(place)
         again, seconds = self._retention.get(name, (0, 0))
         if monotonic() >= again:
@@ -106,8 +106,7 @@ class Store:
             with suppress(AyderError, asyncio.TimeoutError):
                 topic = runtime().block(read, cluster.timeout)
                 own, default = topic["retention"], topic.get("default_retention", {})
-                if not (own["max_bytes"] or default.get("max_bytes")):
-                    seconds = (own["ttl_ms"] or default.get("ttl_ms") or math.inf) / 1000
+                seconds = (own["ttl_ms"] or default.get("ttl_ms") or math.inf) / 1000
             self._retention[name] = (monotonic() + RETENTION_READ_SECONDS, seconds)
         return seconds
 

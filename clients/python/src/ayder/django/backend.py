@@ -110,6 +110,9 @@ class AyderBackend(BaseTaskBackend):  # type: ignore[misc]
             return result_of(task, place, call, history, "FAILED")
         if status.state == "done":
             stored: Any = status.result
+            # A later topic uses the same offset.
+            if stored.get("token", call.token) != call.token:
+                return None
             history = History(**stored["history"])
             return result_of(task, place, call, history, "SUCCESSFUL", stored["value"])
         return result_of(task, place, call, history, self._status(place, status, history))

@@ -234,17 +234,30 @@ def test_set_up_keeps_settings_and_forgets_the_results_of_a_deleted_topic(
     ayder, name, tasks, is_created
 ):
     one = tasks.task(lambda: 1, name="one", result_ttl=60)
-    kept, lost = one.send(), one.using(priority="low").send()
+    kept, lost = one.send(), one.using(priority="high").send()
     tasks.work(until_empty=True).wait()
     ayder.queues.put(f"{name}.normal", "tasks", max_leased=3)
-    ayder.topics.delete(f"{name}.low")
+    ayder.topics.delete(f"{name}.high")
     if is_created:
-        ayder.topics.create(f"{name}.low", partitions=1)
+        ayder.topics.create(f"{name}.high", partitions=1)
 
-    again = ayder.tasks(name).send("one", priority="low")
+    again = ayder.tasks(name).send("one", priority="high")
 
     assert (str(again), again.state(), kept.result(0)) == (str(lost), "waiting", 1)
     assert ayder.queues.get(f"{name}.normal", "tasks").settings["max_leased"] == 3
+
+
+def test_set_up_keeps_the_results_of_tasks_that_cannot_run_again(ayder, name, tasks):
+    handle = tasks.task(lambda: 1, name="one", result_ttl=60).send()
+    tasks.work(until_empty=True).wait()
+    place = {"topic": f"{name}.normal", "partition": 0, "before_offset": 1}
+    ayder.request("POST", "/broker/delete-before", place)
+    ayder.request("DELETE", f"/broker/groups/{name}.normal/tasks")
+
+    tasks.setup()
+
+    assert ayder.queues.get(f"{name}.normal", "tasks").ready == 0
+    assert handle.result(0) == 1
 
 
 def test_only_set_up_needs_admin():

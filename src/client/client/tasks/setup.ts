@@ -37,43 +37,62 @@ const hasQueue = async (
   return found?.mode === "queue";
 };
 
-/** Each step may be repeated, also by another process at the same time. The last queue shows that all are done. */
+/** What the set-up reads of a topic. */
+interface Described {
+  readonly retention?: object;
+  readonly partition_details: readonly { readonly start_offset: number }[];
+}
+
+/** Creates the queue of a priority, or that of the dead letters, unless it exists. */
+async function setUpQueue(
+  ayder: Client,
+  set: string,
+  part: string,
+  limits: CallOptions,
+): Promise<void> {
+  const [topic, isDead] = [`${set}.${part}`, part === "dead"];
+  // Read first, so that none of them can be of a queue that another process creates meanwhile.
+  const outcomes = isDead ? [] : await outcomePrefixes(ayder, set, part, limits);
+  if (await hasQueue(ayder, topic, limits)) return;
+  const found = await ayder.cluster
+    .json<Described>({ ...limits, path: `/broker/topics/${topic}?consistency=linearizable` })
+    .catch(unless("topic_not_found"));
+  if (found === undefined)
+    await ayder.topics.create(topic, { ...limits, partitions: 1 }).catch(unless("topic_exists"));
+  const rule = isDead ? { ttl_ms: NO_LIMIT, max_bytes: NO_LIMIT } : { ttl_ms: RETENTION_MS };
+  const own = Object.entries(found?.retention ?? {}).filter(([, limit]) => limit > 0);
+  await ayder.cluster.text({
+    ...limits,
+    path: "/broker/retention",
+    body: { topic, ...rule, ...Object.fromEntries(own) },
+    isRepeatable: true,
+  });
+  // The queue will run every task from offset 0, and an older outcome would pass for its own.
+  if ((found?.partition_details ?? []).every((it) => it.start_offset === 0))
+    for (const prefix of outcomes) await deleteKeys(ayder, set, prefix, limits);
+  await ayder.queues.put(
+    topic,
+    GROUP,
+    isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` },
+    limits,
+  );
+}
+
+async function isSetUp(ayder: Client, set: string, limits: CallOptions): Promise<boolean> {
+  for (const part of PRIORITIES)
+    if (!(await hasQueue(ayder, `${set}.${part}`, limits))) return false;
+  return true;
+}
+
+/** Each step may be repeated, also by another process at the same time. */
 export async function setUp(
   ayder: Client,
   set: string,
   limits: CallOptions = ayder.cluster.limits(),
 ): Promise<void> {
-  if (await hasQueue(ayder, `${set}.low`, limits)) return;
+  if (await isSetUp(ayder, set, limits)) return;
   try {
-    for (const part of ["dead", ...PRIORITIES]) {
-      const topic = `${set}.${part}`;
-      const isDead = part === "dead";
-      // Outcomes that are older than the queue would pass for those of a new topic's offsets.
-      const outcomes = isDead ? [] : await outcomePrefixes(ayder, set, part, limits);
-      if (await hasQueue(ayder, topic, limits)) continue;
-      for (const prefix of outcomes) await deleteKeys(ayder, set, prefix, limits);
-      const found = await ayder.cluster
-        .json<{ retention?: object }>({ ...limits, path: `/broker/topics/${topic}` })
-        .catch(unless("topic_not_found"));
-      const own = Object.entries(found?.retention ?? {}).filter(([, limit]) => limit > 0);
-      if (found === undefined)
-        await ayder.topics
-          .create(topic, { ...limits, partitions: 1 })
-          .catch(unless("topic_exists"));
-      const rule = isDead ? { ttl_ms: NO_LIMIT, max_bytes: NO_LIMIT } : { ttl_ms: RETENTION_MS };
-      await ayder.cluster.text({
-        ...limits,
-        path: "/broker/retention",
-        body: { topic, ...rule, ...Object.fromEntries(own) },
-        isRepeatable: true,
-      });
-      await ayder.queues.put(
-        topic,
-        GROUP,
-        isDead ? DEAD : { ...LIVE, deadLetter: `${set}.dead` },
-        limits,
-      );
-    }
+    for (const part of ["dead", ...PRIORITIES]) await setUpQueue(ayder, set, part, limits);
   } catch (cause) {
     if (!(cause instanceof AyderError && cause.code === "forbidden")) throw cause;
     const message = `The tasks ${set} are not set up, which needs the right admin on ${set}.* once: ${cause.message}`;

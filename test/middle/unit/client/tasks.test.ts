@@ -423,19 +423,34 @@ test("a sender whose watch runs does not look for a result before it waits", asy
 
 test.each([
   ["its set-up", () => undefined],
-  ["an operator", (ayder) => ayder.topics.create("mail.low", { partitions: 1, ttlMs: 1e9 })],
+  ["an operator", (ayder) => ayder.topics.create("mail.high", { partitions: 1, ttlMs: 1e9 })],
 ])("a topic that %s creates again has none of the earlier results", async (_, create) => {
   await using world = await started();
   const { ayder, tasks } = world;
   const one = tasks.define("one", () => 1, KEPT);
-  const [kept, lost] = [await one.send(), await one.send({}, { priority: "low" })];
+  const [kept, lost] = [await one.send(), await one.send({}, { priority: "high" })];
   await tasks.work(DRAIN).done;
-  await ayder.topics.delete("mail.low");
+  await ayder.topics.delete("mail.high");
   await create(ayder);
 
-  const again = await ayder.tasks("mail").send("one", {}, { priority: "low" });
+  const again = await ayder.tasks("mail").send("one", {}, { priority: "high" });
 
   expect([`${again}`, await again.state(), await kept.result()]).toEqual([`${lost}`, "waiting", 1]);
+});
+
+test("a set-up keeps the results of tasks that cannot run again", async () => {
+  await using world = await started();
+  const { ayder, tasks } = world;
+  const handle = await tasks.define("one", () => 1, KEPT).send();
+  await tasks.work(DRAIN).done;
+  const body = { topic: "mail.normal", partition: 0, before_offset: 1 };
+  await ayder.cluster.json({ path: "/broker/delete-before", body });
+  await ayder.cluster.json({ method: "DELETE", path: "/broker/groups/mail.normal/tasks" });
+
+  await tasks.setup();
+
+  expect((await ayder.queues.get("mail.normal", "tasks")).ready).toBe(0);
+  expect(await handle.result(SOON)).toBe(1);
 });
 
 test("a set-up that another overtakes deletes no result", async () => {

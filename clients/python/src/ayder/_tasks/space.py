@@ -91,26 +91,19 @@ class Space:
                 raise
             self._is_forbidden = True
 
-    async def _missing(self, level: str) -> str | None:
-        """The code that says whether the queue is missing, or its topic too."""
-        try:
+    async def _has_queue(self, level: str) -> bool:
+        with unless("not_found", "topic_not_found"):
             await describe(self.cluster, f"{self.name}.{level}", GROUP)
-        except AyderError as error:
-            if error.code not in ("not_found", "topic_not_found"):
-                raise
-            return error.code
-        return None
+            return True
+        return False
 
     async def _create_all(self) -> None:
         with self.cluster.one_deadline():
-            # The low queue is the last, so it stands for all.
-            for level in ("dead", *PRIORITIES) if await self._missing("low") else ():
-                # Outcomes that are older than the queue would pass for those of a new topic.
-                outcomes = [] if level == "dead" else await self._outcome_prefixes(level)
-                if missing := await self._missing(level):
-                    for prefix in outcomes:
-                        await self.delete_keys(prefix)
-                    await self._create(level, has_topic=missing != "topic_not_found")
+            for priority in PRIORITIES:
+                if not await self._has_queue(priority):
+                    for level in ("dead", *PRIORITIES):
+                        await self._create(level)
+                    return
 
     async def _outcome_prefixes(self, level: str) -> list[str]:
         """The prefixes of a priority's results and progress that have keys."""
@@ -122,7 +115,12 @@ class Space:
                     used.append(prefix)
         return used
 
-    async def _create(self, level: str, has_topic: bool) -> None:
+    async def _create(self, level: str) -> None:
+        """Creates the queue of a priority, or that of the dead letters, unless it exists."""
+        # Read first, so that none of them can be of a queue that another process creates meanwhile.
+        outcomes = [] if level == "dead" else await self._outcome_prefixes(level)
+        if await self._has_queue(level):
+            return
         cluster, topic = self.cluster, f"{self.name}.{level}"
         retention = {"ttl_ms": NO_LIMIT, "max_bytes": NO_LIMIT}
         queue: Wire = {"mode": "queue", "retain": True, "max_attempts": 5, "backoff_ms": [0]}
@@ -131,13 +129,18 @@ class Space:
             queue |= {"order": "key", "coalesce": True, "coalesce_header": "task"}
             queue |= {"max_attempts": 1000, "backoff_ms": [1000]}
             queue |= {"dead_letter": f"{self.name}.dead"}
-        if not has_topic:
+        found: Wire = {}
+        with unless("topic_not_found"):
+            found = await cluster.get(f"/broker/topics/{topic}", consistency="linearizable")
+        if not found:
             await _topics.create(cluster, topic, partitions=1)
-        else:
-            found = await cluster.get(f"/broker/topics/{topic}")
-            retention |= {name: limit for name, limit in found["retention"].items() if limit}
-        rule = {"topic": topic, **retention}
+        own = {name: limit for name, limit in found.get("retention", {}).items() if limit}
+        rule = {"topic": topic, **retention, **own}
         await cluster.request("POST", "/broker/retention", rule, repeatable=True)
+        # The queue will run every task from offset 0, and an older outcome would pass for its own.
+        if all(it["start_offset"] == 0 for it in found.get("partition_details", ())):
+            for prefix in outcomes:
+                await self.delete_keys(prefix)
         await set_up(cluster, topic, GROUP, queue)
 
     async def delete_keys(self, prefix: str) -> None:

@@ -5,38 +5,21 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
-import {
-  benchDirectory,
-  freePort,
-  scratchDirectory,
-  startAyder,
-  startProcess,
-} from "./load/servers.ts";
+import { benchDirectory, startAyder } from "./load/servers.ts";
+import { installPython, startRedis } from "./python-peers.ts";
 
 const { values } = parseArgs({
   options: { tasks: { type: "string", default: "1500" }, rounds: { type: "string", default: "3" } },
 });
 const PROGRAMS = join(import.meta.dir, "python");
-const VENV = join(import.meta.dir, "../dist/bench-python");
-const PYTHON = join(VENV, "bin/python");
 const HEADER = ["", "Ayder", "Redis", "ratio"];
 const FIGURES = ["sends/s", "tasks/s from a backlog", "ms from send to result"];
 
-if (!(await Bun.file(PYTHON).exists())) await Bun.$`python3 -m venv ${VENV}`;
-await Bun.$`${PYTHON} -m pip install --quiet --requirement ${PROGRAMS}/requirements.txt`;
+const PYTHON = await installPython();
 const facts = await circumstances(benchDirectory);
 
 await using node = await startAyder(undefined);
-const port = freePort();
-const directory = scratchDirectory("redis");
-await using _redis = await startProcess({
-  command: [
-    ...["redis-server", "--bind", "127.0.0.1", "--port", `${port}`, "--dir", directory],
-    ...["--appendonly", "yes", "--appendfsync", "always", "--save", ""],
-  ],
-  directory,
-  isReady: async () => (await Bun.$`redis-cli -p ${port} ping`.nothrow().text()).includes("PONG"),
-});
+await using redis = await startRedis();
 
 const turn = (url: string): Promise<number[]> =>
   Bun.$`${PYTHON} ${PROGRAMS}/celery_turn.py ${url} ${values.tasks}`
@@ -47,7 +30,7 @@ const ours: number[][] = [];
 const theirs: number[][] = [];
 for (let round = 0; round < Number(values.rounds); round++) {
   ours.push(await turn(`ayder://:dev@${new URL(node.url).host}`));
-  theirs.push(await turn(`redis://127.0.0.1:${port}`));
+  theirs.push(await turn(redis.url));
 }
 const rows = FIGURES.map((name, at) => {
   const [ayder = 0, redis = 0] = [ours, theirs].map((turns) =>

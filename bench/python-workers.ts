@@ -5,16 +5,10 @@
 
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Redis } from "ioredis";
 import { Ayder } from "../src/client/client/mod.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
-import {
-  benchDirectory,
-  freePort,
-  scratchDirectory,
-  startAyder,
-  startProcess,
-} from "./load/servers.ts";
+import { benchDirectory, scratchDirectory, startAyder, startProcess } from "./load/servers.ts";
+import { installPython, startRedis } from "./python-peers.ts";
 
 const { values } = parseArgs({
   options: {
@@ -31,8 +25,6 @@ const { values } = parseArgs({
 const JOBS = Number(values.jobs);
 const POLL_MS = 10;
 const PROGRAMS = join(import.meta.dir, "python");
-const VENV = join(import.meta.dir, "../dist/bench-python");
-const PYTHON = join(VENV, "bin/python");
 const HEADER = ["worker", "concurrency", "jobs/s", "ratio to Celery", "ratio to Dramatiq"];
 
 /** A queue that is full of jobs. */
@@ -64,8 +56,7 @@ async function measure({ worker: [program, ...words], left }: Filled): Promise<n
   return ((first.jobs - last.jobs) / (last.ms - first.ms)) * 1000;
 }
 
-if (!(await Bun.file(PYTHON).exists())) await Bun.$`python3 -m venv ${VENV}`;
-await Bun.$`${PYTHON} -m pip install --quiet --requirement ${PROGRAMS}/requirements.txt`;
+const PYTHON = await installPython();
 const facts = await circumstances(benchDirectory);
 
 await using node = await startAyder(undefined);
@@ -102,19 +93,8 @@ const ourTasks: Fill = async (concurrency) => {
   };
 };
 
-const port = freePort();
-const redisUrl = `redis://127.0.0.1:${port}`;
-const directory = scratchDirectory("redis");
-const redis = new Redis(redisUrl, { lazyConnect: true }).on("error", () => undefined);
-await using _redis = await startProcess({
-  command: [
-    ...["redis-server", "--bind", "127.0.0.1", "--port", `${port}`, "--dir", directory],
-    ...["--appendonly", "yes", "--appendfsync", "always", "--save", ""],
-  ],
-  directory,
-  isReady: async () => (await redis.ping()) === "PONG",
-});
-using _connection = { [Symbol.dispose]: () => redis.disconnect() };
+await using server = await startRedis();
+const { url: redisUrl, client: redis } = server;
 
 /**
  * Enqueues the jobs once, and restores them for each turn, which is much faster.

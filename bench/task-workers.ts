@@ -6,18 +6,12 @@
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { Redis } from "ioredis";
 import { Ayder } from "../src/client/client/mod.ts";
 import { type Installation, ON_NODE, onPython } from "../test/support/workers/clients.ts";
 import { installBullmq } from "./bullmq.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
-import {
-  benchDirectory,
-  freePort,
-  scratchDirectory,
-  startAyder,
-  startProcess,
-} from "./load/servers.ts";
+import { benchDirectory, scratchDirectory, startAyder, startProcess } from "./load/servers.ts";
+import { installPython, startRedis } from "./python-peers.ts";
 
 const { values } = parseArgs({
   options: {
@@ -36,8 +30,6 @@ const { values } = parseArgs({
 });
 const POLL_MS = 20;
 const PROGRAMS = join(import.meta.dir, "tasks");
-const VENV = join(import.meta.dir, "../dist/bench-python");
-const PYTHON = join(VENV, "bin/python");
 const HEADER = ["worker", "tasks/s", "against", "its tasks/s", "ratio", "ratio by round"];
 const scaled = (jobs: number): number => Math.ceil(jobs * Number(values.scale));
 
@@ -70,8 +62,7 @@ async function measure({ folder, command, env = {}, left }: Filled): Promise<num
 
 const work = scratchDirectory("clients");
 using _work = { [Symbol.dispose]: () => rmSync(work, { recursive: true }) };
-if (!(await Bun.file(PYTHON).exists())) await Bun.$`python3 -m venv ${VENV}`;
-await Bun.$`${PYTHON} -m pip install --quiet --requirement ${import.meta.dir}/python/requirements.txt`;
+const PYTHON = await installPython();
 const peers = join(work, "peers");
 await installBullmq(peers);
 cpSync(PROGRAMS, peers, { recursive: true });
@@ -97,19 +88,8 @@ function ours({ folder, env }: Installation, command: readonly string[], jobs: n
   };
 }
 
-const port = freePort();
-const redisUrl = `redis://127.0.0.1:${port}`;
-const directory = scratchDirectory("redis");
-const redis = new Redis(redisUrl, { lazyConnect: true }).on("error", () => undefined);
-await using _redis = await startProcess({
-  command: [
-    ...["redis-server", "--bind", "127.0.0.1", "--port", `${port}`, "--dir", directory],
-    ...["--appendonly", "yes", "--appendfsync", "always", "--save", ""],
-  ],
-  directory,
-  isReady: async () => (await redis.ping()) === "PONG",
-});
-using _connection = { [Symbol.dispose]: () => redis.disconnect() };
+await using server = await startRedis();
+const { url: redisUrl, client: redis } = server;
 
 /**
  * Enqueues the tasks once, and restores them for each turn.

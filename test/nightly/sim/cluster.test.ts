@@ -107,7 +107,7 @@ describe("simulations of several nodes", () => {
     const features = overridesOf(CLUSTER_FEATURES, ["--all"]);
     const unused = new Set(namesOf(CLUSTER_FEATURES));
     // Few such seeds steer a queue, so the search begins with one that did.
-    for (const seed of [22, 18, ...Array(SEARCHED_SEEDS).keys()]) {
+    for (const seed of [21, 18, ...Array(SEARCHED_SEEDS).keys()]) {
       if (unused.size === 0) break;
       const world = new ClusterWorld(seed, { features });
       live(world);

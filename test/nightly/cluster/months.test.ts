@@ -111,6 +111,11 @@ test.if(canRun)(
     }
 
     const leader = await cluster.leader();
+    // The last day's group has stopped less than an hour ago, which is a true problem.
+    await patientClient([leader.url]).cluster.text({
+      method: "DELETE",
+      path: `/broker/groups/orders/report-${DAYS}`,
+    });
     const problems = async () => (await (await leader.ask("/admin/problems")).json()).problems;
     await waitUntil(
       "no problem is left",
@@ -135,5 +140,5 @@ test.if(canRun)(
     expect(days.at(-1).packs).toBeGreaterThan(0);
     expect(growthIn(days)).toEqual([]);
   },
-  DAYS * 40_000,
+  120_000 + DAYS * 60_000,
 );

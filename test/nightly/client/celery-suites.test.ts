@@ -80,17 +80,16 @@ for (const { name, words, shares, least } of SUITES)
           PASSED: join(folder, `${system}.passed`),
         };
         const options =
-          "-p shard -q --tb=short --show-capture=no --timeout=300 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
+          "-p shard -q --tb=native --show-capture=no --timeout=300 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
         const log = join(folder, `${system}-${share}.log`);
-        await $`${python} -m pytest ${options.split(" ")} ${words} &> ${log}`
+        const { exitCode } = await $`${python} -m pytest ${options.split(" ")} ${words} &> ${log}`
           .cwd(folder)
           .env(env)
           .nothrow();
-        return (
-          readFileSync(log, "utf8")
-            .match(/^(FAILED|ERROR) .*\n/gm)
-            ?.join("") ?? ""
-        );
+        const output = readFileSync(log, "utf8");
+        // The tests that a broken run never reached would look like differences, without a cause.
+        if (exitCode > 1) return `pytest has ended with ${exitCode}:\n${output.slice(-4000)}\n`;
+        return output.match(/^(FAILED|ERROR) .*\n/gm)?.join("") ?? "";
       }
       async function passing(system: string): Promise<Set<string>> {
         const file = join(folder, `${system}.passed`);

@@ -157,8 +157,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
   }),
   guarded(services, GET, async (call) => {
     const query = checkQuery(TopicQuery, call.request.url);
-    if (!query.ok) return query;
-    if (query.value.consistency === "linearizable") {
+    if (query.ok && query.value.consistency === "linearizable") {
       const timeoutMs = timeoutOf(query.value.timeout_ms, services.config);
       const confirmed = await services.broker.readBarrier(timeoutMs);
       if (!confirmed.ok) return confirmed;

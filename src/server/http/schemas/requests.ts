@@ -74,8 +74,11 @@ const localConsistency = {
   ),
 };
 
-/** URL parameters of a read of one topic. */
-export const TopicQuery = v.object(localConsistency);
+/** URL parameters of a read of one topic. An invalid value counts as none, because releases up to 0.6.0 accepted it. */
+export const TopicQuery = v.object({
+  consistency: v.fallback(localConsistency.consistency, undefined),
+  timeout_ms: v.fallback(localConsistency.timeout_ms, undefined),
+});
 
 /** URL parameters of a backup. */
 export const BackupQuery = v.object({

@@ -392,3 +392,20 @@ test.each([
   expect(server.http.renewTls(readTlsMaterial(authority.pathsOf("node1")))).toBe(false);
   expect((await fetch(`${server.url}/health`)).status).toBe(200);
 });
+
+test("a read of one topic ignores invalid parameters, as every earlier release did", async () => {
+  await using server = await startHttpNode();
+  const client = await ContractClient.connect(server.url);
+  const topic = await client.topic();
+  for (const query of [
+    "consistency=strong",
+    "timeout_ms=5s",
+    "timeout_ms=1&timeout_ms=2",
+    "consistency=linearizable&timeout_ms=-1",
+  ]) {
+    const reply = await fetch(`${server.url}/broker/topics/${topic}?${query}`, {
+      headers: { authorization: "Bearer dev" },
+    });
+    expect([query, reply.status]).toEqual([query, 200]);
+  }
+});

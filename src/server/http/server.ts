@@ -43,8 +43,8 @@ export class HttpServer implements NodeListener {
   readonly #services: HttpServices;
   /** The HTTP threads, which start when enough writes wait. Undefined: the main thread always serves HTTP itself. */
   readonly #threads: HttpThreads | undefined;
-  /** Set once the HTTP threads begin to start. Resolves when they have taken over all new connections from the main thread. */
-  #takeover: Promise<void> | undefined;
+  /** Set once the HTTP threads begin to start. Resolves when their newest servers get all new connections; the next renewal waits for that. */
+  #takeover: Promise<unknown> | undefined;
   readonly #findListener: (port: number) => ListenerPort | undefined;
   #listener: ListenerPort | undefined;
   #connections: ConnectionLimit | undefined;
@@ -191,7 +191,7 @@ export class HttpServer implements NodeListener {
   }
 
   /** Starts the HTTP threads, lets them serve all new connections, and asks the clients of the main thread to reconnect. */
-  #startThreads(): Promise<void> {
+  #startThreads(): Promise<unknown> {
     // The hand-over is tried only once, and a tick may come before the server listens.
     const isListening = this.#server !== undefined && !this.#services.lifecycle.isStopping;
     if (this.#threads !== undefined && isListening)
@@ -257,8 +257,11 @@ export class HttpServer implements NodeListener {
       this.#server,
       this.#listener,
     ];
-    if (this.#takeover !== undefined && this.#threads !== undefined)
-      return this.#renewThreads(this.#takeover, this.#threads, tls);
+    if (this.#takeover !== undefined && this.#threads !== undefined) {
+      const renewed = this.#renewThreads(this.#takeover, this.#threads, tls);
+      this.#takeover = Promise.allSettled([renewed]);
+      return renewed;
+    }
     // The HTTP server is not listening yet, or was stopped.
     if (app === undefined || server?.port === undefined) return true;
     if (listener === undefined) return false;
@@ -282,7 +285,7 @@ export class HttpServer implements NodeListener {
   }
 
   async #renewThreads(
-    takeover: Promise<void>,
+    takeover: Promise<unknown>,
     threads: HttpThreads,
     tls: ServedTls,
   ): Promise<boolean> {

@@ -227,6 +227,36 @@ test("a node uses a renewed certificate without a restart, and asks connected cl
   for (const connection of [earlier, later]) connection.end();
 });
 
+test("every new connection gets the latest certificate after renewals in quick succession, with HTTP threads", async () => {
+  const [cert, key] = [join(path, "often.pem"), join(path, "often.key")];
+  const put = (name) => {
+    copyFileSync(at(`${name}.pem`), cert);
+    copyFileSync(at(`${name}.key`), key);
+  };
+  put("node1");
+  const threads = { RF_HTTP_THREADS: "3", RF_HTTP_THREADS_FROM: "0" };
+  const env = { RF_TLS_CERT: cert, RF_TLS_KEY: key, ...threads };
+  await using node = spawnNode({ dataDir: join(path, "often"), env });
+  const port = Number(new URL((await node.line("started")).url ?? "").port);
+  const shownName = async () => {
+    const socket = tls.connect({ port, rejectUnauthorized: false });
+    await once(socket, "secureConnect");
+    const name = socket.getPeerCertificate().subject.CN;
+    socket.destroy();
+    return name;
+  };
+  const renewals = () => node.lines.filter(({ event }) => event === "certificate_renewed").length;
+
+  for (let round = 1; round <= 6; round++) {
+    const name = round % 2 === 0 ? "node1" : "node2";
+    put(name);
+    process.kill(node.pid, "SIGHUP");
+    await waitUntil("the renewal is logged", () => renewals() === round);
+    const shown = await Promise.all(Array.from({ length: 6 }, shownName));
+    expect(new Set(shown)).toEqual(new Set([name]));
+  }
+});
+
 test("a node uses changed tokens in the file of --config without a restart", async () => {
   const file = join(path, "ayder.toml");
   const [former, next] = ["the-token-that-was-there", "the-token-that-comes"];

@@ -85,7 +85,7 @@ export class HttpThread {
   #nowMs = 0;
   #server: Bun.Server<unknown> | undefined;
   #former: Bun.Server<unknown> | undefined;
-  #cancelLetGo: () => void = () => undefined;
+  #cancelStopFormer: () => void = () => undefined;
 
   /** @param post Sends a message from this HTTP thread to the main thread. */
   constructor(start: ThreadStart, logger: Logger, post: (message: FromHttpThread) => void) {
@@ -147,7 +147,6 @@ export class HttpThread {
    * @throws FatalError when it cannot listen.
    */
   listen(place: Place): Listening {
-    this.#letGo();
     try {
       const next = Bun.serve({
         ...serveOptions(this.#config, this.#services, place),
@@ -158,7 +157,7 @@ export class HttpThread {
       if (former !== undefined) {
         this.#former = former;
         sendOn(former, { fetch: this.#pass });
-        this.#cancelLetGo = this.#alarms.after(MOVED_ON_MS, () => this.#letGo());
+        this.#cancelStopFormer = this.#alarms.after(MOVED_ON_MS, () => this.stopFormer());
       }
       this.#server = next;
       return { port: next.port ?? place.port, url: next.url.href };
@@ -173,12 +172,12 @@ export class HttpThread {
     void this.#server?.stop(true);
     this.#server = this.#former;
     this.#former = undefined;
-    this.#cancelLetGo();
+    this.#cancelStopFormer();
   }
 
   /** Stops the HTTP server with the old certificate: requests in flight finish, and idle connections are closed. */
-  #letGo(): void {
-    this.#cancelLetGo();
+  stopFormer(): void {
+    this.#cancelStopFormer();
     void this.#former?.stop(false);
     this.#former?.closeIdleConnections();
     this.#former = undefined;

@@ -96,6 +96,9 @@ export class HttpThreads {
 
   /** Starts a second server with the new certificate on every HTTP thread. Resolves when all of them listen. */
   async renewTls(tls: ServedTls): Promise<void> {
+    // New connections are steered by a socket's position among those of the port, and the kernel moves the last socket into
+    // the position of one that closes. So all old sockets close before a new one opens.
+    await Promise.all(this.#threads.map((thread) => thread.stopFormer()));
     const place = { port: this.#port, isShared: true, tls };
     await Promise.all(this.#threads.map((thread) => thread.listen(place)));
   }

@@ -46,6 +46,10 @@ self.onmessage = ({ data }: MessageEvent<ToHttpThread>) => {
     case "hooks":
       thread?.hooks.use(data.hooks);
       return;
+    case "stopFormer":
+      thread?.stopFormer();
+      post({ kind: "formerStopped" });
+      return;
     case "keepFormer":
       thread?.keepFormer();
       return;

@@ -63,6 +63,7 @@ export class ThreadLink implements WriteOwner {
   #isSending = false;
   #isReading = false;
   #listening = Promise.withResolvers<Listening>();
+  #formerStopped = Promise.withResolvers<void>();
   #stopped = Promise.withResolvers<void>();
 
   constructor(
@@ -116,6 +117,13 @@ export class ThreadLink implements WriteOwner {
     this.#listening = Promise.withResolvers();
     this.post({ kind: "listen", place });
     return this.#listening.promise;
+  }
+
+  /** Tells the HTTP thread to stop its server with an old certificate, and resolves when that no longer listens. */
+  stopFormer(): Promise<void> {
+    this.#formerStopped = Promise.withResolvers();
+    this.post({ kind: "stopFormer" });
+    return this.#formerStopped.promise;
   }
 
   /** Stops the HTTP thread's server. If `isForced`, then also terminates the thread. */
@@ -206,6 +214,7 @@ export class ThreadLink implements WriteOwner {
     else if (message.kind === "hookRefused")
       this.#services.hooks.counts.get(message.name)?.refuse(message.fault, message.message);
     else if (message.kind === "verify") this.#verify(message.token);
+    else if (message.kind === "formerStopped") this.#formerStopped.resolve();
     else if (message.kind === "stopped") this.#stopped.resolve();
     else this.#listening.reject(new FatalError(message.reason, message.message));
   }

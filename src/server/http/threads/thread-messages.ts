@@ -33,6 +33,7 @@ export type ToHttpThread =
   | { readonly kind: "keys"; readonly keys: ReadonlySet<string> }
   | { readonly kind: "verified"; readonly token: string; readonly verified: Verified }
   | { readonly kind: "hooks"; readonly hooks: readonly Hook[] }
+  | { readonly kind: "stopFormer" }
   | { readonly kind: "keepFormer" }
   | { readonly kind: "endWrites" }
   | { readonly kind: "stop"; readonly isForced: boolean };
@@ -52,4 +53,5 @@ export type FromHttpThread =
     }
   /** Asks the main thread, which has the keys, to verify a token of OpenID Connect. */
   | { readonly kind: "verify"; readonly token: string }
+  | { readonly kind: "formerStopped" }
   | { readonly kind: "stopped" };

@@ -7,7 +7,7 @@ import { plainBytesOf } from "../../../base/model/batches/whole.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { packsDropped, seriesForgotten } from "../../../base/model/pack-commands.ts";
-import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
+import { PARTITIONS_PER_TOPIC_MAX, type RecordSlice } from "../../../base/model/record.ts";
 import type { PackedFloors } from "../../broker/mod.ts";
 import type { FloorSearch } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
@@ -19,6 +19,15 @@ import { isDamaged } from "./gets.ts";
 
 /** Number of series that one entry forgets at most. */
 const FORGOTTEN_MAX = 50;
+
+/**
+ * The stored bytes before a block's records. Its aborted records have left only holes, so their bytes count as if they came
+ * first. Otherwise a size limit would delete the other records to make up for them.
+ */
+function bytesBefore(block: PackedRange, slices: readonly RecordSlice[]): number {
+  const held = slices.reduce((sum, slice) => sum + plainBytesOf(slice), 0);
+  return Math.max(block.bytesBelow, block.bytesEnd - held);
+}
 
 /** Answers the broker's questions about start offsets in packs, and drops packs. It installs itself in the broker. */
 export class PackExpiry implements PackedFloors {
@@ -42,8 +51,10 @@ export class PackExpiry implements PackedFloors {
       if (found === undefined || found.block.firstOffset > offset)
         throw new BucketError("missing", `No pack has offset ${offset} of partition ${partition}`);
       const { firstOffset, bytesBelow } = found.block;
-      const slices = firstOffset === offset ? [] : await this.#finder.records(found);
-      return slices.reduce((sum, slice) => sum + plainBytesBelow(slice, offset), bytesBelow);
+      if (firstOffset === offset) return bytesBelow;
+      const slices = await this.#finder.records(found);
+      const before = bytesBefore(found.block, slices);
+      return slices.reduce((sum, slice) => sum + plainBytesBelow(slice, offset), before);
     });
   }
 
@@ -58,7 +69,7 @@ export class PackExpiry implements PackedFloors {
       const found = await this.#finder.find({ topicId, partition, offset, isReached, guess });
       if (found === undefined) return undefined;
       const slices = await this.#finder.records(found);
-      let { bytesBelow } = found.block;
+      let bytesBelow = bytesBefore(found.block, slices);
       if (found.block.firstOffset > offset)
         Object.assign(search, { offset: found.block.firstOffset, bytesBelow });
       // The same rule as for local records: whole batches are deleted, and a size limit keeps the newest.

@@ -171,6 +171,9 @@ class Twins {
   #writes = 0;
   /** A hole that compaction leaves ends with its chunk, so the sizes may then differ by one hole for each write. */
   #holeBytesMax = 0;
+  /** A pack holds no aborted records, so their bytes are freed with the first record of their block, which differs between the forms. */
+  #abortedBytesMax = 0;
+  #bytesBeforeTransaction = 0;
 
   constructor(random: Prng, sides: readonly [KafkaNode, KafkaNode]) {
     this.#random = random;
@@ -264,12 +267,18 @@ class Twins {
     });
     if (!given.ok) throw new Error(`Refused: ${given.error}`);
     this.#producer = { producerId: given.value.producerId, epoch: given.value.epoch };
+    const [side] = this.#sides;
+    const { bytesTotal } = side.node.replica.state.byId(side.topicId) as Topic;
+    const bytes = bytesTotal.reduce((sum, own) => sum + own);
+    if (isOpen && !isCommit) this.#abortedBytesMax += bytes - this.#bytesBeforeTransaction;
+    this.#bytesBeforeTransaction = bytes;
     this.#sequences = isOpen ? undefined : [];
     for (let i = 0; i < (isOpen ? 0 : 3); i++) await this.#write();
   }
 
   #expectSame(what: string, [converted = 0, whole = 0]: readonly number[]): void {
-    expect(Math.abs(converted - whole), what).toBeLessThanOrEqual(this.#holeBytesMax);
+    const bound = this.#hasBucket ? this.#abortedBytesMax : this.#holeBytesMax;
+    expect(Math.abs(converted - whole), what).toBeLessThanOrEqual(bound);
   }
 
   async #place(): Promise<{ partition: number; offset: number }> {

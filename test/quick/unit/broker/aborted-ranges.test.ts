@@ -196,3 +196,25 @@ test("the ranges that a repair has aborted are looked at once, not in every pass
 
   expect([ranges.size, seen.size]).toEqual([50, 1]);
 });
+
+test("a size limit in the bucket keeps the records that fit once the aborted ones are deleted", () => {
+  const limits = { segmentBytes: 1 << 15, slabBytes: 1 << 13, tailBytes: 1 << 14 };
+  const node = SimNode.ready(simDisk(), { limits, tuning: { broker: { retentionPassMs: 0 } } });
+  const topicId = node.topic("t");
+  const producer = new SimTransactor(() => node, "p");
+  producer.write(topicId, 0, ["aborted".repeat(500)]);
+  producer.end(false);
+  for (const text of ["one", "two", "three"]) node.produce(topicId, text);
+  const filler = node.topic("filler");
+  for (let i = 0; i < 100; i++) node.produce(filler, "x".repeat(1000));
+  startTiering(node, {});
+  runFor(node, 60_000);
+  expect(node.broker.localStart(topicId, 0)).toBe(4);
+
+  node.good(node.broker.setRetention({ topic: "t", maxBytes: 1000 }));
+  runFor(node, 60_000);
+
+  const { startOffset, bytes } = node.broker.partition(topicId, 0);
+  expect(startOffset).toBe(1);
+  expect(bytes).toBeLessThan(100);
+});

@@ -73,6 +73,8 @@ for (const { name, words, shares, least } of SUITES)
         const env = {
           PATH: `${packages}/bin:${process.env["PATH"]}`,
           PYTHONPATH,
+          // Room for the cause in the line of a failure.
+          COLUMNS: "300",
           REDIS_PORT: `${port}`,
           TEST_BROKER: url,
           TEST_BACKEND: isRedis ? url : `redislike+${url}`,
@@ -89,7 +91,7 @@ for (const { name, words, shares, least } of SUITES)
         const output = readFileSync(log, "utf8");
         // The tests that a broken run never reached would look like differences, without a cause.
         if (exitCode > 1) return `pytest has ended with ${exitCode}:\n${output.slice(-4000)}\n`;
-        return output.match(/^(FAILED|ERROR) .*\n/gm)?.join("") ?? "";
+        return output.match(/^(SUBFAILED|FAILED |ERROR ).*\n/gm)?.join("") ?? "";
       }
       async function passing(system: string): Promise<Set<string>> {
         const file = join(folder, `${system}.passed`);

@@ -1,12 +1,15 @@
-// Loaded before every test file. Under `test/run.ts` it reports what each file costs, and lets the files with programs in
-// Java, which take a processor each while they start, run one at a time.
+// Loaded before every test file. Under `test/run.ts` it reports what each file costs, and keeps the files that need most
+// of the processors apart.
 
 import { afterAll, beforeAll } from "bun:test";
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { runningFile } from "../tiers.ts";
+import { hasAllCases } from "./seeded.ts";
 
 const TURN_MS_MAX = 3_600_000;
+/** No file starts while this one runs: its sixteen workers have deadlines that we cannot stretch. */
+const EXCLUSIVE = "test/nightly/client/celery-suites.test.ts";
 
 /** The processor time of this process, and on Linux of the children that it has waited for. */
 function processorSeconds(): number {
@@ -29,6 +32,17 @@ async function takeTurn(name: string): Promise<Disposable | undefined> {
   }
 }
 
+/** Waits until the running file may start. Returns the lock that it holds until its end. */
+async function waitForStart(run: string): Promise<Disposable | undefined> {
+  if (hasAllCases) {
+    const gate = await takeTurn(`${run}-start`);
+    if (runningFile() === EXCLUSIVE) return gate;
+    gate?.[Symbol.dispose]();
+  }
+  // Programs in Java take a processor each while they start.
+  return runningFile().includes("/java/") ? takeTurn(`${run}-java`) : undefined;
+}
+
 const { TEST_RUN_DIR: folder } = process.env;
 if (folder !== undefined) {
   const rounded = (seconds: number): number => Math.round(seconds * 100) / 100;
@@ -36,9 +50,7 @@ if (folder !== undefined) {
   let turn: Disposable | undefined;
   // In a worker of a parallel run, these two run for each file.
   beforeAll(async () => {
-    turn = runningFile().includes("/java/")
-      ? await takeTurn(`${basename(folder)}-java`)
-      : undefined;
+    turn = await waitForStart(basename(folder));
     startMs = performance.now();
   }, TURN_MS_MAX);
   afterAll(() => {

@@ -84,10 +84,9 @@ for (const { name, words, shares, least } of SUITES)
         const options =
           "-p shard -q --tb=native --show-capture=no --timeout=300 --force-reruns=1 -o python_classes=test_* --continue-on-collection-errors";
         const log = join(folder, `${system}-${share}.log`);
-        const { exitCode } = await $`${python} -m pytest ${options.split(" ")} ${words} &> ${log}`
-          .cwd(folder)
-          .env(env)
-          .nothrow();
+        // One node serves all shares, and would otherwise get no more processor time than each of their processes.
+        const pytest = ["nice", python, "-m", "pytest", ...options.split(" "), ...words];
+        const { exitCode } = await $`${pytest} &> ${log}`.cwd(folder).env(env).nothrow();
         const output = readFileSync(log, "utf8");
         // The tests that a broken run never reached would look like differences, without a cause.
         if (exitCode > 1) return `pytest has ended with ${exitCode}:\n${output.slice(-4000)}\n`;

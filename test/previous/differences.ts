@@ -15,15 +15,7 @@ export interface Difference {
   readonly edited?: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [
-  {
-    file: "test/middle/contract/node-rest.test.ts",
-    test: "the OpenAPI document limits the integers of bodies",
-    lines: ["the example topic has one partition"],
-    edited: "test/suites/http/admin.ts",
-    edits: [['{ name: "orders", partitions: 8 },', '{ name: "orders", partitions: 1 },']],
-  },
-];
+export const DIFFERENCES: readonly Difference[] = [];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
 export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};

@@ -12,7 +12,7 @@ const order = (id: number) => ({ value: expect.stringMatching(new RegExp(`"id": 
 
 /** What each reply contains, by operation id. The deletions in between must leave the story's data. */
 const STORY: Readonly<Record<string, object>> = {
-  createTopic: { topic: "orders", partitions: 1 },
+  createTopic: { topic: "orders", partitions: 8 },
   deleteTopic: { error: "topic_not_found", topic: "scratch" },
   produce: { partition: 0, offset: 0 },
   produceNdjson: { count: 1 },

@@ -265,7 +265,7 @@ export function adminTests(client: () => ContractClient): void {
 
       expect([schema, example]).toEqual([
         { $ref: "#/components/schemas/CreateTopicRequest" },
-        { name: "orders", partitions: 1 },
+        { name: "orders", partitions: 8 },
       ]);
       expect(components.schemas.CreateTopicRequest.properties.partitions).toMatchObject({
         type: "integer",

@@ -1,5 +1,6 @@
 // The values that Swagger UI prefills. From the top of its page to the bottom they tell one story: orders are written and
 // paid, the group `billing` reads them, the queue `shipping` hands them out, and queries add them up.
+// All orders are in partition 0, where a topic's first record without a key goes.
 
 import type { RouteDoc } from "../route.ts";
 
@@ -23,7 +24,7 @@ const ORDERS = { topic: "orders", limit: "all" };
 /** Example request bodies by OpenAPI operation id. */
 export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   configureTopic: { settings: { "max.message.bytes": null } },
-  createTopic: { name: "orders", partitions: 1 },
+  createTopic: { name: "orders", partitions: 8 },
   abortKafkaTransaction: { transactional_id: "orders-sink-0" },
   claimBucket: {},
   commit: { topic: "orders", group: "billing", offsets: { 0: 0 } },
@@ -36,7 +37,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   discardJobs: { key: "customer-7" },
   redriveQueue: { key: "customer-7" },
   redrive: { from: "failed" },
-  setSchedule: { at_ms: 4_102_444_800_000, value: { ...ORDER, id: 18, price: 2 } },
+  setSchedule: { at_ms: 4_102_444_800_000, partition: 0, value: { ...ORDER, id: 18, price: 2 } },
   deleteBefore: { topic: SCRATCH, partition: 0, before_offset: 1 },
   setRetention: { topic: "orders", ttl_ms: 604_800_000 },
   collect: { max_age_ms: 604_800_000 },
@@ -60,7 +61,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   produceBatch: { records: [{ key: "16", value: { order_id: 16, amount: 5 } }] },
   transact: {
     expect: [{ kv: "jobs/17", cas: 0 }],
-    produce: [{ topic: "orders", key: "17", value: { ...ORDER, id: 17 } }],
+    produce: [{ topic: "orders", partition: 0, key: "17", value: { ...ORDER, id: 17 } }],
     kv: [{ op: "put", key: "jobs/17", value: "done" }],
   },
   createToken: { access: "read", topics: "orders*", ttl_s: 600 },

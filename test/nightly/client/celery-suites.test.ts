@@ -57,6 +57,9 @@ for (const { name, words, shares, least } of SUITES)
         join(folder, "site/sitecustomize.py"),
         `import ayder.celery, celery.app.backends as it\nit.BACKEND_ALIASES["redislike"] = "ayder.celery:Backend"`,
       );
+      // The cached command names the Python that installed it, which may be gone.
+      const command = `#!/bin/sh\nexec '${python}' -m celery "$@"`;
+      writeFileSync(join(folder, "site/bin/celery"), command, { mode: 0o755 });
       const free = [...freePorts("127.0.0.1", 2 * shares)];
       await using node = await startNode({ dataDir: testDirectory() });
 
@@ -71,7 +74,7 @@ for (const { name, words, shares, least } of SUITES)
           ? `redis://127.0.0.1:${port}/0`
           : `ayder://:dev@${new URL(node.url).host}/s${share}`;
         const env = {
-          PATH: `${packages}/bin:${process.env["PATH"]}`,
+          PATH: `${folder}/site/bin:${process.env["PATH"]}`,
           PYTHONPATH,
           // Room for the cause in the line of a failure.
           COLUMNS: "300",

@@ -1,12 +1,27 @@
-// The three tiers of tests. A file's folder is its tier, and each tier has a budget of processor time.
+// The tiers and the nightly jobs. A test file is `test/TIER/SUBJECT/…`, and its subject decides its job.
 
 import { statSync } from "node:fs";
 import { join, relative } from "node:path";
 
 const ROOT = join(import.meta.dir, "..");
 
-/** The processor seconds that the files of a tier may take together, by `costs.json`. */
-export const BUDGETS = { quick: 150, middle: 1830, nightly: 5200 } as const;
+/** A job runs its subjects in all tiers, so that the night gives fresh seeds to the quick and middle tests too. */
+export const JOBS: Readonly<Record<string, readonly string[]>> = {
+  units: ["unit", "*.test.ts"],
+  simulators: ["sim", "property", "raft"],
+  clusters: ["cluster"],
+  storage: ["backup", "bucket", "fault", "kv", "topics"],
+  api: ["cli", "console", "contract", "http", "queries"],
+  clients: ["client", "queues"],
+  kafka: ["kafka/*.test.ts"],
+  packaging: ["packaging"],
+  outside: ["outside", "kafka/java"],
+  long: ["long"],
+  benchmarks: ["bench"],
+};
+
+/** Each of their files needs both processors, and has deadlines that we cannot stretch. */
+export const SERIAL_JOBS = ["outside", "long"];
 
 /** The only quick files that start nodes: they prove the main job on the binary. */
 const ON_THE_BINARY = [
@@ -15,10 +30,6 @@ const ON_THE_BINARY = [
   "test/quick/fault/kill-loop.test.ts",
   "test/quick/kafka/records.test.ts",
 ];
-
-/** The most processor seconds of a quick file, and the files that may take more. */
-export const QUICK_FILE_SECONDS_MAX = 5;
-export const LARGE_QUICK_FILES = [...ON_THE_BINARY, "test/quick/sim/first-seeds.test.ts"];
 
 /** The test file that is running, relative to the project's root. */
 export const runningFile = (): string => relative(ROOT, Bun.main);
@@ -39,4 +50,12 @@ export function filesOf(path: string): string[] {
     .map((file) => relative(ROOT, join(place, file)))
     .filter((file) => kind !== undefined && !file.startsWith("test/artefacts/"))
     .sort();
+}
+
+/** The test files of a nightly job; none if there is no such job. */
+export function filesOfJob(job: string): string[] {
+  const patterns = (JOBS[job] ?? []).map(
+    (subject) => new Bun.Glob(`test/{quick,middle,nightly}/{${subject},${subject}/**}`),
+  );
+  return filesOf("test").filter((file) => patterns.some((pattern) => pattern.match(file)));
 }

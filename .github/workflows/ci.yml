@@ -34,7 +34,7 @@ jobs:
         with:
           go-version: stable
           cache: false
-      # With it, `.ci/run` installs Helm and MinIO.
+      # With it, `.ci/install` installs Helm and MinIO.
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

@@ -1,4 +1,4 @@
-# Runs every test with all its cases and fresh seeds, in parts of under an hour. A skipped test fails its part, and so a release.
+# Runs every test with all its cases and fresh seeds, in the jobs of test/tiers.ts. A skipped test fails its job, and so a release.
 name: Nightly
 
 on:
@@ -11,11 +11,24 @@ permissions:
   contents: read
 
 jobs:
-  part:
+  job:
     strategy:
       fail-fast: false
       matrix:
-        part: [1/3, 2/3, 3/3]
+        job:
+          [
+            units,
+            simulators,
+            clusters,
+            storage,
+            api,
+            clients,
+            kafka,
+            packaging,
+            outside,
+            long,
+            benchmarks,
+          ]
     uses: ./.github/workflows/ci.yml
     with:
-      arguments: --nightly ${{ matrix.part }}
+      arguments: --nightly ${{ matrix.job }}

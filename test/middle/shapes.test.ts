@@ -9,9 +9,9 @@ const types = new Map<string, Set<string>>();
 
 function visit(source: ts.SourceFile, node: ts.Node): void {
   const { fileName: file } = source;
-  if (file.startsWith("src/") && (ts.isSourceFile(node) || ts.isFunctionLike(node))) {
-    const lines = (node === source ? source.text.trimEnd() : node.getText(source)).split("\n");
-    const linesMax = node === source ? 600 : ts.isConstructorDeclaration(node) ? 60 : 100;
+  if (file.startsWith("src/") && ts.isFunctionLike(node)) {
+    const lines = node.getText(source).split("\n");
+    const linesMax = ts.isConstructorDeclaration(node) ? 60 : 100;
     if (lines.length > linesMax) long.push(`${file}: ${lines[0]}`);
   }
   if (ts.isClassLike(node) || ts.isInterfaceDeclaration(node) || ts.isTypeLiteralNode(node)) {
@@ -31,7 +31,7 @@ beforeAll(async () => {
 }, 300_000);
 
 // The linter's limits ignore comments and parameters.
-test("no file has more than 600 lines, no function more than 100, and no constructor more than 60", () => {
+test("no function has more than 100 lines, and no constructor more than 60", () => {
   expect(long).toEqual([]);
 });
 

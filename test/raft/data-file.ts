@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { isAvailable } from "../support/available.ts";
 
-const DATA = process.env["ETCD_RAFT_DATA"] ?? "";
+const DATA = join(import.meta.dir, "../../.tools/etcd-raft");
 /** Matches text that occurs only in etcd's scenarios with joint consensus. Ayder's Raft changes one voter at a time. */
 const JOINT =
   /enter-joint|cfgj=|VotersOutgoing:\[\d|&&\(|^propose-conf-change \d+.*\n[vlr]\d+ [vlr]/m;
@@ -13,7 +13,7 @@ const JOINT =
 /** Reads a folder of etcd's test data, except files with joint consensus. If the data is missing, returns one placeholder file. */
 export function dataFilesIn(folder: string): { isAbsent: boolean; files: [string, string][] } {
   const path = join(DATA, folder);
-  if (!isAvailable("the scenarios of etcd (test/raft/README.md)", DATA !== "" && existsSync(path)))
+  if (!isAvailable("the scenarios of etcd (.ci/install)", existsSync(path)))
     return { isAbsent: true, files: [["(the data is not here)", ""]] };
   const files = readdirSync(path)
     .sort()

@@ -14,8 +14,5 @@ export function isAvailable(need: string, condition: boolean): boolean {
 export const hasTools = (...tools: readonly string[]): boolean =>
   tools.map((tool) => isAvailable(tool, Bun.which(tool) !== null)).every(Boolean);
 
-/** The only need that a complete run may lack. */
-export const LONG_RUN = "BIG=1 for long tests";
-
-/** Whether to run the long tests, too (`BIG=1`). */
-export const isLongRun = isAvailable(LONG_RUN, process.env["BIG"] === "1");
+/** Whether tests use their larger sizes (`BIG=1`). It never decides whether a test runs. */
+export const isLongRun = process.env["BIG"] === "1";

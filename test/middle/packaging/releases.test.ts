@@ -101,7 +101,7 @@ const contentOf = async (url: string) => ({
 /** Listing them starts the program once for each command, so all releases share the list. */
 let currentCommands: ReturnType<typeof commandNames> | undefined;
 
-for (const release of hasAllCases ? RELEASES : [RELEASES[0], ...RELEASES.slice(-2)])
+for (const release of hasAllCases ? RELEASES : RELEASES.slice(-1))
   describe.if(release.isBuilt)(`release ${release.version}`, () => {
     let folder: string;
     let clean: () => void;

@@ -4,7 +4,6 @@ import { expect, test } from "bun:test";
 import { openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
-import { isLongRun } from "../../support/available.ts";
 import { celeryPackages, OLDEST, PACKAGE, pathWithWheel } from "../../support/celery/install.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { fromPip, python } from "../../support/packages.ts";
@@ -45,7 +44,7 @@ async function shopOn(urls: string[], more = {}) {
   };
 }
 
-test.if(isLongRun && packages !== "")(
+test.if(packages !== "")(
   "3,000 tasks and 100 chords outlast kills of leaders, children and workers",
   async () => {
     await using cluster = await startCluster();

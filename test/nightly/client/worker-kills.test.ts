@@ -1,8 +1,7 @@
-// With `BIG=1`: the `ayder-worker` of the installed tarball and wheel runs sound tasks beside bad ones on three nodes, while a
+// The `ayder-worker` of the installed tarball and wheel runs sound tasks beside bad ones on three nodes, while a
 // child, the parent and the leader are killed, and a deployment replaces the worker.
 
 import { expect, test } from "bun:test";
-import { isLongRun } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { waitUntil } from "../../support/process/node.ts";
@@ -15,7 +14,7 @@ const OPTIONS = `--processes 4 --lease ${LEASE_MS / 1000} --stop-timeout 1 --gra
 const ENV = { ATTEMPTS: "4", NODE_OPTIONS: "--max-old-space-size=96" };
 
 for (const { title, isThere, install, heapReason } of LANGUAGES)
-  test.if(isLongRun && isThere)(
+  test.if(isThere)(
     `${title} stores each of 2,000 tasks once, and only the bad ones die`,
     async () => {
       const client = await install.packaged(testDirectory());

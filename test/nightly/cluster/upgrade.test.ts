@@ -4,7 +4,6 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { FEATURE, FEATURE_LEVEL } from "../../../src/base/model/features.ts";
 import { Ayder, type Message } from "../../../src/client/client/mod.ts";
-import { isLongRun } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { ClusterLoad } from "../../support/load/cluster.ts";
 import { type Cluster, type ClusterNode, makeCluster } from "../../support/process/cluster.ts";
@@ -100,12 +99,7 @@ async function setSchedules(cluster: Cluster): Promise<() => Promise<void>> {
   };
 }
 
-const isCommon = (release) =>
-  release === RELEASES[0] ||
-  release === RELEASES.at(-1) ||
-  release === RELEASES.findLast(({ featureLevel }) => featureLevel < FEATURE_LEVEL);
-
-for (const release of isLongRun ? RELEASES : RELEASES.filter(isCommon))
+for (const release of RELEASES)
   describe.if(release.isBuilt)(`from ${release.version}`, () => {
     test("a cluster is upgraded node by node, the leader last: nothing is lost, and a topic grows afterwards", async () => {
       const running = await previousCluster(release);

@@ -3,7 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { Browser, Page } from "playwright-core";
-import { hasTools, isLongRun } from "../../support/available.ts";
+import { hasTools } from "../../support/available.ts";
 import {
   artefact,
   launchBrowser,
@@ -54,48 +54,45 @@ describe.if(hasTools("chromium"))("the page of the sandbox, in Chromium", () => 
     });
   });
 
-  test.if(isLongRun)(
-    "visitors can test three nodes, produce, consume and commit with the keyboard alone, in dark mode",
-    async () => {
-      await open({ colorScheme: "dark" }, async (page) => {
-        const { keyboard } = page;
-        const focused = (): Promise<string> =>
-          page.evaluate("document.activeElement.name || document.activeElement.textContent.trim()");
-        const tabTo = async (name: string): Promise<void> => {
-          for (let i = 0; i < 40; i++) {
-            if ((await focused()) === name) return;
-            await keyboard.press("Tab");
-          }
-          throw new Error(`The keyboard does not come to ${name}`);
-        };
-        await tabTo("nodes");
-        await keyboard.press("ArrowDown");
-        await tabTo("Run crash test");
-        const outline = "getComputedStyle(document.activeElement).outlineStyle";
-        expect(await page.evaluate(outline)).toBe("solid");
-        await keyboard.press("Enter");
-        await page.getByText("Nothing was lost").waitFor();
-        expect(await focused()).toBe("Run crash test");
-        expect(await page.getByText(/SIGKILL to node[123]/).count()).toBe(2);
+  test("visitors can test three nodes, produce, consume and commit with the keyboard alone, in dark mode", async () => {
+    await open({ colorScheme: "dark" }, async (page) => {
+      const { keyboard } = page;
+      const focused = (): Promise<string> =>
+        page.evaluate("document.activeElement.name || document.activeElement.textContent.trim()");
+      const tabTo = async (name: string): Promise<void> => {
+        for (let i = 0; i < 40; i++) {
+          if ((await focused()) === name) return;
+          await keyboard.press("Tab");
+        }
+        throw new Error(`The keyboard does not come to ${name}`);
+      };
+      await tabTo("nodes");
+      await keyboard.press("ArrowDown");
+      await tabTo("Run crash test");
+      const outline = "getComputedStyle(document.activeElement).outlineStyle";
+      expect(await page.evaluate(outline)).toBe("solid");
+      await keyboard.press("Enter");
+      await page.getByText("Nothing was lost").waitFor();
+      expect(await focused()).toBe("Run crash test");
+      expect(await page.getByText(/SIGKILL to node[123]/).count()).toBe(2);
 
-        await tabTo("value");
-        await tabTo("Produce");
-        await keyboard.press("Enter");
-        await page.getByText(/On disk at offset 0 of partition [01]/).waitFor();
-        const said = await page.getByText(/On disk at offset/).textContent();
-        await tabTo("partition");
-        await keyboard.press("ControlOrMeta+A");
-        await keyboard.type(/partition (\d)/.exec(said ?? "")?.[1] ?? "");
-        await tabTo("Consume");
-        await keyboard.press("Enter");
-        await page.locator("#records").getByText('{"item":"widget"}', { exact: true }).waitFor();
-        await tabTo("Commit 0");
-        await keyboard.press("Enter");
-        await page.getByText("g1: committed 0, lag 0").waitFor();
-        await page.screenshot({ path: artefact("sandbox-dark.png"), fullPage: true });
-      });
-    },
-  );
+      await tabTo("value");
+      await tabTo("Produce");
+      await keyboard.press("Enter");
+      await page.getByText(/On disk at offset 0 of partition [01]/).waitFor();
+      const said = await page.getByText(/On disk at offset/).textContent();
+      await tabTo("partition");
+      await keyboard.press("ControlOrMeta+A");
+      await keyboard.type(/partition (\d)/.exec(said ?? "")?.[1] ?? "");
+      await tabTo("Consume");
+      await keyboard.press("Enter");
+      await page.locator("#records").getByText('{"item":"widget"}', { exact: true }).waitFor();
+      await tabTo("Commit 0");
+      await keyboard.press("Enter");
+      await page.getByText("g1: committed 0, lag 0").waitFor();
+      await page.screenshot({ path: artefact("sandbox-dark.png"), fullPage: true });
+    });
+  });
 
   test("the page fits a window of 400 pixels", async () => {
     await open({ colorScheme: "light", viewport: NARROW }, async (page) => {

@@ -1,8 +1,7 @@
-// Large logs: many segments with several kills, and with `BIG=1` a log of more than 4 GiB, whose positions do not fit into
+// Large logs: many segments with several kills, and a log of more than 4 GiB, whose positions do not fit into
 // 32 bits.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { isLongRun } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { LogOracle, recordValue, recordValues } from "../../support/judge/log-oracle.ts";
 import { preparedSegments, sizeOf } from "../../support/process/data-directory.ts";
@@ -62,7 +61,7 @@ test("a hundred segments keep every record at its offset through four kills", as
   );
 });
 
-test.if(isLongRun)(
+test(
   "a log of more than 4 GiB keeps its first and last records after a kill",
   async () => {
     const dataDir = testDirectory();

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { createDebianPackage } from "../../../packaging/debian.ts";
 import { NOTICES_FILE, SBOM_FILE } from "../../../packaging/third-party.ts";
-import { hasTools, isAvailable, isLongRun } from "../../support/available.ts";
+import { hasTools, isAvailable } from "../../support/available.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
@@ -44,14 +44,11 @@ describe.if(canPackage)("the Debian package", () => {
     for (const name of [NOTICES_FILE, SBOM_FILE]) expect(text).toContain(`/doc/ayder/${name}`);
   });
 
-  test.if(isLongRun && hasTools("lintian"))(
-    "lintian finds neither errors nor warnings",
-    async () => {
-      const { status, text } = await run("lintian", "--allow-root", "--fail-on", "warning", path);
+  test.if(hasTools("lintian"))("lintian finds neither errors nor warnings", async () => {
+    const { status, text } = await run("lintian", "--allow-root", "--fail-on", "warning", path);
 
-      expect(status, text).toBe(0);
-    },
-  );
+    expect(status, text).toBe(0);
+  });
 
   test.if(hasTools("systemd-analyze"))("systemd accepts the service", async () => {
     const unit = join(directory, "ayder.service");
@@ -66,16 +63,11 @@ describe.if(canPackage)("the Debian package", () => {
   });
 
   const canBoot =
-    isLongRun &&
-    hasTools("systemd-nspawn", "nsenter") &&
-    isAvailable("root", process.getuid?.() === 0);
-  test.if(isLongRun && canBoot)(
-    "its service keeps all records until the package is purged",
-    async () => {
-      const { status, text } = await run(join(ROOT, "test/debian-package.sh"), path);
+    hasTools("systemd-nspawn", "nsenter") && isAvailable("root", process.getuid?.() === 0);
+  test.if(canBoot)("its service keeps all records until the package is purged", async () => {
+    const { status, text } = await run(join(ROOT, "test/debian-package.sh"), path);
 
-      expect(status, text).toBe(0);
-      expect(text).toContain("DEBIAN PACKAGE: ALL GOOD");
-    },
-  );
+    expect(status, text).toBe(0);
+    expect(text).toContain("DEBIAN PACKAGE: ALL GOOD");
+  });
 });

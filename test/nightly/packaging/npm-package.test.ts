@@ -17,7 +17,7 @@ import packageFile from "../../../package.json" with { type: "json" };
 import { packForRegistry } from "../../../packaging/tarball.ts";
 import { NOTICES_FILE, SBOM_FILE } from "../../../packaging/third-party.ts";
 import { EXIT_CODES } from "../../../src/base/lib/fatal.ts";
-import { hasTools, isAvailable, isLongRun } from "../../support/available.ts";
+import { hasTools, isAvailable } from "../../support/available.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { processesOf } from "../../support/process/processes-of.ts";
@@ -88,7 +88,7 @@ describe.if(hasNpm)("the npm package", () => {
     {
       name: "tarball without scripts",
       words: [tarball, "--ignore-scripts"],
-      isPossible: isLongRun,
+      isPossible: true,
     },
     { name: "git URL", words: [`git+file://${ROOT}`], isPossible: hasGit },
   ];

@@ -1,9 +1,9 @@
 // Runs test/smoke.sh on a node, on a node that the script kills, on a cluster whose leader is killed, and on faulty nodes, whose
-// faults it must find. `SMOKE_ROUNDS=50` is the long run; `BIG=1` tries every fault.
+// faults it must find. `SMOKE_ROUNDS=50` is the long run.
 
 import { describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { hasTools, isLongRun } from "../../support/available.ts";
+import { hasTools } from "../../support/available.ts";
 import { LIES, type Lie, lyingProxy } from "../../support/defects/lying-proxy.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import { startCluster } from "../../support/process/cluster.ts";
@@ -34,7 +34,7 @@ async function smoke(
 }
 
 describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
-  test.if(isLongRun)(
+  test(
     "passes twice on the same node",
     async () => {
       const dataDir = testDirectory();
@@ -114,7 +114,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
     says_synced_false: "every write is sealed, durable and synced",
   };
 
-  test.if(isLongRun)(
+  test(
     "fails on a node that drops a record and that loses all data in a kill",
     async () => {
       const path = testDirectory();
@@ -137,7 +137,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
     TEST_MS_MAX,
   );
 
-  test.if(isLongRun).each([...LIES])(
+  test.each([...LIES])(
     "fails on a node that %s",
     async (lie) => {
       const dataDir = testDirectory();

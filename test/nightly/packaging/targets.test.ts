@@ -5,7 +5,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { compile, findLiburing } from "../../../build.ts";
-import { hasTools, isAvailable, isLongRun } from "../../support/available.ts";
+import { hasTools, isAvailable } from "../../support/available.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
@@ -20,7 +20,6 @@ const TARGETS: Readonly<Record<string, readonly string[]>> = {
 };
 
 const canRun = (target: string, tools: readonly string[]): boolean =>
-  isLongRun &&
   process.arch === "x64" &&
   isAvailable(
     "all executables (bun build.ts --all)",
@@ -43,24 +42,20 @@ describe("executables", () => {
     );
   }
 
-  test.if(isLongRun)(
-    "are identical when they are built twice",
-    async () => {
-      const path = testDirectory();
-      const entry = join(ROOT, "src/main.ts");
-      const library = await findLiburing("x64");
-      const sums: string[] = [];
-      for (const place of ["one", "other"]) {
-        // The bytes of a compiled executable depend on its file name, but not on its directory.
-        const outfile = join(path, place, "ayder");
-        await compile({ entry, target: "linux-x64", library, outfile });
-        sums.push(
-          new Bun.CryptoHasher("sha256").update(await Bun.file(outfile).bytes()).digest("hex"),
-        );
-      }
+  test("are identical when they are built twice", async () => {
+    const path = testDirectory();
+    const entry = join(ROOT, "src/main.ts");
+    const library = await findLiburing("x64");
+    const sums: string[] = [];
+    for (const place of ["one", "other"]) {
+      // The bytes of a compiled executable depend on its file name, but not on its directory.
+      const outfile = join(path, place, "ayder");
+      await compile({ entry, target: "linux-x64", library, outfile });
+      sums.push(
+        new Bun.CryptoHasher("sha256").update(await Bun.file(outfile).bytes()).digest("hex"),
+      );
+    }
 
-      expect(sums[0]).toBe(sums[1] ?? "");
-    },
-    300_000,
-  );
+    expect(sums[0]).toBe(sums[1] ?? "");
+  }, 300_000);
 });

@@ -1,4 +1,4 @@
-// Uses `ayder/testing` from the unpacked npm package, on Node and Bun. With `BIG=1`, also under Vitest and Jest.
+// Uses `ayder/testing` from the unpacked npm package, on Node and Bun, also under Vitest and Jest.
 
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { $ } from "bun";
 import { buildPackage } from "../../../packaging/npm.ts";
-import { hasTools, isLongRun } from "../../support/available.ts";
+import { hasTools } from "../../support/available.ts";
 import { waitUntil } from "../../support/process/node.ts";
 import { processesOf } from "../../support/process/processes-of.ts";
 
@@ -172,7 +172,7 @@ describe.if(hasTools("node"))("ayder/testing", () => {
     expect(await run(join(ROOT, "node_modules", tsc), ...flags.split(" "), ...files)).toBe("");
   });
 
-  test.if(isLongRun && hasTools("npm"))(
+  test.if(hasTools("npm"))(
     "the page's tests pass under Vitest and Jest with their defaults",
     async () => {
       // In the folder above the application, where npm leaves the unpacked package alone.

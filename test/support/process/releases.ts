@@ -3,6 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { isAvailable } from "../available.ts";
+import { hasAllCases } from "../seeded.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 
@@ -18,9 +19,12 @@ export interface Release {
 export const RELEASES: readonly Release[] = readFileSync(join(ROOT, "test/releases.txt"), "utf8")
   .split("\n")
   .filter((line) => /^\d/.test(line))
-  .map((line) => {
+  .map((line, at, lines) => {
     const [version = "", commit = "", level] = line.split(" ");
     const binary = join(ROOT, `dist/ayder-${version}`);
-    const isBuilt = isAvailable(`release ${version} (test/build-previous.sh)`, existsSync(binary));
+    const isBuilt = existsSync(binary);
+    // A commit's run builds only the last release.
+    if (hasAllCases || at === lines.length - 1)
+      isAvailable(`release ${version} (test/build-previous.sh)`, isBuilt);
     return { version, commit, featureLevel: Number(level), program: [binary], isBuilt };
   });

@@ -3,7 +3,7 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import { hasTools, isLongRun } from "../../../support/available.ts";
+import { hasTools } from "../../../support/available.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
 import {
   hasJava,
@@ -163,7 +163,7 @@ for (const { name, isThere, start, assignors } of CLIENTS)
       expect(seen().moves).toBe(before + 4);
     });
 
-    test.each(isLongRun ? assignors : assignors.slice(-1))(
+    test.each(assignors)(
       "while a group with %s moves to the consumer protocol and back",
       async (assignor) => {
         await using scene = await startScene(start);

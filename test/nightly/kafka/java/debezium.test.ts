@@ -3,7 +3,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { join } from "node:path";
 import { blockOf, propertiesOf } from "../../../kafka/java/engines-page.ts";
-import { isLongRun } from "../../../support/available.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
 import { hasJava, jarsOf, startJava } from "../../../support/java.ts";
 import { hasPostgres, startPostgres } from "../../../support/postgres.ts";
@@ -128,7 +127,7 @@ function startRegistry(post: (path: string, body: object) => Promise<unknown>) {
   return { schemas, settings, [Symbol.asyncDispose]: () => server.stop(true) };
 }
 
-describe.if(hasJava() && hasPostgres() && isLongRun)("Debezium", () => {
+describe.if(hasJava() && hasPostgres())("Debezium", () => {
   test("each change is there once across a kill of the leader, and the query agrees with PostgreSQL", async () => {
     await using scene = await startScene({
       ...propertiesOf("debezium"),

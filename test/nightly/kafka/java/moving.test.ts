@@ -6,7 +6,6 @@ import { DESCRIBE_CONFIGS } from "../../../../src/server/kafka/admin/settings.ts
 import { CREATE_TOPICS } from "../../../../src/server/kafka/admin/topics.ts";
 import { FIND_COORDINATOR } from "../../../../src/server/kafka/groups/membership.ts";
 import { OFFSET_COMMIT, OFFSET_FETCH } from "../../../../src/server/kafka/groups/offsets.ts";
-import { isLongRun } from "../../../support/available.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
 import { hasJava, jarsOf, startJava } from "../../../support/java.ts";
 import { KAFKA_ENV, KafkaClient, kafkaPort, only } from "../../../support/kafka.ts";
@@ -37,7 +36,7 @@ async function fill(client: KafkaClient): Promise<void> {
   });
 }
 
-test.if(hasJava() && isLongRun).each(["to Ayder", "back to Kafka"])(
+test.if(hasJava()).each(["to Ayder", "back to Kafka"])(
   "MirrorMaker copies %s",
   async (direction) => {
     const { path, clean } = temporaryDirectory();

@@ -5,7 +5,6 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DELETE_RECORDS } from "../../../../src/server/kafka/admin/records.ts";
 import { blockOf, propertiesOf } from "../../../kafka/java/engines-page.ts";
-import { isLongRun } from "../../../support/available.ts";
 import { temporaryDirectory } from "../../../support/disk/real-disk.ts";
 import {
   hasJava,
@@ -80,7 +79,7 @@ async function startScene() {
   return Object.assign(stack.move(), { path, url: node.url, client, write, options });
 }
 
-describe.if(hasJava() && isLongRun)("Spark", () => {
+describe.if(hasJava())("Spark", () => {
   test("a batch has each committed record once, and waits for an open transaction only without read_committed", async () => {
     await using scene = await startScene();
     await scene.write(0, numbers(0, 500));

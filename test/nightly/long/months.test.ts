@@ -16,15 +16,11 @@ import { startMinio } from "../../support/process/minio.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { runCommand, SMALL_SEGMENTS, startNode, waitUntil } from "../../support/process/node.ts";
 import { readAll } from "../../support/process/node-client.ts";
-import { hasAllCases } from "../../support/seeded.ts";
 
 const DAYS = Number(process.env["DAYS"] ?? 60);
 /** No task dies in the last days, so that retention ends the problem of dead jobs. */
 const GOOD_DAYS = 8;
-const canRun =
-  hasTools("minio", "cc") &&
-  isAvailable("AYDER_PYTHON", python !== "") &&
-  isAvailable("ALL_CASES=1", hasAllCases);
+const canRun = hasTools("minio", "cc") && isAvailable("AYDER_PYTHON", python !== "");
 
 async function liveDay({ cluster, minio, place, time, brokers }, day) {
   time.skip(0);

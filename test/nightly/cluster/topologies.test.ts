@@ -2,7 +2,6 @@
 
 import { setDefaultTimeout } from "bun:test";
 import { contractSuite } from "../../suites/http.ts";
-import { isLongRun } from "../../support/available.ts";
 import { startShipped } from "../../support/process/shipped-clusters.ts";
 
 setDefaultTimeout(300_000);
@@ -12,7 +11,7 @@ const SHIPPED = [
   ["Kubernetes", "2"],
 ] as const;
 
-for (const [kind, RF_HTTP_THREADS] of SHIPPED.slice(isLongRun ? 0 : 1))
+for (const [kind, RF_HTTP_THREADS] of SHIPPED)
   contractSuite(
     `HTTP through a follower of the ${kind} cluster, with ${RF_HTTP_THREADS} HTTP threads`,
     async ({ RF_BEARER_TOKENS = "" }) => {

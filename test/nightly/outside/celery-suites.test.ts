@@ -10,7 +10,6 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { python } from "../../support/packages.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { startNode } from "../../support/process/node.ts";
-import { hasAllCases } from "../../support/seeded.ts";
 
 /** The tests that pass only on Redis, with the reason. */
 const DIFFERENCES: Record<string, string> = {
@@ -38,8 +37,7 @@ const SUITES = [
   },
 ];
 
-// They take seven minutes, which the daily share of the nightly tier cannot spare.
-const packages = hasAllCases ? await celeryPackages() : "";
+const packages = await celeryPackages();
 
 for (const { name, words, shares, least } of SUITES)
   test.if(packages !== "" && hasTools("redis-server"))(

@@ -10,7 +10,6 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
 import { fromPip, python } from "../../support/packages.ts";
 import { startNode } from "../../support/process/node.ts";
-import { hasAllCases } from "../../support/seeded.ts";
 
 /** A test that does not pass: its outcome, the reason, and for a failure the text that shows this reason. */
 type Difference = readonly ["SKIP", string] | readonly ["FAIL", string, string];
@@ -64,9 +63,8 @@ const SUPPORT = join(import.meta.dir, "../../support/kafka-suites");
 const SECRET = "the-secret-of-the-client-suites-0123";
 const SUITE_MS_MAX = 900_000;
 
-const packages = hasAllCases ? await fromPip("kafka-suites", PINS) : "";
+const packages = await fromPip("kafka-suites", PINS);
 const hasFranzGo =
-  hasAllCases &&
   hasTools("go") &&
   isAvailable(
     "the module of franz-go",

@@ -7,14 +7,16 @@ import { ERROR_CODES } from "../../src/base/model/errors.ts";
 import { anchor } from "../../src/server/manual/anchor.ts";
 
 /** The code that must not read a clock, use random numbers, do I/O or wait. */
-const PURE_FILES = "{engine,query/operators}/**/*.ts";
+const PURE = /^(engine|query\/operators)\//;
 /** The folders that wait for the disk and for the bucket, and are therefore exempt (ARCHITECTURE.md). */
 const MAY_WAIT = /^engine\/(log\/read|bucket)\//;
 const IMPURE =
   /\bDate\.now\(|\bMath\.random\(|\bperformance\.|\bsetTimeout\b|\bsetInterval\b|\basync\b|\bawait\b|\bBun\.|\bprocess\.|"node:|"bun[":]/;
 
 /** The broker may wait, but only with a term: what it knew before a wait is void once the leader has changed. */
-const WITHIN_TERM = /\basync\b|\bawait term\.(?:after|settled)\(/g;
+const WITHIN_TERM = /\basync\b|#await\b|\bawait term\.(?:after|settled)\(/g;
+/** Functions that only read records wait for the disk directly, because its bytes are valid only until the next wait. */
+const PLAIN_READ = /\bawait (?:batch\b|this\.record\()/g;
 
 /** Modules whose thresholds the simulators randomise. Each threshold must be a field of the module's `tuning.ts`. */
 const TUNED_MODULES = ["raft", "topics", "kv", "log", "replica", "broker"];
@@ -58,13 +60,16 @@ const FORMAT_LIMITS = [
 const IMPORT = /\b(?:from|import)\s*\(?\s*"(\.[^"]+)"/g;
 const REPLY_TYPES = /^import type \{[^}]*\} from "[./]+\/http\/schemas\/[\w-]+\.ts";$/gm;
 
-const filesOf = async (pattern: string, root = "."): Promise<string[]> =>
-  (await Array.fromAsync(new Bun.Glob(pattern).scan({ cwd: root, dot: false }))).sort();
+async function filesOf(pattern: string, root = "."): Promise<string[]> {
+  const files = await Array.fromAsync(new Bun.Glob(pattern).scan({ cwd: root, dot: false }));
+  if (files.length === 0) throw new Error(`${pattern} matches no file, so nothing is checked`);
+  return files.sort();
+}
 /** The project's files. They are listed without git, which a source archive does not come with. */
 const tracked = [
   ...(await filesOf("*")),
   ...(await filesOf("{src,test,bench,docs,packaging}/**")),
-  ".ci/run",
+  ...(await filesOf("*", ".ci")).map((name) => `.ci/${name}`),
 ].filter((path) => !path.startsWith("test/artefacts/") && path !== "package-lock.json");
 const textOf = (path: string): Promise<string> => Bun.file(path).text();
 /** Strips comments from source code, so that comments may mention forbidden constructs. */
@@ -153,11 +158,13 @@ describe("services", () => {
 
   test("the deterministic modules use no clock, random numbers, I/O or timers", async () => {
     const wrong: string[] = [];
-    for (const file of await filesOf(PURE_FILES, "src")) {
-      if (MAY_WAIT.test(file)) continue;
+    for (const file of await filesOf("**/*.ts", "src")) {
+      if (!PURE.test(file) || MAY_WAIT.test(file)) continue;
       const code = codeOf(await textOf(join("src", file)));
       const found = IMPURE.exec(
-        placeOf(file).name === "broker" ? code.replace(WITHIN_TERM, "") : code,
+        placeOf(file).name === "broker"
+          ? code.replace(WITHIN_TERM, "").replace(PLAIN_READ, "")
+          : code,
       );
       if (found !== null) wrong.push(`${file}: ${found[0]}`);
     }
@@ -194,7 +201,7 @@ describe("services", () => {
 });
 
 describe("files", () => {
-  test("every source file opens with a comment of one to six lines", async () => {
+  test("every source file opens with a comment", async () => {
     const wrong: string[] = [];
     for (const file of tracked.filter((path) =>
       /^(src|test|bench)\/.*\.ts$|^build\.ts$/.test(path),
@@ -300,6 +307,6 @@ describe("documents", () => {
 
   test("every error code has a heading in the reference", async () => {
     const reference = await textOf("docs/reference/errors.md");
-    expect(ERROR_CODES.filter((code) => !reference.includes(`${code}`))).toEqual([]);
+    expect(ERROR_CODES.filter((code) => !reference.includes(`\n## ${code}\n`))).toEqual([]);
   });
 });

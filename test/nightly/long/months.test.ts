@@ -7,7 +7,7 @@ import { hasTools, isAvailable } from "../../support/available.ts";
 import { patientClient } from "../../support/console-data.ts";
 import { buildClock, resigningProxy } from "../../support/months/clock.ts";
 import * as shop from "../../support/months/day.ts";
-import { cpuMsOf, figuresOf, growthIn } from "../../support/months/figures.ts";
+import { cpuMsOf, figuresOf, growthIn, withLeaks } from "../../support/months/figures.ts";
 import { python } from "../../support/packages.ts";
 import { artefact } from "../../support/process/browser.ts";
 import { bucketPlace } from "../../support/process/bucket-place.ts";
@@ -135,6 +135,9 @@ test.if(canRun)(
     }
     expect(days.at(-1).packs).toBeGreaterThan(0);
     expect(growthIn(days)).toEqual([]);
+    // Figures that are too noisy to show a leak prove nothing.
+    const found = growthIn(withLeaks(days)).map(({ name }) => name);
+    expect(found).toEqual(["disk_bytes", "memory_bytes"]);
   },
   120_000 + DAYS * 60_000,
 );

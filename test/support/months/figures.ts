@@ -7,25 +7,13 @@ import { readProcessesCpu } from "../../../src/tools/load/process-cpu.ts";
 
 /** The longest rule, that of idle groups, takes effect after 30 days. */
 const SETTLED_DAY = 31;
-const COMPARED_DAYS = 10;
 /** Tables of requests, which say nothing about age. */
 const PASSING = /^(?:request|reply|kafka|waiting|streams|queries|cold)/;
-/** These vary with the machine's load and the moment of the last checkpoint. What grows from the first day gains half by day 60. */
-const SLACK = {
-  files: 1.35,
-  disk_bytes: 1.45,
-  objects: 1.4,
-  packs: 1.45,
-  bucket_bytes: 1.45,
-  memory_bytes: 1.2,
-  pool_bytes: 1.2,
-  start_cpu_ms: 1.45,
-  day_cpu_ms: 1.45,
-  start_ms: 3,
-};
+const DAY_INPUT_BYTES = 1e6;
+const SIZES = ["disk_bytes", "bucket_bytes", "memory_bytes"];
 
 const sum = (values) => values.reduce((all, one) => all + one, 0);
-const median = (values) => values.toSorted((one, other) => one - other)[values.length >> 1];
+const mean = (values) => sum(values) / values.length;
 
 export const cpuMsOf = (nodes) => {
   const { user, system } = readProcessesCpu(nodes.map((node) => node.process.pid));
@@ -60,13 +48,38 @@ export async function figuresOf(cluster, minio, ayder) {
   };
 }
 
-/** The figures whose median of the last days is above that of the first settled ones. Prints both. */
-export function growthIn(days) {
-  const spans = [days.slice(SETTLED_DAY, SETTLED_DAY + COMPARED_DAYS), days.slice(-COMPARED_DAYS)];
-  const rows = Object.keys(days[0]).map((name) => {
-    const [early, late] = spans.map((span) => median(span.map((day) => day[name])));
-    return { name, early, late };
-  });
-  console.table(rows.filter(({ late }) => late > 0));
-  return rows.filter(({ name, early, late }) => !(late <= early * (SLACK[name] ?? 1.05) + 1));
+/** The slope of the least-squares line through daily values, and its standard error. */
+function trendOf(values) {
+  const level = mean(values);
+  const days = values.map((_, i) => i - (values.length - 1) / 2);
+  const spread = sum(days.map((day) => day ** 2));
+  const slope = sum(days.map((day, i) => day * values[i])) / spread;
+  const misses = sum(days.map((day, i) => (values[i] - level - slope * day) ** 2));
+  return { level, slope, error: Math.sqrt(misses / (values.length - 2) / spread) };
 }
+
+/** What a figure may gain a day. A size is judged by the input, so that a large base hides no leak. */
+function allowedSlope(name, level) {
+  if (SIZES.includes(name)) return DAY_INPUT_BYTES / 10;
+  // Times drift with the machine's load, and a small count may step up once.
+  return name.endsWith("_ms") ? level / 100 : level / 1000 + 0.05;
+}
+
+/** The figures that keep growing after the first month, beyond three standard errors. Prints all slopes. */
+export function growthIn(days) {
+  const settled = days.slice(SETTLED_DAY);
+  const rows = Object.keys(days[0]).map((name) => {
+    const { level, slope, error } = trendOf(settled.map((day) => day[name]));
+    return { name, level, slope, limit: allowedSlope(name, level) + 3 * error };
+  });
+  console.table(rows.filter(({ level }) => level > 0));
+  return rows.filter(({ slope, limit }) => !(slope <= limit));
+}
+
+/** The same figures with leaks: a third of each day's input stays on the disk, and all of it in memory. */
+export const withLeaks = (days) =>
+  days.map((day, i) => ({
+    ...day,
+    disk_bytes: day.disk_bytes + (i * DAY_INPUT_BYTES) / 3,
+    memory_bytes: day.memory_bytes + i * DAY_INPUT_BYTES,
+  }));

@@ -6,10 +6,10 @@
 #
 # On Debian, x64. The musl binary runs under Debian's musl loader, arm64 ones under qemu-user, which has no io_uring: there
 # the node must report that and write through its worker thread. Targets whose tools are missing are listed and skipped.
-# SMOKE=0 leaves test/smoke.sh out; SECONDS_MAX (120) bounds it.
+# SMOKE=0 leaves test/smoke.sh out; SECONDS_MAX (300) bounds it, and each start: the emulator is slow.
 set -u
 cd "$(dirname "$0")/.." || exit 1
-SMOKE=${SMOKE:-1} SECONDS_MAX=${SECONDS_MAX:-120}
+SMOKE=${SMOKE:-1} SECONDS_MAX=${SECONDS_MAX:-300}
 CROSS=/usr/aarch64-linux-gnu
 work=$(mktemp -d)
 node=''
@@ -58,8 +58,8 @@ start() { # Sets $started_ms.
   node=$!
   until curl -fs -o /dev/null "$url/ready"; do
     kill -0 "$node" 2>/dev/null || { tail -n 3 "$work/log"; return 1; }
-    [ $(($(milliseconds) - from)) -lt 30000 ] || { echo "not ready in 30 s"; return 1; }
-    sleep 0.01
+    [ $(($(milliseconds) - from)) -lt $((SECONDS_MAX * 1000)) ] || { echo "not ready in $SECONDS_MAX s"; return 1; }
+    sleep 0.1
   done
   started_ms=$(($(milliseconds) - from))
 }
@@ -74,7 +74,7 @@ check() { # TARGET
   start || return 1
   first_ms=$started_ms
   case $run in qemu*) wanted='"kind":"worker"' ;; *) wanted='"kind":"' ;; esac
-  grep -q "\"event\":\"disk\",$wanted" "$work/log" || { echo "no line says $wanted"; return 1; }
+  grep -q "\"event\":\"disk\",.*$wanted" "$work/log" || { echo "no line says $wanted"; return 1; }
   ask "$url/broker/topics" -d '{"name":"t","partitions":1}' >/dev/null || return 1
   for i in 1 2 3 4 5 6 7 8 9 10; do
     ask "$url/broker/topics/t/produce?partition=0" -d "record $i" >"$work/reply" || return 1
@@ -95,7 +95,7 @@ check() { # TARGET
   [ "$SMOKE" = 1 ] || return 0
   [ -f test/smoke.sh ] && command -v jq >/dev/null || { echo "  no smoke test: it needs test/smoke.sh and jq"; return 0; }
   from=$(milliseconds)
-  START="$run --port $port --data '$data-smoke'" ROUNDS=${ROUNDS:-1} RECORDS=${RECORDS:-100} \
+  START="$run --port $port --data '$data-smoke'" ROUNDS=${ROUNDS:-1} RECORDS=${RECORDS:-100} WAIT_S=$SECONDS_MAX \
     timeout "$SECONDS_MAX" sh test/smoke.sh "$url" >"$work/smoke" 2>&1 ||
     { grep -v '^ok ' "$work/smoke"; return 1; }
   echo "  $(tail -n 1 "$work/smoke"), $(grep -c '^ok ' "$work/smoke") checks in $((($(milliseconds) - from) / 1000)) s"

@@ -10,7 +10,7 @@ import { testDirectory } from "../../support/disk/test-directory.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
 const SCRIPT = join(ROOT, "test/targets.sh");
-setDefaultTimeout(300_000);
+setDefaultTimeout(900_000);
 
 /** The tools needed to run the executable of each build target. All other tests run the executable for this machine. */
 const TARGETS: Readonly<Record<string, readonly string[]>> = {
@@ -36,7 +36,7 @@ describe("executables", () => {
         const [printed, complaints] = await Promise.all([child.stdout.text(), child.stderr.text()]);
 
         expect(await child.exited, `${printed}${complaints}`).toBe(0);
-        expect(printed).toMatch(/ {2}good|SKIPPED: /);
+        expect(printed).toMatch(/ {2}good/);
         expect(printed).not.toContain("FAILED");
       },
     );

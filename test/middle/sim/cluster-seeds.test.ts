@@ -1,4 +1,4 @@
-// Seeds of clusters, from `SEED` on. CI derives it from the commit, and the night draws it.
+// Seeds of clusters, from `SEED` on. The night draws it.
 
 import { seedTests } from "../../sim/seed-tests.ts";
 import { runs, SEED } from "../../support/seeded.ts";

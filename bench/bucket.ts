@@ -20,7 +20,7 @@ import { startMinio } from "../test/support/process/minio.ts";
 import { runCommand, startNode, waitUntil } from "../test/support/process/node.ts";
 import { call, createTopic, metrics } from "../test/support/process/node-client.ts";
 import { startRelay } from "./load/bucket-relay.ts";
-import { megabytesOf } from "./load/own-node.ts";
+import { megabytesOf } from "./load/proc.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
 import { scratchDirectory } from "./load/servers.ts";
 

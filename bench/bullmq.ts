@@ -32,6 +32,8 @@ export async function bullmq(directory: string): Promise<Candidate> {
   const redis = Bun.spawn(
     [
       "redis-server",
+      "--bind",
+      "127.0.0.1",
       "--port",
       `${port}`,
       "--dir",

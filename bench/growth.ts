@@ -1,6 +1,6 @@
 // Measures on the binary whether work grows faster than its job, and how long single requests hold the main thread. All times
-// are processor times, so it needs Linux. It exits with 1 if a figure misses its target.
-// Usage: bun build.ts && bun bench/growth.ts [--only jobs|requests|groups|parsers] [--name <part of a row's name>]
+// are processor times, so it needs Linux. It exits with 1 if a figure misses its target, unless --no-targets is given.
+// Usage: bun build.ts && bun bench/growth.ts [--only jobs|requests|groups|parsers] [--name <part of a row's name>] [--no-targets]
 
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +26,13 @@ const ENV = {
 };
 const MIB = 2 ** 20;
 
-const { values } = parseArgs({ options: { only: { type: "string" }, name: { type: "string" } } });
+const { values } = parseArgs({
+  options: {
+    only: { type: "string" },
+    name: { type: "string" },
+    "no-targets": { type: "boolean" },
+  },
+});
 const directory = scratchDirectory("growth");
 const chosen = <T extends { readonly name: string }>(kind: string, rows: readonly T[]): T[] =>
   rows.filter(({ name }) => (values.only ?? kind) === kind && name.includes(values.name ?? ""));
@@ -120,7 +126,7 @@ try {
   const isMet =
     jobs.every(({ growth }) => growth <= GROWTH_MAX) &&
     requests.every(({ heldMs }) => heldMs <= HELD_MS_MAX);
-  process.exitCode = isMet ? 0 : 1;
+  process.exitCode = isMet || values["no-targets"] ? 0 : 1;
 } finally {
   rmSync(directory, { recursive: true, force: true });
 }

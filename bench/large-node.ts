@@ -7,7 +7,8 @@ import { rmSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { Prng } from "../src/base/lib/prng.ts";
 import { shownLimit } from "../test/support/process/memory.ts";
-import { familyOf, megabytesOf, type OwnNode, startOwnNode, threadMs } from "./load/own-node.ts";
+import { type OwnNode, startOwnNode } from "./load/own-node.ts";
+import { familyOf, megabytesOf, threadMs } from "./load/proc.ts";
 import { circumstances, keepResult } from "./load/report.ts";
 import { benchDirectory, scratchDirectory } from "./load/servers.ts";
 

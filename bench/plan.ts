@@ -12,20 +12,28 @@ export interface Benchmark {
   readonly missing: () => readonly string[];
 }
 
-const programs =
+/** Returns a check that names those of the programs that are not installed. */
+export const programs =
   (...names: readonly string[]) =>
   (): string[] =>
     names.filter((name) => Bun.which(name) === null);
 
-const missingForKafka = programs("go", "java", ...(process.env["KAFKA_LIBS"] ? [] : ["mvn"]));
+/** What the comparisons with Kafka lack here. */
+export const missingForKafka: Benchmark["missing"] = programs(
+  "go",
+  "java",
+  ...(process.env["KAFKA_LIBS"] ? [] : ["mvn"]),
+);
 
-const missingPeers = (): string[] =>
+/** The other systems that are not installed, each with advice. */
+export const missingPeers = (): string[] =>
   PEERS.flatMap((peer) => {
     const advice = peer.missing();
     return advice === undefined ? [] : [`${peer.name} (${advice})`];
   });
 
-const missingNamespace = (): string[] =>
+/** What this machine lacks to show a node a memory limit. */
+export const missingNamespace = (): string[] =>
   Bun.which("unshare") !== null && Bun.spawnSync(["unshare", "--mount", "true"]).success
     ? []
     : ["unshare, run as root"];

@@ -4,7 +4,8 @@
 
 import { readdirSync, rmSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { familyOf, megabytesOf, type OwnNode, startOwnNode, threadMs } from "./load/own-node.ts";
+import { type OwnNode, startOwnNode } from "./load/own-node.ts";
+import { familyOf, megabytesOf, threadMs } from "./load/proc.ts";
 import { circumstances, keepResult, median, printTable } from "./load/report.ts";
 import { benchDirectory, scratchDirectory } from "./load/servers.ts";
 

@@ -3,6 +3,7 @@
 // Usage: npm run bench -- [--only a,b] [--without a,b]
 //        npm run bench -- --pages                    only rewrites the pages from bench/results
 //        npm run bench -- --url A,B,C [--token T]    runs published.ts, with any of its options, on a running cluster
+//        npm run bench -- --against-previous         runs previous/run.ts, with any of its options
 
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -46,6 +47,7 @@ async function measure({ name, commands, missing }: Benchmark) {
 
 async function main(args: string[]): Promise<boolean> {
   if (args.some((word) => /^--url(=|$)/.test(word))) return run(["bench/published.ts", ...args]);
+  if (args.includes("--against-previous")) return run(["bench/previous/run.ts", ...args]);
   const { values } = parseArgs({
     args,
     options: { only: { type: "string" }, without: { type: "string" }, pages: { type: "boolean" } },

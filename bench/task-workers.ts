@@ -130,7 +130,7 @@ const LANGUAGES = [
     ],
     peer: "BullMQ, sandboxed",
     fillPeer: await theirs(
-      ["node", "sandboxed.cjs", `${port}`],
+      ["node", "sandboxed.cjs", new URL(redisUrl).port],
       ["work", processes],
       4000,
       "redis.call('llen', 'bull:jobs:wait') + redis.call('llen', 'bull:jobs:active') + redis.call('zcard', 'bull:jobs:failed')",

@@ -2,13 +2,13 @@
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { call } from "../ratios/turns.ts";
 import {
   type AyderBroker,
   type Broker,
   isAyder,
   NO_USAGE,
   plus,
-  request,
   type Usage,
   usageOf,
 } from "./brokers.ts";
@@ -20,7 +20,7 @@ const QUIET_MS = 750;
 /** A node looks for due files only now and then, and first builds their indexes. */
 const NOTICE_MS = 1000;
 const SETTLE_MS_MAX = 120_000;
-const FILLER = Buffer.alloc(512 << 10, "0");
+const FILLER = "0".repeat(512 << 10);
 /** The current segment, and the two newest full ones, which a node does not sort. */
 const SEGMENTS_NEW = 3;
 
@@ -48,10 +48,9 @@ export async function settle(broker: Broker, writtenMs = Number.NEGATIVE_INFINIT
 }
 
 /** Writes zeros to a topic that nobody reads. */
-export async function displace(node: AyderBroker, bytes: number): Promise<void> {
+async function displace(node: AyderBroker, bytes: number): Promise<void> {
   const path = "/broker/topics/filler/produce?partition=0";
-  for (let sent = 0; sent < bytes; sent += FILLER.length)
-    await (await request(node, "POST", path, { body: FILLER })).text();
+  for (let sent = 0; sent < bytes; sent += FILLER.length) await call(node.url + path, FILLER);
 }
 
 /**
@@ -94,5 +93,5 @@ export function filesOf({ data }: AyderBroker) {
       statSync(join(data, name), { throwIfNoEntry: false })?.size ?? 0,
     ]);
   const archives = files.filter(([name]) => name.includes(".archive")).length;
-  return { sealed: new Map(files), sealedBytes: sumOf(files), archives };
+  return { sealed: new Map(files), archives };
 }

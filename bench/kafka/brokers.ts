@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { readProcessesCpu } from "../../src/tools/load/mod.ts";
 import { jarsOf } from "../../test/support/java.ts";
-import { familyOf, megabytesOf } from "../load/own-node.ts";
+import { familyOf, megabytesOf } from "../load/proc.ts";
 import { freePort, scratchDirectory, startProcess } from "../load/servers.ts";
 
 /** `before` is another binary of Ayder. */
@@ -43,29 +43,6 @@ export const DEFAULT_STORAGE: Storage = { segmentBytes: 64 << 20, compressAfterM
 
 export const isAyder = (broker: Broker): broker is AyderBroker => "url" in broker;
 
-interface RequestOptions {
-  readonly body?: object | undefined;
-  readonly signal?: AbortSignal;
-  readonly accept?: string;
-}
-
-/** Sends a request to a node's HTTP API. A body that is no bytes is sent as JSON. Throws unless it succeeds. */
-export async function request(
-  node: AyderBroker,
-  method: string,
-  path: string,
-  { body, signal, accept = "*/*" }: RequestOptions = {},
-): Promise<Response> {
-  const reply = await fetch(node.url + path, {
-    method,
-    headers: { authorization: "Bearer dev", accept },
-    signal: signal ?? null,
-    ...(body !== undefined && { body: body instanceof Buffer ? body : JSON.stringify(body) }),
-  });
-  if (!reply.ok) throw new Error(`${method} ${path}: ${reply.status} ${await reply.text()}`);
-  return reply;
-}
-
 /** The command of the node. Without a given binary it builds one, so that the commit in a summary is that of the binary. */
 async function programOf({ binary, profile }: AyderOptions): Promise<string[]> {
   if (binary !== undefined) return [resolve(binary)];
@@ -95,11 +72,6 @@ export async function startAyderBroker(options: AyderOptions): Promise<AyderBrok
     environment: {
       RF_KAFKA_COMPRESSION: "producer",
       RF_COMPRESS_AFTER_MS: `${storage.compressAfterMs}`,
-      ...(storage.segmentBytes !== DEFAULT_STORAGE.segmentBytes && {
-        RF_SEGMENT_BYTES: `${storage.segmentBytes}`,
-        // A request must fit into a segment.
-        RF_BODY_BYTES_MAX: `${storage.segmentBytes / 2}`,
-      }),
       ...(profile !== undefined && {
         BUN_OPTIONS: `--cpu-prof --cpu-prof-md --cpu-prof-dir=${resolve(profile)}`,
       }),

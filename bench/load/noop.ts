@@ -1,14 +1,13 @@
 // A no-op server that shows the upper limit for produce throughput: a minimal Elysia route that checks the token, reads the
-// body and replies with the same headers and as many bytes as produce does. It stores nothing. With `--later`, it
-// answers all requests of one event loop turn in a later turn, as a server that waits for its disk does. Prints
+// body and replies with the same headers and as many bytes as produce does. It stores nothing. Prints
 // `listening <port>` when it is ready.
-// Usage: NODE_ENV=production bun bench/load/noop.ts [--port 0] [--later]
+// Usage: NODE_ENV=production bun bench/load/noop.ts [--port 0]
 
 import { parseArgs } from "node:util";
 import { Elysia } from "elysia";
 
 const { values } = parseArgs({
-  options: { port: { type: "string", default: "0" }, later: { type: "boolean", default: false } },
+  options: { port: { type: "string", default: "0" } },
 });
 
 const JSON_HEADERS = { headers: new Headers({ "content-type": "application/json" }) };
@@ -19,22 +18,6 @@ const BODY_BYTES_MAX = 32 * 1024 * 1024;
 const tokens = new Map([["Bearer dev", true]]);
 
 const reply = (): Response => new Response(REPLY, JSON_HEADERS);
-let waiting: ((reply: Response) => void)[] = [];
-
-function answerAll(): void {
-  const resolves = waiting;
-  waiting = [];
-  for (const resolve of resolves) resolve(reply());
-}
-
-function answerLater(body: Promise<Uint8Array>): Promise<Response> {
-  const { promise, resolve, reject } = Promise.withResolvers<Response>();
-  body.then(() => {
-    if (waiting.length === 0) setImmediate(answerAll);
-    waiting.push(resolve);
-  }, reject);
-  return promise;
-}
 
 const app = new Elysia({ precompile: true, handler: { standardHostname: false } })
   .get("/ready", () => new Response('{"ready":true}', JSON_HEADERS))
@@ -45,7 +28,7 @@ const app = new Elysia({ precompile: true, handler: { standardHostname: false } 
       const authorization = request.headers.get("authorization");
       if (authorization === null || !tokens.has(authorization))
         return new Response(UNAUTHORIZED, { status: 401 });
-      return values.later ? answerLater(request.bytes()) : request.bytes().then(reply);
+      return request.bytes().then(reply);
     },
     { parse: "none" },
   )

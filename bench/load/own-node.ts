@@ -1,6 +1,5 @@
 // A node of the binary on a directory that outlives it, for benchmarks that fill a log once and start the node again.
 
-import { readFileSync } from "node:fs";
 import { freePort } from "./servers.ts";
 
 /** A running node. Disposing of it stops it and keeps its data. */
@@ -45,25 +44,3 @@ export async function startOwnNode(
     },
   };
 }
-
-const procFile = (pid: number, name: string): string => {
-  try {
-    return readFileSync(`/proc/${pid}/${name}`, "utf8");
-  } catch {
-    return "";
-  }
-};
-
-/** A process and its children. */
-export const familyOf = (pid: number): number[] => [
-  pid,
-  ...procFile(pid, `task/${pid}/children`).split(" ").filter(Boolean).map(Number),
-];
-
-/** A figure of `/proc/PID/status` in MB, such as `VmHWM`; 0 if the process has ended. */
-export const megabytesOf = (pid: number, name: string): number =>
-  Number(new RegExp(`${name}:\\s+(\\d+)`).exec(procFile(pid, "status"))?.[1] ?? 0) * 1.024e-3;
-
-/** Processor time of a thread of a process in milliseconds; by default of the main thread. */
-export const threadMs = (pid: number, thread: number | string = pid): number =>
-  Number(procFile(pid, `task/${thread}/schedstat`).split(" ")[0]) / 1e6;

@@ -8,7 +8,8 @@ import packageFile from "../../package.json" with { type: "json" };
 import { openDisk } from "../../src/adapters/io/mod.ts";
 import type { LatencySummary, LoadResult } from "../../src/tools/load/mod.ts";
 
-const RESULTS = join(import.meta.dir, "../results");
+const ROOT = join(import.meta.dir, "../../");
+const { BENCH_RESULTS = join(ROOT, "bench/results") } = process.env;
 
 /** The machine, the software and the command that produced a benchmark result. */
 export interface Circumstances {
@@ -73,20 +74,18 @@ export async function circumstances(directory: string): Promise<Circumstances> {
     version: packageFile.version,
     bun: Bun.version,
     commit: changes === "" ? commit : `${commit} with changes`,
-    command: ["bun", ...process.argv.slice(1)]
-      .join(" ")
-      .replaceAll(`${join(import.meta.dir, "../..")}/`, ""),
+    command: ["bun", ...process.argv.slice(1)].join(" ").replaceAll(ROOT, ""),
     loadBefore: Number(load.split(" ")[0]),
   };
 }
 
-/** Saves a benchmark result as `bench/results/<name>.json`. @returns the path of the file. */
+/** Saves a benchmark result as `<name>.json` in `BENCH_RESULTS`, by default `bench/results`. @returns the path of the file. */
 export async function keepResult(name: string, result: unknown): Promise<string> {
-  const path = join(RESULTS, `${name}.json`);
+  const path = join(BENCH_RESULTS, `${name}.json`);
   // Results are committed, so they do not say where this clone is.
   const text = JSON.stringify(result, null, 2)
     .replaceAll(process.execPath, "bun")
-    .replaceAll(join(RESULTS, "../../"), "");
+    .replaceAll(ROOT, "");
   await Bun.write(path, `${text}\n`);
   return path;
 }

@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { WorkTarget } from "../../src/tools/load/mod.ts";
+import { megabytesOf, threadMs } from "./proc.ts";
 
-const READY_MS_MAX = 20_000;
+const READY_MS_MAX = 60_000;
 const STOP_MS_MAX = 10_000;
 const POLL_MS = 20;
-const START_MS_MAX = 60_000;
 const LOOK_MS = 2;
 const BUN = process.execPath;
 const ROOT = join(import.meta.dir, "../..");
@@ -59,7 +59,7 @@ export async function startProcess(options: {
   readonly environment?: Readonly<Record<string, string>>;
   readonly directory: string;
   readonly isReady: () => Promise<boolean>;
-  /** Longest wait for the server to become ready. Default: 20 seconds. */
+  /** Longest wait for the server to become ready. Default: a minute. */
   readonly readyMsMax?: number;
 }): Promise<{ readonly pid: number } & AsyncDisposable> {
   const { command, directory } = options;
@@ -84,9 +84,9 @@ export async function startProcess(options: {
   }
   const stop = async (): Promise<void> => {
     child.kill("SIGTERM");
-    await Promise.race([child.exited, Bun.sleep(STOP_MS_MAX)]);
-    if (child.exitCode === null && child.signalCode === null) child.kill("SIGKILL");
+    const killer = setTimeout(() => child.kill("SIGKILL"), STOP_MS_MAX);
     await child.exited;
+    clearTimeout(killer);
     children.delete(child);
     rmSync(directory, { recursive: true, force: true });
   };
@@ -113,9 +113,9 @@ async function startHttp(
 }
 
 /** Starts the no-op HTTP server of `noop.ts`, which stores nothing and is the baseline of benchmarks. */
-export function startNoop(...options: readonly "--later"[]): Promise<RunningServer> {
+export function startNoop(): Promise<RunningServer> {
   const port = freePort();
-  const command = [BUN, join(import.meta.dir, "noop.ts"), "--port", String(port), ...options];
+  const command = [BUN, join(import.meta.dir, "noop.ts"), "--port", String(port)];
   return startHttp("noop", scratchDirectory("noop"), command, port);
 }
 
@@ -134,15 +134,13 @@ export function startAyder(
 /** How long a node took to start, and its memory use afterwards. */
 export interface TimedStart {
   readonly readyMs: number;
-  readonly residentMiB: number;
+  /** CPU time of the main thread until then. */
+  readonly mainThreadMs: number;
+  readonly residentMB: number;
 }
 
-/** Measures a node's startup: runs the binary on `directory`, waits until `/ready` returns 200, calls `look`, and kills the node. */
-export async function timeStart(
-  binary: string,
-  directory: string,
-  look?: (url: string) => Promise<void>,
-): Promise<TimedStart> {
+/** Measures a node's startup: runs the binary on `directory`, waits until `/ready` returns 200, and kills the node. */
+export async function timeStart(binary: string, directory: string): Promise<TimedStart> {
   const url = `http://127.0.0.1:${freePort()}`;
   const command = [binary, "--port", new URL(url).port, "--data", directory];
   const startedMs = performance.now();
@@ -150,14 +148,16 @@ export async function timeStart(
   try {
     const isReady = (): Promise<boolean> => fetch(`${url}/ready`).then(({ ok }) => ok);
     while (!(await isReady().catch(() => false))) {
-      if (performance.now() - startedMs > START_MS_MAX)
-        throw new Error(`The node is not ready after ${START_MS_MAX} ms`);
+      if (performance.now() - startedMs > READY_MS_MAX)
+        throw new Error(`The node is not ready after ${READY_MS_MAX} ms`);
       await Bun.sleep(LOOK_MS);
     }
     const readyMs = performance.now() - startedMs;
-    const status = await Bun.file(`/proc/${child.pid}/status`).text();
-    await look?.(url);
-    return { readyMs, residentMiB: Number(/VmRSS:\s+(\d+)/.exec(status)?.[1]) / 1024 };
+    return {
+      readyMs,
+      mainThreadMs: threadMs(child.pid),
+      residentMB: megabytesOf(child.pid, "VmRSS"),
+    };
   } finally {
     child.kill("SIGKILL");
     await child.exited;

@@ -1,7 +1,7 @@
 // Compares a node that has one HTTP thread with a node that has none: the rate of single records, and the main
 // thread's CPU time for the requests of consumers and workers.
 
-import { threadMs } from "../load/own-node.ts";
+import { threadMs } from "../load/proc.ts";
 import { createTopic, type RunningServer, startAyder } from "../load/servers.ts";
 import {
   byTurns,

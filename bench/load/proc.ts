@@ -1,0 +1,25 @@
+// Reads the children, memory and processor time of a process from `/proc`.
+
+import { readFileSync } from "node:fs";
+
+const procFile = (pid: number, name: string): string => {
+  try {
+    return readFileSync(`/proc/${pid}/${name}`, "utf8");
+  } catch {
+    return "";
+  }
+};
+
+/** A process and its children. */
+export const familyOf = (pid: number): number[] => [
+  pid,
+  ...procFile(pid, `task/${pid}/children`).split(" ").filter(Boolean).map(Number),
+];
+
+/** A figure of `/proc/PID/status` in MB, such as `VmHWM`; 0 if the process has ended. */
+export const megabytesOf = (pid: number, name: string): number =>
+  Number(new RegExp(`${name}:\\s+(\\d+)`).exec(procFile(pid, "status"))?.[1] ?? 0) * 1.024e-3;
+
+/** Processor time of a thread of a process in milliseconds; by default of the main thread. */
+export const threadMs = (pid: number, thread: number | string = pid): number =>
+  Number(procFile(pid, `task/${thread}/schedstat`).split(" ")[0]) / 1e6;

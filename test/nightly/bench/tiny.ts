@@ -43,7 +43,8 @@ export const TINY_RUNS = {
   ],
   bucket: [
     ["bucket-costs.ts 2"],
-    ["bucket.ts replay --local-mib 16", missingMinio],
+    // With less, all records are in the newest log files, and none in a pack.
+    ["bucket.ts replay --local-mib 32", missingMinio],
     ["bucket.ts latency --local-mib 8 --rounds 1 --seconds 1", missingMinio],
     ["bucket.ts history restore disk --local-mib 8 --disk-mib 8 --rounds 1", missingMinio],
   ],
@@ -53,7 +54,7 @@ export const TINY_RUNS = {
       missingForKafka,
     ],
     [`kafka/disk.ts --mb 1 --wait 0 --binary ${BINARY}`, missingForKafka],
-    [`peers/run.ts ${BRIEF} --in-flight 8`, missingPeers],
+    ["peers/run.ts --rounds 1 --seconds 2 --in-flight 8", missingPeers],
   ],
   clients: [
     [`client.ts ${BRIEF}`, missingRedis],

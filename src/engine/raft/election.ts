@@ -6,27 +6,45 @@ import type { VoteMessage, VoteReply } from "./messages.ts";
 import { ageForwardedReads, broadcastHeartbeat } from "./reads.ts";
 import { type Owed, promise, send } from "./ready.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from "./roles.ts";
-import { commitTo, drawTimeout, mayStand, type RaftState } from "./state.ts";
+import { commitTo, drawTimeout, isLeaderGone, mayStand, type RaftState } from "./state.ts";
 
 /** Advances Raft's election and heartbeat timers by one tick. */
 export function tick(state: RaftState, owed: Owed, random: number): void {
-  state.electionElapsedTicks += 1;
+  // A round does not run out while this node's own disk holds it up.
+  if (state.isStateSaved || state.leaderId !== undefined) state.electionElapsedTicks += 1;
   if (state.role === "leader") {
     tickLeader(state, owed);
     return;
   }
   ageForwardedReads(state, owed);
   if (state.electionTimeoutTicks === 0)
-    state.electionTimeoutTicks = drawTimeout(state.options.electionTicks, random);
-  if (state.electionElapsedTicks < state.electionTimeoutTicks || !mayStand(state)) return;
+    state.electionTimeoutTicks = drawTimeout(state.options.quickTicks, random);
+  if (state.electionElapsedTicks < ticksToStand(state) || !mayStand(state)) return;
   state.electionElapsedTicks = 0;
   state.electionTimeoutTicks = 0;
   stand(state, owed, false);
 }
 
+function ticksToStand(state: RaftState): number {
+  const { backoffsMax, electionTicks, quickTicks } = state.options;
+  if (!isLeaderGone(state)) return state.electionTimeoutTicks + electionTicks - quickTicks;
+  const failedTerms = Math.max(0, state.term - state.lastTerm - 1);
+  return state.electionTimeoutTicks * 2 ** Math.min(failedTerms, backoffsMax);
+}
+
+/** The ticks for which a node bears the silence of those that it needs: its leader, or a leader's majority and successor. */
+function patienceOf(state: RaftState): number {
+  const { configuration, cutOff, options, transferee } = state;
+  if (state.role !== "leader")
+    return isLeaderGone(state) ? options.quickTicks : options.electionTicks;
+  if (cutOff.size === 0) return options.electionTicks;
+  const hasMajority = voteOutcome(configuration, (nodeId) => !cutOff.has(nodeId)) === "won";
+  return hasMajority && !cutOff.has(transferee ?? "") ? options.electionTicks : options.quickTicks;
+}
+
 function tickLeader(state: RaftState, owed: Owed): void {
   state.heartbeatElapsedTicks += 1;
-  if (state.electionElapsedTicks >= state.options.electionTicks) {
+  if (state.electionElapsedTicks >= patienceOf(state)) {
     state.electionElapsedTicks = 0;
     if (state.isLeaving || (state.options.isCheckQuorum && !hasActiveQuorum(state))) {
       becomeFollower(state, owed, state.term, undefined);
@@ -56,7 +74,7 @@ export function stand(state: RaftState, owed: Owed, isTransfer: boolean): void {
   if (state.options.isPreVote && !isTransfer) {
     becomePreCandidate(state, owed);
     askForVotes(state, owed, "preVote", false);
-    noteVote(state, owed, state.nodeId, true);
+    noteVote(state, owed, state.preVotes, state.nodeId, true);
     return;
   }
   becomeCandidate(state, owed);
@@ -82,13 +100,15 @@ export function isLeased(state: RaftState, message: VoteMessage): boolean {
     state.options.isCheckQuorum &&
     !message.isTransfer &&
     state.leaderId !== undefined &&
-    state.electionElapsedTicks < state.options.electionTicks
+    state.electionElapsedTicks < patienceOf(state)
   );
 }
 
 /** Answers a request for a vote. A learner answers too: the candidate may know already that the learner is a voter now. */
 export function takeVoteRequest(state: RaftState, owed: Owed, message: VoteMessage): void {
   const { from: to, term } = message;
+  // The answer would leave together with the vote that is being saved, and depose whom that elects.
+  if (message.kind === "preVote" && !state.isStateSaved) return;
   const isGranted = mayVoteFor(state, message);
   const kind = message.kind === "vote" ? "voteReply" : "preVoteReply";
   if (isGranted && message.kind === "vote") {
@@ -132,31 +152,45 @@ function mayVoteFor(state: RaftState, message: VoteMessage): boolean {
 export function takeVoteReply(state: RaftState, owed: Owed, reply: VoteReply): void {
   const isAsked =
     reply.kind === "voteReply"
-      ? state.role === "candidate"
+      ? state.role === "candidate" || (state.role === "preCandidate" && state.votes.size > 0)
       : // A granted pre-vote names the term that was asked for; a grant with another term is stale.
         state.role === "preCandidate" && (reply.isRejected || reply.term === state.term + 1);
   if (!isAsked) return;
   // An entry that the voter has committed is committed here too, if this log has the same entry (log matching).
   if (reply.isRejected && state.terms.at(reply.commitIndex) === reply.commitTerm)
     commitTo(state, reply.commitIndex);
-  noteVote(state, owed, reply.from, !reply.isRejected);
+  const votes = reply.kind === "voteReply" ? state.votes : state.preVotes;
+  noteVote(state, owed, votes, reply.from, !reply.isRejected);
 }
 
 /** Records one voter's reply in an election. Only the voter's first reply counts. */
-export function noteVote(state: RaftState, owed: Owed, from: string, isGranted: boolean): void {
-  if (!state.votes.has(from)) state.votes.set(from, isGranted);
+export function noteVote(
+  state: RaftState,
+  owed: Owed,
+  votes: Map<string, boolean>,
+  from: string,
+  isGranted: boolean,
+): void {
+  if (!votes.has(from)) votes.set(from, isGranted);
   countVotes(state, owed);
 }
 
 /** Counts the votes of an election against the current Raft configuration. */
 export function countVotes(state: RaftState, owed: Owed): void {
   if (state.role !== "candidate" && state.role !== "preCandidate") return;
-  const outcome: VoteOutcome = voteOutcome(state.configuration, (voter) => state.votes.get(voter));
   // A committed entry that is not applied yet may change who votes. The votes are counted again once it is applied.
-  if (outcome === "pending" || !mayStand(state)) return;
+  if (!mayStand(state)) return;
+  const outcomeOf = (votes: ReadonlyMap<string, boolean>): VoteOutcome =>
+    voteOutcome(state.configuration, (voter) => votes.get(voter));
+  // Asking for pre-votes changes neither term, vote nor log. So a vote counts however long its voter's disk has taken.
+  if (outcomeOf(state.votes) === "won") {
+    state.role = "candidate";
+    becomeLeader(state, owed);
+    return;
+  }
+  const outcome = outcomeOf(state.role === "candidate" ? state.votes : state.preVotes);
   if (outcome === "lost") becomeFollower(state, owed, state.term, undefined);
-  else if (state.role === "candidate") becomeLeader(state, owed);
-  else {
+  else if (outcome === "won") {
     becomeCandidate(state, owed);
     askForVotes(state, owed, "vote", false);
   }

@@ -15,6 +15,7 @@ export type { RaftReady } from "./ready.ts";
 export { makeAppend, nextAppend } from "./replication.ts";
 export {
   createRaft,
+  isLeaderGone,
   mayChangeConfiguration,
   type RaftState,
   termAt,

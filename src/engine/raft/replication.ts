@@ -164,8 +164,9 @@ export function advanceCommit(state: RaftState, owed: Owed): boolean {
   return true;
 }
 
-/** Notes that the connection to a follower broke: AppendEntries messages in flight may be lost. */
+/** Notes that the connection to a peer broke: AppendEntries messages in flight may be lost. */
 export function noteUnreachable(state: RaftState, nodeId: string): void {
+  state.cutOff.add(nodeId);
   const progress = state.progress.get(nodeId);
   if (progress?.state === "replicate") progress.becomeProbe();
 }
@@ -188,19 +189,26 @@ export function forgetFollower(state: RaftState, nodeId: string): void {
  * `isAtOnce` the target starts an election with the log that it has, and wins if the logs of a majority are not ahead of
  * it.
  */
-export function beginTransfer(state: RaftState, owed: Owed, to: string, isAtOnce: boolean): void {
+export function beginTransfer(
+  state: RaftState,
+  owed: Owed,
+  { to, isAtOnce = false, extraTicks = 0 }: { to: string; isAtOnce?: boolean; extraTicks?: number },
+): void {
   if (state.role !== "leader" || to === state.nodeId || to === state.transferee) return;
   if (!isVoter(state.configuration, to)) return;
   state.transferee = to;
-  state.electionElapsedTicks = 0;
+  state.electionElapsedTicks = 0 - extraTicks;
   if (isAtOnce) sendTimeoutNow(state, owed, to);
   else if (!finishTransfer(state, owed)) state.progress.get(to)?.wantAppend();
 }
 
-/** Tells the target of a leadership transfer to start an election. Returns false instead if the target still lacks entries. */
-function finishTransfer(state: RaftState, owed: Owed): boolean {
+/**
+ * Tells the target of a leadership transfer to start an election. Returns false instead if the target still lacks entries,
+ * or the leader has yet to apply some: their clients would not learn the outcome.
+ */
+export function finishTransfer(state: RaftState, owed: Owed): boolean {
   const { transferee } = state;
-  if (transferee === undefined) return false;
+  if (transferee === undefined || state.appliedIndex < state.lastIndex) return false;
   if (state.progress.get(transferee)?.matchIndex !== state.lastIndex) return false;
   sendTimeoutNow(state, owed, transferee);
   return true;

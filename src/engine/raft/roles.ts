@@ -27,7 +27,7 @@ export function becomePreCandidate(state: RaftState, owed: Owed): void {
   dropReads(state, owed);
   state.role = "preCandidate";
   state.leaderId = undefined;
-  state.votes.clear();
+  state.preVotes.clear();
 }
 
 /** Becomes a candidate in the next term. Its own vote counts once it is durable. */

@@ -34,8 +34,13 @@ export interface RaftOptions extends Partial<RaftTuning> {
    * sent.
    */
   readonly runs: readonly TermRun[];
-  /** An election timeout is drawn at random: at least this many ticks, and less than twice as many. */
+  /** For so many ticks a silent leader keeps its followers, and silent followers their leader. */
   readonly electionTicks: number;
+  /**
+   * The same once their connection has closed, and the length of a round of an election; by default `electionTicks`.
+   * A node waits a random number of ticks more, fewer than these, before it stands.
+   */
+  readonly quickTicks?: number;
   readonly heartbeatTicks: number;
   /** A random number in [0, 1), from which the first election timeout is drawn. */
   readonly random: number;
@@ -87,10 +92,14 @@ export class RaftState {
   transferee: string | undefined = undefined;
   /** On a candidate: the replies of the voters. Its own vote is added once it is durable. */
   readonly votes = new Map<string, boolean>();
+  /** On a pre-candidate: the replies about the next term. If it stood in this one, late `votes` can still elect it. */
+  readonly preVotes = new Map<string, boolean>();
+  /** The peers whose connection has closed, and from which no message has come since. */
+  readonly cutOff = new Set<string>();
 
   electionElapsedTicks = 0;
   heartbeatElapsedTicks = 0;
-  /** The election timeout in ticks; 0: a new timeout is drawn at the next tick. */
+  /** `quickTicks` with the random part; 0: a new timeout is drawn at the next tick. */
   electionTimeoutTicks: number;
 
   /** On the leader: number of the last heartbeat round that it began, to confirm its leadership for linearizable reads. */
@@ -126,7 +135,7 @@ export class RaftState {
     this.commitIndex = Math.min(options.commitIndex, options.lastIndex);
     this.appliedIndex = options.appliedIndex;
     this.compactedIndex = terms.firstIndex > 1 ? terms.firstIndex : 0;
-    this.electionTimeoutTicks = drawTimeout(options.electionTicks, options.random);
+    this.electionTimeoutTicks = drawTimeout(options.quickTicks, options.random);
   }
 
   get lastIndex(): number {
@@ -165,6 +174,7 @@ export function createRaft(options: RaftOptions): RaftState {
     `Applied up to ${options.appliedIndex}, but the log ends at ${options.lastIndex}`,
   );
   return new RaftState({
+    quickTicks: options.electionTicks,
     isPreVote: true,
     isCheckQuorum: true,
     isStepDownOnRemoval: true,
@@ -180,6 +190,10 @@ export const termAt = (state: RaftState, index: number): number | undefined =>
 /** Draws an election timeout, in ticks. It is random so that two nodes seldom start an election at the same time (Raft §5.2). */
 export const drawTimeout = (electionTicks: number, random: number): number =>
   electionTicks + Math.floor(random * electionTicks);
+
+/** Whether a node that does not lead has no leader to wait for. Mere silence does not say so: a leader may only be paused. */
+export const isLeaderGone = ({ configuration, cutOff, leaderId }: RaftState): boolean =>
+  leaderId === undefined || cutOff.has(leaderId) || !isVoter(configuration, leaderId);
 
 /**
  * Whether the leader may append a change of the configuration now. The previous change must be applied, and the leader must

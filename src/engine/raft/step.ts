@@ -11,6 +11,7 @@ import { noteStateSaved, type Owed, type RaftReady } from "./ready.ts";
 import { receive } from "./receive.ts";
 import {
   beginTransfer,
+  finishTransfer,
   forgetFollower,
   notePersisted,
   noteSent,
@@ -46,9 +47,14 @@ export type RaftInput =
   | { readonly kind: "read"; readonly context: number }
   /**
    * Transfers leadership once the target has the whole log. With `isAtOnce`, transfers it immediately, because the leader
-   * cannot send the rest of the log.
+   * cannot send the rest of the log. `extraTicks` lengthens its time limit, for slow disks.
    */
-  | { readonly kind: "transfer"; readonly to: string; readonly isAtOnce?: boolean }
+  | {
+      readonly kind: "transfer";
+      readonly to: string;
+      readonly isAtOnce?: boolean;
+      readonly extraTicks?: number;
+    }
   /** Raft input: an AppendEntries message that `nextAppend` allowed was passed to the transport. */
   | {
       readonly kind: "sent";
@@ -57,7 +63,7 @@ export type RaftInput =
       readonly lastIndex: number;
       readonly bytes: number;
     }
-  /** Raft input: the connection to a peer ended, or a message to the peer was dropped. */
+  /** Raft input: the connection to a peer ended. */
   | { readonly kind: "unreachable"; readonly nodeId: string }
   /** Raft input on the leader: the files of the snapshot at `index` are ready for a follower. The step returns the message that offers them. */
   | { readonly kind: "snapshotStarted"; readonly to: string; readonly index: number }
@@ -125,7 +131,7 @@ function take(state: RaftState, owed: Owed, input: RaftInput): void {
       askRead(state, owed, input.context);
       break;
     case "transfer":
-      beginTransfer(state, owed, input.to, input.isAtOnce === true);
+      beginTransfer(state, owed, input);
       break;
     case "sent":
       noteSent(state, input);
@@ -175,7 +181,7 @@ function stateSaved(
 ): void {
   const isNews = noteStateSaved(state, owed, saved);
   // Raft §5.2: a candidate counts its own vote only once the vote is durable. Until then, a crash could make it vote again for another node.
-  if (isNews && state.role === "candidate") noteVote(state, owed, state.nodeId, true);
+  if (isNews && state.role === "candidate") noteVote(state, owed, state.votes, state.nodeId, true);
 }
 
 function applied(state: RaftState, owed: Owed, index: number): void {
@@ -183,8 +189,10 @@ function applied(state: RaftState, owed: Owed, index: number): void {
     index <= state.commitIndex,
     `Entry ${index} was applied, but only ${state.commitIndex} is committed`,
   );
+  const isNews = index > state.appliedIndex;
   state.appliedIndex = Math.max(state.appliedIndex, index);
   if (state.role !== "leader") countVotes(state, owed);
+  else if (isNews) finishTransfer(state, owed);
 }
 
 function compacted(state: RaftState, index: number): void {

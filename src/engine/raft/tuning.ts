@@ -8,6 +8,8 @@ export interface RaftTuning {
   readonly inflightMessagesMax: number;
   /** Maximum number of Raft messages held back until the term and vote are durable. Further ones are dropped, as by a network. */
   readonly heldMessagesMax: number;
+  /** Each term that elects nobody doubles the length of a round, at most so many times. */
+  readonly backoffsMax: number;
 }
 
 /** The Raft limits in production. */
@@ -15,4 +17,5 @@ export const RAFT_TUNING: RaftTuning = Object.freeze({
   inflightBytesMax: 4 << 20,
   inflightMessagesMax: 256,
   heldMessagesMax: 1024,
+  backoffsMax: 3,
 });

@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { type RaftState, step } from "../../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../../raft/cluster.ts";
 import { membersAre } from "../../../raft/driver.ts";
-import { appendOf, leaderOf, NOTHING, nodeOf, receive } from "../../../raft/node.ts";
+import { appendOf, acknowledge, leaderOf, NOTHING, nodeOf, receive } from "../../../raft/node.ts";
 
 const voteOf = (over: object = {}) =>
   ({
@@ -348,8 +348,17 @@ describe("a leadership transfer", () => {
     expect(cluster.node("a").state).toMatchObject({ role: "follower", leaderId: "b" });
   });
 
-  test("waits until the target has all entries", () => {
+  /** A leader that has applied its last entry, which only `c` has too. */
+  function settledLeader() {
     const state = leaderOf();
+    step(state, { kind: "persisted", index: 11, term: 5 });
+    acknowledge(state, "c", 11);
+    step(state, { kind: "applied", index: 11 });
+    return state;
+  }
+
+  test("waits until the target has all entries", () => {
+    const state = settledLeader();
     expect(step(state, { kind: "transfer", to: "b" }).messages).toEqual([]);
     const reply = { kind: "appendReply", from: "b", to: "a", term: 5, isRejected: false } as const;
     const ready = receive(state, { ...reply, index: 11, hintIndex: 0, hintTerm: 0 });
@@ -358,7 +367,7 @@ describe("a leadership transfer", () => {
   });
 
   test("is repeated with each heartbeat reply of the target, which may not have applied all entries before", () => {
-    const state = leaderOf();
+    const state = settledLeader();
     step(state, { kind: "transfer", to: "b" });
     const reply = { kind: "appendReply", from: "b", to: "a", term: 5, isRejected: false } as const;
     receive(state, { ...reply, index: 11, hintIndex: 0, hintTerm: 0 });

@@ -22,7 +22,7 @@ export async function stateOf(
   const { packsOf } = await import("../engine/bucket/mod.ts");
   const logger = loggerOf({ ...config, logLevel: "error" });
   const lock = lockDirectory(directory);
-  const { disk } = await openDisk(directory, { prefer: "worker" });
+  const { disk } = await openDisk(directory, { prefer: "worker", isAlone: true });
   const node = createNode(
     config,
     { logger, disk, clock: systemClock(), transport: noPeers(), httpUrl: "" },

@@ -44,10 +44,10 @@ export async function openData(config: Config, logger: Logger) {
     logger.warn("data_directory_writable", {
       message: `Other users can write to ${config.dataDir} and change the stored data. Run: chmod 700 ${config.dataDir}`,
     });
-  const { disk, reason } = await openDisk(
-    config.dataDir,
-    config.disk === "auto" ? {} : { prefer: config.disk },
-  );
+  const { disk, reason } = await openDisk(config.dataDir, {
+    prefer: config.disk === "auto" ? undefined : config.disk,
+    isAlone: config.cluster === undefined,
+  });
   logger.info("disk", { kind: disk.kind, reason });
   return { lock, disk };
 }

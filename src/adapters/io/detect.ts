@@ -3,6 +3,7 @@
 import { loadLibc } from "./ffi-libc.ts";
 import { RingError } from "./ffi-uring.ts";
 import { errnoName } from "./file-errors.ts";
+import type { DiskOptions } from "./job-workers.ts";
 import { loadLiburing } from "./load-library.ts";
 import type { WatchingDisk } from "./measured-disk.ts";
 import { UringDisk } from "./uring-disk.ts";
@@ -29,7 +30,7 @@ export type DiskFacts = Omit<OpenedDisk, "disk"> & { readonly kind: string };
  */
 export async function openDisk(
   directory: string,
-  options: { readonly prefer?: "uring" | "worker" | undefined } = {},
+  options: DiskOptions & { readonly prefer?: "uring" | "worker" | undefined } = {},
 ): Promise<OpenedDisk> {
   const isLinux = process.platform === "linux";
   if (options.prefer === "worker" || !isLinux) {
@@ -37,7 +38,7 @@ export async function openDisk(
       ? "The configuration selects the worker disk"
       : "Only Linux has io_uring";
     return {
-      disk: new WorkerDisk(directory),
+      disk: new WorkerDisk(directory, options),
       reason,
       liburing: undefined,
       isRingUsable: undefined,
@@ -47,7 +48,7 @@ export async function openDisk(
   if (liburing.library === undefined) {
     const reason = `Cannot load liburing, using a worker: ${liburing.reason}`;
     return {
-      disk: new WorkerDisk(directory),
+      disk: new WorkerDisk(directory, options),
       reason,
       liburing: undefined,
       isRingUsable: undefined,
@@ -55,13 +56,18 @@ export async function openDisk(
   }
   const { from } = liburing;
   try {
-    const disk = await UringDisk.open(directory, liburing.library, loadLibc());
+    const disk = await UringDisk.open(directory, liburing.library, loadLibc(), options);
     const flags = disk.isCooperative ? "" : ", without COOP_TASKRUN and SINGLE_ISSUER";
     const reason = `io_uring works, liburing from: ${from}${flags}`;
     return { disk, reason, liburing: from, isRingUsable: true };
   } catch (error) {
     const reason = `${explain(error)}, using a worker`;
-    return { disk: new WorkerDisk(directory), reason, liburing: from, isRingUsable: false };
+    return {
+      disk: new WorkerDisk(directory, options),
+      reason,
+      liburing: from,
+      isRingUsable: false,
+    };
   }
 }
 

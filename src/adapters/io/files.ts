@@ -34,7 +34,7 @@ const ROOM_BYTES = 16 << 20;
 /** The part that only small files get, a piece at a time: whatever has filled the disk may take each piece that is freed. */
 const SMALL_ROOM_BYTES = 256 << 10;
 const ROOM_PIECE_BYTES = 16 << 10;
-/** The file grows by at most so much in one job, for which a vote may wait. */
+/** The file grows by at most so much in one job, which shares the disk with the log. */
 const ROOM_STEP_BYTES = 8 << 20;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
@@ -157,8 +157,9 @@ export class NodeFiles implements Files {
     // Whatever the cause, writing the zeros instead either works or reports it.
     try {
       return this.#with(name, "r+", (descriptor) => {
+        const { size } = fstatSync(descriptor);
         const isDone = loadLibc().allocate(descriptor, bytes) === 0;
-        if (!isDone) ftruncateSync(descriptor, 0);
+        if (!isDone) ftruncateSync(descriptor, size);
         return isDone;
       });
     } catch {

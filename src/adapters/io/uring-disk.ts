@@ -28,11 +28,11 @@ import {
 } from "./ffi-uring.ts";
 import { errnoName, fileError } from "./file-errors.ts";
 import { NodeFiles } from "./files.ts";
+import { type DiskOptions, JobWorkers } from "./job-workers.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
 import { SYNC_LATENCY_BOUNDS_US, slabBytes, type WatchingDisk } from "./measured-disk.ts";
 import { OpenFile } from "./open-file.ts";
 import { type ReadUnderWay, UringReads } from "./uring-reads.ts";
-import { WorkerClient } from "./worker-client.ts";
 
 /**
  * Each io_uring operation wakes the event loop with a SEND of one byte to a socket. This limits the unread bytes. Each takes
@@ -89,7 +89,7 @@ export class UringDisk implements WatchingDisk {
 
   readonly #directory: string;
   readonly #ring: Ring;
-  readonly #jobs: WorkerClient;
+  readonly #jobs: JobWorkers;
   readonly #wakeDescriptor: number;
   #socket: Bun.Socket | undefined;
   /** Cache of the memory address of each I/O buffer. */
@@ -112,14 +112,19 @@ export class UringDisk implements WatchingDisk {
   #isClosed = false;
   #whenIdle: (() => void) | undefined;
 
-  private constructor(directory: string, library: UringLibrary, wakeDescriptor: number) {
+  private constructor(
+    directory: string,
+    library: UringLibrary,
+    wakeDescriptor: number,
+    options: DiskOptions,
+  ) {
     this.#directory = directory;
     this.files = new NodeFiles(directory);
     this.#wakeDescriptor = wakeDescriptor;
     const { ring, isCooperative } = setUpRing(library);
     this.#ring = ring;
     this.isCooperative = isCooperative;
-    this.#jobs = new WorkerClient(directory, "jobs", (completion) => {
+    this.#jobs = new JobWorkers(directory, options, (completion) => {
       this.#completions.push(completion);
       this.onWake();
     });
@@ -130,14 +135,19 @@ export class UringDisk implements WatchingDisk {
    * @param directory The data directory, which must exist.
    * @throws RingError when the kernel refuses a ring; Error when there is no socket pair.
    */
-  static async open(directory: string, library: UringLibrary, libc: Libc): Promise<UringDisk> {
+  static async open(
+    directory: string,
+    library: UringLibrary,
+    libc: Libc,
+    diskOptions: DiskOptions = {},
+  ): Promise<UringDisk> {
     const pair = new Int32Array(2);
     const result = libc.connectPair(pair);
     if (result < 0) throw new Error(`Cannot make a socket pair: ${errnoName(-result)}`);
     const [receiver = -1, sender = -1] = pair;
     let disk: UringDisk;
     try {
-      disk = new UringDisk(directory, library, sender);
+      disk = new UringDisk(directory, library, sender, diskOptions);
     } catch (error) {
       closeSync(receiver);
       closeSync(sender);
@@ -177,7 +187,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   watchLoop(order: LoopWatchOrder): void {
-    this.#jobs.post({ kind: "watch", order });
+    this.#jobs.watchLoop(order);
   }
 
   open(name: string): DiskFile {
@@ -276,7 +286,7 @@ export class UringDisk implements WatchingDisk {
 
   run(job: DiskJob, token: number): void {
     assert(!this.#isClosed, "Cannot run a job: the disk is closed");
-    this.#jobs.submit({ kind: "job", token, job });
+    this.#jobs.run(job, token);
   }
 
   poll(): DiskCompletion[] {

@@ -1,7 +1,7 @@
 // The serving thread's client of one disk worker thread: sends it tasks, handles its replies, and notices when it has died.
 
 import { assert } from "../../base/lib/assert.ts";
-import { type DiskCompletion, FileError } from "../../engine/log/mod.ts";
+import { type DiskCompletion, FileError, type JobLane } from "../../engine/log/mod.ts";
 import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
 /** Maximum milliseconds for which closing a disk backend waits for background file jobs. */
@@ -10,7 +10,7 @@ const JOBS_STOP_MS = 2000;
 /** One disk worker thread, and the tasks that it has not answered yet. */
 export class WorkerClient {
   readonly #worker: Worker;
-  readonly #use: "appends" | "jobs";
+  readonly #use: "appends" | JobLane;
   readonly #onDone: (completion: DiskCompletion) => void;
   /** Ids of the tasks that the disk worker thread has not answered yet, oldest first. */
   #owed: number[] = [];
@@ -19,12 +19,12 @@ export class WorkerClient {
   #whenIdle: (() => void) | undefined;
 
   /**
-   * @param use A worker for background jobs has a lower priority than the serving thread; a worker for log appends does not.
+   * @param use Only the worker for upkeep has a lower priority than the serving thread.
    * @param onDone Called with each task's outcome, in submission order, and never from inside a method of this class.
    */
   constructor(
     directory: string,
-    use: "appends" | "jobs",
+    use: "appends" | JobLane,
     onDone: (completion: DiskCompletion) => void,
   ) {
     this.#onDone = onDone;
@@ -42,7 +42,7 @@ export class WorkerClient {
         resolve();
       });
     });
-    this.post({ kind: "start", directory, yields: use === "jobs" });
+    this.post({ kind: "start", directory, yields: use === "upkeep" });
   }
 
   /** Number of tasks that the disk worker thread has not answered yet. */

@@ -1,5 +1,5 @@
 // The disk backend for machines without a usable io_uring: a worker thread writes and syncs, from shared memory.
-// Background jobs have a worker of their own, so that an append never waits until a new segment is filled with zeros.
+// Background jobs have workers of their own, so that an append never waits until a new segment is filled with zeros.
 
 import { read } from "node:fs";
 import { assert } from "../../base/lib/assert.ts";
@@ -13,6 +13,7 @@ import {
 } from "../../engine/log/mod.ts";
 import { asReadError } from "./file-errors.ts";
 import { NodeFiles } from "./files.ts";
+import { type DiskOptions, JobWorkers } from "./job-workers.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
 import { SYNC_LATENCY_BOUNDS_US, slabBytes, type WatchingDisk } from "./measured-disk.ts";
 import { OpenFile } from "./open-file.ts";
@@ -32,7 +33,7 @@ export class WorkerDisk implements WatchingDisk {
 
   readonly #directory: string;
   readonly #appender: WorkerClient;
-  readonly #jobs: WorkerClient;
+  readonly #jobs: JobWorkers;
   /** Ids by which the append worker knows the shared buffers; 0 for a buffer that was not sent to the worker yet. */
   readonly #slabs = new WeakMap<Uint8Array, number>();
   #slabsSent = 0;
@@ -47,7 +48,7 @@ export class WorkerDisk implements WatchingDisk {
   #whenRead: (() => void) | undefined;
 
   /** @param directory The data directory, which must exist. */
-  constructor(directory: string) {
+  constructor(directory: string, options: DiskOptions = {}) {
     this.#directory = directory;
     this.files = new NodeFiles(directory);
     this.#appender = new WorkerClient(directory, "appends", (completion) => {
@@ -55,11 +56,11 @@ export class WorkerDisk implements WatchingDisk {
       if (completion.error === undefined) this.syncs += 1;
       this.#complete(completion);
     });
-    this.#jobs = new WorkerClient(directory, "jobs", (completion) => this.#complete(completion));
+    this.#jobs = new JobWorkers(directory, options, (completion) => this.#complete(completion));
   }
 
   watchLoop(order: LoopWatchOrder): void {
-    this.#jobs.post({ kind: "watch", order });
+    this.#jobs.watchLoop(order);
   }
 
   open(name: string): DiskFile {
@@ -130,7 +131,7 @@ export class WorkerDisk implements WatchingDisk {
 
   run(job: DiskJob, token: number): void {
     assert(!this.#isClosed, "Cannot run a job: the disk is closed");
-    this.#jobs.submit({ kind: "job", token, job });
+    this.#jobs.run(job, token);
   }
 
   poll(): DiskCompletion[] {

@@ -59,7 +59,7 @@ export interface Files {
   /** Writes all of `bytes` at `position` of an existing file, which grows if necessary. Not durable until `sync`. */
   write(name: string, position: number, bytes: Uint8Array): void;
   /**
-   * Gives an empty file `bytes` of disk space that read as zeros, without writing them. Returns false, and does nothing, if the
+   * Extends a file of zeros to `bytes` of disk space that read as zeros, without writing them. Returns false, and does nothing, if the
    * file system cannot. Not durable until `sync`.
    */
   allocate(name: string, bytes: number): boolean;
@@ -145,9 +145,9 @@ export interface Disk {
    * the end of the file. Rejects with `FileError`.
    */
   read(file: DiskFile, position: number, into: Uint8Array, length: number): Promise<number>;
-  /** Runs a background file job (see `jobs.ts`) on another thread. Jobs run one at a time, in the order in which they were submitted. */
+  /** Runs a background file job (see `jobs.ts`) on another thread. The jobs of a lane (`laneOf`) run one at a time, in order. */
   run(job: DiskJob, token: number): void;
-  /** Returns the appends and background jobs that have completed since the last call. Appends are in order, and so are jobs. */
+  /** Returns the appends and background jobs that have completed since the last call. Appends are in order, and so are the jobs of a lane. */
   poll(): DiskCompletion[];
   /** Waits for disk operations in progress, then frees all resources of the disk backend. Later reads are rejected. */
   close(): Promise<void>;

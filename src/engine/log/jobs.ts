@@ -20,6 +20,8 @@ export interface DeriveJob {
   readonly pointSpacingBytes?: number;
   /** The memory for the changes of keys; by default that of production. */
   readonly deltaKeyBytes?: number;
+  /** Whether the log can take no further segment before this job has ended. */
+  readonly isUrgent?: boolean;
 }
 
 /** A background job that merges a state snapshot (base) and the state deltas after it into a new snapshot. */
@@ -199,7 +201,7 @@ export type CompressJob = BlockLayout &
 export type DiskJob =
   /**
    * Preallocates a segment file: zeros with its header, synced, under its final name. `part` limits the job to some of the zeros, so
-   * that other jobs can run between the parts. The last part writes the header.
+   * that other jobs can run between the parts. The last part writes the header. A part that finds no room removes the file.
    */
   | {
       readonly kind: "prepare_segment";
@@ -207,7 +209,7 @@ export type DiskJob =
       readonly bytes: number;
       readonly header: Uint8Array;
       readonly part?: { readonly position: number; readonly bytes: number };
-      /** Has the file system provide the zeros, all at once. Where it cannot, the job does its `part`. */
+      /** Has the file system provide the remaining zeros, all at once. Where it cannot, the job does its `part`. */
       readonly isUnwritten?: boolean;
     }
   /** Replaces a small file as a whole: writes and syncs a temporary file, renames it, and syncs the directory. */

@@ -68,6 +68,7 @@ export {
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
 export { type CheckedFiles, startProblems } from "./inspect/trial-start.ts";
+export { type JobLane, laneOf } from "./job-lanes.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";

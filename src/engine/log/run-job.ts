@@ -6,10 +6,10 @@ import { KeySpill } from "./compaction/key-spill.ts";
 import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compress-jobs.ts";
 import { keepSources, sourcesIn } from "./compression/kept-sources.ts";
 import { PlainFiles } from "./compression/plain-files.ts";
-import type { Files } from "./disk.ts";
+import { FileError, type Files } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
 import { fileName } from "./format/files.ts";
-import { META_FILE } from "./format/metadata.ts";
+import { MANIFEST_FILE, META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import { hasSmallFile, replaceFile, writeSlot } from "./format/small-files.ts";
 import type { DiskJob, JobResult } from "./jobs.ts";
@@ -30,9 +30,15 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
   const sources = sourcesIn(directory);
   switch (job.kind) {
     case "prepare_segment":
-      return prepare(files, job);
+      try {
+        return prepare(files, job);
+      } catch (error) {
+        // Only this thread can close the file, and so free its space.
+        if (error instanceof FileError && error.kind === "no_space") files.remove(job.name);
+        throw error;
+      }
     case "replace_file": {
-      replaceFile(files, job.name, job.bytes);
+      replaceFile(files, job.name, job.bytes, [META_FILE, MANIFEST_FILE]);
       return {};
     }
     case "write_slot": {

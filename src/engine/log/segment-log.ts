@@ -65,6 +65,9 @@ export class SegmentLog {
   readonly space: Upkeep["space"];
   readonly reclaimer: Upkeep["reclaimer"];
   readonly rewriter: Upkeep["rewriter"];
+  readonly savedState: Upkeep["savedState"];
+  /** Number of writes that have become durable. */
+  syncs = 0;
   /** Counters of the log's disk activity, which the metrics read. */
   readonly probe = {
     /** Number of writes submitted to the disk, each with one fsync. */
@@ -126,6 +129,7 @@ export class SegmentLog {
     this.#upkeep = new Upkeep({ ...options, segments: this.segments });
     this.jobs = this.#upkeep.jobs;
     this.keys = this.#upkeep.keys;
+    this.savedState = this.#upkeep.savedState;
     this.holds = this.#upkeep.holds;
     ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#upkeep);
     this.purge = this.reclaimer.purge;
@@ -192,6 +196,10 @@ export class SegmentLog {
     return this.#inFlight === undefined;
   }
 
+  get bytesInFlight(): number {
+    return this.#inFlight === undefined ? 0 : this.#inFlight.end - this.#inFlight.start;
+  }
+
   /** Whether entries are being dropped from the end of the log. Nothing can be appended until that is done. */
   get isCutting(): boolean {
     return this.#cutTo !== undefined;
@@ -237,7 +245,7 @@ export class SegmentLog {
     assert(this.#inFlight === undefined, "Only one write may be in flight");
     if (this.#cutTo !== undefined || !this.#upkeep.format.admits(write)) return false;
     const bytes = write.end - write.start;
-    const shouldRoll = write.entryCount > 0 && this.#upkeep.noteWrite(bytes);
+    const shouldRoll = write.entryCount > 0 && this.#upkeep.spare.noteWrite(bytes);
     const mustRoll = this.#isSealed || !this.#hasRoom(bytes);
     if ((mustRoll || shouldRoll) && !this.#roll(commitIndex, mustRoll) && mustRoll) return false;
     const { active } = this.segments;
@@ -352,6 +360,7 @@ export class SegmentLog {
     write.slab.pins -= 1;
     if (completion.error !== undefined)
       throw writeFailed("Cannot write to the log", completion.error);
+    this.syncs += 1;
     this.#syncedIndex = write.chain.index;
     if (this.#cutTo !== undefined) {
       this.#syncedIndex = Math.min(this.#syncedIndex, this.#cutTo.index);

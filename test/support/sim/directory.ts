@@ -29,6 +29,10 @@ const QUARANTINE = "quarantine/";
 
 /** A data directory in memory that implements `Files` and simulates crashes. It outlives the `SimDisk` objects that use it. */
 export class SimDirectory implements Files {
+  /** What has reached the disk so far. */
+  syncs = 0;
+  writtenBytes = 0;
+  onWrite: ((name: string) => void) | undefined;
   readonly sectorBytes: number;
   readonly planted: PlantedBugs = {
     ignoresSyncs: false,
@@ -144,13 +148,16 @@ export class SimDirectory implements Files {
   }
 
   allocate(name: string, bytes: number): boolean {
-    if (bytes > this.freeBytesLimit) return false;
+    if (bytes - this.file(name).size > this.freeBytesLimit) return false;
     this.write(name, 0, new Uint8Array(bytes));
+    this.writtenBytes -= bytes;
     return true;
   }
 
   /** Writes to an open simulated file that may have been renamed or deleted. Writes as much as fits, then throws `no_space`. */
   writeTo(file: SimFile, name: string, position: number, bytes: Uint8Array): void {
+    this.writtenBytes += bytes.length;
+    this.onWrite?.(name);
     const growth = Math.max(0, position + bytes.length - file.size);
     const missing = Math.max(0, growth - this.freeBytesLimit);
     const before = file.size;
@@ -177,6 +184,7 @@ export class SimDirectory implements Files {
 
   /** Syncs an open simulated file, which may have been renamed or deleted. */
   syncFile(file: SimFile, name: string): void {
+    this.syncs += 1;
     if (this.#failsNextSync) {
       this.#failsNextSync = false;
       file.failSync(this.#prng);
@@ -243,6 +251,7 @@ export class SimDirectory implements Files {
   }
 
   syncDirectory(): void {
+    this.syncs += 1;
     this.#primitive();
     this.#syncNames();
   }

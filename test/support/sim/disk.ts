@@ -16,6 +16,7 @@ import {
   FileError,
   type FileErrorKind,
 } from "../../../src/engine/log/disk.ts";
+import { type JobLane, laneOf } from "../../../src/engine/log/job-lanes.ts";
 import type { DiskJob } from "../../../src/engine/log/jobs.ts";
 import { runJob } from "../../../src/engine/log/run-job.ts";
 import { SimCrash, SimDirectory } from "./directory.ts";
@@ -208,7 +209,7 @@ export class SimDisk implements MeasuredDisk {
   }
 
   /**
-   * Completes one random disk operation: an append, the oldest background job or any read.
+   * Completes one random disk operation: an append, the oldest job of a lane or any read.
    * @returns false if there is none.
    * @throws SimCrash at a simulated power failure. Call `crash` and `reopened` afterwards.
    */
@@ -217,7 +218,8 @@ export class SimDisk implements MeasuredDisk {
     const choices: (() => void)[] = [];
     for (const append of this.isStalled ? [] : this.#appends)
       choices.push(() => this.#completeAppend(append));
-    if (this.#jobs.length > 0) choices.push(() => this.#completeJob());
+    for (const lane of new Set(this.#jobs.map(({ job }) => laneOf(job))))
+      choices.push(() => this.#completeJob(lane));
     this.#readSteps.forEach((complete, i) => {
       choices.push(() => {
         this.#readSteps.splice(i, 1);
@@ -318,15 +320,21 @@ export class SimDisk implements MeasuredDisk {
     }
   }
 
-  #completeJob(): void {
-    const next = this.#jobs.shift();
-    if (next === undefined) return;
-    const { job, token } = next;
+  #completeJob(lane: JobLane): void {
+    const at = this.#jobs.findIndex(({ job }) => laneOf(job) === lane);
+    const [{ job, token }] = this.#jobs.splice(at, 1);
+    // A job is one step here, while real lanes overlap. So no two lanes may write one small file.
+    this.files.onWrite = (name) => {
+      const owner = { state: "state", manifest: "log", meta: "log" }[name.split(".")[0]];
+      assert((owner ?? lane) === lane, `The lane ${lane} writes ${name}`);
+    };
     try {
       this.#completions.push({ token, error: undefined, result: runJob(this.files, job) });
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
       this.#completions.push({ token, error });
+    } finally {
+      this.files.onWrite = undefined;
     }
   }
 

@@ -86,15 +86,23 @@ export function clusterOfSmall(files: ReadableFiles, name: string): string | und
 const keepsCopies = (files: ReadableFiles): boolean =>
   ((readChecked(files, META_FILE) as Meta | undefined)?.format ?? 0) >= SORTED_FORMAT;
 
-/** Replaces a file atomically: after a crash it has either the old or the new content. A small file's copy follows. */
-export function replaceFile(files: Files, name: string, bytes: Uint8Array): void {
+/**
+ * Replaces a file atomically: after a crash it has either the old or the new content. A small file's copy follows.
+ * @param owned The small files that no other thread writes meanwhile. Only their missing copies are made.
+ */
+export function replaceFile(
+  files: Files,
+  name: string,
+  bytes: Uint8Array,
+  owned: readonly string[] = SMALL_FILES,
+): void {
   if (SMALL_FILES.includes(name) && hasLeftovers(files)) removeCopies(files);
   const hasCopy = SMALL_FILES.includes(name) && files.size(copyOf(name)) !== undefined;
   const isKeptTwice = hasCopy || (SMALL_FILES.includes(name) && keepsCopies(files));
   const content = name === STATE_FILE ? bytes : revised(files, name, bytes, isKeptTwice);
   replaceOne(files, name, content);
   if (hasCopy) writeCopy(files, name, () => replaceOne(files, copyOf(name), content));
-  if (SMALL_FILES.includes(name)) addCopies(files);
+  if (SMALL_FILES.includes(name)) addCopies(files, owned);
 }
 
 /** Adds the next revision to checked JSON, if it has a copy or is the `meta.json` that brings the copies. */
@@ -113,7 +121,7 @@ export function writeSlot(files: Files, name: string, position: number, bytes: U
   };
   write(name);
   if (name !== STATE_FILE) return;
-  if (files.size(copyOf(name)) === undefined) addCopies(files);
+  if (files.size(copyOf(name)) === undefined) addCopies(files, [STATE_FILE]);
   else writeCopy(files, name, () => write(copyOf(name)));
 }
 
@@ -155,8 +163,8 @@ function writeCopy(files: Files, name: string, write: () => void): void {
 }
 
 /** Makes the missing copies, as far as there is room. Returns their names. */
-function addCopies(files: Files): string[] {
-  const lacking = SMALL_FILES.filter((name) => files.size(copyOf(name)) === undefined);
+function addCopies(files: Files, names: readonly string[]): string[] {
+  const lacking = names.filter((name) => files.size(copyOf(name)) === undefined);
   if (lacking.length === 0 || !keepsCopies(files)) return [];
   for (const name of lacking) {
     const bytes = versionsOf(files, name).first?.bytes;
@@ -224,7 +232,7 @@ export function mendSmallFiles(files: Files, mended?: (name: string) => void): v
       mended?.(second);
     }
   }
-  for (const name of addCopies(files)) mended?.(name);
+  for (const name of addCopies(files, SMALL_FILES)) mended?.(name);
 }
 
 /** Puts a copy in the place of the first file, which needs no room. */

@@ -25,6 +25,8 @@ interface Write {
 export class FormatOwner {
   /** The version that is known to be durable. */
   saved: number;
+  /** Called when a higher version has become durable. */
+  onRaised: () => void = () => undefined;
   /** The content with the highest version that was asked for. */
   #wanted: Meta;
   #writes = 0;
@@ -85,8 +87,10 @@ export class FormatOwner {
     this.#writes += 1;
     this.#jobs.run({ kind: "replace_file", name: META_FILE, bytes }, (error) => {
       this.#writes -= 1;
-      if (error === undefined) this.saved = meta.format;
-      else if (error.kind !== "no_space")
+      if (error === undefined) {
+        this.saved = meta.format;
+        this.onRaised();
+      } else if (error.kind !== "no_space")
         throw writeFailed("Cannot maintain the log's files", error);
       return undefined;
     });

@@ -7,12 +7,15 @@ import {
   STATE_FILE,
   stateSlotPosition,
 } from "../format/metadata.ts";
-import type { DiskJobs, LogEvent } from "./disk-jobs.ts";
+import type { DiskJobs } from "./disk-jobs.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
 import type { DiskSpace } from "./space.ts";
 
 /** Persists the Raft term and vote of one node. */
 export class SavedState {
+  /** Number of writes that have ended. */
+  saves = 0;
+  #pending = 0;
   #counter: number;
   #newest: HardState;
   /** The newest Raft term and vote, if they could not be saved because the disk was full. */
@@ -35,9 +38,13 @@ export class SavedState {
     this.#manifest = manifest;
   }
 
+  get isSaving(): boolean {
+    return this.#pending > 0;
+  }
+
   /** Saves a Raft term and vote. The event `state_saved` tells when they are durable. Until then, no message may depend on them. */
   save(state: HardState): void {
-    this.#write(state, (isSaved) => (isSaved ? { kind: "state_saved", state } : undefined));
+    this.#write(state, () => undefined);
   }
 
   /**
@@ -45,13 +52,10 @@ export class SavedState {
    * recovery can detect an older manifest. Then calls `then`, even if the disk is full.
    */
   nameManifest(then: () => void): void {
-    this.#write(this.#newest, () => {
-      then();
-      return undefined;
-    });
+    this.#write(this.#newest, then);
   }
 
-  #write(state: HardState, then: (isSaved: boolean) => LogEvent | undefined): void {
+  #write(state: HardState, then: () => void): void {
     this.#newest = state;
     this.#unsaved = undefined;
     this.#counter += 1;
@@ -63,15 +67,20 @@ export class SavedState {
       clusterId: current.clusterId,
     });
     const position = stateSlotPosition(counter);
+    this.#pending += 1;
     this.#jobs.run({ kind: "write_slot", name: STATE_FILE, position, bytes }, (error) => {
+      this.#pending -= 1;
+      this.saves += 1;
       if (error?.kind === "no_space") {
         // The disk is full: on a copy-on-write file system even an overwrite needs free space. Free some, and retry only the newest Raft state.
         this.#space.makeRoom();
         if (counter === this.#counter) this.#unsaved = state;
-        return then(false);
+        then();
+        return undefined;
       }
       if (error !== undefined) throw writeFailed("Cannot save the node's state", error);
-      return then(true);
+      then();
+      return { kind: "state_saved", state };
     });
   }
 

@@ -1,5 +1,5 @@
 // Background work of the log: it preallocates the next segment, writes each sealed segment's index and incremental state snapshot, and
-// merges those snapshots into a full one. Jobs run one at a time on another thread. Each can be interrupted and run again.
+// merges those snapshots into a full one. Jobs run on other threads. Each can be interrupted and run again.
 
 import { KeyCompactor } from "../compaction/key-compactor.ts";
 import { Compressor } from "../compression/compressor.ts";
@@ -11,7 +11,7 @@ import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
-import { encodeSegmentHeader, type SegmentHeader } from "../format/segment.ts";
+import type { SegmentHeader } from "../format/segment.ts";
 import type { FileSetHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
 import type { DiskJob } from "../jobs.ts";
@@ -20,7 +20,6 @@ import {
   diskBytesOf,
   type LiveSegment,
   nameOf,
-  newSegmentHeader,
   sealedOf,
   tailOf,
 } from "../live-segment.ts";
@@ -40,7 +39,7 @@ import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
 import { DiskSpace } from "./space.ts";
-import { WriteSizes } from "./write-sizes.ts";
+import { Spare } from "./spare.ts";
 
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
@@ -80,6 +79,7 @@ export class Upkeep {
   readonly manifest: ManifestOwner;
   readonly format: FormatOwner;
   readonly savedState: SavedState;
+  readonly spare: Spare;
   readonly scrubber: Scrubber;
   readonly #bases: Bases;
   readonly #deadKeys: DeadKeys;
@@ -88,15 +88,6 @@ export class Upkeep {
   readonly #tuning: LogTuning;
   readonly #segments: SegmentSet;
   readonly #clusterId: string;
-  readonly #randomSalt: () => number;
-  #spare: SegmentHeader | undefined;
-  /** Whether the manifest on disk lists the preallocated next segment. Nothing may be written to that segment before. */
-  #isSpareNamed = true;
-  /** The segment that is being preallocated (filled with zeros). */
-  #preparing: SegmentHeader | undefined;
-  /** Whether the spare and the active segment were preallocated without written zeros. */
-  readonly #unwritten = { spare: false, active: false };
-  readonly #sizes: WriteSizes;
   readonly #underived: LiveSegment[];
   /** The segment whose index is being written, or whose damage has stopped that. */
   #deriving: LiveSegment | undefined;
@@ -111,22 +102,18 @@ export class Upkeep {
     readonly segments: SegmentSet;
     readonly randomSalt: () => number;
   }) {
-    const { disk, recovered, segments } = options;
+    const { disk, randomSalt, recovered, segments } = options;
     this.#files = disk.files;
     this.#limits = options.limits;
     this.#tuning = logTuningOf(options.limits);
-    this.#sizes = new WriteSizes(this.#tuning);
     this.#segments = segments;
-    this.#randomSalt = options.randomSalt;
     this.#clusterId = recovered.meta.clusterId;
-    this.#spare = recovered.spare;
     const jobs = new DiskJobs(disk);
     this.jobs = jobs;
     const { files } = disk;
     const baseBytes = (): number => this.manifest.current.base?.bytes ?? 0;
     const space = new DiskSpace({ ...options.limits, jobs, files, segments, baseBytes });
     this.space = space;
-    if (this.#spare === undefined) space.owed = this.#segmentRoom;
     for (const segment of recovered.sealed) this.#measure(segment);
     this.manifest = new ManifestOwner(recovered, jobs, this.space, (manifest) =>
       this.#openFiles(manifest),
@@ -148,16 +135,19 @@ export class Upkeep {
       onReclaimed: (olds: readonly LiveSegment[]) => this.onReclaimed(olds),
       onCompressed: (segment: LiveSegment) => this.onCompressed(segment),
     };
+    const isFreeing = (): boolean => this.#isFreeing;
+    this.spare = new Spare({ ...parts, randomSalt, isFreeing }, recovered.spare);
     const rewriter = new Rewriter(parts);
     this.rewriter = rewriter;
     this.format = new FormatOwner(recovered.meta, jobs, (meta) => rewriter.stamped(meta));
-    this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt: options.randomSalt });
+    // A new format may keep a copy of the Raft state, which only a write of that state makes.
+    this.format.onRaised = () => this.savedState.nameManifest(() => undefined);
+    this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt });
     this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...parts, rewriter, isSparse });
     this.#deadKeys = new DeadKeys(parts);
     this.#bases = this.#newBases({ ...parts, report: recovered.report });
-    // Do not preallocate the next segment yet: saving a vote in an election would have to wait for it. The first `maintain` call starts it.
   }
 
   #newBases(parts: Omit<BasesOptions, "format" | "deadKeys" | "isWanted" | "onMerged">): Bases {
@@ -171,10 +161,6 @@ export class Upkeep {
         this.merges += 1;
       },
     });
-  }
-
-  get #segmentRoom(): DiskBytes {
-    return new DiskBytes(this.#limits.segmentBytes);
   }
 
   #measure(segment: LiveSegment): void {
@@ -193,12 +179,6 @@ export class Upkeep {
     return this.#underived.length;
   }
 
-  /** Notes the size of a write. Returns whether the log should leave the active segment early, for one that suits small writes. */
-  noteWrite(bytes: number): boolean {
-    this.#sizes.note(bytes);
-    return this.#unwritten.active && !this.#sizes.areLarge;
-  }
-
   /**
    * Takes the preallocated segment for new writes, because `sealed` is full. Returns undefined if no segment is
    * preallocated yet, or too many sealed segments wait for their index.
@@ -210,8 +190,8 @@ export class Upkeep {
     readyIndex: number,
     isNeeded: boolean,
   ): SegmentHeader | undefined {
-    if (this.#spare === undefined || !this.#isSpareNamed) {
-      this.#prepareSpare(isNeeded);
+    if (!this.spare.isReady) {
+      this.spare.prepare(isNeeded);
       return undefined;
     }
     // A segment with uncommitted entries gets no index file yet, and must not stall writes either: a new leader commits
@@ -219,14 +199,9 @@ export class Upkeep {
     const ready = this.#underived.filter(({ chain }) => chain.index <= readyIndex);
     if (ready.length >= this.#tuning.underivedMax) return undefined;
     if (!isNeeded && this.space.isShort) return undefined;
-    const spare = this.#spare;
-    this.#spare = undefined;
-    this.space.owed = this.#segmentRoom;
-    this.#unwritten.active = this.#unwritten.spare;
     if (sealed !== undefined && !sealed.isDerived && !this.#underived.includes(sealed))
       this.#underived.push(sealed);
-    this.#prepareSpare();
-    return spare;
+    return this.spare.take();
   }
 
   /**
@@ -338,7 +313,7 @@ export class Upkeep {
     // Use up a file sequence number, and save the raised counter with the Raft state too. Recovery can then recognise an older
     // manifest that was restored from a copy, which would bring back the log entries that are truncated here.
     this.manifest.allocate();
-    const openFrom = (this.#spare ?? this.#preparing)?.sequence ?? this.manifest.nextSequence;
+    const openFrom = this.spare.sequence ?? this.manifest.nextSequence;
     // Leave out the segments that the manifest marks for deletion (`incoming`): they must not be listed as part of the log again.
     const edit: ManifestEdit = ({ incoming }) => ({
       segments: this.#segments
@@ -361,7 +336,7 @@ export class Upkeep {
   maintain(appliedIndex: number, syncedIndex: number): void {
     this.#trim();
     if (this.space.has(DiskBytes.NONE)) this.manifest.retry();
-    this.#prepareSpare();
+    this.spare.prepare();
     // A merge begins only between two derivations, and under steady writes the next of those is always due.
     this.#bases.maintain(this.#deriving === undefined);
     this.#derive(Math.min(appliedIndex, syncedIndex));
@@ -374,10 +349,9 @@ export class Upkeep {
     if (!this.space.isFull || this.space.isOut || this.#underived.length > 0) return false;
     if (!segments.hasActive || this.#deadKeys.segment !== segments.active) return false;
     // Without a next segment, a sealed log would take no further deletion.
-    if (this.#spare === undefined && this.#preparing === undefined)
-      this.space.claim(this.#segmentRoom);
-    this.#prepareSpare(true);
-    return this.#spare !== undefined && this.#isSpareNamed;
+    if (this.spare.sequence === undefined) this.space.claim(this.spare.room);
+    this.spare.prepare(true);
+    return this.spare.isReady;
   }
 
   /** Cuts the unused end off a segment that the manifest lists with its length. */
@@ -411,70 +385,13 @@ export class Upkeep {
     });
   }
 
-  /** @param isNeeded Whether a write waits. Only then does a segment come out of the reserve. */
-  #prepareSpare(isNeeded = false): void {
-    if (this.#spare !== undefined || this.#preparing !== undefined) return;
-    const { space } = this;
-    if ((space.isFull && !isNeeded) || !space.has(this.#segmentRoom)) return;
-    // A follower that catches up would otherwise take the room in which its files can be compressed.
-    if (!space.has(this.#segmentRoom.times(2)) && this.#isFreeing) return;
-    const header = newSegmentHeader(
-      this.manifest.allocate(),
-      { segmentBytes: this.#limits.segmentBytes, randomSalt: this.#randomSalt },
-      this.#clusterId,
-    );
-    this.#preparing = header;
-    this.#preparePart(header, 0);
-  }
-
-  /** Fills the next segment with zeros from `position` on, in steps, so that saving a Raft vote waits for one step at most. */
-  #preparePart(header: SegmentHeader, position: number): void {
-    const { space } = this;
-    const name = fileName(header.sequence, "log");
-    const job: DiskJob = {
-      kind: "prepare_segment",
-      name,
-      bytes: header.fileBytes,
-      header: encodeSegmentHeader(header),
-      part: { position, bytes: this.#tuning.prepareJobBytes },
-      isUnwritten: position === 0 && this.#sizes.areLarge,
-    };
-    this.jobs.run(job, (error, result) => {
-      const next = position + this.#tuning.prepareJobBytes;
-      this.#unwritten.spare = result?.isUnwritten === true;
-      if (error === undefined && !this.#unwritten.spare && next < header.fileBytes) {
-        const part = new DiskBytes(next - position);
-        [space.free, space.owed] = [space.free.minus(part), space.owed.minus(part)];
-        // Recovery removes a segment whose preallocation has not ended.
-        if (!this.jobs.isEnding) this.#preparePart(header, next);
-        return undefined;
-      }
-      if (error === undefined) {
-        this.#preparing = undefined;
-        this.#spare = header;
-        this.#isSpareNamed = false;
-        [space.free, space.owed] = [new DiskBytes(result?.freeBytes ?? 0), DiskBytes.NONE];
-        this.manifest.save(() => {
-          this.#isSpareNamed = true;
-        });
-        return undefined;
-      }
-      if (error.kind !== "no_space") throw writeFailed("Cannot prepare a segment", error);
-      // The disk is full: remove the partly preallocated segment and try again later.
-      space.ranOut();
-      space.owed = this.#segmentRoom;
-      this.jobs.run({ kind: "remove_files", names: [name] }, () => {
-        this.#preparing = undefined;
-        return undefined;
-      });
-      return undefined;
-    });
-  }
-
   #derive(readyIndex: number): void {
     const segment = this.#underived[0];
     if (segment === undefined || this.#deriving !== undefined) return;
     if (segment.chain.index > readyIndex) return;
+    // A merge can outlast several segments. This job does not queue behind it, but passes it before the log has to wait.
+    const isUrgent = this.#bases.isMerging;
+    if (isUrgent && this.#underived.length < this.#tuning.underivedMax) return;
     // Its index and its state changes take no more than what is not a record in it.
     const records = DiskBytes.sum([...segment.index.ranges()].map(({ stored }) => stored));
     // Deleted keys take far less, so that is worth one try.
@@ -485,6 +402,7 @@ export class Upkeep {
     const { sequence, salt, position, previous, chain } = segment;
     const job: DiskJob = {
       kind: "derive_segment",
+      isUrgent,
       pointSpacingBytes: this.#segments.pointSpacingBytes,
       // The limit grows with a large segment, which would otherwise need a hundred passes.
       deltaKeyBytes: Math.min(
@@ -536,7 +454,8 @@ export class Upkeep {
       .all()
       .filter(({ kind, sequence }) => kind === "log" && !known.has(sequence))
       .map(({ sequence }) => sequence);
-    return this.#spare === undefined ? live : [...live, this.#spare.sequence];
+    const { prepared } = this.spare;
+    return prepared === undefined ? live : [...live, prepared.sequence];
   }
 
   /** The change that lists `sealed` in the manifest, in place of `old`. */

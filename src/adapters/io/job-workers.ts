@@ -1,0 +1,39 @@
+// The threads that run a disk's jobs: one for each lane.
+
+import { type DiskCompletion, type DiskJob, type JobLane, laneOf } from "../../engine/log/mod.ts";
+import type { LoopWatchOrder } from "./loop-watch.ts";
+import { WorkerClient } from "./worker-client.ts";
+
+/** Options that all disk backends have. */
+export interface DiskOptions {
+  /** Set for a node without peers. Nothing waits for its votes, so they share the thread of the log's lane. */
+  readonly isAlone?: boolean;
+}
+
+/** Runs the jobs of one data directory. */
+export class JobWorkers {
+  readonly #workers: Readonly<Record<JobLane, WorkerClient>>;
+
+  constructor(
+    directory: string,
+    { isAlone = false }: DiskOptions,
+    onDone: (completion: DiskCompletion) => void,
+  ) {
+    const log = new WorkerClient(directory, "log", onDone);
+    const state = isAlone ? log : new WorkerClient(directory, "state", onDone);
+    this.#workers = { log, state, upkeep: new WorkerClient(directory, "upkeep", onDone) };
+  }
+
+  run(job: DiskJob, token: number): void {
+    this.#workers[laneOf(job)].submit({ kind: "job", token, job });
+  }
+
+  watchLoop(order: LoopWatchOrder): void {
+    this.#workers.upkeep.post({ kind: "watch", order });
+  }
+
+  async close(): Promise<void> {
+    const workers = new Set(Object.values(this.#workers));
+    await Promise.all(workers.values().map((worker) => worker.close()));
+  }
+}

@@ -137,6 +137,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The node will soon refuse writes with disk_full"
+      - alert: AyderDiskSlow
+        expr: ayder_disk_wait_seconds >= 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Fsyncs keep taking a second or more, or one does not end"
       - alert: AyderDiskTooSmall
         expr: ayder_disk_lacking_bytes > 0
         for: 1m

@@ -110,6 +110,7 @@ export function createNode(
       writeConcern: cluster.writeConcern,
       tickMs,
       electionTicks: Math.round(cluster.electionTimeoutMs / tickMs),
+      quickTicks: Math.round(cluster.quickElectionMs / tickMs),
       heartbeatTicks: Math.max(1, Math.round(cluster.heartbeatMs / tickMs)),
       httpUrl,
       addresses: cluster.nodes,

@@ -9,6 +9,7 @@
 //   --disks                simulates nodes whose small disks fill up, are freed and are replaced
 //   --rights               simulates changes of rights in the middle of groups and transactions
 //   --fairness             simulates a work queue whose workers are never free; no job may starve
+//   --availability         simulates a cluster on slow machines; writes must commit within a bound
 //   --usage                simulates typical use of one node without faults; checks totals and the work per turn
 //   --NAME, --no-NAME      turns a feature on or off, whatever the seed draws
 //   --all, --plain         turns all other features on, or off

@@ -1,5 +1,7 @@
-// The nine simulators, for the command line and for the tests that run seeds of each.
+// The simulators, for the command line and for the tests that run seeds of each.
 
+import { AVAILABILITY_PLANTED } from "./availability/planted.ts";
+import { AVAILABILITY_FEATURES, runAvailabilitySeed } from "./availability/world.ts";
 import { CLUSTER_FEATURES } from "./cluster/features.ts";
 import { runClusterSeed } from "./cluster/run-seed.ts";
 import { CLUSTER_PLANTED } from "./cluster/sightings.ts";
@@ -40,5 +42,10 @@ export const SIMULATORS = {
   disks: { run: runDiskSeed, chances: DISK_FEATURES, bugs: DISK_PLANTED },
   rights: { run: runRightsSeed, chances: {}, bugs: RIGHTS_PLANTED },
   fairness: { run: runFairnessSeed, chances: FAIRNESS_FEATURES, bugs: FAIRNESS_PLANTED },
+  availability: {
+    run: runAvailabilitySeed,
+    chances: AVAILABILITY_FEATURES,
+    bugs: AVAILABILITY_PLANTED,
+  },
   usage: { run: runUsageSeed, chances: USAGE_FEATURES, bugs: USAGE_PLANTED },
 } as Readonly<Record<string, Simulator>>;

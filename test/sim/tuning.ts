@@ -48,7 +48,16 @@ const REPLICA: Choices<ReplicaTuning> = {
   clocksAgreeMs: [1, 1000],
   clockFarMs: [0, 1000],
   clockWarnMs: [0, 1000],
-  stuckIntervalMs: [500],
+  fullIntervalMs: [500],
+  tickLateMsMax: [0],
+  diskBytesPerSecondMin: [16_384],
+  diskMemoryMs: [500],
+  stallMs: [100],
+  yieldMs: [400],
+  hungMs: [2000],
+  distrustFactor: [0, 1],
+  distrustMsMax: [1000],
+  behindMsMax: [500],
   transferIntervalMs: [500, 2000],
   handOversMax: [],
   positionSaveMs: [100, 1000],
@@ -221,6 +230,7 @@ const RAFT: Choices<NonNullable<NodeTuning["raft"]>> = {
   inflightMessagesMax: [1, 2],
   // The limit on messages that wait for a disk write must hold a candidate's vote requests, of which there are at most eleven.
   heldMessagesMax: [12],
+  backoffsMax: [0, 1],
 };
 
 const TOPICS: Choices<NonNullable<NodeTuning["topics"]>> = {

@@ -20,6 +20,8 @@ export interface ClusterConfig {
   readonly writeConcern: WriteConcern;
   readonly heartbeatMs: number;
   readonly electionTimeoutMs: number;
+  /** The election timeout once the connection to the leader has closed. */
+  readonly quickElectionMs: number;
   /** Paths of the PEM files for mutual TLS between nodes. */
   readonly tls:
     | { readonly caPath: string; readonly certPath: string; readonly keyPath: string }
@@ -51,8 +53,13 @@ const USUAL_NODES = [1, 3, 5, 7];
 /** Heartbeats per election timeout: the smallest allowed ratio, and the ratio when no election timeout is set. */
 const HEARTBEATS_PER_ELECTION_MIN = 4;
 const HEARTBEATS_PER_ELECTION = 6;
-/** Lower bound of the default election timeout, so that a busy disk or processor is not taken for a dead leader. */
-const ELECTION_TIMEOUT_MS_MIN = 300;
+/** A leader whose connection has closed gets at least this long to open it again. */
+const QUICK_ELECTION_MS_MIN = 300;
+/**
+ * Lower bound of the default election timeout, so that a paused machine is not taken for a dead one. With its random part
+ * it ends before the client libraries leave a silent node, after 2 s.
+ */
+const ELECTION_TIMEOUT_MS_MIN = 1500;
 
 /** Builds the cluster settings of the configuration. Undefined when clustering is off, or when a problem was added to `found`. */
 export function clusterOf(
@@ -79,9 +86,9 @@ export function clusterOf(
     problem("RF_HA_NODE_ID", nodeId, `one of RF_HA_NODES: ${ids}`);
   }
   const heartbeatMs = settings.RF_HA_HEARTBEAT_MS;
+  const quickMs = Math.max(QUICK_ELECTION_MS_MIN, HEARTBEATS_PER_ELECTION * heartbeatMs);
   const electionTimeoutMs =
-    settings.RF_HA_ELECTION_TIMEOUT_MS ??
-    Math.max(ELECTION_TIMEOUT_MS_MIN, HEARTBEATS_PER_ELECTION * heartbeatMs);
+    settings.RF_HA_ELECTION_TIMEOUT_MS ?? Math.max(ELECTION_TIMEOUT_MS_MIN, quickMs);
   const electionMin = HEARTBEATS_PER_ELECTION_MIN * heartbeatMs;
   if (electionTimeoutMs < electionMin) {
     const range = `at least ${HEARTBEATS_PER_ELECTION_MIN} times RF_HA_HEARTBEAT_MS, ${electionMin}`;
@@ -107,6 +114,7 @@ export function clusterOf(
     writeConcern,
     heartbeatMs,
     electionTimeoutMs,
+    quickElectionMs: Math.min(quickMs, electionTimeoutMs),
     tls,
     secret,
     otherSecret: otherSecretOf(settings),

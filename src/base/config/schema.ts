@@ -382,7 +382,7 @@ export const ConfigSchema = v.object({
     undefined,
     50,
     100_000,
-    "Milliseconds without a heartbeat from a leader after which a node starts an election. Each node adds a random time of up to the same length. The value must be at least 4 times `RF_HA_HEARTBEAT_MS`. Default: 6 times `RF_HA_HEARTBEAT_MS`, and at least 300.",
+    "Milliseconds without a heartbeat from a leader after which a node starts an election. Once the leader's connection has closed, a node waits no longer than 300 ms or 6 heartbeats, whichever is more. Each node adds a random time of up to that shorter wait. The value must be at least 4 times `RF_HA_HEARTBEAT_MS`. Default: 6 times `RF_HA_HEARTBEAT_MS`, and at least 1500.",
   ),
   RF_HA_SECRET: secret(
     "The shared secret with which nodes without TLS authenticate each other. It must be the same on all nodes. Default: a secret derived from `RF_BEARER_TOKENS`, which must then be the same on all nodes. No secret is derived from RF_USERS.",

@@ -236,6 +236,11 @@ export class Broker {
     return this.replica.isLeading ? undefined : this.replica.gate.refusal;
   }
 
+  /** Whether a write that `writeGate` refuses should wait for the next leader. */
+  get leaderChange(): Pick<Replica["leaderChange"], "isUnderWay" | "onEnd"> {
+    return this.replica.leaderChange;
+  }
+
   topic(name: string): TopicView | undefined {
     return this.replica.state.byName(name);
   }

@@ -169,7 +169,7 @@ export class NodeProbe {
 
   /** Statistics of the log and its disk. */
   log() {
-    const { log, batcher, healing, turns } = this.#broker.replica;
+    const { log, batcher, diskWatch, healing, turns } = this.#broker.replica;
     const { freeBytes, ...counts } = log.counts;
     return {
       ...counts,
@@ -183,6 +183,7 @@ export class NodeProbe {
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : 0,
+      diskWaitMs: diskWatch.recentMs,
       syncMicros: this.#syncMicros,
       turnMicros: turns.micros,
       /** The longest time for which records stayed readable past their TTL, in milliseconds. */

@@ -2,13 +2,16 @@
 
 import type { Replica } from "../replica/mod.ts";
 
-/** Whether a follower's write waits for space. Its data only gets older, so a load balancer should choose another node. */
-const isLeftBehind = ({ clock, isLeading, log, writes }: Replica): boolean =>
-  log.space.isOut && !isLeading && writes.isStuck(clock.monotonicMs());
+/** Why a follower's data only gets older, so that a load balancer should choose another node; empty if it keeps up. */
+function whyLeftBehind({ diskWatch, isLeading, log }: Replica): string {
+  if (log.space.isOut && !isLeading && diskWatch.isStalling) return "disk_full";
+  if (!diskWatch.isFarBehind) return "";
+  return log.isFull ? "disk_full" : "disk_slow";
+}
 
 /** Why a node is not ready, as a machine-readable code; empty if it is. */
 export function whyNotReady(replica: Replica): string {
-  if (replica.isReady) return isLeftBehind(replica) ? "disk_full" : "";
+  if (replica.isReady) return whyLeftBehind(replica);
   const { appliedIndex, gate, isRemoved, raft, wasMember } = replica;
   if (gate.isStopping) return "stopping";
   if (isRemoved && wasMember) return "removed";

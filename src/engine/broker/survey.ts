@@ -245,7 +245,7 @@ export class Survey {
 
   /** The condition of this node. */
   get own() {
-    const { log, healing, raft, isLeading, writes } = this.broker.replica;
+    const { diskWatch, log, healing, raft, isLeading, writes } = this.broker.replica;
     const { freeBytes, reserveBytes, reclaimableBytes } = log.counts;
     return {
       nodeId: raft.nodeId,
@@ -256,6 +256,7 @@ export class Survey {
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
       reserveBytes,
       reclaimableBytes,
+      diskWaitMs: diskWatch.recentMs,
       lackingBytes: healing.shortage.lacking.count,
       quarantinedBytes: healing.shortage.quarantinedBytes,
       damagedFiles: healing.repairs.size,

@@ -35,6 +35,7 @@ export const WAITING_BROKER = {
   }),
   writeGate: refusal,
   leaderGate: refusal,
+  leaderChange: { isUnderWay: false, onEnd: nothing },
   topic: nothing,
   topicById: nothing,
   topics: none,

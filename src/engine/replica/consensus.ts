@@ -90,6 +90,7 @@ export class Consensus {
       lastIndex: log.active.chain.index,
       runs: log.terms.map(([index, term]) => ({ index, term })),
       electionTicks: cluster.electionTicks,
+      quickTicks: cluster.quickTicks,
       heartbeatTicks: cluster.heartbeatTicks,
       random: options.random(),
       // A node whose data directory was replaced may have forgotten its votes and acknowledgements, so it must not vote.

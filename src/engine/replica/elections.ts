@@ -6,7 +6,7 @@ import { isAlone } from "../../base/model/cluster.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Joining, ReplicaOptions } from "./options.ts";
 
-/** Number of election timeouts for which a member of a new cluster waits, so that the founding node is elected first. */
+/** Number of rounds of an election for which a member of a new cluster waits, so that the founding node is elected first. */
 const TIMEOUTS_FOR_FOUNDER = 10;
 
 /** Decides when this node starts a Raft election. */
@@ -23,7 +23,7 @@ export class Elections {
     this.#consensus = consensus;
     this.#joining = joining;
     this.#random = random;
-    this.#ticksLeft = cluster.electionTicks * TIMEOUTS_FOR_FOUNDER;
+    this.#ticksLeft = cluster.quickTicks * TIMEOUTS_FOR_FOUNDER;
   }
 
   /** Counts a tick towards the election timeout, unless this node starts an election at once or waits for the bootstrap node's election. */

@@ -66,6 +66,7 @@ export class Inbox {
         members.met(from);
       } else if (delivery.kind === "disconnected") {
         logger[delivery.isExpected ? "info" : "warn"]("peer_disconnected", { node: from.nodeId });
+        this.#to.transfers.peers.noteStalling(from.nodeId, false);
         consensus.drive({ kind: "unreachable", nodeId: from.nodeId });
       } else this.#message(from, delivery.bytes);
     }
@@ -91,7 +92,9 @@ export class Inbox {
       incarnations.sendMembership(from.nodeId);
     if (from.clusterId !== self.clusterId) return;
     if (peer.kind === "control") {
-      if (peer.control.kind === "full") transfers.notePeerDiskFull(from.nodeId);
+      if (peer.control.kind === "full") transfers.peers.noteFull(from.nodeId);
+      if (peer.control.kind === "position")
+        transfers.peers.noteStalling(from.nodeId, peer.control.isStalling === true);
       if (peer.control.kind === "outlook") this.#to.settings.toldLevel = peer.control.level;
       if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
         this.#to.uploadReport = peer.control;

@@ -21,6 +21,7 @@ export class Incarnations {
   /** Epoch (version number) of the newest membership that a peer has sent and that does not include this node. */
   #removedEpoch = 0;
   #toldMs = 0;
+  #toldStalling = false;
   #toldIndex = 0;
 
   /** @param addresses The peer addresses from this node's configuration. */
@@ -121,14 +122,16 @@ export class Incarnations {
     }
   }
 
-  /** Records the members' durable log indexes and reports this node's own. Call periodically. */
-  tick(now: number): void {
+  /** Records the members' durable log indexes and reports this node's own, and whether its disk stalls. Call periodically. */
+  tick(now: number, isStalling: boolean): void {
     const { durableCommit, tuning } = this.#consensus;
     this.noteAcknowledged();
     const isDue = now - this.#toldMs >= tuning.positionTellMs;
     // Tell all members a new durable index at once: otherwise a later leader could not detect that this node restarted
     // from an old copy of its data.
-    if (isDue || durableCommit > this.#toldIndex) this.#sendPositions(durableCommit);
+    const isNews = durableCommit > this.#toldIndex || isStalling !== this.#toldStalling;
+    if (isDue || isNews) this.#sendPositions(durableCommit, isStalling);
+    this.#toldStalling = isStalling;
     this.#toldIndex = durableCommit;
     if (!isDue) return;
     this.#toldMs = now;
@@ -136,7 +139,7 @@ export class Incarnations {
   }
 
   /** Tells every other member how far this node's log is durable. Tells a member with an old copy of its data how far its log once reached. */
-  #sendPositions(durableCommit: number): void {
+  #sendPositions(durableCommit: number, isStalling: boolean): void {
     const { membership, transport } = this.#consensus;
     for (const { nodeId } of membership.members) {
       const { isConnected, hello } = transport.link(nodeId);
@@ -146,7 +149,7 @@ export class Incarnations {
       this.#consensus.sendControl(
         nodeId,
         lost === undefined
-          ? { kind: "position", index: durableCommit }
+          ? { kind: "position", index: durableCommit, ...(isStalling && { isStalling }) }
           : { kind: "wentBack", index: lost, incarnation: hello.incarnation },
       );
     }

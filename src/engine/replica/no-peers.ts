@@ -17,6 +17,7 @@ export const ALONE: ClusterOptions = {
   writeConcern: "majority",
   tickMs: 50,
   electionTicks: 10,
+  quickTicks: 10,
   heartbeatTicks: 1,
   httpUrl: "",
   addresses: [],

@@ -15,7 +15,9 @@ export interface ClusterOptions {
   readonly writeConcern: WriteConcern;
   /** Milliseconds between two ticks of the replica's timer, which drives Raft's timeouts and background work. */
   readonly tickMs: number;
+  /** The election timeout for a silent leader, and for one whose connection has closed. */
   readonly electionTicks: number;
+  readonly quickTicks: number;
   readonly heartbeatTicks: number;
   /** Base URL of this node's HTTP API. */
   readonly httpUrl: string;

@@ -117,8 +117,8 @@ export type ControlMessage =
       readonly epoch: string;
       readonly keys: readonly number[];
     }
-  /** Control message: the sender's log is committed and durable up to `index`. */
-  | { readonly kind: "position"; readonly index: number }
+  /** Control message: the sender's log is committed and durable up to `index`. Versions up to 0.7.0 ignore whether its disk stalls. */
+  | { readonly kind: "position"; readonly index: number; readonly isStalling?: true }
   | Outlook
   /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
@@ -269,6 +269,7 @@ type Said = {
     | "file"
     | "position"
     | "isInstalled"
+    | "isStalling"
     | "key"
     | "cleanTo"
     | "wantedTo"
@@ -342,7 +343,10 @@ function readControl(said: Said): ControlMessage | undefined {
     case "lacksEntries":
     case "lacksTombstones":
     case "position":
-      return isCount(index) ? { kind, index } : undefined;
+      if (!isCount(index)) return undefined;
+      return kind === "position" && said.isStalling === true
+        ? { kind, index, isStalling: true }
+        : { kind, index };
     case "outlook": {
       const { level, bytes } = said;
       return isCount(level) && isCount(bytes) && isCount(index)

@@ -26,6 +26,7 @@ import type { Batcher } from "./batcher.ts";
 import { ClusterSettings } from "./cluster-settings.ts";
 import { Compaction } from "./compaction.ts";
 import { Consensus } from "./consensus.ts";
+import { DiskWatch } from "./disk-watch.ts";
 import { Elections } from "./elections.ts";
 import { NO_EVENTS, type ReplicaEvents } from "./events.ts";
 import { Followers } from "./followers.ts";
@@ -34,6 +35,7 @@ import { Healing } from "./healing/healing.ts";
 import { Inbox } from "./inbox.ts";
 import { Incarnations } from "./incarnations.ts";
 import { Intake } from "./intake.ts";
+import { LeaderChange } from "./leader-change.ts";
 import { Leadership } from "./leadership.ts";
 import { LogClock } from "./log-clock.ts";
 import { MemberHolds } from "./member-holds.ts";
@@ -77,6 +79,8 @@ export class Replica {
   readonly batcher: Batcher;
   readonly gate: Gate;
   readonly writes: Writes;
+  readonly diskWatch: DiskWatch;
+  readonly leaderChange: LeaderChange;
   readonly transfers: Transfers;
   readonly members: Members;
   readonly healing: Healing;
@@ -120,7 +124,7 @@ export class Replica {
   constructor(options: ReplicaOptions) {
     const { clock, cluster, limits, logger } = options;
     const disk = new PlainDisk(options.disk, { ...LOG_TUNING, ...limits });
-    const { addresses, electionTicks, tickMs } = cluster;
+    const { addresses, tickMs } = cluster;
     this.#options = options;
     this.disk = disk;
     this.clock = clock;
@@ -154,10 +158,12 @@ export class Replica {
     this.log = consensus.log;
     this.turns = new TurnWatch(clock, logger, consensus.tuning, options.trace);
     this.time = new LogClock(consensus, recovered.log.active.chain.timestampMs);
-    this.writes = new Writes(consensus, this.time, recovered.log, electionTicks * tickMs);
+    this.writes = new Writes(consensus, this.time, recovered.log);
     this.batcher = this.writes.batcher;
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
-    this.transfers = new Transfers(consensus, this.gate, this.writes);
+    this.diskWatch = new DiskWatch(consensus, this.writes, tickMs);
+    this.leaderChange = new LeaderChange(consensus, this.gate, this.diskWatch, tickMs);
+    this.transfers = new Transfers(consensus, this.gate, this.writes, this.diskWatch, tickMs);
     this.members = new Members(this, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);
@@ -317,6 +323,7 @@ export class Replica {
     this.concerns.widened(this.membership, this.#matchOf, this.sink);
     if (this.appliedIndex >= this.reads.dueIndex) this.reads.wake(this.appliedIndex);
     if (this.readers.wakeSome(this.consensus.tuning.wokenPerTurnMax)) this.consensus.wantTurn();
+    this.leaderChange.turnEnds();
   }
 
   readonly #matchOf = (nodeId: string): number => this.raft.progress.get(nodeId)?.matchIndex ?? 0;
@@ -438,6 +445,8 @@ export class Replica {
     this.turns.begin("elections");
     this.#elections.tick();
     const now = this.clock.monotonicMs();
+    this.diskWatch.tick(now);
+    this.leaderChange.tick();
     if (this.#times.takesRound(now)) this.#upkeep(now);
     this.reads.tick();
     this.turn();
@@ -480,11 +489,13 @@ export class Replica {
     if (this.gate.isEstablished) this.settings.raiseLevel(this.appliedIndex);
     this.writes.appendIdleFrame(now);
     this.members.tick();
-    this.#incarnations.tick(now);
+    this.#incarnations.tick(now, this.diskWatch.isStalling);
     this.healing.tick();
     if (this.#times.takesScrub(now)) this.log.scrub();
-    if (this.#times.takesPositionSave(now)) this.consensus.savePosition();
-    this.transfers.tick(now);
+    // A vote would wait behind all saves that a slow disk has let pile up.
+    if (!this.log.savedState.isSaving && this.#times.takesPositionSave(now))
+      this.consensus.savePosition();
+    this.transfers.tick();
     if (this.isRemoved) this.gate.isReady = false;
     else if (!this.isReady && !this.gate.isStopping && !this.#isAskingReady) this.#askReady();
   }

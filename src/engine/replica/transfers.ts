@@ -1,55 +1,43 @@
-// Transfers the leadership to another voter: to one of higher priority, to one with free disk space, when a client asks for it,
+// Transfers the leadership to another voter: to one of higher priority, to one with a better disk, when a client asks for it,
 // and before this node stops.
 
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { isAlone } from "../../base/model/cluster.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Consensus } from "./consensus.ts";
+import type { DiskWatch } from "./disk-watch.ts";
 import type { Gate } from "./gate.ts";
+import { PeerDisks } from "./peer-disks.ts";
 import type { Writes } from "./writes.ts";
+import { Yielding } from "./yielding.ts";
 
 /** Transfers of leadership by one node, while it is the leader. */
 export class Transfers {
+  readonly peers: PeerDisks;
   readonly #consensus: Consensus;
   readonly #gate: Gate;
   readonly #writes: Writes;
+  readonly #disk: DiskWatch;
+  readonly #yielding: Yielding;
+  readonly #tickMs: number;
   /** Callbacks of client requests and of the shutdown that wait for the current leadership transfer to end. */
   readonly #waiting: ((answer: Result<undefined, Refusal>) => void)[] = [];
   #lastMs = Number.NEGATIVE_INFINITY;
-  /** When each member last reported a full disk. */
-  readonly #fullMs = new Map<string, number>();
   #hasHandedOver = false;
 
-  constructor(consensus: Consensus, gate: Gate, writes: Writes) {
+  constructor(consensus: Consensus, gate: Gate, writes: Writes, disk: DiskWatch, tickMs: number) {
     this.#consensus = consensus;
     this.#gate = gate;
     this.#writes = writes;
+    this.#disk = disk;
+    this.#tickMs = tickMs;
+    this.peers = new PeerDisks(consensus);
+    this.#yielding = new Yielding(consensus, disk, this.peers);
   }
 
   /** Called when this node has become the leader. Starts the period in which it does not hand leadership to a node of higher priority. */
   lead(): void {
     this.#lastMs = this.#consensus.clock.monotonicMs();
-  }
-
-  /** Records that a cluster member has reported a full disk. */
-  notePeerDiskFull(nodeId: string): void {
-    this.#fullMs.set(nodeId, this.#consensus.clock.monotonicMs());
-  }
-
-  #isFull(nodeId: string, withinMs = this.#consensus.tuning.fullMs): boolean {
-    const { clock } = this.#consensus;
-    const saidMs = this.#fullMs.get(nodeId);
-    return saidMs !== undefined && clock.monotonicMs() - saidMs < withinMs;
-  }
-
-  /** The full voters, if no majority can store records without them. */
-  #fullQuorum(): readonly string[] {
-    const { membership, raft, transport, tuning } = this.#consensus;
-    const others = membership.voters.filter((nodeId) => nodeId !== raft.nodeId);
-    // Refusing records costs more than keeping the lead, so a report counts for less time.
-    const full = others.filter((nodeId) => this.#isFull(nodeId, tuning.fullMs / 4));
-    const able = others.filter((id) => !full.includes(id) && transport.link(id).isConnected);
-    return 1 + able.length > membership.voters.length / 2 ? [] : full;
   }
 
   /** Tells the leader that this node's disk is full, so that it neither transfers leadership here nor counts on this node. */
@@ -73,9 +61,10 @@ export class Transfers {
           priority > (own?.priority ?? 0) &&
           progress !== undefined &&
           isHeard(progress) &&
+          !raft.cutOff.has(nodeId) &&
           progress.matchIndex === raft.lastIndex &&
-          // Do not transfer leadership to a node with a full disk: it would accept no records, and would hand leadership back.
-          !this.#isFull(nodeId)
+          // A node whose disk is full or keeps stalling would hand leadership back.
+          this.peers.isTrusted(nodeId)
         );
       })
       .sort((left, right) => right.priority - left.priority)[0];
@@ -92,60 +81,68 @@ export class Transfers {
     return true;
   }
 
-  /** Picks the next leader: the other voter with the longest log, preferring voters with free disk space. Undefined if none is reachable. */
+  /** Picks the next leader: the other voter with the longest log, preferring voters whose disk has room and answers. Undefined if none is reachable. */
   #furthest(): string | undefined {
     const { raft, membership } = this.#consensus;
     return [...raft.progress]
       .filter(
         ([nodeId, progress]) =>
-          nodeId !== raft.nodeId && isHeard(progress) && membership.voters.includes(nodeId),
+          nodeId !== raft.nodeId &&
+          isHeard(progress) &&
+          !raft.cutOff.has(nodeId) &&
+          membership.voters.includes(nodeId),
       )
       .sort(
         ([leftId, left], [rightId, right]) =>
-          Number(this.#isFull(leftId)) - Number(this.#isFull(rightId)) ||
+          Number(this.peers.isFull(leftId)) - Number(this.peers.isFull(rightId)) ||
+          Number(this.peers.isStalling(leftId)) - Number(this.peers.isStalling(rightId)) ||
           right.matchIndex - left.matchIndex,
       )[0]?.[0];
   }
 
-  /** Hands over leadership when the disk of this leader is full or does not respond, or when this node stops. */
-  tick(now: number): void {
+  /** Hands over leadership when the disk of this leader is full or stalls, or when this node stops. */
+  tick(): void {
+    const { log, raft } = this.#consensus;
     this.#reportDiskFull();
-    this.#gate.fullVoters = this.#fullMs.size === 0 ? [] : this.#fullQuorum();
-    if (this.#gate.isEstablished && this.#consensus.raft.transferee === undefined)
-      this.#offerWhenStuck(now);
+    this.#gate.fullVoters = this.peers.fullQuorum();
+    // The disk may hang before the first entry of the term is applied.
+    if (raft.role === "leader") this.#offerWhenStalled();
+    if (this.#gate.isEstablished && raft.transferee === undefined && log.isFull)
+      this.#offerWhenFull();
     this.#handOverAtEnd();
   }
 
-  /** A leader whose disk does not respond still sends heartbeats, so no follower would start an election. */
-  #offerWhenStuck(now: number): void {
-    const { log, logger, tuning } = this.#consensus;
-    const isStuck = this.#writes.isStuck(now);
-    if (!isStuck && !log.isFull) return;
-    const to = this.#furthest();
-    // When no voter has free disk space, leadership stays here: another leader could not accept records either.
-    if (to === undefined || (!isStuck && this.#isFull(to))) return;
-    if (!this.#isDue(tuning.stuckIntervalMs)) return;
-    const why = isStuck ? "the disk does not answer" : "the disk is full";
-    logger.warn("leadership_offered", { node: to, why });
+  #offerWhenStalled(): void {
+    const to = this.#yielding.successor();
+    if (to === undefined) return;
+    const fields = { node: to, why: "the disk does not answer" };
+    this.#consensus.logger.warn("leadership_offered", fields);
     this.#giveUp(to);
   }
 
-  /**
-   * Transfers leadership to a voter because this node's disk is full or does not respond. Entries that cannot be written to this
-   * disk cannot be replicated either. If such entries exist, the voter starts its election at once instead of waiting for them.
-   */
+  #offerWhenFull(): void {
+    const { log, logger, raft, tuning } = this.#consensus;
+    const to = this.#furthest();
+    // When no voter has free disk space, leadership stays here: another leader could not accept records either.
+    if (to === undefined || this.peers.isFull(to) || !this.#isDue(tuning.fullIntervalMs)) return;
+    logger.warn("leadership_offered", { node: to, why: "the disk is full" });
+    const lacksSegment = log.isIdle && raft.lastIndex > log.placedEnd.index;
+    if (lacksSegment || this.#disk.isStalling) this.#giveUp(to);
+    else this.#begin(to);
+  }
+
+  /** Has a voter stand at once, without the entries that this node's disk does not take. */
   #giveUp(to: string): void {
-    const { clock, log, raft } = this.#consensus;
-    const isStanding = log.isIdle || this.#writes.isStuck(clock.monotonicMs());
-    const isAtOnce = isStanding && raft.lastIndex > log.placedEnd.index;
-    this.#consensus.drive({ kind: "transfer", to, isAtOnce });
+    this.#consensus.drive({ kind: "transfer", to, isAtOnce: true });
     this.#consensus.wantTurn();
   }
 
   /** Transfers leadership to a voter, once that voter has every entry of this log. */
   #begin(to: string): void {
     if (this.#writes.batcher.isOpen) this.#writes.batcher.seal();
-    this.#consensus.drive({ kind: "transfer", to });
+    // If writes resumed while the voter saves its vote, it would depose this node and then lose for its shorter log.
+    const extraTicks = Math.ceil(this.#disk.electionMs / this.#tickMs);
+    this.#consensus.drive({ kind: "transfer", to, extraTicks });
     this.#consensus.wantTurn();
   }
 

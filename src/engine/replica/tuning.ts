@@ -71,8 +71,8 @@ export interface ReplicaTuning {
   /** When the log's clock is further than this from the wall clock, it is corrected fast, with a warning every `clockWarnMs`. */
   readonly clockFarMs: number;
   readonly clockWarnMs: number;
-  /** Milliseconds between two leadership transfer attempts by a leader whose disk does not respond or is full. */
-  readonly stuckIntervalMs: number;
+  /** Milliseconds between two leadership transfer attempts by a leader whose disk is full. */
+  readonly fullIntervalMs: number;
   /** Milliseconds between two attempts to transfer leadership to a node of higher priority. */
   readonly transferIntervalMs: number;
   /** Milliseconds between two saves of how far the log is durable. Recovery compares that with the files that it finds. */
@@ -90,6 +90,28 @@ export interface ReplicaTuning {
   /** Milliseconds between two attempts of a node without a cluster to ask its peers for one, and between two log messages about that. */
   readonly formingAskMs: number;
   readonly formingSayMs: number;
+
+  // -- thresholds for slow disks
+  /** What a tick is late by beyond this does not count as a wait for the disk: the process did not run. */
+  readonly tickLateMsMax: number;
+  /** A write is overdue only after the time that its bytes take at this rate. */
+  readonly diskBytesPerSecondMin: number;
+  /** A node remembers its longest wait for the disk for one to two times this long. */
+  readonly diskMemoryMs: number;
+  /** With a write overdue for so long, a node tells the others that its disk stalls. */
+  readonly stallMs: number;
+  /**
+   * With a write overdue for so long, a leader yields to followers that have synced it. A request can wait for two writes,
+   * so this is below half of the default write timeout.
+   */
+  readonly yieldMs: number;
+  /** With a write overdue for so long, a leader yields without that proof. */
+  readonly hungMs: number;
+  /** A member's priority does not count for so many times as long as its disk has stalled, up to `distrustMsMax`. */
+  readonly distrustFactor: number;
+  readonly distrustMsMax: number;
+  /** A follower that its disk keeps so far behind the leader is not ready. */
+  readonly behindMsMax: number;
 
   // -- thresholds for sending entries and snapshots to followers
   /** For this many milliseconds after a member was last connected, the log keeps the entries that it lacks. */
@@ -155,14 +177,14 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
 
   readsMax: 100_000,
   readAgainMs: 500,
-  confirmTimeoutMs: 2000,
+  confirmTimeoutMs: 5000,
   readyTimeoutMs: 2000,
 
   clocksWaitMs: 5000,
   clocksAgreeMs: 10_000,
   clockFarMs: 10_000,
   clockWarnMs: 3_600_000,
-  stuckIntervalMs: 3000,
+  fullIntervalMs: 3000,
   transferIntervalMs: 10_000,
   positionSaveMs: 10_000,
   positionTellMs: 1000,
@@ -173,6 +195,16 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   caughtUpBytesMax: 32 << 20,
   formingAskMs: 200,
   formingSayMs: 5000,
+
+  tickLateMsMax: 100,
+  diskBytesPerSecondMin: 4 << 20,
+  diskMemoryMs: 30_000,
+  stallMs: 500,
+  yieldMs: 2000,
+  hungMs: 10_000,
+  distrustFactor: 100,
+  distrustMsMax: 600_000,
+  behindMsMax: 10_000,
 
   absenceMsMax: 600_000,
   appendBytes: 512 << 10,

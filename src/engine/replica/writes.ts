@@ -31,17 +31,12 @@ export class Writes {
   readonly #consensus: Consensus;
   readonly #time: LogClock;
   readonly #gathering: Gathering;
-  /** A disk write that is in flight for longer than this counts as stalled: twice the election timeout, in milliseconds. */
-  readonly #stuckMs: number;
-  /** When the last disk write to the log was submitted, including writes without entries. */
-  #appendedMs = 0;
 
-  constructor(consensus: Consensus, time: LogClock, recovered: RecoveredLog, electionMs: number) {
+  constructor(consensus: Consensus, time: LogClock, recovered: RecoveredLog) {
     const { log, tuning } = consensus;
     this.#consensus = consensus;
     this.#time = time;
     this.#gathering = new Gathering(tuning);
-    this.#stuckMs = 2 * electionMs;
     const header = newEntryHeader();
     for (const bytes of recovered.unapplied) {
       const view = viewOf(bytes);
@@ -188,7 +183,6 @@ export class Writes {
     batcher.queue.shift();
     this.#gathering.submitted(batcher.added);
     this.submittedMs = clock.monotonicMs();
-    this.#appendedMs = this.submittedMs;
   }
 
   /** Called when the log's disk write in flight has become durable. */
@@ -201,12 +195,7 @@ export class Writes {
     const { log, raft, tuning } = this.#consensus;
     if (!this.batcher.isEmpty || !log.needsIdleFrame(raft.commitIndex)) return;
     if (now - this.submittedMs < tuning.idleFrameMs) return;
-    if (log.appendIdleFrame(raft.commitIndex)) this.#appendedMs = now;
-  }
-
-  /** Whether the disk does not respond: a write is in flight for longer than elections take. */
-  isStuck(now: number): boolean {
-    return !this.#consensus.log.isIdle && now - this.#appendedMs >= this.#stuckMs;
+    log.appendIdleFrame(raft.commitIndex);
   }
 
   /** Whether no log write is queued or in flight. On a leader, all entries must be applied, too. */

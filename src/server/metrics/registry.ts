@@ -468,6 +468,11 @@ const writeMetrics = ({ node }: MetricsSources) => [
     () => node().log().freeBytes,
   ),
   gauge(
+    "ayder_disk_wait_seconds",
+    "The longest wait for an fsync of the log or the Raft state in the last 30 to 60 s, finished or not. A write is allowed 1 s for each 4 MiB first.",
+    () => node().log().diskWaitMs / 1000,
+  ),
+  gauge(
     "ayder_disk_reserve_bytes",
     "Free bytes below which the node accepts no more records.",
     () => node().log().reserveBytes,

@@ -221,6 +221,7 @@ export class Monitor {
           reserveBytes,
           reclaimableBytes,
           lackingBytes,
+          diskWaitMs: survey.own.diskWaitMs,
           quarantinedBytes: survey.own.quarantinedBytes,
           damagedFiles,
           hasTooManyKeys,

@@ -18,6 +18,7 @@ export const KINDS = {
   disk_full: ["critical", "operating/space#a-full-disk"],
   disk_too_small: ["critical", "operating/recovery#a-node-has-no-room-to-catch-up"],
   disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
+  disk_slow: ["warning", "operating/cluster#which-disks-suffice"],
   memory_short: ["warning", "operating/deploy#memory"],
   memory_filling: ["warning", "operating/deploy#memory"],
   memory_full: ["critical", "operating/deploy#memory"],
@@ -97,6 +98,8 @@ export interface NodeFacts extends Resources {
   readonly lackingBytes?: number;
   /** What `quarantine/` takes of its disk meanwhile. */
   readonly quarantinedBytes?: number;
+  /** Its longest recent wait for an fsync, finished or not. */
+  readonly diskWaitMs?: number;
   readonly damagedFiles: number;
   /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
   readonly hasTooManyKeys?: boolean;
@@ -105,6 +108,7 @@ export interface NodeFacts extends Resources {
 const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS_MIN = 14;
 const MEMORY_SHARE_MAX = 0.85;
+const DISK_WAIT_MS_MAX = 1000;
 const FREE_SHARE_MIN = 0.05;
 
 /** The problems that a node has by itself. Its report takes them to the other nodes. */
@@ -128,6 +132,11 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
     );
   else if (diskFreeBytes < Math.max(2 * reserveBytes, FREE_SHARE_MIN * facts.diskBytes))
     yield problem("disk_short", { node }, `The disk of ${node} has only ${free}.`);
+  const { diskWaitMs = 0 } = facts;
+  if (diskWaitMs >= DISK_WAIT_MS_MAX) {
+    const message = `The disk of ${node} is slow: a write has waited ${(diskWaitMs / 1000).toFixed(1)} s for it.`;
+    yield problem("disk_slow", { node }, message);
+  }
   if (memoryBytes > MEMORY_SHARE_MAX * memoryBytesMax) {
     const used = `${size(memoryBytes)} of its ${size(memoryBytesMax)}`;
     yield problem("memory_short", { node }, `Node ${node} uses ${used} of memory.`);

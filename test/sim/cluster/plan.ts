@@ -74,7 +74,8 @@ export interface ClusterPlan {
   readonly durationMs: number;
   readonly eventsMax: number;
   readonly tickMs: number;
-  readonly electionTicks: number;
+  /** As in production, silence is borne for five times as long. */
+  readonly quickTicks: number;
   readonly heartbeatTicks: number;
   readonly writeConcern: ClusterOptions["writeConcern"];
   readonly catchUpBytes: number;
@@ -169,8 +170,6 @@ function drawAnyPlan(prng: Prng, features: ClusterPlan["features"]): ClusterPlan
   const hasMembers = prng.chance(0.35);
   const latencyMsMax = pick([1, 5, 20, 60]);
   const diskMsMax = pick([0.5, 3, 12, 40]);
-  // The election timeout must allow for two messages and a sync, the time of a follower's reply. Otherwise no leader would last.
-  const electionTicksMin = Math.ceil((3 * (2.5 * latencyMsMax + 2 * diskMsMax)) / tickMs);
   const settings = [{ idempotencyTtlMs: TTL_MS_HUGE, idempotencyKeysMax: KEYS_MAX_HUGE }];
   if (prng.chance(0.15))
     settings.push({ idempotencyTtlMs: TTL_MS_HUGE, idempotencyKeysMax: KEYS_MAX_HUGE + 1 });
@@ -186,7 +185,7 @@ function drawAnyPlan(prng: Prng, features: ClusterPlan["features"]): ClusterPlan
     durationMs: pick([4000, 8000, 16_000]),
     eventsMax: pick([2000, 4000, 6000]),
     tickMs,
-    electionTicks: Math.max(heartbeatTicks * pick([4, 6, 10]), electionTicksMin),
+    quickTicks: heartbeatTicks * pick([4, 6, 6]),
     heartbeatTicks,
     writeConcern: pick(["majority", "majority", "majority", "majority", 1, 2, "all"]),
     catchUpBytes: pick([1, 1, 2 * segmentBytes, 1 << 30, 1 << 30]),

@@ -30,6 +30,8 @@ export interface SimClusterOptions {
   readonly featureLevels?: Readonly<Record<string, number>>;
   /** The node that is configured to bootstrap the cluster. */
   readonly bootstrap?: string;
+  /** Whether the disks take time (`SimMember.pace`). */
+  readonly isPaced?: boolean;
   readonly latencyMsMax?: number;
   readonly freeBytesLimit?: number;
   /** Called at each start of a node, for its work with a bucket. */

@@ -17,6 +17,7 @@ import type { SimCluster } from "./cluster.ts";
 import type { SimDirectory } from "./directory.ts";
 import { SimDisk } from "./disk.ts";
 import { BROKER_LIMITS } from "./limits.ts";
+import { DiskPace } from "./paced-disk.ts";
 import { type ProduceFields, produceRequest } from "./requests.ts";
 
 const LIMITS: LogLimits = {
@@ -27,7 +28,9 @@ const LIMITS: LogLimits = {
 };
 /** Interval between two timer ticks of a simulated node. */
 export const TICK_MS = 10;
-const ELECTION_TICKS = 30;
+/** The timeouts of production. */
+const ELECTION_TICKS = 150;
+const QUICK_TICKS = 30;
 const HEARTBEAT_TICKS = 5;
 /** Simulated wall clock time at the start of a simulation, in milliseconds since the epoch. */
 const EPOCH_MS = 1_700_000_000_000;
@@ -53,6 +56,9 @@ export class SimMember {
   isUp = false;
   /** While true, the node's simulated disk completes no operation. */
   isDiskHeld = false;
+  /** While true, the process does not run. */
+  isPaused = false;
+  readonly pace: DiskPace | undefined;
   wallSkewMs = 0;
   /** The cluster nodes in this node's own configuration; default: the initial members and this node. */
   list: readonly string[] | undefined;
@@ -81,6 +87,7 @@ export class SimMember {
     this.id = id;
     this.#index = index;
     this.#prng = prng;
+    if (cluster.options.isPaced) this.pace = new DiskPace();
     this.disk = this.#newDisk();
   }
 
@@ -142,6 +149,7 @@ export class SimMember {
     this.isUp = true;
     this.#bornMs = this.#cluster.nowMs - this.#prng.below(1000);
     this.#transport = new TappedTransport(this.#cluster.network.node(this.id));
+    this.pace?.attach(this.disk);
     this.#open();
   }
 
@@ -209,6 +217,7 @@ export class SimMember {
         writeConcern: options.writeConcern ?? "majority",
         tickMs: TICK_MS,
         electionTicks: ELECTION_TICKS,
+        quickTicks: QUICK_TICKS,
         heartbeatTicks: HEARTBEAT_TICKS,
         httpUrl: `http://${this.id}`,
         addresses: founders,
@@ -274,13 +283,15 @@ export class SimMember {
 
   /** Simulated time of this node's next event. */
   get nextMs(): number {
-    return Math.min(this.#tickMs, this.#formMs);
+    return this.isPaused ? NEVER : Math.min(this.#tickMs, this.#formMs);
   }
 
   /** Runs one event of the simulated node that is due. Returns false if there is none. */
   act(): boolean {
     if (!this.isUp) return false;
     const { nowMs } = this.#cluster;
+    this.pace?.advance(nowMs);
+    if (this.isPaused) return false;
     if (this.#isTurnWanted) {
       this.#isTurnWanted = false;
       this.#node?.turn();

@@ -106,12 +106,12 @@ export class SimNetwork {
   }
 
   /** Ends the transport of a crashed node. Messages that the node has not polled are lost. */
-  crash(id: string): void {
+  crash(id: string, isMachine?: boolean): void {
     const node = this.#nodes.get(id);
     if (node === undefined || node.isDead) return;
     node.die();
     // Peers notice the end of a process at once, but the end of a machine only after a timeout.
-    const isSilent = this.#prng.chance(0.5);
+    const isSilent = isMachine ?? this.#prng.chance(0.5);
     for (const stream of this.#streams) {
       if (stream.from === node) {
         stream.isSenderOpen = false;

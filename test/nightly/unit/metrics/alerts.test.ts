@@ -105,6 +105,7 @@ const CASES: Readonly<Record<string, readonly [Series, Series, labels?: Series]>
     { ayder_disk_free_bytes: "3e8", ayder_disk_reserve_bytes: "2e8" },
     { ayder_disk_free_bytes: "5e8", ayder_disk_reserve_bytes: "2e8" },
   ],
+  AyderDiskSlow: [{ ayder_disk_wait_seconds: "1.5" }, { ayder_disk_wait_seconds: "0.4" }],
   AyderDiskTooSmall: [{ ayder_disk_lacking_bytes: "1e6" }, { ayder_disk_lacking_bytes: "0" }],
   AyderMemoryNearLimit: [
     { ayder_memory_used_bytes: "9e8", ayder_memory_limit_bytes: "1e9" },

@@ -58,7 +58,8 @@ test("a node id and a list of nodes are enough for a cluster; all other settings
     isBootstrap: false,
     writeConcern: "majority",
     heartbeatMs: 50,
-    electionTimeoutMs: 300,
+    electionTimeoutMs: 1500,
+    quickElectionMs: 300,
     tls: undefined,
     secret: undefined,
     otherSecret: undefined,
@@ -252,12 +253,12 @@ test("RF_HA_DEDICATED_WORKER=1 is accepted, with a warning that it has no effect
 });
 
 test.each([
-  ["10", 300],
-  ["50", 300],
-  ["100", 600],
-  ["10000", 60_000],
-])("with a heartbeat every %s ms, the default election timeout is %d ms", (ms, expected) => {
-  expect(clusterOf({ RF_HA_HEARTBEAT_MS: ms }).electionTimeoutMs).toBe(expected);
+  ["10", 1500, 300],
+  ["50", 1500, 300],
+  ["100", 1500, 600],
+  ["10000", 60_000, 60_000],
+])("with a heartbeat every %s ms, the default election timeouts are %d and %d ms", (ms, electionTimeoutMs, quickElectionMs) => {
+  expect(clusterOf({ RF_HA_HEARTBEAT_MS: ms })).toMatchObject({ electionTimeoutMs, quickElectionMs });
 });
 
 describe("write concern", () => {

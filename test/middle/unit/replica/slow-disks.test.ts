@@ -1,0 +1,113 @@
+// Three simulated nodes whose disks take time.
+
+import { expect, test } from "bun:test";
+import { SimCluster } from "../../../support/sim/cluster.ts";
+
+const RECORD = new Uint8Array(12_000);
+
+function pacedCluster(options = {}) {
+  const cluster = SimCluster.ready({ isPaced: true, ...options });
+  const topic = cluster.topic("t");
+  cluster.pass(2000);
+  return { cluster, topic, leader: cluster.leader() };
+}
+
+/** All nodes write a snapshot that never ends. */
+function mergingCluster() {
+  const made = pacedCluster({ limits: { mergeDeltasMax: 0 } });
+  const { cluster, topic } = made;
+  for (const { pace } of cluster.nodes) pace.mergeMs = Infinity;
+  while (!cluster.nodes.every(({ pace }) => pace.isMerging)) {
+    cluster.produce(topic, RECORD);
+    cluster.pass(200);
+  }
+  return made;
+}
+
+test("segment after segment fills during a snapshot", () => {
+  const { cluster, topic, leader } = mergingCluster();
+  for (let i = 0; i < 40; i++) cluster.produce(topic, RECORD);
+  expect(leader.replica.log.probe.rolls).toBeGreaterThan(7);
+  expect(leader.replica.isLeading).toBe(true);
+});
+
+test("an election and a truncation end during a snapshot", () => {
+  const { cluster, topic, leader } = mergingCluster();
+  cluster.isolate(leader);
+  leader.send(topic, "lost");
+  cluster.pass(5000);
+  cluster.produce(topic, "kept");
+  cluster.heal();
+  cluster.until(() => leader.replica.appliedIndex === cluster.leader().replica.appliedIndex, 3000);
+  expect(leader.hasSaid("log_truncated")).toBe(true);
+  expect(leader.texts(topic).filter((text) => text.length === 4)).toEqual(["kept"]);
+});
+
+test("a waiting write gets a segment without its zeros", () => {
+  const { cluster, topic } = pacedCluster({ limits: { prepareJobBytes: 1024 } });
+  for (const { pace } of cluster.nodes) pace.syncMs = 100;
+  for (let i = 0; i < 16; i++) {
+    const fromMs = cluster.nowMs;
+    cluster.produce(topic, RECORD);
+    // The zeros would take 64 fsyncs.
+    expect(cluster.nowMs - fromMs).toBeLessThan(2500);
+  }
+});
+
+test("a leader whose disk hangs yields after two seconds, if its followers have synced the write", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  leader.pace.isStalled = true;
+  leader.send(topic, "a");
+  cluster.pass(1900);
+  expect(leader.replica.isLeading).toBe(true);
+  cluster.pass(400);
+  expect(cluster.leader()).not.toBe(leader);
+});
+
+test("without that proof it yields after ten", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  cluster.produce(topic, "a");
+  // The write that hangs is the empty one that follows an entry.
+  leader.pace.isStalled = true;
+  cluster.pass(9500);
+  expect(leader.replica.isLeading).toBe(true);
+  cluster.pass(1000);
+  expect(cluster.leader()).not.toBe(leader);
+});
+
+test("a stall of all disks changes no leader, even if only the followers had synced its last write", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  leader.pace.isStalled = true;
+  const waiter = leader.send(topic, "a");
+  cluster.until(() => leader.replica.raft.commitIndex > leader.replica.log.syncedIndex);
+  for (const { pace } of cluster.nodes) pace.isStalled = true;
+  cluster.pass(20_000);
+  expect(cluster.nodes.map(({ broker }) => broker.status().reason)).toEqual(["", "", ""]);
+  expect(leader.probe.log().diskWaitMs).toBeGreaterThan(19_000);
+  for (const { pace } of cluster.nodes) pace.isStalled = false;
+  expect(leader.stored(waiter).firstOffset).toBe(0);
+  expect(leader.hasSaid("leadership_offered")).toBe(false);
+});
+
+test("a paused process does not blame its disk", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  leader.pace.isStalled = true;
+  leader.send(topic, "a");
+  cluster.pass(20);
+  for (const node of cluster.nodes) node.isPaused = true;
+  cluster.pass(15_000);
+  for (const node of cluster.nodes) node.isPaused = false;
+  cluster.pass(50);
+  expect(leader.probe.log().diskWaitMs).toBeLessThan(300);
+});
+
+test("a node expects a leader only for as long as an election takes", () => {
+  const { cluster, leader } = pacedCluster();
+  const [follower] = cluster.followers();
+  cluster.block(leader, follower);
+  const seen = [100, 900, 2500].map((elapsedMs) => {
+    cluster.pass(elapsedMs);
+    return follower.broker.leaderChange.isUnderWay;
+  });
+  expect(seen).toEqual([false, true, false]);
+});

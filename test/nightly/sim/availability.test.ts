@@ -1,0 +1,17 @@
+// Clusters on slow machines: some seeds, and seeds with a planted bug, which must be found.
+
+import { expect, test } from "bun:test";
+import { AVAILABILITY_PLANTED } from "../../sim/availability/planted.ts";
+import { runAvailabilitySeed } from "../../sim/availability/world.ts";
+import { findBug } from "../../sim/search.ts";
+import { seedTests } from "../../sim/seed-tests.ts";
+
+seedTests("availability", 100 * Number(process.env["SEED"] ?? 1), 40);
+
+test.each(Object.keys(AVAILABILITY_PLANTED))(
+  "the planted bug %s is found by its violation",
+  (bug) => {
+    expect(findBug(bug, AVAILABILITY_PLANTED[bug], runAvailabilitySeed).failure).toBeDefined();
+  },
+  300_000,
+);

@@ -1,0 +1,87 @@
+// The faults of the simulation of availability, each with what the cluster must do about it.
+
+/** Fsyncs in a row, at worst. A write waits for the one before it, and for a new segment with its manifest. */
+const WRITE_SYNCS = 14;
+/** Two rounds of votes, the first entry of the term, and a truncation before it. */
+const ELECTION_SYNCS = WRITE_SYNCS + 16;
+/** The rounds of an election with a split vote. */
+const ROUNDS_MS = 1800;
+
+/** Runs a fault that must change no leader, and leave no write with an unknown outcome. */
+function harmless(world, fault) {
+  const { byPriority, term, unknown } = world;
+  fault();
+  world.expectCommit(0, WRITE_SYNCS);
+  world.pass(2000);
+  if (world.byPriority > byPriority) return;
+  world.claim(world.term === term && world.unknown === unknown, "A healthy leader is deposed");
+}
+
+function stall(nodes, meanwhile) {
+  for (const { pace } of nodes) pace.isStalled = true;
+  meanwhile();
+  for (const { pace } of nodes) pace.isStalled = false;
+}
+
+function loseLeader(world, leader, isSilent) {
+  world.cluster.network.crash(leader.id, isSilent);
+  leader.kill();
+  world.expectCommit(ROUNDS_MS + (isSilent ? 1200 : 0), ELECTION_SYNCS);
+  leader.start();
+}
+
+export const EPISODES = {
+  kill: (world, leader) => loseLeader(world, leader, false),
+  silent_loss: (world, leader) => loseLeader(world, leader, true),
+  pause: (world, leader) =>
+    harmless(world, () => {
+      leader.isPaused = true;
+      world.pass(world.pick([400, 800, 1300]));
+      leader.isPaused = false;
+    }),
+  pause_of_all: (world) =>
+    harmless(world, () => {
+      for (const node of world.cluster.nodes) node.isPaused = true;
+      world.pass(15_000);
+      for (const node of world.cluster.nodes) node.isPaused = false;
+    }),
+  stall_of_all: (world) =>
+    harmless(world, () =>
+      stall(world.cluster.nodes, () => world.pass(world.pick([1000, 3000, 8000]))),
+    ),
+  short_stall: (world, leader) => harmless(world, () => stall([leader], () => world.pass(800))),
+  large_write: (world) =>
+    harmless(world, () => {
+      world.write(new Uint8Array(16_000));
+      world.pass(3000);
+    }),
+  broken_link: (world, leader) =>
+    harmless(world, () => {
+      world.cluster.block(leader, world.pick(world.cluster.followers()));
+      world.pass(6000);
+      world.expectCommit(0, WRITE_SYNCS);
+      world.cluster.heal();
+    }),
+  hung_follower(world) {
+    const follower = world.pick(world.cluster.followers());
+    harmless(world, () =>
+      stall([follower], () => {
+        world.expectCommit(0, WRITE_SYNCS);
+        world.pass(11_000);
+        world.claim(follower.broker.status().reason === "disk_slow", "A hung follower is ready");
+      }),
+    );
+  },
+  hung_leader(world, leader) {
+    stall([leader], () => world.expectCommit(10_000 + ROUNDS_MS, ELECTION_SYNCS));
+    if (!world.features.priorities) return;
+    world.pass(15_000);
+    world.claim(!leader.replica.isLeading, "A node that has stalled gets the lead back");
+  },
+  hand_over(world, leader) {
+    const { unknown } = world;
+    void leader.replica.transfers.handOverNow();
+    world.expectCommit(0, ELECTION_SYNCS);
+    world.claim(world.unknown === unknown, "A hand-over loses the outcome of a write");
+  },
+};

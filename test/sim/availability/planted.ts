@@ -1,0 +1,60 @@
+// Faults that make a cluster on slow disks unavailable, without losing a record.
+
+import { Consensus } from "../../../src/engine/replica/consensus.ts";
+import { PeerDisks } from "../../../src/engine/replica/peer-disks.ts";
+import { Replica } from "../../../src/engine/replica/replica.ts";
+import { Yielding } from "../../../src/engine/replica/yielding.ts";
+import { DiskPace } from "../../support/sim/paced-disk.ts";
+import { replace } from "../listeners/replace.ts";
+
+const { drive } = Consensus.prototype;
+const { tick } = Replica.prototype;
+const { laneOf } = DiskPace.prototype;
+
+const behindUpkeep = (lane) => () =>
+  replace(DiskPace.prototype, { laneOf: (job) => (laneOf(job) === lane ? "upkeep" : laneOf(job)) });
+
+export const AVAILABILITY_PLANTED = {
+  /** All fsyncs of an election must fit into one round, which never gets longer. */
+  hasty_rounds: {
+    violation: /No write commits/,
+    hint: 1,
+    plant: () =>
+      replace(Consensus.prototype, {
+        drive(input) {
+          const { raft } = this;
+          raft.options.backoffsMax = 0;
+          if (raft.role === "preCandidate") raft.votes.clear();
+          if (input.kind === "tick" && !raft.isStateSaved) raft.electionElapsedTicks += 1;
+          return drive.call(this, input);
+        },
+      }),
+  },
+  vote_behind_upkeep: { violation: /No write commits/, hint: 1, plant: behindUpkeep("state") },
+  log_behind_upkeep: { violation: /No write commits/, hint: 1, plant: behindUpkeep("log") },
+  /** A leader yields after 600 ms, whatever the other disks do. */
+  yields_to_anybody: {
+    violation: /A healthy leader is deposed/,
+    hint: 1,
+    plant: () =>
+      replace(Replica.prototype, {
+        tick() {
+          tick.call(this);
+          const to = this.membership.voters.find((nodeId) => nodeId !== this.raft.nodeId);
+          if (this.diskWatch.overdueMs >= 600)
+            this.consensus.drive({ kind: "transfer", to, isAtOnce: true });
+        },
+      }),
+  },
+  never_yields: {
+    violation: /No write commits/,
+    hint: 1,
+    plant: () => replace(Yielding.prototype, { successor: () => undefined }),
+  },
+  priority_forgets_stalls: {
+    violation: /gets the lead back/,
+    hint: 1,
+    features: { priorities: true },
+    plant: () => replace(PeerDisks.prototype, { isTrusted: () => true }),
+  },
+};

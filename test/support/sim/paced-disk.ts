@@ -1,0 +1,65 @@
+// Makes a simulated disk as slow as a rented volume. Its operations take effect at once, and are reported when their fsyncs
+// and bytes would have ended. Appends and the lanes of jobs each keep their order, and share the cap evenly.
+
+import { laneOf } from "../../../src/engine/log/mod.ts";
+
+/** The speed of one node's disk, across its restarts. */
+export class DiskPace {
+  syncMs = 1;
+  bytesPerSecond = Infinity;
+  /** What a snapshot takes besides, as if the state were large. */
+  mergeMs = 0;
+  isStalled = false;
+  #lanes = new Map();
+  #ended = [];
+  #disk;
+  #nowMs = 0;
+
+  /** A planted bug replaces this. */
+  laneOf(job) {
+    return laneOf(job);
+  }
+
+  /** Whether a snapshot is being written. */
+  get isMerging() {
+    return this.#lanes.get("upkeep")?.[0]?.job.kind === "merge_base";
+  }
+
+  /** Takes over the completions of a disk that a node is about to open. */
+  attach(disk) {
+    this.#disk = disk;
+    this.#lanes = new Map();
+    this.#ended = [];
+    const { append, poll, run } = disk;
+    const perform = (lane, job, submit) => {
+      const { syncs, writtenBytes } = disk.files;
+      submit();
+      disk.completeAll();
+      this.#lanes.getOrInsert(lane, []).push({
+        job,
+        completions: poll.call(disk),
+        bytes: disk.files.writtenBytes - writtenBytes,
+        leftMs:
+          (disk.files.syncs - syncs) * this.syncMs + (job.kind === "merge_base" ? this.mergeMs : 0),
+      });
+    };
+    disk.append = (...args) => perform("appends", {}, () => append.apply(disk, args));
+    disk.run = (job, token) => perform(this.laneOf(job), job, () => run.call(disk, job, token));
+    disk.poll = () => this.#ended.splice(0);
+  }
+
+  advance(nowMs) {
+    const elapsedMs = nowMs - this.#nowMs;
+    this.#nowMs = nowMs;
+    if (this.isStalled || elapsedMs === 0) return;
+    const lanes = [...this.#lanes.values()].filter((lane) => lane.length > 0);
+    for (const lane of lanes) {
+      const [first] = lane;
+      first.bytes -= (this.bytesPerSecond * elapsedMs) / 1000 / lanes.length;
+      if (first.bytes <= 0) first.leftMs -= elapsedMs;
+      if (first.bytes > 0 || first.leftMs > 0) continue;
+      this.#ended.push(...lane.shift().completions);
+      this.#disk.onWake();
+    }
+  }
+}

@@ -68,6 +68,8 @@ export interface RouteDoc {
    * writes, which the leader handles.
    */
   readonly isLocal?: boolean;
+  /** Set if a write takes several entries, so that a change of leader can leave it half done. */
+  readonly hasSteps?: boolean;
   /** Set if the route streams events, so that a token is also accepted in the URL. `watch`: only with the parameter `watch=1`. */
   readonly isStream?: true | "watch";
   /** Set if some requests are redirected to the leader although the route is not a write. */
@@ -176,14 +178,18 @@ export function claimOf({ authority, doc, request, grant }: Call, use: Use): Cla
   return { credential, use, expiresMs };
 }
 
-/** Checks a token against a route and the names in its path; undefined when the request may pass. Names in the body are the route's. */
+/**
+ * Checks a token against a route and the names in its path; undefined when the request may pass. Names in the body are the route's.
+ * @param isCounted Whether the token's rate has counted this request before.
+ */
 export function accessRefusal(
   { access, isForWholeNode, method }: RouteDoc,
   grant: Grant,
   { topic, namespace, group }: Params,
+  isCounted = false,
 ): Refusal | undefined {
   if (access === "open") return undefined;
-  const refusal = refusalOf(grant, access);
+  const refusal = refusalOf(grant, access, isCounted);
   if (refusal !== undefined) return refusal;
   if (isForWholeNode === true) return nodeRefusal(grant, access);
   if (namespace !== undefined) return namespaceRefusal(grant, access, namespace);
@@ -290,17 +296,19 @@ export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler
   const stats = services.stats.route(doc.method, doc.path);
   const name = `${doc.method} ${doc.path}`;
   const isGated = isWrite(doc);
+  const writeKind = doc.hasSteps === true ? "steps" : "write";
+  const kind = isGated ? writeKind : "read";
   const gate = isGated ? () => services.broker.writeGate() : noGate;
   const confirmed = (outcome: Outcome | Promise<Outcome>): Outcome | Promise<Outcome> => {
     if (outcome instanceof Promise) return outcome.then(confirmed);
     if (outcome.ok || !revealsState(outcome.error)) return outcome;
     return confirmedRefusal(services, outcome.error).then(fail);
   };
-  const admit = (request: Request, params: Params): Result<Grant, Refusal> => {
+  const admit = (request: Request, params: Params, isCounted: boolean): Result<Grant, Refusal> => {
     if (doc.access === "open") return succeed(PUBLIC_GRANT);
     const grant = grantOf(services, request) ?? grantInUrl(services, doc, request);
     if (grant === undefined) return fail(refuse("unauthorized"));
-    const refusal = accessRefusal(doc, grant, params) ?? gate();
+    const refusal = accessRefusal(doc, grant, params, isCounted) ?? gate();
     return refusal === undefined ? succeed(grant) : fail(refusal);
   };
   const finish = (outcome: Outcome, request: Request, startedNs: number): Response => {
@@ -308,35 +316,42 @@ export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler
     stats.count(reply.status, startedNs);
     return reply;
   };
-  const refused = (refusal: Refusal, request: Request, startedNs: number) => {
-    const forwarded = services.forwarder?.send(refusal, request, isGated);
-    if (forwarded === undefined)
-      return afterBody(services.alarms, request, finish(fail(refusal), request, startedNs));
-    return forwarded.then((reply) => finish(succeed(reply), request, startedNs));
-  };
-  const serve = (request: Request, params: Params): Response | Promise<Response> => {
-    const startedNs = stats.begin();
+  /** @param heldSinceNs Set if the request has waited for this node to lead: when it first came. */
+  const serve = (
+    request: Request,
+    params: Params,
+    heldSinceNs?: number,
+  ): Response | Promise<Response> => {
+    const startedNs = heldSinceNs ?? stats.begin();
+    const refused = (refusal: Refusal): Response | Promise<Response> => {
+      const rerouted = services.rerouter?.send(refusal, request, kind);
+      if (rerouted === undefined)
+        return afterBody(services.alarms, request, finish(fail(refusal), request, startedNs));
+      return rerouted.then((next) =>
+        next instanceof Request
+          ? serve(next, params, startedNs)
+          : finish(succeed(next), request, startedNs),
+      );
+    };
     try {
-      const admitted = admit(request, params);
+      const admitted = admit(request, params, heldSinceNs !== undefined);
       if (!admitted.ok) {
         const { error } = admitted;
         const login = error.code === "unauthorized" ? verifying(services, request) : undefined;
-        if (login === undefined) return refused(error, request, startedNs);
+        if (login === undefined) return refused(error);
         return login.then((verified) =>
-          verified.ok ? serve(request, params) : refused(verified.error, request, startedNs),
+          verified.ok ? serve(request, params) : refused(verified.error),
         );
       }
       const warnings = urlWarnings(request.url, doc.query, isGated);
-      if (!warnings.ok) return refused(warnings.error, request, startedNs);
+      if (!warnings.ok) return refused(warnings.error);
       const { authority } = services;
       const call = { doc, request, params, grant: admitted.value, authority, gate };
       const handled = doc.access === "full" ? audited(services, call, handler) : handler(call);
       const outcome = warnings.value.length === 0 ? handled : warned(handled, warnings.value);
       const answer = isGated ? confirmed(outcome) : outcome;
       const end = (settled: Outcome): Response | Promise<Response> =>
-        settled.ok
-          ? finish(settled, request, startedNs)
-          : refused(settled.error, request, startedNs);
+        settled.ok ? finish(settled, request, startedNs) : refused(settled.error);
       if (!(answer instanceof Promise)) return end(answer);
       return answer.then(end, (error: unknown) =>
         error instanceof Overtaken
@@ -380,7 +395,7 @@ export async function withJson<Body>(
   );
   if (!held.ok) return held;
   const { bytes, reserved } = held.value;
-  const { forwarder, workMemory } = services;
+  const { rerouter, workMemory } = services;
   const keeps = keptBytes(schema, bytes);
   const kept = keeps > FREE_WORK_BYTES ? workMemory?.keep(keeps) : undefined;
   if (kept?.ok === false) {
@@ -404,12 +419,12 @@ export async function withJson<Body>(
     const outcome = body.ok ? await handle(body.value, warnings) : body;
     return warnings.length === 0 || isWarnedByHandler ? outcome : warned(outcome, warnings);
   };
-  if (forwarder?.takes(call.request) !== true) {
+  if (rerouter === undefined) {
     account.release(reserved);
     return await answer();
   }
-  // Keep the body in case the request must be forwarded to the leader. Its memory stays reserved until then.
-  forwarder.keep(call.request, bytes);
+  // Keep the body in case the request must go to another leader. Its memory stays reserved until then.
+  rerouter.keep(call.request, bytes);
   try {
     return await answer();
   } finally {

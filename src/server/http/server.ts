@@ -10,6 +10,7 @@ import { createApp } from "./app.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
 import { ErrorReplies } from "./errors.ts";
 import { Forwarder } from "./forward/forwarder.ts";
+import { Rerouter } from "./forward/rerouter.ts";
 import { listen, MOVED_ON_MS, type ServedTls, sendOn, stopServers } from "./listen.ts";
 import { accountOf } from "./route.ts";
 import { allRoutes } from "./routes.ts";
@@ -35,6 +36,27 @@ interface HttpOptions
 }
 
 type App = ReturnType<typeof createApp>;
+
+const NO_WAYS = { forwarder: undefined, rerouter: undefined };
+
+/** Creates what brings the requests of a cluster member to the leader. */
+function waysToLeader(
+  serving: Serving,
+  parts: Pick<HttpServices, "admission" | "alarms" | "errors" | "logger" | "sendContinue"> & {
+    readonly wayTo: HttpOptions["wayTo"];
+  },
+): Pick<HttpServices, "forwarder" | "rerouter"> {
+  const { config, lifecycle } = serving;
+  const shared = { ...parts, broker: () => serving.broker };
+  const forwarder = new Forwarder(config, shared);
+  const rerouter = new Rerouter(config, {
+    ...shared,
+    forwarder,
+    lifecycle,
+    accountOf: (request) => accountOf(serving, request),
+  });
+  return { forwarder, rerouter };
+}
 
 /** Serves the HTTP API of one node. */
 export class HttpServer implements NodeListener {
@@ -101,14 +123,7 @@ export class HttpServer implements NodeListener {
       get authority() {
         return serving.authority;
       },
-      forwarder:
-        cluster &&
-        new Forwarder(config, {
-          ...forwarding,
-          wayTo,
-          broker: () => serving.broker,
-          accountOf: (request) => accountOf(serving, request),
-        }),
+      ...(cluster ? waysToLeader(serving, { ...forwarding, wayTo }) : NO_WAYS),
       stats: new HttpStats(trace ?? new LoopTrace()),
       waiters: new Waiters({ shares: serving.shares, alarms, errors, completions }),
       keepOpen: (request) => {

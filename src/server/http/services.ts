@@ -9,6 +9,7 @@ import type { ServingParts } from "../serving/mod.ts";
 import type { BodyServices } from "./body/read-body.ts";
 import type { ErrorReplies } from "./errors.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
+import type { Rerouter } from "./forward/rerouter.ts";
 import type { HttpStats } from "./stats.ts";
 import type { Waiters } from "./waiters.ts";
 
@@ -28,7 +29,7 @@ export type WriteServices = Pick<
   | "authority"
   | "audit"
   | "errors"
-  | "forwarder"
+  | "rerouter"
   | "sendContinue"
   | "stats"
   | "traffic"
@@ -39,11 +40,13 @@ export type WriteServices = Pick<
 /** The dependencies of the checks that all routes share, and of reading a JSON body. */
 export interface RouteServices
   extends BodyServices,
-    Pick<HttpServices, "config" | "logger" | "authority" | "audit" | "errors" | "stats"> {
+    Pick<
+      HttpServices,
+      "config" | "logger" | "authority" | "audit" | "errors" | "rerouter" | "stats"
+    > {
   readonly broker: Pick<BrokerApi, "writeGate"> & {
     readBarrier(timeoutMs: number): Promise<Result<unknown, Refusal>>;
   };
-  readonly forwarder: Pick<Forwarder, "takes" | "keep" | "send"> | undefined;
   /** An HTTP thread has none. */
   readonly workMemory?: HttpServices["workMemory"];
 }
@@ -60,8 +63,10 @@ export interface HttpServices extends ServingParts, BodyServices {
   readonly peers?: () => ReturnType<NodeProbe["cluster"]>["peers"] | undefined;
   readonly monitor: Monitor;
   readonly errors: ErrorReplies;
-  /** Forwards writes to the leader. Undefined on a single node and on an HTTP thread. */
+  /** Forwards writes to the leader. Undefined on a single node. */
   readonly forwarder: Forwarder | undefined;
+  /** Undefined on a single node. That of an HTTP thread passes the request to the main thread. */
+  readonly rerouter: Pick<Rerouter, "keep" | "send"> | undefined;
   readonly stats: HttpStats;
   readonly waiters: Waiters;
   /** Disables the idle timeout for the connection of a request. */

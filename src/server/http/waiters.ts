@@ -27,7 +27,21 @@ assert(limits.WAITERS_MAX * (1 + RESERVED_PART) <= SLOT_MASK, "Every slot must h
 /** The table slot in the id of a waiting write: a number below the limit of waiting writes. */
 export const slotOf = (waiter: number): number => waiter & SLOT_MASK;
 
-type Resolve = (reply: Response) => void;
+type Resolve = (reply: Response | Promise<Response>) => void;
+
+/** A write that this node has not stored, with its body if that has been read. */
+export interface Refused {
+  readonly request: Request;
+  readonly params: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array;
+}
+
+/** A write, and the route that can bring it to another leader. */
+interface Kept extends Refused {
+  readonly route: {
+    reroute(refusal: Refusal, write: Refused, startedNs: number): Promise<Response> | undefined;
+  };
+}
 
 // Captures the `resolve` of a new promise. `new Promise` calls `handOut` at once, so no closure per request is needed.
 let handedOut: Resolve = () => undefined;
@@ -46,6 +60,7 @@ export class Waiters implements WriteOwner {
   readonly #errors: ErrorReplies;
   readonly #resolves: (Resolve | undefined)[] = [];
   readonly #requests: (Request | undefined)[] = [];
+  readonly #kept: (Kept | undefined)[] = [];
   readonly #stats: (RouteStats | undefined)[] = [];
   readonly #free: number[] = [];
   /** When each waiting write times out, as `Bun.nanoseconds()`; 0: never. */
@@ -191,6 +206,11 @@ export class Waiters implements WriteOwner {
     this.#reserved[slot] = (this.#reserved[slot] as number) + reserved;
   }
 
+  /** Keeps a write until it ends, in case that this node stops leading before it is stored. */
+  keep(slot: number, write: Kept): void {
+    this.#kept[slot] = write;
+  }
+
   /** Adds JSON fields to the success reply of a waiting write, each field after a comma. */
   add(slot: number, fields: string): void {
     // A route's handler may run more than once for a request.
@@ -231,9 +251,21 @@ export class Waiters implements WriteOwner {
     this.#release(slot);
   }
 
-  /** Frees the slot of a waiting write that the broker will not complete, and sends its client an error. */
+  /** Frees the slot of a waiting write that the broker will not complete, and reroutes it or sends its client an error. */
   refuse(slot: number, refusal: Refusal): void {
-    this.close(slot, this.#errors.reply(refusal, this.#requests[slot]));
+    const resolve = this.#resolves[slot];
+    if (resolve !== undefined) {
+      const kept = this.#kept[slot];
+      // A rerouted write reserves its body anew.
+      this.accountOf(slot).release(this.#reserved[slot] as number);
+      this.#reserved[slot] = 0;
+      const rerouted = kept?.route.reroute(refusal, kept, this.#startedNs[slot] as number);
+      if (rerouted === undefined)
+        this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
+      else resolve(rerouted);
+      this.#resolves[slot] = undefined;
+    }
+    this.#release(slot);
   }
 
   produced(
@@ -275,9 +307,7 @@ export class Waiters implements WriteOwner {
     if (!this.#isOwed(slot, waiter)) return;
     // A write that is known to be committed gets a success reply, even if not all requested nodes have synced it.
     if (this.#isStored[slot] === true) this.#answerStored(slot);
-    else if (this.#resolves[slot] !== undefined)
-      this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
-    this.#release(slot);
+    this.refuse(slot, refusal);
   }
 
   /** Answers all submitted writes with the outcome known so far, because the node is stopping. */
@@ -363,6 +393,7 @@ export class Waiters implements WriteOwner {
     this.#deadlines[slot] = 0;
     this.#stats[slot] = undefined;
     this.#traffic[slot] = undefined;
+    this.#kept[slot] = undefined;
     this.#requests[slot] = undefined;
     this.#budget.add(account.scope, -1);
   }

@@ -14,6 +14,7 @@ import {
   unpackBody,
 } from "./body/read-body.ts";
 import { afterBody } from "./body/read-on.ts";
+import { isForLeader } from "./forward/rerouter.ts";
 import {
   accessRefusal,
   failed,
@@ -25,11 +26,13 @@ import {
 } from "./route.ts";
 import type { WriteServices } from "./services.ts";
 import type { RouteStats } from "./stats.ts";
+import type { Refused } from "./waiters.ts";
 
 /** An HTTP write request with its complete body. */
 export interface WriteCall {
   readonly request: Request;
   readonly params: Params;
+  /** In a cluster, a handler must not change its meaning: after a change of leader it is used again. */
   readonly body: Uint8Array;
   /** The permissions of the request's token. */
   readonly grant: Grant;
@@ -73,16 +76,22 @@ class Writes {
     this.#handler = handler;
   }
 
-  serve(request: Request, params: Params): Response | Promise<Response> {
+  /** @param heldSinceNs Set if the request has waited for this node to lead: when it first came. */
+  serve(request: Request, params: Params, heldSinceNs?: number): Response | Promise<Response> {
     const { admission, authority, broker, waiters } = this.#services;
     const { bodyName } = this.#handler;
     const bodyBytesMax = this.#bodyBytesMax(params);
-    const startedNs = this.#stats.begin();
+    const startedNs = heldSinceNs ?? this.#stats.begin();
     const headers = request.headers;
     const grant = authority.grant(headers.get("authorization"));
     if (grant === undefined) return this.#logIn(request, params, startedNs);
-    const refusal = accessRefusal(this.#doc, grant, params) ?? broker.writeGate();
-    if (refusal !== undefined) return this.#refuse(refusal, request, startedNs);
+    const refusal =
+      accessRefusal(this.#doc, grant, params, heldSinceNs !== undefined) ?? broker.writeGate();
+    if (refusal !== undefined)
+      return (
+        this.reroute(refusal, { request, params }, startedNs) ??
+        this.#refuse(refusal, request, startedNs)
+      );
 
     const length = declaredLength(headers.get("content-length"));
     if (length > bodyBytesMax)
@@ -123,14 +132,22 @@ class Writes {
     );
   }
 
+  /** Lets a refused write wait for the next leader, or forwards it. Undefined: the refusal is its answer. */
+  reroute(
+    refusal: Refusal,
+    { request, params, body }: Refused,
+    startedNs: number,
+  ): Promise<Response> | undefined {
+    const { rerouter } = this.#services;
+    if (body !== undefined && isForLeader(refusal)) rerouter?.keep(request, body);
+    return rerouter?.send(refusal, request, "write")?.then((next) => {
+      if (next instanceof Request) return this.serve(next, params, startedNs);
+      this.#stats.count(next.status, startedNs);
+      return next;
+    });
+  }
+
   #refuse(refusal: Refusal, request: Request, startedNs: number): Response | Promise<Response> {
-    const forwarded = this.#services.forwarder?.send(refusal, request, true);
-    if (forwarded !== undefined) {
-      return forwarded.then((answer) => {
-        this.#stats.count(answer.status, startedNs);
-        return answer;
-      });
-    }
     const reply = this.#services.errors.reply(refusal, request);
     this.#stats.count(reply.status, startedNs);
     return afterBody(this.#services.alarms, request, reply, refusal.code === "overloaded");
@@ -196,14 +213,16 @@ class Writes {
     body: Uint8Array,
     isSettled = false,
   ): void {
-    const { broker, waiters } = this.#services;
+    const { broker, rerouter, waiters } = this.#services;
     try {
       // If reading the body took too long, the client has already been answered, and nothing may be stored.
       // Check again whether this node accepts writes: the leader may have changed, and a node that lags does not know all
       // topics.
       const gate = waiters.isWaiting(slot) ? broker.writeGate() : refuse("timeout");
       const again = (): void => this.#take(slot, request, params, grant, body);
-      const refusal = gate ?? this.#handler.take(slot, { request, params, body, grant, again });
+      const call = { request, params, body, grant, again, route: this };
+      if (rerouter !== undefined) waiters.keep(slot, call);
+      const refusal = gate ?? this.#handler.take(slot, call);
       if (refusal === "later") return;
       if (refusal === undefined) waiters.copied(slot);
       else if (revealsState(refusal) && !isSettled)

@@ -171,9 +171,9 @@ export const rightRefusal = (grant: Grant, need: Need): Refusal | undefined =>
   grant.allows(need) ? undefined : lack(grant, need);
 
 /** Checks a client's right on some topic, and its rate limit. */
-export function refusalOf(grant: Grant, need: Need): Refusal | undefined {
+export function refusalOf(grant: Grant, need: Need, isCounted = false): Refusal | undefined {
   if (!grant.allows(need)) return lack(grant, need);
-  if (grant.limiter === undefined) return undefined;
+  if (grant.limiter === undefined || isCounted) return undefined;
   const seconds = grant.limiter.take(Date.now());
   if (seconds === 0) return undefined;
   return refuse("rate_limited", `Token is over its rate limit: try again in ${seconds} s`, {

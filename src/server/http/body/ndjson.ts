@@ -26,6 +26,10 @@ export interface Lines {
 
 let ranges: Int32Array = new Int32Array(2048);
 
+/** Whether `splitLines` may change a body. */
+export const mayDecode = (body: Uint8Array, isBase64: boolean): boolean =>
+  isBase64 || body.includes(BACKSLASH);
+
 /**
  * Finds the records of an NDJSON body. A line that is a JSON string is decoded in place, which changes `body`.
  * @param recordBytesMax Largest size of one record in bytes.

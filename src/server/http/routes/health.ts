@@ -70,7 +70,9 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, READY, () => {
     const status = services.broker.status();
     let { reason } = status;
-    if (status.ready && !status.hasLeader) reason = "no_leader";
+    // While the leader changes, the node holds writes, and a load balancer would have no better one.
+    const lacksLeader = !status.hasLeader && !services.broker.leaderChange.isUnderWay;
+    if (status.ready && lacksLeader) reason = "no_leader";
     if (services.lifecycle.isStopping) reason = "stopping";
     if (reason === "") return succeed(textReply('{"ready":true}'));
     return succeed(notReady(reason, services.lifecycle.isEmpty));

@@ -14,7 +14,7 @@ import {
   whyNotCreated,
   writableTopic,
 } from "../../serving/mod.ts";
-import { type Lines, splitLines } from "../body/ndjson.ts";
+import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import {
@@ -178,7 +178,7 @@ class ProduceHandler implements WriteHandler {
     return refusal;
   }
 
-  /** Finds the records of a batch. That changes `bytes`. */
+  /** Finds the records of a batch. On a single node, that changes `bytes`. */
   #linesOf(
     bytes: Uint8Array,
     { headers }: Request,
@@ -186,7 +186,10 @@ class ProduceHandler implements WriteHandler {
   ): Result<Lines & { body: Uint8Array }, Refusal> {
     const clean = cleanLines(bytes, headers);
     if (!clean.ok) return clean;
-    const { body, warnings } = clean.value;
+    const { body: text, warnings } = clean.value;
+    // A write that another leader gets must not be decoded twice.
+    const isKept = this.#services.rerouter !== undefined && mayDecode(text, this.#query.isBase64);
+    const body = isKept ? new Uint8Array(text) : text;
     if (body.length > this.bodyBytesMax)
       return fail(tooLarge("Request body as lines of UTF-8", body.length, this.bodyBytesMax));
     this.#query.warn(warnings);

@@ -53,6 +53,7 @@ const DISCARD: RouteDoc = {
   ...OF_QUEUE,
   path: "/broker/groups/:topic/:group/discard",
   id: "discardJobs",
+  hasSteps: true,
   summary: "Discard or cancel jobs",
   description:
     "The queue never hands out these jobs, and no redrive brings them back. Their records and dead letters stay in their topics.",
@@ -64,6 +65,7 @@ const REVIVE: RouteDoc = {
   ...OF_QUEUE,
   path: "/broker/groups/:topic/:group/redrive",
   id: "redriveQueue",
+  hasSteps: true,
   summary: "Run the dead jobs of a queue again",
   description:
     "Gives the queue those that it keeps, and its dead letters: all, or those with a key or a place.",

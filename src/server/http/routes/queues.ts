@@ -59,6 +59,7 @@ const REDRIVE: RouteDoc = {
   method: "POST",
   path: "/broker/redrive",
   id: "redrive",
+  hasSteps: true,
   summary: "Send dead letters back",
   description:
     "Gives the jobs of a dead-letter topic back to the queues in which they died, each once. Other readers of their topics do not get them again.",

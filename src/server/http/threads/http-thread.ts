@@ -127,7 +127,7 @@ export class HttpThread {
       authority,
       audit,
       errors: this.#errors,
-      forwarder: undefined,
+      rerouter: undefined,
       sendContinue,
       traffic: new Traffic(),
       stats: new HttpStats(new LoopTrace(), (method, path) =>
@@ -140,6 +140,7 @@ export class HttpThread {
     this.#verifier = new Verifier(services);
     this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);
+    if (config.cluster !== undefined) services.rerouter = this.#requests;
   }
 
   /**

@@ -49,7 +49,7 @@ class Caller implements ClientSignal {
   }
 }
 
-/** The head of a whole request: method, target, headers, and the refusal if the request is only to be forwarded to the leader. */
+/** The head of a whole request: method, target, headers, and the refusal if the request is only to be rerouted. */
 type RequestHead = [string, string, [string, string][], Refusal?];
 
 const NO_BYTES = new Uint8Array(0);
@@ -94,10 +94,12 @@ export class IncomingRequests {
       ...(hasBody && { body }),
     });
     this.#numbers.set(request, number);
-    const { forwarder, errors } = this.#backend.services;
-    const reply = await (refusal === undefined
-      ? this.#backend.answer(request)
-      : (forwarder?.send(refusal, request, true) ?? errors.reply(refusal, request)));
+    const { rerouter, errors } = this.#backend.services;
+    const next =
+      refusal === undefined
+        ? request
+        : await (rerouter?.send(refusal, request, "write") ?? errors.reply(refusal, request));
+    const reply = next instanceof Request ? await this.#backend.answer(next) : next;
     if (client.signal.aborted) {
       reply.body?.cancel().catch(() => undefined);
       return;

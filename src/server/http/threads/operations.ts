@@ -29,27 +29,10 @@ export function operationRoutes(own: WriteServices, requests: OutgoingRequests):
       return own.authority;
     },
     broker: CHECKED_BY_MAIN,
-    forwarder: own.config.cluster && forwarderOver(own, requests),
   };
   return OPERATIONS.map((operation, index) =>
     checkingRoute(services, operation, (checked, request) =>
       requests.call(index, checked, request),
     ),
   );
-}
-
-/** If the node stops leading during an operation, the main thread gets the whole request, to forward it to the new leader. */
-function forwarderOver(
-  { config }: WriteServices,
-  requests: OutgoingRequests,
-): RouteServices["forwarder"] {
-  const bodies = new WeakMap<Request, Uint8Array>();
-  return {
-    takes: ({ headers }) => config.cluster?.isForwarding === true || headers.has("ayder-forward"),
-    keep: (request, body) => void bodies.set(request, body),
-    send: (refusal, request) => {
-      const body = refusal.code === "redirect_to_leader" ? bodies.get(request) : undefined;
-      return body && requests.passRefused(request, body, refusal);
-    },
-  };
 }

@@ -15,6 +15,7 @@ import { bodyCutOff, type HeldBody, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import type { ErrorReplies } from "../errors.ts";
+import { isForLeader } from "../forward/rerouter.ts";
 import { bytesReply, JSON_HEADERS } from "../reply/replies.ts";
 import { accountOf, grantOf, type Outcome, verifying } from "../route.ts";
 import { targetOf } from "../target.ts";
@@ -67,6 +68,7 @@ export class OutgoingRequests {
   readonly #services: RequestServices;
   readonly #out: QueueWriter;
   readonly #send: () => void;
+  readonly #bodies = new WeakMap<Request, Uint8Array>();
   readonly #open = new Map<number, Open>();
   /** Requests that wait for space in the flow-control window, oldest first. */
   readonly #queued = new Map<number, Queued>();
@@ -116,15 +118,18 @@ export class OutgoingRequests {
     });
   }
 
+  /** See `Rerouter.keep`. */
+  keep(request: Request, body: Uint8Array): void {
+    this.#bodies.set(request, body);
+  }
+
   /**
-   * Passes a request that the main thread has refused as a former leader back to it, to be forwarded to the leader.
-   * @returns undefined if there is no memory for the body.
+   * Passes a write that the main thread has refused as a former leader back to it whole, for its `Rerouter`.
+   * @returns undefined for another refusal, or if there is no memory for the body.
    */
-  passRefused(
-    request: Request,
-    bytes: Uint8Array,
-    refusal: Refusal,
-  ): Promise<Response> | undefined {
+  send(refusal: Refusal, request: Request): Promise<Response> | undefined {
+    const bytes = this.#bodies.get(request);
+    if (bytes === undefined || !isForLeader(refusal)) return undefined;
     const account = accountOf(this.#services, request);
     if (request.signal.aborted || !account.reserve(bytes.length)) return undefined;
     const headers = plainHeaders(request.headers, bytes.length);

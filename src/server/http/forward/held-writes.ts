@@ -1,0 +1,47 @@
+// The line of writes that wait for the next leader. They leave it in the order of their arrival.
+
+import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Alarms } from "../../serving/mod.ts";
+
+interface Held {
+  readonly mustWait: () => boolean;
+  readonly release: () => void;
+}
+
+/** The held writes of one node. */
+export class HeldWrites {
+  readonly #alarms: Alarms;
+  readonly #broker: () => Pick<BrokerApi, "leaderChange">;
+  readonly #line = new Set<Held>();
+
+  constructor(alarms: Alarms, broker: () => Pick<BrokerApi, "leaderChange">) {
+    this.#alarms = alarms;
+    this.#broker = broker;
+  }
+
+  /** Resolves once `mustWait` is false. */
+  hold(mustWait: () => boolean): Promise<void> {
+    return new Promise((release) => {
+      this.#line.add({ mustWait, release });
+      this.#alarms.everyTick(this.#look);
+      this.#listen();
+    });
+  }
+
+  /** The line moves in the very turn that ends a change, so that no new request overtakes it. */
+  #listen(): void {
+    const { leaderChange } = this.#broker();
+    if (leaderChange.isUnderWay) leaderChange.onEnd(this.#look);
+  }
+
+  /** Returns whether writes still wait. */
+  readonly #look = (): boolean => {
+    for (const held of this.#line) {
+      if (held.mustWait()) continue;
+      this.#line.delete(held);
+      held.release();
+    }
+    this.#listen();
+    return this.#line.size > 0;
+  };
+}

@@ -1,0 +1,149 @@
+// Takes the requests that this node has refused because it does not lead. Nothing of such a write is stored, so it can wait
+// while the leader changes. Then it is served here, forwarded or redirected, as if it had just arrived.
+
+import type { Config } from "../../../base/config/mod.ts";
+import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import type { Refusal } from "../../../base/model/errors.ts";
+import type { BrokerApi } from "../../../engine/broker/mod.ts";
+import type { Account, ServingParts } from "../../serving/mod.ts";
+import { plainHeaders } from "../body/packed-body.ts";
+import { type BodyServices, type HeldBody, readBody } from "../body/read-body.ts";
+import { afterBody } from "../body/read-on.ts";
+import { type ErrorReplies, LEADER_CHANGED } from "../errors.ts";
+import { targetOf } from "../target.ts";
+import { askedMs, type Forwarder, leaderUrlOf } from "./forwarder.ts";
+import { HeldWrites } from "./held-writes.ts";
+
+/** What a held write counts besides its body, for its headers and objects. */
+const HELD_BYTES = 4096;
+/** After the leader has not taken a forwarded write, this node may need so long to learn that there is another. */
+const NEWS_MS = 500;
+
+/** `steps`: a write of several entries, some of which may be stored. It is not held. */
+export type RequestKind = "read" | "write" | "steps";
+
+/** The reply; or, if this node leads now, an equal request with an unread body, for the caller to serve. */
+export type Rerouted = Response | Request;
+
+interface RerouteServices extends BodyServices, Pick<ServingParts, "lifecycle"> {
+  readonly errors: ErrorReplies;
+  readonly forwarder: Forwarder;
+  readonly accountOf: (request: Request) => Account;
+  /** Returns the current broker: a re-sync replaces it. */
+  readonly broker: () => Pick<BrokerApi, "writeGate" | "leaderChange">;
+}
+
+/** Whether a refusal is one of a node that does not lead, or not yet. A write with an unknown outcome gets `timeout`. */
+export const isForLeader = ({ code }: Refusal): boolean =>
+  code === "redirect_to_leader" || code === "not_leader" || code === "not_ready";
+
+/** Brings the refused requests of a cluster member to the leader. */
+export class Rerouter {
+  readonly #config: Config;
+  readonly #services: RerouteServices;
+  readonly #held: HeldWrites;
+  readonly #bodies = new WeakMap<Request, Uint8Array>();
+  /** Of the requests that are served again: a second change of leader gives them no more time. */
+  readonly #deadlines = new WeakMap<Request, number>();
+
+  constructor(config: Config, services: RerouteServices) {
+    this.#config = config;
+    this.#services = services;
+    this.#held = new HeldWrites(services.alarms, services.broker);
+  }
+
+  /** Keeps the decompressed body of a request that has been read, for as long as the request exists. */
+  keep(request: Request, body: Uint8Array): void {
+    this.#bodies.set(request, body);
+  }
+
+  /** Returns undefined if the refusal is the answer. */
+  send(refusal: Refusal, request: Request, kind: RequestKind): Promise<Rerouted> | undefined {
+    if (!isForLeader(refusal) || (request.bodyUsed && !this.#bodies.has(request))) return undefined;
+    const { broker, forwarder } = this.#services;
+    const isRedirect = leaderUrlOf(refusal) !== undefined;
+    // A refusal that has crossed threads may be older than the new leader.
+    const isStale = !isRedirect && leaderUrlOf(broker().writeGate()) !== undefined;
+    const isHeld = kind === "write" && (isStale || broker().leaderChange.isUnderWay);
+    if (!isHeld && !(isRedirect && forwarder.takes(request))) return undefined;
+    return this.#send(refusal, request, kind);
+  }
+
+  async #send(refusal: Refusal, request: Request, kind: RequestKind): Promise<Rerouted> {
+    const { accountOf, alarms, broker, errors, forwarder } = this.#services;
+    const account = accountOf(request);
+    const body = await this.#bodyOf(request, account);
+    if (!body.ok) return afterBody(alarms, request, errors.reply(body.error));
+    const bytes = body.value?.bytes;
+    try {
+      if (kind === "write") return await this.#write(request, bytes, account);
+      // The leader may have changed while the body arrived.
+      const leaderUrl = leaderUrlOf(broker().writeGate()) ?? leaderUrlOf(refusal) ?? "";
+      const sent = await forwarder.forward(leaderUrl, request, bytes, kind === "steps");
+      return sent.ok ? sent.value : errors.reply(sent.error);
+    } finally {
+      account.release(body.value?.reserved ?? 0);
+    }
+  }
+
+  async #write(
+    request: Request,
+    body: Uint8Array | undefined,
+    account: Account,
+  ): Promise<Rerouted> {
+    const { broker, errors, forwarder, lifecycle } = this.#services;
+    const timeoutMs = askedMs(request.url, "timeout_ms") || this.#config.writeTimeoutMs;
+    const deadlineMs = this.#deadlines.get(request) ?? performance.now() + timeoutMs;
+    /** The last node that was taken for the leader, and has stored nothing. */
+    let tried: { readonly url: string; readonly atMs: number; readonly why: Refusal } | undefined;
+    const mustWait = (): boolean => {
+      const nowMs = performance.now();
+      if (nowMs >= deadlineMs || request.signal.aborted || lifecycle.isStopping) return false;
+      if (broker().leaderChange.isUnderWay) return true;
+      if (tried === undefined || nowMs >= tried.atMs + NEWS_MS) return false;
+      return leaderUrlOf(broker().writeGate()) === tried.url;
+    };
+    for (;;) {
+      if (mustWait()) {
+        if (!account.reserve(HELD_BYTES)) return errors.reply(LEADER_CHANGED);
+        await this.#held.hold(mustWait);
+        account.release(HELD_BYTES);
+        if (request.signal.aborted) return errors.reply(LEADER_CHANGED);
+      }
+      const refusal = broker().writeGate();
+      if (refusal === undefined) return this.#again(request, deadlineMs, body);
+      const url = leaderUrlOf(refusal);
+      if (url === undefined) return errors.reply(refusal, request);
+      // Its time has run out, and the leader that this node knows is gone or silent.
+      if (broker().leaderChange.isUnderWay) return errors.reply(LEADER_CHANGED);
+      if (!forwarder.takes(request)) return errors.reply(refusal, request);
+      if (tried !== undefined && (url === tried.url || performance.now() >= deadlineMs))
+        return errors.reply(tried.why);
+      const sent = await forwarder.forward(url, request, body, true);
+      if (sent.ok) return sent.value;
+      tried = { url, atMs: performance.now(), why: sent.error };
+    }
+  }
+
+  #again(request: Request, deadlineMs: number, body: Uint8Array = new Uint8Array(0)): Request {
+    const { method, signal, url } = request;
+    const headers = plainHeaders(request.headers, body.length);
+    headers.delete("expect");
+    const again = new Request(`http://node${targetOf(url)}`, { method, headers, signal, body });
+    this.#deadlines.set(again, deadlineMs);
+    return again;
+  }
+
+  /** The whole decompressed body with its reserved memory; undefined for a request that has none. */
+  async #bodyOf(
+    request: Request,
+    account: Account,
+  ): Promise<Result<HeldBody | undefined, Refusal>> {
+    if (request.method === "GET" || request.method === "HEAD") return succeed(undefined);
+    const bytes = this.#bodies.get(request);
+    if (bytes === undefined)
+      return readBody(this.#services, request, account, this.#config.bodyBytesMax);
+    if (!account.reserve(bytes.length)) return fail(account.overloaded());
+    return succeed({ bytes, reserved: bytes.length });
+  }
+}

@@ -167,7 +167,7 @@ for (const [what, name, events] of [
 }
 
 test("if all nodes have moved their data away, they form no new cluster, and continue after the files are restored", async () => {
-  await using cluster = await startCluster({ hasFastElections: true });
+  await using cluster = await startCluster();
   await makeTopic(cluster, TOPIC);
   await store(cluster, TOPIC, names("kept", 5));
   await cluster.same();

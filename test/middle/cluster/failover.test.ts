@@ -144,7 +144,7 @@ test.if(canCut)(
 );
 
 test("terms and votes survive a restart of all nodes", async () => {
-  await using cluster = await startCluster({ hasFastElections: true });
+  await using cluster = await startCluster();
   await makeTopic(cluster, TOPIC);
   await store(cluster, TOPIC, names("before", 3));
   const terms = await Promise.all(cluster.nodes.map(termOf));

@@ -80,7 +80,6 @@ while not sys.stdin.closed:
 
 test(`clients behind a load balancer write through ${KILLS} kills of leaders, and each record is stored once`, async () => {
   await using cluster = await startCluster({
-    hasFastElections: true,
     env: { RF_HA_WRITES: "forward" },
   });
   using balancer = balance(cluster);

@@ -12,7 +12,7 @@ test("a follower passes webhooks on, and each is stored once across a kill of th
     RF_HOOKS: JSON.stringify({ ...HOOKS, ...SENDER_HOOKS }),
     RF_WRITE_TIMEOUT_MS: "60000",
   };
-  await using cluster = await startCluster({ hasFastElections: true, env });
+  await using cluster = await startCluster({ env });
   const leader = await cluster.leader();
   const { url } = cluster.running.find((node) => node !== leader)!;
   const bodyOf = (i: number): string => JSON.stringify({ id: `evt_${i}`, note: "Grüße" });

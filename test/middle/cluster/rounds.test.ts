@@ -209,7 +209,6 @@ test(`${NODES} nodes recover from ${ROUNDS} rounds of kills, pauses, partitions 
   const random = new Prng(Number(SEED));
   const bag = new Bag(new Prng(Number(SEED) + 1));
   await using cluster = await startCluster({
-    hasFastElections: true,
     nodes: NODES,
     network: canCut ? "namespaces" : "loopback",
     // Small segments fill quickly, so a lagging node is re-synced by file transfer. Enough segments are kept for the client that

@@ -78,8 +78,6 @@ test("the settings form a cluster in which every node takes writes, and has an a
         RF_HTTP_ADDR: "127.0.0.1",
         RF_KAFKA_ADDR: "127.0.0.1:0",
         RF_LISTENERS: pods[i]?.env["RF_LISTENERS"]?.replace('"9094"', '"0"') ?? "",
-        // As in other test clusters, so that a busy machine does not change the leader during a write.
-        RF_HA_ELECTION_TIMEOUT_MS: "2000",
         RF_BEARER_TOKENS: TOKEN,
         RF_HA_NODE_ID: id,
         RF_HA_NODES: names

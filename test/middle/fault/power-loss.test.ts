@@ -140,7 +140,6 @@ test.skipIf(!hasPowerCuts)(
     for (let i = 0; i < 3; i++) disks.push(await powerMount(2 * DISK_MIB));
     try {
       await using cluster = await makeCluster({
-        hasFastElections: true,
         dataDirOf: (node) => join(disks[node]?.path ?? "", "data"),
         env: { ...SMALL_SEGMENTS, RF_HA_CATCH_UP_BYTES: "1048576", RF_SEGMENTS_KEPT: "20" },
       });

@@ -18,7 +18,6 @@ test(`each result is written once, with the leader and the program killed ${KILL
   const ports = freePorts("127.0.0.1", 3);
   const addresses = ports.map((port) => `127.0.0.1:${port}`);
   await using cluster = await startCluster({
-    hasFastElections: true,
     envOf: (node) => ({ RF_KAFKA_ADDR: addresses[node] ?? "" }),
   });
   for (const topic of ["input", "output"]) await makeTopic(cluster, topic, PARTITIONS.length);

@@ -59,7 +59,7 @@ class Caller {
 }
 
 test("the effect of each job exists exactly once, although workers and leaders die", async () => {
-  await using cluster = await startCluster({ hasFastElections: true });
+  await using cluster = await startCluster();
   await cluster.ready();
   const caller = new Caller(cluster);
   await caller.must("/broker/topics", { name: "jobs", partitions: 4 });

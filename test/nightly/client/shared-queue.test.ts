@@ -24,7 +24,7 @@ for (const python of PYTHON)
   test.if(python.isAvailable)(
     `${python.title} and JavaScript count each job once across kills of leaders and workers`,
     async () => {
-      await using cluster = await startCluster({ hasFastElections: true });
+      await using cluster = await startCluster();
       await using stack = new AsyncDisposableStack();
       const nodes = cluster.nodes.map(({ url }) => url);
       const direct = new Ayder({ nodes, timeoutMs: CLUSTER_MS_MAX });

@@ -104,9 +104,8 @@ async function renew(cluster: Cluster, steps: CertificateSteps, commands: string
   );
 }
 
-const start = (steps: CertificateSteps, hasFastElections = false): Promise<Cluster> =>
+const start = (steps: CertificateSteps): Promise<Cluster> =>
   startCluster({
-    hasFastElections,
     isHttps: true,
     isTls: false,
     envOf: (node) => steps.envOf(`node${node + 1}`),
@@ -115,7 +114,7 @@ const start = (steps: CertificateSteps, hasFastElections = false): Promise<Clust
 test.concurrent("renewing certificates and their authority under load delays no write longer than an election, and loses none", async () => {
   const path = mkdtempSync(`${directory.path}/`);
   const steps = await CertificateSteps.begin(path, VALID_S);
-  await using cluster = await start(steps, true);
+  await using cluster = await start(steps);
   const random = new Prng(7);
   await using load = new ClusterLoad(cluster, {
     topic: "certificates",

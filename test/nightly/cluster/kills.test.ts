@@ -8,7 +8,7 @@ setDefaultTimeout(300_000);
 const TOPIC = "failover";
 
 test("killing five leaders in a row right after an acknowledgement loses no record, and the others continue soon", async () => {
-  await using cluster = await startCluster({ hasFastElections: true });
+  await using cluster = await startCluster();
   await makeTopic(cluster, TOPIC);
   const expected: string[] = [];
   for (let lead = 0; lead < 5; lead++) {

@@ -136,7 +136,6 @@ test("a node that is re-synced with files answers all linearizable reads complet
 
 test("a node that lost its disk forms no second cluster, even as the bootstrap node", async () => {
   await using cluster = await startCluster({
-    hasFastElections: true,
     envOf: (node) => (node === 0 ? { RF_HA_BOOTSTRAP_LEADER: "1" } : {}),
   });
   await makeTopic(cluster, TOPIC);

@@ -46,7 +46,6 @@ async function startAndUse(nodes: number, isTls: boolean, start: number): Promis
   const ids = Array.from({ length: nodes }, (_, i) => `node${i + 1}`);
   const certificateEnv = isTls ? plainCertificates(ids) : undefined;
   await using cluster = await makeCluster({
-    hasFastElections: STARTS_TEXT !== undefined,
     nodes,
     isTls: false,
     priorities: ids.map((_, i) => PRIORITY_MAX - i * PRIORITY_STEP),

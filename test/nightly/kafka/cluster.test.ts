@@ -99,7 +99,7 @@ function answers(address: string): Promise<boolean> {
 
 describe.if(hasClients)("an idempotent producer and a group of three", () => {
   test(`lose, double and reorder nothing while the leader is killed ${ROUNDS} times`, async () => {
-    const [made, addresses] = await kafkaCluster(true);
+    const [made, addresses] = await kafkaCluster();
     await using cluster = made;
     for (const node of cluster.nodes) node.start();
     await cluster.ready();
@@ -123,7 +123,7 @@ describe.if(hasClients)("an idempotent producer and a group of three", () => {
   test.if(release?.isBuilt === true)(
     `are served once the last node is upgraded from ${release?.version}, and not before`,
     async () => {
-      const [made, addresses] = await kafkaCluster(false);
+      const [made, addresses] = await kafkaCluster();
       await using cluster = made;
       for (const node of cluster.nodes) {
         node.program = release?.program;
@@ -161,7 +161,7 @@ describe.if(hasClients)("an idempotent producer and a group of three", () => {
 });
 
 test("a follower has a topic created, and sends its readers and writers to the leader", async () => {
-  const [made, addresses] = await kafkaCluster(false);
+  const [made, addresses] = await kafkaCluster();
   await using cluster = made;
   for (const node of cluster.nodes) node.start({ RF_HTTP_THREADS: "2" });
   await cluster.ready();

@@ -72,7 +72,6 @@ test("clients of two listeners, one with TLS, get only its addresses, and work a
   const { caPath, certPath, keyPath } = authority.pathsOf("all");
   const ca = readFileSync(caPath, "utf8");
   await using cluster = await makeCluster({
-    hasFastElections: true,
     env: { RF_TLS_CERT: certPath, RF_TLS_KEY: keyPath },
   });
   const [inside, outside] = addressesOf(cluster);
@@ -144,7 +143,7 @@ const previous = RELEASES.find(({ version }) => version === "0.4.0");
 test.if(previous?.isBuilt === true)(
   "named listeners wait for the last node of 0.4.0, and a node that lacks one is left out",
   async () => {
-    await using cluster = await makeCluster({ hasFastElections: true, priorities: [100, 50, 50] });
+    await using cluster = await makeCluster({ priorities: [100, 50, 50] });
     const [unnamed, named] = addressesOf(cluster);
     const start = (node: ClusterNode, hasNamed: boolean): void =>
       node.start({

@@ -270,7 +270,7 @@ const release = RELEASES.findLast(({ featureLevel }) => featureLevel === FEATURE
 test.if(release?.isBuilt === true)(
   `a rolling upgrade from ${release?.version} in the middle of transactions tears none`,
   async () => {
-    const [made, addresses] = await kafkaCluster(false);
+    const [made, addresses] = await kafkaCluster();
     await using cluster = made;
     for (const one of cluster.nodes) {
       one.program = release?.program;

@@ -95,7 +95,6 @@ test.if(canRun)(
     const brokers = freePorts("127.0.0.1", 3).map((port) => `127.0.0.1:${port}`);
     const env = { ...place.env, ...SMALL_SEGMENTS, RF_BUCKET_ENDPOINT: proxy.url.origin };
     await using cluster = await makeCluster({
-      hasFastElections: true,
       env: { ...env, RF_LOCAL_BYTES: "3MiB", RF_BACKUP_KEEP_MS: "6000", RF_HTTP_THREADS: "0" },
       envOf: (node) => ({ RF_KAFKA_ADDR: brokers[node] }),
     });

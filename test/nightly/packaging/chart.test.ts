@@ -320,7 +320,7 @@ describe.if(hasTools("helm"))("the chart", () => {
   test.each([1, 3])(
     "with nodes=%d and no TLS, takes writes and links to its manual",
     async (nodes) => {
-      const parts = await render({ nodes, env: { RF_HA_ELECTION_TIMEOUT_MS: 2000 } });
+      const parts = await render({ nodes });
       const pods = preparePods(parts, loopbackNetwork(nodes).hosts);
       await using stack = new AsyncDisposableStack();
       for (const pod of pods) stack.use(pod.start());
@@ -345,7 +345,6 @@ describe.if(hasTools("helm"))("the chart", () => {
     const parts = await render({
       users,
       monitoring: { user: "prometheus" },
-      env: { RF_HA_ELECTION_TIMEOUT_MS: 2000 },
     });
     const { hosts } = loopbackNetwork(4);
     const [leader, other, restarted] = preparePods(parts, hosts) as [Pod, Pod, Pod];
@@ -387,7 +386,7 @@ describe.if(hasTools("helm"))("the chart", () => {
         await produce(lost.url, { topic: "orders", partition: 0 }, "before");
         await place.shipped(lost.url);
       }
-      const env = { ...place.env, RF_HA_ELECTION_TIMEOUT_MS: 1000 };
+      const { env } = place;
       const parts = await render({
         nodes: count,
         env,
@@ -462,7 +461,6 @@ describe.if(hasTools("helm"))("the chart", () => {
       users: USERS,
       tls: FULL.tls,
       outside: { advertise: "log-{i}.log-nodes.shop.svc:9094" },
-      env: { RF_HA_ELECTION_TIMEOUT_MS: 1000 },
     };
     const parts = [...(await render(values)), certificate];
     const pods = preparePods(parts, hosts) as [Pod, Pod, Pod];

@@ -76,8 +76,7 @@ describe.if(hasTools("sh", "curl", "jq"))("test/smoke.sh", () => {
   test(
     "passes on a follower of a cluster whose leader is killed in the middle of writes",
     async () => {
-      // The smoke test does not retry failed writes before it kills the leader. A busy machine must not cause an election until then.
-      await using cluster = await startCluster({ env: { RF_HA_ELECTION_TIMEOUT_MS: "3000" } });
+      await using cluster = await startCluster();
       const [follower] = await cluster.followers();
       if (follower === undefined) throw new Error("Nobody follows");
       await using killer = Bun.serve({

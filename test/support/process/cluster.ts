@@ -23,15 +23,8 @@ export const CLUSTER_MS_MAX = 120_000;
 const ASK_MS_MAX = 5000;
 /** Number of log lines per node that a failed cluster test prints. */
 const REPORT_LINES = 25;
-/**
- * Default settings of test clusters. The election timeout is long, so that a pause on a busy machine causes no election.
- * The nodes send fewer heartbeats and preallocate smaller log segments than in production, which saves CPU time.
- */
-const TEST_SETTINGS = {
-  RF_HA_ELECTION_TIMEOUT_MS: "2000",
-  RF_HA_HEARTBEAT_MS: "150",
-  RF_SEGMENT_BYTES: String(20 << 20),
-};
+/** Test clusters have the timeouts of production. They preallocate smaller segments, which saves time. */
+const SMALLER_SEGMENTS = { RF_SEGMENT_BYTES: String(20 << 20) };
 
 export interface ClusterOptions {
   /** Number of nodes in the test cluster's initial membership; default 3. */
@@ -44,8 +37,8 @@ export interface ClusterOptions {
   readonly isTls?: boolean;
   /** Whether clients use HTTPS. The caller configures the certificates. */
   readonly isHttps?: boolean;
-  /** Whether the nodes keep production's defaults, with the short election timeout. The test must then tolerate leader changes. */
-  readonly hasFastElections?: boolean;
+  /** Whether the segments have the size of production too. */
+  readonly hasFullSegments?: boolean;
   /** Environment variables for all nodes of the test cluster. */
   readonly env?: Readonly<Record<string, string>>;
   /** Further arguments of every node. */
@@ -456,7 +449,7 @@ export { canCut };
 
 /** Creates a test cluster of node processes without starting them. */
 export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const { nodes: count = 3, spares = 0, isHttps = false, hasFastElections = false } = options;
+  const { nodes: count = 3, spares = 0, isHttps = false, hasFullSegments = false } = options;
   const { hostName, priorities, env, envOf } = options;
   await using stack = new AsyncDisposableStack();
   const total = count + spares;
@@ -493,7 +486,7 @@ export async function makeCluster(options: ClusterOptions = {}): Promise<Cluster
         RF_HA_NODES: listed.map(entry).join(","),
         RF_HA_NODE_ID: node.id,
         RF_HTTP_ADDR: new URL(node.url).host,
-        ...(!hasFastElections && TEST_SETTINGS),
+        ...(!hasFullSegments && SMALLER_SEGMENTS),
         ...(isElsewhere && {
           RF_HA_SECRET: "what the nodes of a test know",
           RF_BEARER_TOKENS: NETWORK_TOKEN,

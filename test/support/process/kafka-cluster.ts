@@ -5,12 +5,11 @@ import { freePorts } from "./network.ts";
 
 /** Creates a cluster whose nodes have Kafka listeners, and returns the listeners' addresses with it. */
 export async function kafkaCluster(
-  hasFastElections: boolean,
   env: Readonly<Record<string, string>> = {},
 ): Promise<[Cluster, string[]]> {
   const addresses: string[] = [];
   const envOf = (number: number) => ({ RF_KAFKA_ADDR: addresses[number] ?? "" });
-  const cluster = await makeCluster({ env, envOf, hasFastElections });
+  const cluster = await makeCluster({ env, envOf });
   for (const { raftHost, raftPort, url } of cluster.nodes) {
     const taken = [raftPort, Number(new URL(url).port)];
     addresses.push(`${raftHost}:${freePorts(raftHost, 3).find((port) => !taken.includes(port))}`);

@@ -29,8 +29,7 @@ systemctl() {
   on_machine <etc/ayder/ayder.toml >settings
   mv settings etc/ayder/ayder.toml
   : >log
-  # These machines share one disk with other tests, and a leader steps down when a write takes two election timeouts.
-  RF_HA_ELECTION_TIMEOUT_MS=2000 RF_HTTP_ADDR=${HTTP[${machine#node} - 1]} \
+  RF_HTTP_ADDR=${HTTP[${machine#node} - 1]} \
     $(sed -n 's/^ExecStart=//p' etc/systemd/system/ayder.service | on_machine) >>log 2>&1 &
   until grep -q '"event":"listening"' log; do
     kill -0 $! || { cat log >&2; exit 1; }

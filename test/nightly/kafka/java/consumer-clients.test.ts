@@ -80,7 +80,7 @@ function replay(output: string) {
 
 async function startScene(start: Start) {
   const stack = new AsyncDisposableStack();
-  const [cluster, addresses] = await kafkaCluster(false);
+  const [cluster, addresses] = await kafkaCluster();
   stack.use(cluster);
   const { path, clean } = temporaryDirectory();
   stack.defer(clean);

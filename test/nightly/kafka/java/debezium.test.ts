@@ -23,7 +23,7 @@ async function startWorker() {
   await using stack = new AsyncDisposableStack();
   const { path, clean } = temporaryDirectory();
   stack.defer(clean);
-  const [cluster, addresses] = await kafkaCluster(false);
+  const [cluster, addresses] = await kafkaCluster();
   stack.use(cluster);
   for (const node of cluster.nodes) node.start();
   await cluster.ready();

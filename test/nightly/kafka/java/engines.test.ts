@@ -107,7 +107,7 @@ const PROGRAMS = {
 
 describe.if(hasJava())("every result is there once", () => {
   test.each(Object.entries(PROGRAMS))("from %s", async (_, { start, feeder }) => {
-    const [made, addresses] = await kafkaCluster(false, USERS);
+    const [made, addresses] = await kafkaCluster(USERS);
     await using cluster = made;
     const { path, clean } = temporaryDirectory();
     using _directory = { [Symbol.dispose]: clean };

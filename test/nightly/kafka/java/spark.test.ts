@@ -115,7 +115,7 @@ describe.if(hasJava())("Spark", () => {
   test("a stream has each record once across a kill of the leader", async () => {
     const { path, clean } = temporaryDirectory();
     using _directory = { [Symbol.dispose]: clean };
-    const [made, addresses] = await kafkaCluster(false);
+    const [made, addresses] = await kafkaCluster();
     await using cluster = made;
     for (const node of cluster.nodes) node.start();
     await cluster.ready();

@@ -164,6 +164,8 @@ const BROKER: Choices<BrokerTuning> = {
   queueCountedPerStep: [1, 10],
   queueIndexedMax: [0, 5],
   queueRetryMs: [1, 100],
+  queueOutageMs: [200, 1000],
+  queueOutagesInRowMax: [1, 3],
   queueMergeWindow: [1, 8],
   queueStartsMax: [1],
   deadJobsMax: [1, 4],

@@ -143,6 +143,10 @@ export interface BrokerTuning {
   readonly queueIndexedMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet, or waits for something outside itself. */
   readonly queueRetryMs: number;
+  /** Milliseconds without a working write from which leases get that time back. It must span several ticks. */
+  readonly queueOutageMs: number;
+  /** After so many outages without a break, further ones of a similar length count as a slow machine. At least 1. */
+  readonly queueOutagesInRowMax: number;
   /** Number of offsets, over all partitions, that a queue looks ahead for newer jobs of a key. It tracks them. At least 1. */
   readonly queueMergeWindow: number;
   /** Number of entries with running leases whose time the leader remembers, for the metrics. */
@@ -336,6 +340,8 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueIndexedMax: 1_000_000,
   queueRetryMs: 1000,
+  queueOutageMs: 2000,
+  queueOutagesInRowMax: 3,
   queueMergeWindow: 50_000,
   queueStartsMax: 20_000,
   deadJobsMax: 100_000,

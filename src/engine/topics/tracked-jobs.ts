@@ -103,6 +103,31 @@ export class TrackedJobs {
     return Array.from({ length }, (_, i) => this.#table.read(this.#leased.addressAt(skipped + i)));
   }
 
+  /** Number of the leases that `advance` has not ended. */
+  get leaseCount(): number {
+    return this.#leased.size;
+  }
+
+  /** Whether a job has such a lease. */
+  hasLease({ partition, offset }: TrackedJob): boolean {
+    const address = this.#table.find(this.#queueId, partition, offset);
+    return address >= 0 && isAt(this.#leased, this.#table.placeOf(address), address);
+  }
+
+  /** The jobs that have such a lease at the first step. The queue may change between steps; a job that is gone is undefined. */
+  *presentLeases(): Generator<TrackedJob | undefined> {
+    const count = this.#isDeleted ? 0 : this.#leased.size;
+    const partitions = new Uint16Array(count);
+    const offsets = new Float64Array(count);
+    for (let place = 0; place < count; place++) {
+      const job = this.#table.read(this.#leased.addressAt(place));
+      partitions[place] = job.partition;
+      offsets[place] = job.offset;
+    }
+    for (const [place, offset] of offsets.entries())
+      yield this.find(partitions[place] ?? 0, offset);
+  }
+
   /** Whether a tracked job waits for an earlier one with its key. */
   waitsForKey({ partition, offset }: TrackedJob): boolean {
     return this.#table.placeOf(this.#table.find(this.#queueId, partition, offset)) === NOWHERE;

@@ -26,6 +26,7 @@ import { claim } from "../shadow.ts";
 import { COMPACTED, CompactedLedger } from "./compacted-ledger.ts";
 import { HOOKED_TOPICS } from "./hook-ledger.ts";
 import type { Produce } from "./operations.ts";
+import type { OutageSigns } from "./outage-signs.ts";
 import { DEAD_LETTERS, QueueLedger } from "./queue-ledger.ts";
 import type { Verdict } from "./readable.ts";
 import { TIMED_TOPICS } from "./schedule-ledger.ts";
@@ -109,7 +110,11 @@ export class Ledger {
   rocketId: number | undefined;
   /** Id of the dead-letter topic of the work queues. `topics` does not contain it. */
   deadLettersId: number | undefined;
-  readonly queues = new QueueLedger((index) => this.at(index)?.timestampMs ?? 0);
+  readonly queues = new QueueLedger(
+    (index) => this.at(index)?.timestampMs ?? 0,
+    () => this.#outages.lastIndex,
+  );
+  readonly #outages: OutageSigns;
   readonly #produceOf: (id: number) => Produce | undefined;
   readonly #levelUnknownTo: (level: number) => string | undefined;
   /** Ids of the existing topics that are not in `topics`. */
@@ -134,7 +139,9 @@ export class Ledger {
   constructor(
     produceOf: (id: number) => Produce | undefined,
     levelUnknownTo: (level: number) => string | undefined,
+    outages: OutageSigns,
   ) {
+    this.#outages = outages;
     this.#produceOf = produceOf;
     this.#levelUnknownTo = levelUnknownTo;
   }
@@ -161,6 +168,7 @@ export class Ledger {
   applied(who: string, header: EntryHeader, bytes: Uint8Array, at: number): void {
     const { index, term, checksum, timestampMs } = header;
     claim(index <= this.lastIndex + 1, `${who} applied ${index}, after ${this.lastIndex}`);
+    this.#outages.applied(header);
     if (index <= this.lastIndex) {
       this.agrees(who, index, term, checksum);
       return;

@@ -90,9 +90,14 @@ export class QueueLedger {
     job: TrackedJob,
   ) => void)[] = [];
   readonly #timeOf: (index: number) => number;
+  readonly #outageIndex: () => number;
 
-  /** @param timeOf Returns the timestamp of the log entry at an index. */
-  constructor(timeOf: (index: number) => number) {
+  /**
+   * @param timeOf Returns the timestamp of the log entry at an index.
+   * @param outageIndex Returns the index at the last sign of an outage.
+   */
+  constructor(timeOf: (index: number) => number, outageIndex: () => number) {
+    this.#outageIndex = outageIndex;
     this.#timeOf = timeOf;
   }
 
@@ -210,7 +215,7 @@ export class QueueLedger {
     claim(before !== undefined, `${what} is settled before anybody got it`);
     const how = command.partition >= 0 ? command.view.getUint16(command.bodyStart + 6, true) : 0;
     const tag = settledTagOf(command);
-    const isLive = before.leasedUntilMs > header.timestampMs && before.tag === tag;
+    const isLive = this.#mayHold(before, header.timestampMs) && before.tag === tag;
     const isExhausted = queue.settings.some(({ attemptsMax }) => before.attempts >= attemptsMax);
     const { floor } = queue.topic.partitions[command.partition] ?? { floor: 0 };
     const isCancelled = before.isCancelled;
@@ -253,6 +258,11 @@ export class QueueLedger {
     );
   }
 
+  /** Whether a job's last worker may still have it: its lease lasts, or has seen an outage. */
+  #mayHold({ leasedUntilMs, tag }: TrackedJob, nowMs: number): boolean {
+    return leasedUntilMs > nowMs || (leasedUntilMs > 0 && this.#outageIndex() >= tag);
+  }
+
   #held(
     queue: LedgerQueue,
     what: string,
@@ -261,8 +271,8 @@ export class QueueLedger {
     { index, timestampMs }: EntryHeader,
   ): void {
     const isLive = (before?.leasedUntilMs ?? 0) > timestampMs;
-    const isSame = before?.tag === after.tag;
-    if (after.leasedUntilMs > 0 && !(isLive && isSame)) {
+    const isHolder = before?.tag === after.tag && this.#mayHold(before, timestampMs);
+    if (after.leasedUntilMs > 0 && !isHolder) {
       claim(!isLive, `${what} is leased at ${index}, and another worker has it`);
       claim((before?.readyMs ?? 0) <= timestampMs, `${what} is handed out before its time`);
       claim(after.attempts === (before?.attempts ?? 0) + 1, `${what} skips an attempt`);
@@ -278,7 +288,9 @@ export class QueueLedger {
       return;
     }
     const isFree = before === undefined || before.followers !== undefined;
-    claim(isFree || (isLive && isSame), `${what} changes without its worker`);
+    claim(isFree || isHolder, `${what} changes without its worker`);
+    if (!isLive && after.leasedUntilMs > timestampMs)
+      this.#checkOrder(queue, what, after, timestampMs);
   }
 
   #checkTimeLimit(

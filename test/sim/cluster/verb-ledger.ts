@@ -94,13 +94,16 @@ export class VerbLedger {
   /** Checks the new state of a job, which its queue has already. */
   held(queue: LedgerQueue, before: TrackedJob | undefined, after: TrackedJob, nowMs: number): void {
     const what = `Job ${queue.id} ${after.partition}/${after.offset}`;
-    claim(!before?.isCancelled, `${what} goes on after its cancellation`);
+    // After an outage, the lease of a cancelled job is extended too.
+    const isSameLease = after.isCancelled && after.tag === before?.tag;
+    claim(!before?.isCancelled || isSameLease, `${what} goes on after its cancellation`);
     if (after.isCancelled) {
       claim(this.#ledger.isUnwanted(queue, after), `${what} is cancelled, and nobody asked for it`);
       this.counts.cancelled += 1;
     }
     const isLease = after.leasedUntilMs > 0 && after.attempts > (before?.attempts ?? 0);
-    if (!isLease) return;
+    const isRevived = after.leasedUntilMs > nowMs && (before?.leasedUntilMs ?? 0) <= nowMs;
+    if (!isLease && !isRevived) return;
     const isReplaced = ({ queue: its, job }: { queue: LedgerQueue; job: TrackedJob }): boolean =>
       its === queue &&
       job.partition === after.partition &&

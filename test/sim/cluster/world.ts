@@ -33,6 +33,7 @@ import { checkNode, judge } from "./judge.ts";
 import { Ledger, observeApplied } from "./ledger.ts";
 import { MemberClient } from "./members.ts";
 import { ClusterNode, DISK_BYTES, urlOf } from "./node.ts";
+import { OutageSigns } from "./outage-signs.ts";
 import type { ClusterPlan } from "./plan.ts";
 import { type ClusterBug, plantEverywhere } from "./planted.ts";
 import { Pools } from "./pools.ts";
@@ -139,6 +140,7 @@ export class ClusterWorld {
     this.ledger = new Ledger(
       (id) => this.clients.produces[id - 1],
       (level) => this.#memberBelow(level),
+      new OutageSigns(this.plan.tuning.broker ?? {}, () => this.nowMs),
     );
     const clocks = prng.fork("clocks");
     this.nodes = this.addresses.map(({ nodeId }, i) => {

@@ -8,6 +8,7 @@ import { SimCluster } from "../../support/sim/cluster.ts";
 import { QUEUE } from "../../support/sim/jobs.ts";
 import { Ledger, observeApplied } from "../cluster/ledger.ts";
 import { Produce } from "../cluster/operations.ts";
+import { OutageSigns } from "../cluster/outage-signs.ts";
 import type { LedgerQueue } from "../cluster/queue-ledger.ts";
 import { drawFeatures, namesOf, type Weights } from "../features.ts";
 import type { SeedResult } from "../run-seed.ts";
@@ -37,10 +38,7 @@ const DRAIN_MS_MAX = 60_000;
 class World {
   readonly produces: Produce[] = [];
   starts = 1;
-  readonly #ledger = new Ledger(
-    (id) => this.produces[id - 1],
-    () => undefined,
-  );
+  readonly #ledger: Ledger;
   readonly #prng: Prng;
   readonly #features: Weights<Feature>;
   readonly #trace: Trace;
@@ -58,6 +56,11 @@ class World {
     this.#worker = new BusyWorker(prng.fork("worker"));
     this.#workers = pick(prng, [1, 2, 4]);
     const { broker = {}, topics = {} } = drawTuning(prng.fork("tuning")).tuning;
+    this.#ledger = new Ledger(
+      (id) => this.produces[id - 1],
+      () => undefined,
+      new OutageSigns(broker, () => this.#cluster.nowMs),
+    );
     // With a short tail in memory, the backlog is read from the disk.
     const limits = {
       chunkBlockBytes: 4096,

@@ -20,6 +20,7 @@ import { Batcher, type Replica } from "../../replica/mod.ts";
 import { choosePartition, type Queue, type Topic } from "../../topics/mod.ts";
 import { contentBytes, type RecordRules, settingsRefusal } from "../record-rules.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import { letterHeaders } from "./letter-headers.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord, type TimedRecord } from "./record-range.ts";
@@ -41,6 +42,7 @@ export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 interface Parts {
   readonly replica: Replica;
   readonly changes: QueueChanges;
+  readonly grace: LeaseGrace;
   readonly read: ReadRecords;
   readonly rules: RecordRules;
   readonly kept: KeptJobs;
@@ -50,6 +52,7 @@ interface Parts {
 export class DeadLetters {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
+  readonly #grace: LeaseGrace;
   readonly #read: ReadRecords;
   readonly #rules: RecordRules;
   readonly #kept: KeptJobs;
@@ -57,11 +60,12 @@ export class DeadLetters {
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
-  constructor({ replica, changes, read, rules, kept }: Parts) {
+  constructor({ replica, changes, read, rules, kept, grace }: Parts) {
     this.#kept = kept;
     this.#rules = rules;
     this.#replica = replica;
     this.#changes = changes;
+    this.#grace = grace;
     this.#read = read;
   }
 
@@ -108,7 +112,8 @@ export class DeadLetters {
       present.attempts !== attempts ||
       present.isCancelled ||
       // A worker may reject a job only while it holds the lease, which may have expired while the job's record was read.
-      (attempts < settings.attemptsMax && present.leasedUntilMs <= replica.time.now());
+      (attempts < settings.attemptsMax &&
+        this.#grace.withGrace(queue, present).leasedUntilMs <= replica.time.now());
     if (replica.gate.refusal !== undefined || isOver || this.#changes.isBusy(queue, job))
       return "changed";
     const { deadLetter } = settings;

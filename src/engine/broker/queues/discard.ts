@@ -15,6 +15,7 @@ import type { BrokerTuning } from "../tuning.ts";
 import type { Cancellations } from "./cancellations.ts";
 import type { HandOut } from "./hand-out.ts";
 import type { KeyBacklogs } from "./key-backlog.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { QueueCounts } from "./queue-counts.ts";
 import { type ReadRecords, type RecordRange, rangeOf } from "./record-range.ts";
@@ -47,6 +48,7 @@ export interface Discarded {
 interface Parts {
   readonly replica: Replica;
   readonly changes: QueueChanges;
+  readonly grace: LeaseGrace;
   readonly handOut: HandOut;
   readonly backlogs: KeyBacklogs;
   readonly cancellations: Cancellations;
@@ -247,8 +249,9 @@ export class Discard {
       : Promise.resolve(TOO_FAR);
   }
 
-  #takeTracked(run: Run, job: TrackedJob): void {
-    const { replica, changes } = this.#parts;
+  #takeTracked(run: Run, tracked: TrackedJob): void {
+    const { replica, changes, grace } = this.#parts;
+    const job = grace.withGrace(run.queue, tracked);
     const isLeased = job.leasedUntilMs > replica.writes.entryMs;
     if (isLeased && run.state === "waiting") run.result.leased += 1;
     const isWanted = !job.isCancelled && run.state !== (isLeased ? "waiting" : "leased");

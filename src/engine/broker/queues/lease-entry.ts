@@ -31,6 +31,20 @@ export function backoffAfter({ attemptsMax, backoffMs }: QueueSettings, attempt:
   return Math.min(backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0, BACKOFF_MS_MAX);
 }
 
+/** The lease of a job that is extended to `wantedMs`, as far as the queue's time limit allows. It ends at `nowMs` at the earliest. */
+export function leaseUntil(
+  { timeoutMs = Infinity }: QueueSettings,
+  job: TrackedJob,
+  wantedMs: number,
+  nowMs: number,
+): Pick<TrackedJob, "leasedUntilMs" | "spanMs"> {
+  // An attempt that began without a time limit counts from its first extension under one.
+  const startMs = job.spanMs ? job.leasedUntilMs - job.spanMs : nowMs;
+  const leasedUntilMs = Math.max(nowMs, Math.min(wantedMs, startMs + timeoutMs));
+  const spanMs = timeoutMs === Infinity ? 0 : Math.min(leasedUntilMs - startMs, timeoutMs);
+  return { leasedUntilMs, spanMs };
+}
+
 /** The planned commands of one log entry. It must be written in the same turn of the event loop. */
 export class LeaseEntry {
   readonly queue: Queue;

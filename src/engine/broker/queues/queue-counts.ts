@@ -10,6 +10,7 @@ import { partsByName } from "../owned.ts";
 import type { RecordBatch, RecordSet } from "../record-batch.ts";
 import type { RecordRead, RecordReads } from "../record-reads.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import { UnreadIndex } from "./unread-index.ts";
 import { describeAll } from "./unread-record.ts";
 import type { Wakeups } from "./wakeups.ts";
@@ -28,6 +29,7 @@ export interface JobCounts {
 interface Parts {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
+  readonly grace: LeaseGrace;
   readonly records: RecordReads;
   readonly shares: Shares;
 }
@@ -36,6 +38,7 @@ interface Parts {
 export class QueueCounts {
   readonly #replica: Replica;
   readonly #wakeups: Wakeups;
+  readonly #grace: LeaseGrace;
   readonly #records: RecordReads;
   readonly #tuning: BrokerTuning;
   readonly #shares: Shares;
@@ -49,9 +52,10 @@ export class QueueCounts {
   /** The disk read of a step. There is one at a time. */
   #reading: Promise<void> | undefined;
 
-  constructor({ replica, wakeups, records, shares }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, grace, records, shares }: Parts, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#wakeups = wakeups;
+    this.#grace = grace;
     this.#records = records;
     this.#tuning = tuning;
     this.#table = new JobTable(replica.state.tuning);
@@ -149,7 +153,7 @@ export class QueueCounts {
     const max = budget.left;
     const nowMs = writes.entryMs;
     const done = Math.max(
-      queue.tracked.advance(nowMs, max),
+      this.#grace.isOwed(queue) ? 0 : queue.tracked.advance(nowMs, max),
       index.jobs.advance(nowMs, max),
       index.forgetPassed(topic, max),
     );

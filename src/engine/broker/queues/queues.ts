@@ -44,6 +44,7 @@ import {
 import type { Totals } from "./job-totals.ts";
 import { type DeadLimit, KeptJobs } from "./kept-jobs.ts";
 import { KeyBacklogs } from "./key-backlog.ts";
+import { LeaseGrace } from "./lease-grace.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
 import { Merging } from "./merging.ts";
 import { QueueChanges } from "./queue-changes.ts";
@@ -118,6 +119,7 @@ export class Queues {
   readonly #tuning: BrokerTuning;
   readonly #wakeups: Wakeups;
   readonly #changes: QueueChanges;
+  readonly #grace: LeaseGrace;
   readonly #readAhead: ReadAhead;
   readonly #counts: QueueCounts;
   readonly #statuses: QueueStatuses;
@@ -143,11 +145,13 @@ export class Queues {
     this.#readAhead = new ReadAhead(records, this.#changes, tuning);
     const wakeups = new Wakeups(replica, tuning);
     this.#wakeups = wakeups;
-    this.#counts = new QueueCounts({ replica, wakeups, records, shares }, tuning);
     const changes = this.#changes;
+    const grace = new LeaseGrace({ replica, wakeups, changes }, tuning);
+    this.#grace = grace;
+    this.#counts = new QueueCounts({ replica, wakeups, grace, records, shares }, tuning);
     const kept = new KeptJobs({ replica, changes, read, shares }, tuning);
     this.#kept = kept;
-    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept });
+    const deadLetters = new DeadLetters({ replica, changes, read, rules, kept, grace });
     const backlogs = new KeyBacklogs(replica, changes, read, tuning);
     const giveUp = (queue: Queue, job: TrackedJob): void => {
       deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
@@ -164,9 +168,9 @@ export class Queues {
     };
     const handOut = new HandOut(parts);
     const cancellations = new Cancellations({ replica, changes, shares }, tuning);
-    this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes }, tuning);
+    this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes, grace }, tuning);
     this.#sweeper = new QueueSweeper(
-      { replica, wakeups, changes, backlogs, cancellations, kept },
+      { replica, wakeups, changes, backlogs, cancellations, kept, grace },
       tuning,
     );
     this.#redrive = new Redrive({ replica, controls, groupCommits, changes, read, rules }, tuning);
@@ -176,9 +180,9 @@ export class Queues {
     const deleted = new DeletedLetters(replica, this.#search);
     this.#deleted = deleted;
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, deleted }, tuning);
-    this.#settling = new Settling(replica, this.#changes, deadLetters);
+    this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
     const discard = new Discard(
-      { ...parts, handOut, cancellations, counts: this.#counts, read },
+      { ...parts, handOut, cancellations, grace, counts: this.#counts, read },
       tuning,
     );
     const find = this.#find.bind(this);
@@ -498,6 +502,7 @@ export class Queues {
 
   /** Lets the queues work that have had an event. */
   turn(): void {
+    this.#grace.turn();
     const lone = this.#workers.isAnyWaiting ? this.#replica.writes.loneRecord : undefined;
     if (lone !== undefined) this.#wakeups.topicChanged(lone.topicId);
     this.#wakeups.take(this.#work);
@@ -521,6 +526,7 @@ export class Queues {
 
   /** Wakes the queues whose time has come, and does a step of the background work that events have left. */
   tick(): void {
+    this.#grace.tick();
     this.#wakeups.tick();
     this.#workers.refuseIfClosed();
     this.#sweeper.tick();

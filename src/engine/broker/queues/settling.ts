@@ -14,7 +14,8 @@ import type { Replica } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import { settled } from "../settled.ts";
 import type { DeadLetters } from "./dead-letters.ts";
-import { backoffAfter } from "./lease-entry.ts";
+import { backoffAfter, leaseUntil } from "./lease-entry.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import { type LeaseId, parseLease } from "./lease-id.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
@@ -38,11 +39,18 @@ export class Settling {
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
   readonly #deadLetters: DeadLetters;
+  readonly #grace: LeaseGrace;
 
-  constructor(replica: Replica, changes: QueueChanges, deadLetters: DeadLetters) {
+  constructor(
+    replica: Replica,
+    changes: QueueChanges,
+    deadLetters: DeadLetters,
+    grace: LeaseGrace,
+  ) {
     this.#replica = replica;
     this.#changes = changes;
     this.#deadLetters = deadLetters;
+    this.#grace = grace;
   }
 
   /** Settles jobs of a work queue. Returns one outcome per job, in the order of the request. */
@@ -88,7 +96,8 @@ export class Settling {
    * count: a worker's transaction can arrive while its last extension is still being written.
    */
   leasedJob(queue: Queue, id: LeaseId): TrackedJob | undefined {
-    const job = this.#changes.latest(queue, id);
+    const latest = this.#changes.latest(queue, id);
+    const job = latest && this.#grace.withGrace(queue, latest);
     const isIts = job?.tag === id.tag && job.attempts === id.attempts;
     // Check the lease against the current time, not the timestamp of the log entry being built: the settlement may go into a later entry.
     const isOn = (job?.leasedUntilMs ?? 0) > this.#replica.time.now();
@@ -138,13 +147,9 @@ export class Settling {
     const backoffMs = backoffAfter(settings, job.attempts);
     switch (settlement.kind) {
       case "extend": {
-        const { timeoutMs = Infinity } = settings;
-        // An attempt that began without a time limit counts from its first extension under one.
-        const startMs = job.spanMs ? job.leasedUntilMs - job.spanMs : nowMs;
         const wantedMs = nowMs + (settlement.leaseMs ?? settings.leaseMs);
-        const leasedUntilMs = Math.max(nowMs, Math.min(wantedMs, startMs + timeoutMs));
-        const spanMs = timeoutMs === Infinity ? 0 : Math.min(leasedUntilMs - startMs, timeoutMs);
-        return { ...job, leasedUntilMs, spanMs, readyMs: leasedUntilMs + backoffMs };
+        const lease = leaseUntil(settings, job, wantedMs, nowMs);
+        return { ...job, ...lease, readyMs: lease.leasedUntilMs + backoffMs };
       }
       case "retry": {
         const delayMs = Math.min(settlement.delayMs ?? backoffMs, BACKOFF_MS_MAX);

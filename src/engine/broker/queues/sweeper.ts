@@ -15,6 +15,7 @@ import type { BrokerTuning } from "../tuning.ts";
 import type { Cancellations } from "./cancellations.ts";
 import type { KeptJobs } from "./kept-jobs.ts";
 import type { KeyBacklogs } from "./key-backlog.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { Wakeups } from "./wakeups.ts";
 
@@ -24,6 +25,7 @@ interface Parts {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
   readonly changes: QueueChanges;
+  readonly grace: LeaseGrace;
   readonly backlogs: KeyBacklogs;
   readonly cancellations: Cancellations;
   readonly kept: KeptJobs;
@@ -57,6 +59,7 @@ export class QueueSweeper {
       this.#noted.delete(queue);
       const topic = state.byId(queue.topicId);
       if (topic === undefined || state.queues.byId(queue.id) !== queue) continue;
+      if (this.#parts.grace.isOwed(queue)) continue;
       let isDone = true;
       this.#endCancelled(queue);
       this.#parts.cancellations.sweep(queue, topic, budget);

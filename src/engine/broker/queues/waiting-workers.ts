@@ -9,6 +9,7 @@ import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
+import type { LeaseGrace } from "./lease-grace.ts";
 import type { MergeSearch } from "./merging.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { Rates } from "./rates.ts";
@@ -67,6 +68,7 @@ interface Parts {
   readonly wakeups: Wakeups;
   readonly handOut: HandOut;
   readonly changes: QueueChanges;
+  readonly grace: LeaseGrace;
 }
 
 /** The waiting workers of all work queues. */
@@ -75,13 +77,15 @@ export class WaitingWorkers {
   readonly #wakeups: Wakeups;
   readonly #handOut: HandOut;
   readonly #changes: QueueChanges;
+  readonly #grace: LeaseGrace;
   readonly #tuning: BrokerTuning;
   readonly #rates: Rates;
   /** The workers of each queue that has any, the first to come first. */
   readonly #workers = new Map<Queue, Set<Worker>>();
 
-  constructor({ replica, wakeups, handOut, changes }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, handOut, changes, grace }: Parts, tuning: BrokerTuning) {
     this.#changes = changes;
+    this.#grace = grace;
     this.#replica = replica;
     this.#wakeups = wakeups;
     this.#handOut = handOut;
@@ -161,6 +165,7 @@ export class WaitingWorkers {
     queue: Queue,
     wanted: number,
   ): Lack | { readonly messages: readonly LeasedMessage[]; readonly blocksLater: boolean } {
+    if (this.#grace.isOwed(queue)) return "blocking";
     const { state, writes } = this.#replica;
     const topic = state.byId(queue.topicId) as Topic;
     const { leaseMs = queue.settings.leaseMs } = worker.request;

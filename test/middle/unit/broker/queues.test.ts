@@ -220,7 +220,7 @@ describe("a work queue", () => {
     const ranges = Int32Array.from({ length: 3000 }, (_, i) => (i + 1) >> 1);
     jobs.node.produce(jobs.topicId, new Uint8Array(1500), { count: 1500, ranges });
     expect(jobs.lease(1000)).toHaveLength(1000);
-    jobs.node.clock.pass(2000);
+    jobs.node.clock.pass(1500);
     expect(jobs.lease(1000).map(({ attempt }) => attempt)).toEqual(Array(1000).fill(2));
   });
 
@@ -249,7 +249,7 @@ describe("a work queue", () => {
     expect(jobs.node.broker.stateHash().hash).toBe(hash);
     expect(jobs.settle("ack", three?.lease)).toBe("acked");
     expect(jobs.lease(10)).toHaveLength(5);
-    jobs.node.clock.pass(2000);
+    jobs.node.clock.pass(1500);
     expect(jobs.lease(10)).toHaveLength(7);
   });
 

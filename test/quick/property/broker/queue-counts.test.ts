@@ -96,8 +96,14 @@ test("ready, leased and delayed are exact", () => {
           const left = jobs.filter((one) => !isNamed(one) || one.leasedUntilMs > nowMs);
           expect(discarded).toBe(jobs.length - left.length);
           jobs = left;
-        } else if (kind === "wait") node.clock.pass(number * SECOND + 333);
-        else if (kind === "restart") node = node.restarted(options);
+        } else if (kind === "wait") {
+          // One jump of the clock would be an outage, which extends leases.
+          for (const ms of [...Array<number>(number).fill(SECOND), 333]) {
+            node.clock.pass(ms);
+            node.replica.turn();
+            node.until(() => node.replica.isIdle);
+          }
+        } else if (kind === "restart") node = node.restarted(options);
         else if (job !== undefined) {
           const settlements = [{ kind, lease: job.lease, delayMs: 0, reason: "" }];
           node.good(node.broker.queues.settle({ ...QUEUE, settlements }));

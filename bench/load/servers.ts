@@ -28,6 +28,12 @@ process.on("exit", () => {
 });
 for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => process.exit(1));
 
+/** Kills a process if it still runs when the benchmark ends. */
+export function killAtExit(child: Bun.Subprocess): void {
+  children.add(child);
+  void child.exited.then(() => children.delete(child));
+}
+
 /** Finds a free port. If another process takes it before the server does, the start of the server fails with an error. */
 export function freePort(): number {
   const listener = Bun.listen({
@@ -167,7 +173,7 @@ export async function timeStart(binary: string, directory: string): Promise<Time
 /** Creates the topic of `target` if it does not exist. */
 export async function createTopic(
   url: string,
-  target: WorkTarget,
+  target: Pick<WorkTarget, "topic" | "token">,
   mode: "sealed" | "rocket" = "sealed",
 ): Promise<void> {
   const reply = await fetch(`${url}/broker/topics`, {

@@ -65,6 +65,16 @@ const failover = partOf<Failover>("cluster-failover", ({ settings, nextWrite, re
   `A killed node is ready ${figure(ready.median)} ms after its start (median; worst ${figure(ready.worst)} ms).`,
 ]);
 
+const availability = partOf<Record<"failed" | "pauses", Rows>>(
+  "availability",
+  ({ settings, failed, pauses }) => [
+    `Three nodes run with their default timeouts on modelled disks, without io_uring. A sync takes ${settings["syncMs"]} ms unless a row says otherwise, and reads are free. A client sends plain HTTP writes to a follower, which in Ayder ${settings["writes"]}s them. It repeats none, and waits up to ${settings["timeoutSeconds"]} s for each. Each new Raft term counts as an election.`,
+    table(failed),
+    `A pause lasts until a write that was sent after the fault succeeds (${counted(settings["rounds"], "round")}).`,
+    table(pauses),
+  ],
+);
+
 const idle = partOf<Idle>("idle", ({ settings, ...it }) => [
   table({
     header: ["", ""],
@@ -176,6 +186,7 @@ export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   delay,
   ratios,
   failover,
+  availability,
   idle,
   "quiet-topic": quietTopic,
   "large-node": largeNode,

@@ -52,6 +52,7 @@ const PLAN: readonly Benchmark[] = [
   entry("delay", programs(), "bench/cluster-delay.ts"),
   entry("ratios", programs(), "bench/ratios.ts --seconds 2"),
   entry("failover", programs(), "bench/cluster-failover.ts --kills 20"),
+  entry("availability", programs("cc", "etcd", "kcat"), "bench/availability.ts"),
   entry("idle", programs(), "bench/idle.ts"),
   entry("quiet-topic", programs(), "bench/quiet-topic.ts"),
   entry("client", programs("redis-server"), "bench/client.ts"),

@@ -92,7 +92,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
     ({ faults }) => faults.copy,
   ],
   lease_not_logged: [4, /and the log does not say so/, ["queues"]],
-  late_worker_counts: [9, /changes without its worker|by a worker that lost it/, ["queues"]],
+  late_worker_counts: [10, /changes without its worker|by a worker that lost it/, ["queues"]],
   dead_letter_copied_again: [5, /copies message .*, and does not give it up/, ["queues"]],
   producer_state_not_applied: [3, /Produce \d+ is stored twice/, ["producers"]],
   producer_answered_before_commit: [1, /is said to be at .*, and is nowhere/, ["producers"]],

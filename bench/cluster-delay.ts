@@ -59,7 +59,7 @@ const directory = scratchDirectory("delay");
 stack.defer(() => rmSync(directory, { recursive: true, force: true }));
 const cluster = stack.use(
   await makeCluster({
-    hasFastElections: true,
+    hasFullSegments: true,
     nodes: NODES,
     env: { RF_LOG_LEVEL: "warn" },
     dataDirOf: (node) => join(directory, `node${node + 1}`),

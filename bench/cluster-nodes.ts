@@ -28,7 +28,7 @@ export async function startMeasured(options: {
   stack.defer(() => rmSync(directory, { recursive: true, force: true }));
   const cluster = stack.use(
     await startCluster({
-      hasFastElections: true,
+      hasFullSegments: true,
       nodes,
       env: { RF_LOG_LEVEL: "warn", ...env },
       dataDirOf: (node) => join(directory, `node${node + 1}`),

@@ -5,7 +5,7 @@ import { NODES, startMeasured } from "../cluster-nodes.ts";
 import { byTurns, type Measure, produce, rowOf, type Settings, UNITS } from "./turns.ts";
 
 /** With the long election timeout, the leader stays the same on a machine that the load fills. */
-const env = { RF_HA_WRITES: "forward", RF_HA_ELECTION_TIMEOUT_MS: "2000" };
+const env = { RF_HA_WRITES: "forward" };
 
 export const forward: Measure = async (settings) => {
   await using three = await startMeasured({ nodes: NODES, env });

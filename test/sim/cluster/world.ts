@@ -140,7 +140,7 @@ export class ClusterWorld {
     this.ledger = new Ledger(
       (id) => this.clients.produces[id - 1],
       (level) => this.#memberBelow(level),
-      new OutageSigns(this.plan.tuning.broker ?? {}, () => this.nowMs),
+      new OutageSigns(this.plan.tuning.broker ?? {}, () => this.now),
     );
     const clocks = prng.fork("clocks");
     this.nodes = this.addresses.map(({ nodeId }, i) => {

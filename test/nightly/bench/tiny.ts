@@ -27,7 +27,10 @@ export const TINY_RUNS = {
     ["published.ts --rounds 1 --seconds 1 --connections 8"],
     [`cluster-delay.ts ${BRIEF} --delays 1 --in-flight 8`],
     ["cluster-failover.ts --kills 1 --clients 2"],
-    [`availability.ts --only stall,kcat,kill --rounds 1 --seconds 1 --mb 2 --binary ${BINARY}`, programs("cc", "etcd", "kcat")],
+    [
+      `availability.ts --only stall,kcat,kill --rounds 1 --seconds 1 --mb 2 --binary ${BINARY}`,
+      programs("cc", "etcd", "kcat"),
+    ],
     [`ratios.ts ${BRIEF}`],
     ["idle.ts --connections 100 --seconds 0.1 --starts 1"],
     ["quiet-topic.ts --rounds 1 --mb 1,2"],

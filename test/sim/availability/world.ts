@@ -158,7 +158,7 @@ class World {
 export function runAvailabilitySeed(seed, { bug, features } = {}) {
   const world = new World(seed, features);
   const restore = AVAILABILITY_PLANTED[bug]?.plant();
-  let failure;
+  let failure: unknown;
   try {
     world.run();
   } catch (error) {

@@ -257,9 +257,15 @@ test.each([
   ["50", 1500, 300],
   ["100", 1500, 600],
   ["10000", 60_000, 60_000],
-])("with a heartbeat every %s ms, the default election timeouts are %d and %d ms", (ms, electionTimeoutMs, quickElectionMs) => {
-  expect(clusterOf({ RF_HA_HEARTBEAT_MS: ms })).toMatchObject({ electionTimeoutMs, quickElectionMs });
-});
+])(
+  "with a heartbeat every %s ms, the default election timeouts are %d and %d ms",
+  (ms, electionTimeoutMs, quickElectionMs) => {
+    expect(clusterOf({ RF_HA_HEARTBEAT_MS: ms })).toMatchObject({
+      electionTimeoutMs,
+      quickElectionMs,
+    });
+  },
+);
 
 describe("write concern", () => {
   test.each([

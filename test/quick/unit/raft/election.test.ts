@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import { type RaftState, step } from "../../../../src/engine/raft/mod.ts";
 import { Cluster } from "../../../raft/cluster.ts";
 import { membersAre } from "../../../raft/driver.ts";
-import { appendOf, acknowledge, leaderOf, NOTHING, nodeOf, receive } from "../../../raft/node.ts";
+import { acknowledge, appendOf, leaderOf, NOTHING, nodeOf, receive } from "../../../raft/node.ts";
 
 const voteOf = (over: object = {}) =>
   ({

@@ -27,10 +27,6 @@ export const TINY_RUNS = {
     ["published.ts --rounds 1 --seconds 1 --connections 8"],
     [`cluster-delay.ts ${BRIEF} --delays 1 --in-flight 8`],
     ["cluster-failover.ts --kills 1 --clients 2"],
-    [
-      `availability.ts --only stall,kcat,kill --rounds 1 --seconds 1 --mb 2 --binary ${BINARY}`,
-      programs("cc", "etcd", "kcat"),
-    ],
     [`ratios.ts ${BRIEF}`],
     ["idle.ts --connections 100 --seconds 0.1 --starts 1"],
     ["quiet-topic.ts --rounds 1 --mb 1,2"],
@@ -53,6 +49,10 @@ export const TINY_RUNS = {
     ["bucket.ts history restore disk --local-mib 8 --disk-mib 8 --rounds 1", missingMinio],
   ],
   brokers: [
+    [
+      "availability.ts --rounds 1 --seconds 0.5 --mb 1 --only slow,stall,pause,restart,kcat,kill,silence",
+      programs("cc", "etcd", "kcat"),
+    ],
     [
       `kafka/run.ts --rounds 1 --scale 0.01 --only read-100,latency --binary ${BINARY}`,
       missingForKafka,

@@ -83,6 +83,8 @@ async function writeQueue(url: string): Promise<string> {
   await ask(url, "/broker/settle", { ...QUEUE, ack: [done], reject: [{ lease: dead }] });
   await ask(url, `/broker/topics/jobs/produce?delay_ms=${HOUR_MS}`, "delayed");
   await produce(url, { topic: "jobs" }, "ready");
+  // The lease has more time left than a restart can give it, so the state hash stays.
+  await ask(url, QUEUE_PATH, { mode: "queue", dead_letter: "jobs.dead", lease_ms: 600_000 }, "PUT");
   return leased ?? "";
 }
 

@@ -54,6 +54,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   diskMemoryMs: [500],
   stallMs: [100],
   yieldMs: [400],
+  changeMs: [500],
   hungMs: [2000],
   distrustFactor: [0, 1],
   distrustMsMax: [1000],

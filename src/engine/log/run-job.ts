@@ -30,13 +30,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
   const sources = sourcesIn(directory);
   switch (job.kind) {
     case "prepare_segment":
-      try {
-        return prepare(files, job);
-      } catch (error) {
-        // Only this thread can close the file, and so free its space.
-        if (error instanceof FileError && error.kind === "no_space") files.remove(job.name);
-        throw error;
-      }
+      return prepareOrRemove(files, job);
     case "replace_file": {
       replaceFile(files, job.name, job.bytes, [META_FILE, MANIFEST_FILE]);
       return {};
@@ -129,7 +123,19 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
   }
 }
 
-function prepare(files: Files, job: Extract<DiskJob, { kind: "prepare_segment" }>): JobResult {
+type PrepareJob = Extract<DiskJob, { kind: "prepare_segment" }>;
+
+function prepareOrRemove(files: Files, job: PrepareJob): JobResult {
+  try {
+    return prepare(files, job);
+  } catch (error) {
+    // Only this thread can close the file, and so free its space.
+    if (error instanceof FileError && error.kind === "no_space") files.remove(job.name);
+    throw error;
+  }
+}
+
+function prepare(files: Files, job: PrepareJob): JobResult {
   const { position, bytes } = job.part ?? { position: 0, bytes: job.bytes };
   if (position === 0) files.create(job.name);
   const isUnwritten = job.isUnwritten === true && files.allocate(job.name, job.bytes);

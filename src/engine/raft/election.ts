@@ -32,14 +32,14 @@ function ticksToStand(state: RaftState): number {
   return state.electionTimeoutTicks * 2 ** Math.min(failedTerms, backoffsMax);
 }
 
-/** The ticks for which a node bears the silence of those that it needs: its leader, or a leader's majority and successor. */
+/** The ticks for which a node bears the silence of those that it needs: its leader, or a leader's majority. */
 function patienceOf(state: RaftState): number {
-  const { configuration, cutOff, options, transferee } = state;
+  const { configuration, cutOff, options } = state;
   if (state.role !== "leader")
     return isLeaderGone(state) ? options.quickTicks : options.electionTicks;
   if (cutOff.size === 0) return options.electionTicks;
   const hasMajority = voteOutcome(configuration, (nodeId) => !cutOff.has(nodeId)) === "won";
-  return hasMajority && !cutOff.has(transferee ?? "") ? options.electionTicks : options.quickTicks;
+  return hasMajority ? options.electionTicks : options.quickTicks;
 }
 
 function tickLeader(state: RaftState, owed: Owed): void {
@@ -50,9 +50,9 @@ function tickLeader(state: RaftState, owed: Owed): void {
       becomeFollower(state, owed, state.term, undefined);
       return;
     }
-    // The leadership transfer has timed out: abort it.
-    state.transferee = undefined;
   }
+  state.transferElapsedTicks += 1;
+  if (state.transferElapsedTicks >= state.options.transferTicks) state.transferee = undefined;
   if (state.heartbeatElapsedTicks < state.options.heartbeatTicks) return;
   state.heartbeatElapsedTicks = 0;
   broadcastHeartbeat(state, owed);

@@ -18,8 +18,6 @@ type LeaderMessage = AppendMessage | HeartbeatMessage | SnapshotMessage;
 /** Handles a Raft message from a peer. */
 export function receive(state: RaftState, owed: Owed, message: RaftMessage): void {
   if (message.to !== state.nodeId || message.from === state.nodeId) return;
-  // A leader that has restarted asks for pre-votes, which is no reason to wait for it.
-  if (state.cutOff.size > 0 && message.from !== state.leaderId) state.cutOff.delete(message.from);
   if (message.term > state.term && !adopt(state, owed, message)) return;
   if (message.term < state.term) {
     answerEarlier(state, owed, message);
@@ -116,7 +114,7 @@ function handleLeaderMessage(state: RaftState, owed: Owed, message: LeaderMessag
   if (state.role !== "follower") becomeFollower(state, owed, state.term, message.from);
   state.leaderId = message.from;
   state.electionElapsedTicks = 0;
-  if (state.cutOff.size > 0) state.cutOff.delete(message.from);
+  state.isLeaderCutOff = false;
   if (message.kind === "append") takeAppend(state, owed, message);
   else if (message.kind === "heartbeat") takeHeartbeat(state, owed, message);
   else takeSnapshot(state, owed, message);

@@ -167,6 +167,7 @@ export function advanceCommit(state: RaftState, owed: Owed): boolean {
 /** Notes that the connection to a peer broke: AppendEntries messages in flight may be lost. */
 export function noteUnreachable(state: RaftState, nodeId: string): void {
   state.cutOff.add(nodeId);
+  if (nodeId === state.leaderId) state.isLeaderCutOff = true;
   const progress = state.progress.get(nodeId);
   if (progress?.state === "replicate") progress.becomeProbe();
 }
@@ -185,19 +186,17 @@ export function forgetFollower(state: RaftState, nodeId: string): void {
 }
 
 /**
- * Begins a transfer of leadership (Raft dissertation §3.10). It ends with a later term, or after an election timeout. With
+ * Begins a transfer of leadership (Raft dissertation §3.10). It ends with a later term, or after `transferTicks`. With
  * `isAtOnce` the target starts an election with the log that it has, and wins if the logs of a majority are not ahead of
  * it.
  */
-export function beginTransfer(
-  state: RaftState,
-  owed: Owed,
-  { to, isAtOnce = false, extraTicks = 0 }: { to: string; isAtOnce?: boolean; extraTicks?: number },
-): void {
-  if (state.role !== "leader" || to === state.nodeId || to === state.transferee) return;
+export function beginTransfer(state: RaftState, owed: Owed, to: string, isAtOnce: boolean): void {
+  if (state.role !== "leader" || to === state.nodeId) return;
+  if (to === state.transferee && !isAtOnce) return;
   if (!isVoter(state.configuration, to)) return;
   state.transferee = to;
-  state.electionElapsedTicks = 0 - extraTicks;
+  state.electionElapsedTicks = 0;
+  state.transferElapsedTicks = 0;
   if (isAtOnce) sendTimeoutNow(state, owed, to);
   else if (!finishTransfer(state, owed)) state.progress.get(to)?.wantAppend();
 }

@@ -41,6 +41,8 @@ export interface RaftOptions extends Partial<RaftTuning> {
    * A node waits a random number of ticks more, fewer than these, before it stands.
    */
   readonly quickTicks?: number;
+  /** The longest transfer of leadership; by default `electionTicks`. */
+  readonly transferTicks?: number;
   readonly heartbeatTicks: number;
   /** A random number in [0, 1), from which the first election timeout is drawn. */
   readonly random: number;
@@ -94,11 +96,14 @@ export class RaftState {
   readonly votes = new Map<string, boolean>();
   /** On a pre-candidate: the replies about the next term. If it stood in this one, late `votes` can still elect it. */
   readonly preVotes = new Map<string, boolean>();
-  /** The peers whose connection has closed, and from which no message has come since. */
+  /** The peers whose connection has closed, and not opened again. */
   readonly cutOff = new Set<string>();
+  /** Whether the leader's connection has closed since its last message. A new one may be that of a restarted process. */
+  isLeaderCutOff = false;
 
   electionElapsedTicks = 0;
   heartbeatElapsedTicks = 0;
+  transferElapsedTicks = 0;
   /** `quickTicks` with the random part; 0: a new timeout is drawn at the next tick. */
   electionTimeoutTicks: number;
 
@@ -175,6 +180,7 @@ export function createRaft(options: RaftOptions): RaftState {
   );
   return new RaftState({
     quickTicks: options.electionTicks,
+    transferTicks: options.electionTicks,
     isPreVote: true,
     isCheckQuorum: true,
     isStepDownOnRemoval: true,
@@ -192,8 +198,8 @@ export const drawTimeout = (electionTicks: number, random: number): number =>
   electionTicks + Math.floor(random * electionTicks);
 
 /** Whether a node that does not lead has no leader to wait for. Mere silence does not say so: a leader may only be paused. */
-export const isLeaderGone = ({ configuration, cutOff, leaderId }: RaftState): boolean =>
-  leaderId === undefined || cutOff.has(leaderId) || !isVoter(configuration, leaderId);
+export const isLeaderGone = ({ configuration, isLeaderCutOff, leaderId }: RaftState): boolean =>
+  leaderId === undefined || isLeaderCutOff || !isVoter(configuration, leaderId);
 
 /**
  * Whether the leader may append a change of the configuration now. The previous change must be applied, and the leader must

@@ -47,14 +47,10 @@ export type RaftInput =
   | { readonly kind: "read"; readonly context: number }
   /**
    * Transfers leadership once the target has the whole log. With `isAtOnce`, transfers it immediately, because the leader
-   * cannot send the rest of the log. `extraTicks` lengthens its time limit, for slow disks.
+   * cannot send the rest of the log.
    */
-  | {
-      readonly kind: "transfer";
-      readonly to: string;
-      readonly isAtOnce?: boolean;
-      readonly extraTicks?: number;
-    }
+  | { readonly kind: "transfer"; readonly to: string; readonly isAtOnce?: boolean }
+  | { readonly kind: "abortTransfer" }
   /** Raft input: an AppendEntries message that `nextAppend` allowed was passed to the transport. */
   | {
       readonly kind: "sent";
@@ -65,6 +61,7 @@ export type RaftInput =
     }
   /** Raft input: the connection to a peer ended. */
   | { readonly kind: "unreachable"; readonly nodeId: string }
+  | { readonly kind: "reachable"; readonly nodeId: string }
   /** Raft input on the leader: the files of the snapshot at `index` are ready for a follower. The step returns the message that offers them. */
   | { readonly kind: "snapshotStarted"; readonly to: string; readonly index: number }
   | { readonly kind: "snapshotFailed"; readonly to: string }
@@ -131,13 +128,19 @@ function take(state: RaftState, owed: Owed, input: RaftInput): void {
       askRead(state, owed, input.context);
       break;
     case "transfer":
-      beginTransfer(state, owed, input);
+      beginTransfer(state, owed, input.to, input.isAtOnce === true);
+      break;
+    case "abortTransfer":
+      state.transferee = undefined;
       break;
     case "sent":
       noteSent(state, input);
       break;
     case "unreachable":
       noteUnreachable(state, input.nodeId);
+      break;
+    case "reachable":
+      state.cutOff.delete(input.nodeId);
       break;
     case "snapshotStarted":
       offerSnapshot(state, owed, input.to, input.index);

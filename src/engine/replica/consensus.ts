@@ -91,6 +91,7 @@ export class Consensus {
       runs: log.terms.map(([index, term]) => ({ index, term })),
       electionTicks: cluster.electionTicks,
       quickTicks: cluster.quickTicks,
+      transferTicks: Math.max(cluster.electionTicks, this.tuning.changeMs / cluster.tickMs),
       heartbeatTicks: cluster.heartbeatTicks,
       random: options.random(),
       // A node whose data directory was replaced may have forgotten its votes and acknowledgements, so it must not vote.

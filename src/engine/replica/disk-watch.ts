@@ -96,9 +96,4 @@ export class DiskWatch {
     const { raft, tuning } = this.#consensus;
     return raft.role !== "leader" && (this.#wasBehind || this.#behindMs >= tuning.behindMsMax);
   }
-
-  /** What the fsyncs of an election take on disks like this one: two of the candidate, two of a voter, and the first entry. */
-  get electionMs(): number {
-    return 5 * Math.min(this.recentMs, this.#consensus.tuning.yieldMs);
-  }
 }

@@ -60,6 +60,7 @@ export class Inbox {
       const { from } = delivery;
       if (delivery.kind === "connected") {
         logger.info("peer_connected", { node: from.nodeId });
+        consensus.drive({ kind: "reachable", nodeId: from.nodeId });
         if (from.clusterId === "") incarnations.sendMembership(from.nodeId);
         else healing.met(from.nodeId);
         incarnations.met(from);

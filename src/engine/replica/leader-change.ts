@@ -2,23 +2,20 @@
 
 import { isLeaderGone } from "../raft/mod.ts";
 import type { Consensus } from "./consensus.ts";
-import type { DiskWatch } from "./disk-watch.ts";
 import type { Gate } from "./gate.ts";
 
 /** Whether one node expects a new leader at any moment. */
 export class LeaderChange {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
-  readonly #disk: DiskWatch;
   readonly #tickMs: number;
   /** Ticks since this node last had a working leader. A node that has just started expects none. */
   #ticks = Number.POSITIVE_INFINITY;
   #onEnd: (() => void) | undefined;
 
-  constructor(consensus: Consensus, gate: Gate, disk: DiskWatch, tickMs: number) {
+  constructor(consensus: Consensus, gate: Gate, tickMs: number) {
     this.#consensus = consensus;
     this.#gate = gate;
-    this.#disk = disk;
     this.#tickMs = tickMs;
   }
 
@@ -29,18 +26,16 @@ export class LeaderChange {
     return !isLeaderGone(raft) && raft.electionElapsedTicks < raft.options.quickTicks;
   }
 
-  /** Whether the leader is changing, for no longer than an election takes on this node's disk. */
+  /** Whether the leader is changing, for no longer than an election takes on slow disks. */
   get isUnderWay(): boolean {
     if (this.#isSettled || this.#gate.isStopping) return false;
-    const { membership, raft, transport } = this.#consensus;
+    const { membership, raft, transport, tuning } = this.#consensus;
     const reached = membership.voters.filter(
       (nodeId) => nodeId === raft.nodeId || transport.link(nodeId).isConnected,
     );
     if (reached.length <= membership.voters.length / 2) return false;
     if (raft.role === "leader") return true;
-    // A silence, and then two rounds with their random part.
-    const electionTicks = raft.options.electionTicks + 4 * raft.options.quickTicks;
-    return this.#ticks < electionTicks + this.#disk.electionMs / this.#tickMs;
+    return this.#ticks < raft.options.electionTicks + tuning.changeMs / this.#tickMs;
   }
 
   /** Calls `listener` once, in the first turn that ends without a change under way. It replaces an earlier listener. */

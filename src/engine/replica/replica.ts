@@ -162,8 +162,8 @@ export class Replica {
     this.batcher = this.writes.batcher;
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
     this.diskWatch = new DiskWatch(consensus, this.writes, tickMs);
-    this.leaderChange = new LeaderChange(consensus, this.gate, this.diskWatch, tickMs);
-    this.transfers = new Transfers(consensus, this.gate, this.writes, this.diskWatch, tickMs);
+    this.leaderChange = new LeaderChange(consensus, this.gate, tickMs);
+    this.transfers = new Transfers(this, cluster.electionTicks * tickMs);
     this.members = new Members(this, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);

@@ -7,9 +7,18 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Consensus } from "./consensus.ts";
 import type { DiskWatch } from "./disk-watch.ts";
 import type { Gate } from "./gate.ts";
+import type { LogClock } from "./log-clock.ts";
 import { PeerDisks } from "./peer-disks.ts";
 import type { Writes } from "./writes.ts";
 import { Yielding } from "./yielding.ts";
+
+interface Parts {
+  readonly consensus: Consensus;
+  readonly gate: Gate;
+  readonly writes: Writes;
+  readonly diskWatch: DiskWatch;
+  readonly time: LogClock;
+}
 
 /** Transfers of leadership by one node, while it is the leader. */
 export class Transfers {
@@ -19,18 +28,21 @@ export class Transfers {
   readonly #writes: Writes;
   readonly #disk: DiskWatch;
   readonly #yielding: Yielding;
-  readonly #tickMs: number;
+  readonly #time: LogClock;
+  readonly #silentMsMax: number;
   /** Callbacks of client requests and of the shutdown that wait for the current leadership transfer to end. */
   readonly #waiting: ((answer: Result<undefined, Refusal>) => void)[] = [];
   #lastMs = Number.NEGATIVE_INFINITY;
   #hasHandedOver = false;
 
-  constructor(consensus: Consensus, gate: Gate, writes: Writes, disk: DiskWatch, tickMs: number) {
+  constructor({ consensus, diskWatch: disk, gate, time, writes }: Parts, electionMs: number) {
     this.#consensus = consensus;
     this.#gate = gate;
     this.#writes = writes;
     this.#disk = disk;
-    this.#tickMs = tickMs;
+    this.#time = time;
+    // A member that saves its vote sends only its position.
+    this.#silentMsMax = Math.max(electionMs, 1.5 * consensus.tuning.positionTellMs);
     this.peers = new PeerDisks(consensus);
     this.#yielding = new Yielding(consensus, disk, this.peers);
   }
@@ -38,6 +50,15 @@ export class Transfers {
   /** Called when this node has become the leader. Starts the period in which it does not hand leadership to a node of higher priority. */
   lead(): void {
     this.#lastMs = this.#consensus.clock.monotonicMs();
+  }
+
+  /**
+   * A hand-over goes only to a member that is there, and ends early only when it is not. If writes resumed while it saves its
+   * vote, it would depose this node and then lose for its shorter log.
+   */
+  #isThere(nodeId: string): boolean {
+    const { isConnected } = this.#consensus.transport.link(nodeId);
+    return isConnected && this.#time.silentMs(nodeId) < this.#silentMsMax;
   }
 
   /** Tells the leader that this node's disk is full, so that it neither transfers leadership here nor counts on this node. */
@@ -61,7 +82,7 @@ export class Transfers {
           priority > (own?.priority ?? 0) &&
           progress !== undefined &&
           isHeard(progress) &&
-          !raft.cutOff.has(nodeId) &&
+          this.#isThere(nodeId) &&
           progress.matchIndex === raft.lastIndex &&
           // A node whose disk is full or keeps stalling would hand leadership back.
           this.peers.isTrusted(nodeId)
@@ -89,7 +110,7 @@ export class Transfers {
         ([nodeId, progress]) =>
           nodeId !== raft.nodeId &&
           isHeard(progress) &&
-          !raft.cutOff.has(nodeId) &&
+          this.#isThere(nodeId) &&
           membership.voters.includes(nodeId),
       )
       .sort(
@@ -105,6 +126,8 @@ export class Transfers {
     const { log, raft } = this.#consensus;
     this.#reportDiskFull();
     this.#gate.fullVoters = this.peers.fullQuorum();
+    if (raft.transferee !== undefined && !this.#isThere(raft.transferee))
+      this.#consensus.drive({ kind: "abortTransfer" });
     // The disk may hang before the first entry of the term is applied.
     if (raft.role === "leader") this.#offerWhenStalled();
     if (this.#gate.isEstablished && raft.transferee === undefined && log.isFull)
@@ -140,9 +163,7 @@ export class Transfers {
   /** Transfers leadership to a voter, once that voter has every entry of this log. */
   #begin(to: string): void {
     if (this.#writes.batcher.isOpen) this.#writes.batcher.seal();
-    // If writes resumed while the voter saves its vote, it would depose this node and then lose for its shorter log.
-    const extraTicks = Math.ceil(this.#disk.electionMs / this.#tickMs);
-    this.#consensus.drive({ kind: "transfer", to, extraTicks });
+    this.#consensus.drive({ kind: "transfer", to });
     this.#consensus.wantTurn();
   }
 

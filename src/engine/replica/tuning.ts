@@ -107,6 +107,11 @@ export interface ReplicaTuning {
   readonly yieldMs: number;
   /** With a write overdue for so long, a leader yields without that proof. */
   readonly hungMs: number;
+  /**
+   * What the fsyncs of a change of leader may take: a hand-over lasts so long at most, and writes wait so long for an election.
+   * It is below the default write timeout, so that the writes which a failed hand-over has held are still stored.
+   */
+  readonly changeMs: number;
   /** A member's priority does not count for so many times as long as its disk has stalled, up to `distrustMsMax`. */
   readonly distrustFactor: number;
   readonly distrustMsMax: number;
@@ -202,6 +207,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   stallMs: 500,
   yieldMs: 2000,
   hungMs: 10_000,
+  changeMs: 4500,
   distrustFactor: 100,
   distrustMsMax: 600_000,
   behindMsMax: 10_000,

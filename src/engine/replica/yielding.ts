@@ -37,11 +37,12 @@ export class Yielding {
     const isOutrun =
       overdueMs >= tuning.yieldMs && overdueMs - this.#aheadSinceMs >= tuning.yieldMs / 2;
     // Only entries that were submitted to this disk are replicated, so a hung leader may have no such proof.
-    const isHung = overdueMs >= tuning.hungMs;
+    // One that is handing over anyway needs none.
+    const isHung = overdueMs >= (raft.transferee === undefined ? tuning.hungMs : tuning.yieldMs);
     const to = able.find((nodeId) => nodeId !== this.#offeredTo) ?? able[0];
     if (to === undefined || !(isOutrun || isHung)) return undefined;
     const pauseMs = Math.min(this.#offeredMs, 3 * tuning.hungMs);
-    if (overdueMs < this.#offeredMs + pauseMs || raft.transferee !== undefined) return undefined;
+    if (overdueMs < this.#offeredMs + pauseMs) return undefined;
     this.#offeredMs = overdueMs;
     this.#offeredTo = to;
     return to;

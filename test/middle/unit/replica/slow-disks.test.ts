@@ -105,9 +105,54 @@ test("a node expects a leader only for as long as an election takes", () => {
   const { cluster, leader } = pacedCluster();
   const [follower] = cluster.followers();
   cluster.block(leader, follower);
-  const seen = [100, 900, 2500].map((elapsedMs) => {
+  const seen = [100, 900, 5500].map((elapsedMs) => {
     cluster.pass(elapsedMs);
     return follower.broker.leaderChange.isUnderWay;
   });
   expect(seen).toEqual([false, true, false]);
+});
+
+/** Hands over under writes. Returns how long that took, and the writes whose outcome is unknown. */
+function handOver({ cluster, topic, leader }) {
+  const fromMs = cluster.nowMs;
+  void leader.replica.transfers.handOverNow();
+  while (leader.replica.isLeading && cluster.nowMs < fromMs + 20_000) {
+    leader.send(topic, "a");
+    cluster.pass(10);
+  }
+  const unknown = [...leader.outcomes.values()].filter(
+    ([{ refused }]) => refused?.code === "timeout",
+  );
+  return { tookMs: cluster.nowMs - fromMs, unknown };
+}
+
+test("a hand-over waits for followers that are slower than their leader", () => {
+  const made = pacedCluster();
+  for (const { pace } of made.cluster.followers()) pace.syncMs = 1000;
+  expect(handOver(made).unknown).toEqual([]);
+  expect(made.cluster.leader()).not.toBe(made.leader);
+});
+
+test("a hand-over does not keep a stalled leader from yielding", () => {
+  const made = pacedCluster();
+  made.leader.pace.isStalled = true;
+  made.leader.send(made.topic, "a");
+  made.cluster.pass(1500);
+  expect(handOver(made).tookMs).toBeLessThan(1000);
+});
+
+test("a hand-over turns from a silent follower to another", () => {
+  const made = pacedCluster();
+  made.cluster.followers()[0].isPaused = true;
+  expect(handOver(made).tookMs).toBeLessThan(2000);
+});
+
+test("a transfer to a stopped node ends at once", () => {
+  const { cluster, leader } = pacedCluster();
+  const [stopped] = cluster.followers();
+  stopped.kill();
+  cluster.pass(5000);
+  const fromMs = cluster.nowMs;
+  expect(cluster.refusal(leader.broker.transferLeadership(stopped.id))).toBe("timeout");
+  expect(cluster.nowMs - fromMs).toBeLessThan(200);
 });

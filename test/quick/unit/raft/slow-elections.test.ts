@@ -69,6 +69,13 @@ test.each([
   expect(ticksInRole(state)).toBe(ticks);
 });
 
+test("a connection that has opened again counts as open", () => {
+  const state = leaderOf(TIMEOUTS);
+  for (const nodeId of ["b", "c"]) step(state, { kind: "unreachable", nodeId });
+  step(state, { kind: "reachable", nodeId: "c" });
+  expect(ticksInRole(state)).toBe(50);
+});
+
 test("a node that saves its vote neither times out nor answers a pre-vote", () => {
   const state = candidate();
   expect(ticksInRole(state)).toBe(1000);

@@ -79,3 +79,7 @@ export const refuse = (code: ErrorCode, message?: string, fields?: Refusal["fiel
   ...(message !== undefined && { message }),
   ...(fields !== undefined && { fields }),
 });
+
+/** Whether a refusal is one of a node that does not lead, or not yet. A write with an unknown outcome gets `timeout`. */
+export const isForLeader = ({ code }: Refusal): boolean =>
+  code === "redirect_to_leader" || code === "not_leader" || code === "not_ready";

@@ -3,7 +3,7 @@
 // This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of the reply.
 
 import { limits } from "../../base/config/mod.ts";
-import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { isForLeader, type Refusal, refuse } from "../../base/model/errors.ts";
 import { type Grant, tooLarge } from "../serving/mod.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
@@ -14,7 +14,6 @@ import {
   unpackBody,
 } from "./body/read-body.ts";
 import { afterBody } from "./body/read-on.ts";
-import { isForLeader } from "./forward/rerouter.ts";
 import {
   accessRefusal,
   failed,

@@ -4,7 +4,7 @@ import { limits } from "../../base/config/mod.ts";
 import type { Result } from "../../base/lib/result.ts";
 import { fail } from "../../base/lib/result.ts";
 import { ColdFailure, isColdWait } from "../../base/model/cold-reads.ts";
-import type { Refusal } from "../../base/model/errors.ts";
+import { isForLeader, type Refusal } from "../../base/model/errors.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts";
 import { RecordCursor } from "../../base/model/record.ts";
@@ -131,7 +131,12 @@ function leaseOrWait(
     leasing = ask(true);
     isCounted = true;
     longPolls.countPoll(scope, 1);
-    return leasing.leased;
+    // A change of leader ends the wait like a stop. As a refusal, it would go to the next leader and begin there again.
+    return leasing.leased.then((waited) => {
+      const isDeposed =
+        !waited.ok && isForLeader(waited.error) && services.broker.leaderGate() !== undefined;
+      return isDeposed ? ready : waited;
+    });
   });
   const isCold = queues.some((queue) => hasColdRecords(holdTopic(services, queue.topic)));
   const coldMs = isCold ? limits.COLD_READ_MS_MAX : 0;

@@ -9,7 +9,12 @@ const PRODUCE = "/broker/topics/t/produce";
 
 /** Follows redirects as `curl --location-trusted` does, and repeats nothing. */
 async function post(cluster, node, path, body, init = {}) {
-  const reply = await node.ask(path, { method: "POST", body, ...init });
+  const reply = await node.ask(path, {
+    method: "POST",
+    body,
+    signal: AbortSignal.timeout(30_000),
+    ...init,
+  });
   const text = await reply.text();
   if (reply.status !== 307) return reply.ok ? "ok" : text;
   const { origin } = new URL(reply.headers.get("location"));
@@ -73,7 +78,7 @@ test.each([
 );
 
 test("held writes keep their order, end with their timeout, and are dropped when their client leaves", async () => {
-  // A hand-over to a frozen node lasts for one election timeout, which gives the steps below their time.
+  // A hand-over to a frozen node now lasts until its connection times out, which gives the steps below their time.
   await using cluster = await withTopic({
     RF_HA_ELECTION_TIMEOUT_MS: "6000",
     RF_HTTP_THREADS: "0",
@@ -115,4 +120,22 @@ test("a write after a kill waits for the next leader, and one without a majority
   const [last] = cluster.running;
   await waitUntil("it is not ready", async () => !(await last.isReady()));
   expect(await post(cluster, last, `${PRODUCE}?timeout_ms=120000`, "b")).toContain("not_leader");
+});
+
+test("a waiting lease ends with its leader, and does not wait again at the next one", async () => {
+  await using cluster = await withTopic({ RF_HA_WRITES: "forward" });
+  const leader = await cluster.leader();
+  const other = cluster.nodes.find((node) => node !== leader);
+  await leader.ask("/broker/groups/t/q", { method: "PUT", body: '{"mode":"queue"}' });
+  const leasing = post(
+    cluster,
+    other,
+    "/broker/lease",
+    '{"topic":"t","group":"q","wait_ms":55000}',
+  );
+  await waitUntil("it waits", async () =>
+    /^ayder_http_long_polls 1$/m.test(await (await leader.ask("/metrics")).text()),
+  );
+  await cluster.transfer(other);
+  expect(await leasing).toBe("ok");
 });

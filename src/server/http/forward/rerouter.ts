@@ -3,7 +3,7 @@
 
 import type { Config } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
+import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import type { Account, ServingParts } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
@@ -18,6 +18,8 @@ import { HeldWrites } from "./held-writes.ts";
 const HELD_BYTES = 4096;
 /** After the leader has not taken a forwarded write, this node may need so long to learn that there is another. */
 const NEWS_MS = 500;
+/** `timeout_ms=0` is no time limit, but a write concern. */
+const TIMEOUT = /(?<=[?&]timeout_ms=)[1-9]\d*(?=&|$)/;
 
 /** `steps`: a write of several entries, some of which may be stored. It is not held. */
 export type RequestKind = "read" | "write" | "steps";
@@ -32,10 +34,6 @@ interface RerouteServices extends BodyServices, Pick<ServingParts, "lifecycle"> 
   /** Returns the current broker: a re-sync replaces it. */
   readonly broker: () => Pick<BrokerApi, "writeGate" | "leaderChange">;
 }
-
-/** Whether a refusal is one of a node that does not lead, or not yet. A write with an unknown outcome gets `timeout`. */
-export const isForLeader = ({ code }: Refusal): boolean =>
-  code === "redirect_to_leader" || code === "not_leader" || code === "not_ready";
 
 /** Brings the refused requests of a cluster member to the leader. */
 export class Rerouter {
@@ -103,11 +101,13 @@ export class Rerouter {
       if (tried === undefined || nowMs >= tried.atMs + NEWS_MS) return false;
       return leaderUrlOf(broker().writeGate()) === tried.url;
     };
+    let isLate = false;
     for (;;) {
-      if (mustWait()) {
+      while (mustWait()) {
         if (!account.reserve(HELD_BYTES)) return errors.reply(LEADER_CHANGED);
         await this.#held.hold(mustWait);
         account.release(HELD_BYTES);
+        isLate = true;
         if (request.signal.aborted) return errors.reply(LEADER_CHANGED);
       }
       const refusal = broker().writeGate();
@@ -119,17 +119,21 @@ export class Rerouter {
       if (!forwarder.takes(request)) return errors.reply(refusal, request);
       if (tried !== undefined && (url === tried.url || performance.now() >= deadlineMs))
         return errors.reply(tried.why);
-      const sent = await forwarder.forward(url, request, body, true);
+      const asked = isLate || tried !== undefined ? this.#again(request, deadlineMs) : request;
+      const sent = await forwarder.forward(url, asked, body, true);
       if (sent.ok) return sent.value;
       tried = { url, atMs: performance.now(), why: sent.error };
     }
   }
 
+  /** An equal request, whose `timeout_ms` is what it has left. */
   #again(request: Request, deadlineMs: number, body: Uint8Array = new Uint8Array(0)): Request {
     const { method, signal, url } = request;
     const headers = plainHeaders(request.headers, body.length);
     headers.delete("expect");
-    const again = new Request(`http://node${targetOf(url)}`, { method, headers, signal, body });
+    const leftMs = Math.max(1, Math.round(deadlineMs - performance.now()));
+    const target = targetOf(url).replace(TIMEOUT, String(leftMs));
+    const again = new Request(`http://node${target}`, { method, headers, signal, body });
     this.#deadlines.set(again, deadlineMs);
     return again;
   }

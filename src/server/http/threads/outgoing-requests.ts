@@ -7,7 +7,7 @@
 import type { Config } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
-import type { Refusal } from "../../../base/model/errors.ts";
+import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { Account, Authority } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import type { BodyServices } from "../body/read-body.ts";
@@ -15,7 +15,6 @@ import { bodyCutOff, type HeldBody, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import type { ErrorReplies } from "../errors.ts";
-import { isForLeader } from "../forward/rerouter.ts";
 import { bytesReply, JSON_HEADERS } from "../reply/replies.ts";
 import { accountOf, grantOf, type Outcome, verifying } from "../route.ts";
 import { targetOf } from "../target.ts";

@@ -239,7 +239,7 @@ const TABLE: readonly [name: string, waits: Wait[], ask: Ask, ...answers: unknow
   ["a tail", ["turn", "disk"], tail("offset=0"), "not_ready", "topic_deleted", OLD],
   ["a tail since a time", ["turn"], tail("since_ms=1"), "not_ready", NEW, OLD],
   ["a lease", ["disk"], lease(), "", "", OLD],
-  ["a waiting lease", ["poll"], leaseAgain, "", "not_found", "not_leader"],
+  ["a waiting lease", ["poll"], leaseAgain, "", "not_found", ""],
   [
     "a commit",
     ["log"],

@@ -111,7 +111,11 @@ export class Rerouter {
         if (request.signal.aborted) return errors.reply(LEADER_CHANGED);
       }
       const refusal = broker().writeGate();
-      if (refusal === undefined) return this.#again(request, deadlineMs, body);
+      if (refusal === undefined) {
+        // A route that kept refusing on a leader would otherwise never return to the event loop.
+        if (this.#deadlines.has(request) && !isLate) return errors.reply(LEADER_CHANGED);
+        return this.#again(request, deadlineMs, body);
+      }
       const url = leaderUrlOf(refusal);
       if (url === undefined) return errors.reply(refusal, request);
       // Its time has run out, and the leader that this node knows is gone or silent.

@@ -3,6 +3,11 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import {
+  encodeStateSlot,
+  readState,
+  stateSlotPosition,
+} from "../../../src/engine/log/format/metadata.ts";
 import { canMount, mount } from "../../support/disk/mount.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
 import {
@@ -26,11 +31,15 @@ async function usedDirectory(path: string): Promise<void> {
   await node.kill("SIGKILL");
 }
 
-/** Position of the newer of the two slots in the Raft state file: the one with the higher counter. */
-function newestSlot(dataDir: string): number {
-  const bytes = readFileSync(join(dataDir, "state"));
-  const counterAt = (slot: number): bigint => bytes.readBigUInt64LE(slot + 8);
-  return counterAt(0) > counterAt(STATE_SLOT_BYTES) ? 0 : STATE_SLOT_BYTES;
+/** Leaves the Raft state file with only one intact slot, which is from before the node's first vote. */
+function loseVote(dataDir: string): void {
+  const path = join(dataDir, "state");
+  const bytes = readFileSync(path);
+  const { counter, state } = readState(bytes)!;
+  const older = encodeStateSlot(counter - 1, { ...state, term: 0, vote: "" });
+  bytes.set(older, stateSlotPosition(counter - 1));
+  writeFileSync(path, bytes);
+  garble(path, stateSlotPosition(counter) + 100, 1);
 }
 
 const cases: readonly {
@@ -80,7 +89,7 @@ const cases: readonly {
   },
   {
     name: "a state whose newest slot is damaged, behind the log",
-    damage: (dataDir) => garble(join(dataDir, "state"), newestSlot(dataDir) + 100, 1),
+    damage: loseVote,
     code: 10,
     reason: "data_unusable",
     says: "state",

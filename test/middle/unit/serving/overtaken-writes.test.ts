@@ -99,6 +99,9 @@ const CHANGES: Readonly<Record<string, (scene: Scene) => void>> = {
   },
 };
 
+/** The partition and the reconnection after it can outlast the time that a read waits for a majority. */
+const ANY_READ = "ok or redirect_to_leader or not_leader or no_quorum";
+
 /** A request, and the method of the broker or of its part after whose call it waits. */
 type Row = readonly [waitsIn: string, ask: (scene: Scene) => Promise<unknown>];
 
@@ -197,32 +200,14 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     // The barrier may be confirmed between the deletion and the creation.
     "ok or topic_not_found",
-    "ok or redirect_to_leader or not_leader",
+    ANY_READ,
   ],
   ["a put", http("writeKey", "PUT", "/kv/n/k", "new"), "ok", "ok", "timeout"],
-  [
-    "a get",
-    http("readBarrier", "GET", "/kv/n/k"),
-    "not_ready",
-    "ok",
-    "ok or redirect_to_leader or not_leader",
-  ],
-  [
-    "a list of keys",
-    http("readBarrier", "GET", "/kv/n"),
-    "ok",
-    "ok",
-    "ok or redirect_to_leader or not_leader",
-  ],
-  [
-    "a deletion by prefix",
-    http("readBarrier", "DELETE", "/kv/n?prefix=k"),
-    "ok",
-    "ok",
-    "ok or redirect_to_leader or not_leader",
-  ],
+  ["a get", http("readBarrier", "GET", "/kv/n/k"), "not_ready", "ok", ANY_READ],
+  ["a list of keys", http("readBarrier", "GET", "/kv/n"), "ok", "ok", ANY_READ],
+  ["a deletion by prefix", http("readBarrier", "DELETE", "/kv/n?prefix=k"), "ok", "ok", ANY_READ],
   ["a watch", watch, "not_ready", "ok", "ok"],
-  ["a backup", backup, "not_ready", "ok", "ok or redirect_to_leader or not_leader"],
+  ["a backup", backup, "not_ready", "ok", ANY_READ],
   [
     "a new topic",
     http("createTopic", "POST", "/broker/topics", { name: "v" }),
@@ -257,7 +242,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     http("resetGroup", "POST", "/broker/groups/t/g/reset", { to: "latest" }),
     "ok",
     "topic_not_found",
-    "ok or redirect_to_leader or not_leader",
+    ANY_READ,
   ],
   [
     "a group's deletion",
@@ -287,13 +272,7 @@ const TABLE: readonly (readonly [name: string, row: Row, ...answers: string[]])[
     "ok",
     "timeout",
   ],
-  [
-    "a redrive",
-    http("bound", "POST", "/broker/redrive", { from: "dead" }),
-    "ok",
-    "ok",
-    "ok or redirect_to_leader or not_leader",
-  ],
+  ["a redrive", http("bound", "POST", "/broker/redrive", { from: "dead" }), "ok", "ok", ANY_READ],
   [
     "Produce",
     [

@@ -21,7 +21,6 @@ import { createTopic, produce, readAll } from "../../support/process/node-client
 
 setDefaultTimeout(300_000);
 const TOPIC = "kept";
-const STATE_SLOT_BYTES = 4096;
 
 /** Creates a data directory with one record. The node is killed, because a clean shutdown would save its state again. */
 async function usedDirectory(path: string): Promise<void> {
@@ -124,7 +123,8 @@ for (const { name, damage, code, reason, says } of cases) {
 test("a damaged older slot of the state file does not matter", async () => {
   const dataDir = testDirectory();
   await usedDirectory(dataDir);
-  garble(join(dataDir, "state"), STATE_SLOT_BYTES - newestSlot(dataDir) + 100, 1);
+  const { counter } = readState(readFileSync(join(dataDir, "state")))!;
+  garble(join(dataDir, "state"), stateSlotPosition(counter - 1) + 100, 1);
 
   await using node = await startNode({ dataDir });
 

@@ -61,6 +61,11 @@ export class Sorts {
     };
   }
 
+  /** The leader has reported a gap in the backup. A new checkpoint closes it, so the bucket wants none of its entries. */
+  noteGap(lastIndex: number): void {
+    this.#uploadedIndex = Math.max(this.#uploadedIndex ?? 0, lastIndex);
+  }
+
   /** Watches a node that has opened its log. */
   watch(node: ClusterNode, replica: Replica): void {
     const world = this.#world;

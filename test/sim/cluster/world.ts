@@ -293,6 +293,7 @@ export class ClusterWorld {
     this.trace.about(node, event, fields === undefined ? "" : JSON.stringify(fields));
     // A transfer that keeps the files of the one before continues that copy.
     if (event === "receiving_files" && fields?.["kept"] === 0) node.copies += 1;
+    if (event === "backup_gap") this.sorts.noteGap(Number(fields?.["last_index"]));
     if (event === "log_dropped") this.#dropsLog(node);
     if (event === "log_damaged") this.foundLoss(node, String(fields?.["what"]));
     // If a crash prevents the node from moving its corrupt data to quarantine, its next start detects the same data loss again.

@@ -6,6 +6,7 @@
 #   RESTART='docker restart -s KILL ayder' test/smoke.sh   kills and restarts a node with your command
 #
 # ROUNDS: kills (3). RECORDS: length of the longest list (200). Timeouts: WAIT_S per wait (60), CALL_S per request (30).
+# QUERIES=0 leaves out the checks for which the node starts a query process.
 # Each run uses its own names for topics and keys, and deletes its data at the end, so you can repeat it.
 set -u
 BASE=${1:-${BASE:-http://localhost:1109}} TOKEN=${2:-${TOKEN:-dev}}
@@ -290,26 +291,28 @@ read_from out 0; expect 'a refused transaction has no effect' 200 '.count == 1 a
 ask GET "/broker/consume/$run.in/g/0?consistency=linearizable"; expect 'the transaction has committed the offset' 200 '.committed_offset == 2 and .count == 0'
 
 # Query and join, across formats.
-topic left; topic right
-printf '{"uid":1,"name":"Ann","score":95}\n{"uid":2,"name":"Bob","score":"40"}\n{"uid":3,"name":"Cid","score":90}\nno json\n' >"$work/batch"
-ask POST "/broker/topics/$run.left/produce-ndjson?partition=0" --data-binary "@$work/batch"
-printf '{"userId":"1","item":"pen"}\n{"userId":"3","item":"cup"}\n' >"$work/batch"
-ask POST "/broker/topics/$run.right/produce-ndjson?partition=0" --data-binary "@$work/batch"
-post '/broker/query?consistency=linearizable' "{\"source\":{\"topic\":\"$run.left\",\"offset\":0},\"filter\":[{\"field\":\"score\",\"op\":\"ge\",\"value\":90}],
-  \"aggregate\":{\"measures\":[{\"op\":\"count\"},{\"op\":\"sum\",\"field\":\"score\"}]},\"transform\":{\"left_fields\":[\"name\"],\"emit_rows\":10}}"
-expect 'a query filters, projects and adds up' 200 \
-  '.rows == [{"name":"Ann"},{"name":"Cid"}] and .aggregates[0].count == 2 and .aggregates[0].sum_score == 185 and .stats.skipped == 1'
-avro='{"type":"record","name":"User","fields":[{"name":"uid","type":"long"},{"name":"name","type":"string"}]}'
-proto='syntax = "proto3"; message Item { int64 user_id = 1; string item = 2; }'
-jq -n --arg left "$run.left" --arg right "$run.right" --arg avro "$avro" --arg proto "$proto" '{
-  left: {topic: $left, offset: 0, decode: {type: "avro", encoding: "json", schema_text: $avro}},
-  right: {topic: $right, offset: 0, decode: {type: "proto", encoding: "json", schema_text: $proto}},
-  on: {left_key: "uid", right_key: "user_id"}, join: {type: "left"}, window: {size_ms: 3600000},
-  emit: {left_fields: ["name"], right_fields: ["item"]}}' >"$work/join"
-ask POST '/broker/join?consistency=linearizable' --data-binary "@$work/join"
-expect 'a join pairs Avro with Protobuf' 200 \
-  '[.rows[] | [.left.name, .right.item]] | sort == [["Ann","pen"],["Bob",null],["Cid","cup"]]'
-post /broker/query '{}'; refused 'a query without a source is refused' 400 missing_source
+if [ "${QUERIES:-1}" = 1 ]; then
+  topic left; topic right
+  printf '{"uid":1,"name":"Ann","score":95}\n{"uid":2,"name":"Bob","score":"40"}\n{"uid":3,"name":"Cid","score":90}\nno json\n' >"$work/batch"
+  ask POST "/broker/topics/$run.left/produce-ndjson?partition=0" --data-binary "@$work/batch"
+  printf '{"userId":"1","item":"pen"}\n{"userId":"3","item":"cup"}\n' >"$work/batch"
+  ask POST "/broker/topics/$run.right/produce-ndjson?partition=0" --data-binary "@$work/batch"
+  post '/broker/query?consistency=linearizable' "{\"source\":{\"topic\":\"$run.left\",\"offset\":0},\"filter\":[{\"field\":\"score\",\"op\":\"ge\",\"value\":90}],
+    \"aggregate\":{\"measures\":[{\"op\":\"count\"},{\"op\":\"sum\",\"field\":\"score\"}]},\"transform\":{\"left_fields\":[\"name\"],\"emit_rows\":10}}"
+  expect 'a query filters, projects and adds up' 200 \
+    '.rows == [{"name":"Ann"},{"name":"Cid"}] and .aggregates[0].count == 2 and .aggregates[0].sum_score == 185 and .stats.skipped == 1'
+  avro='{"type":"record","name":"User","fields":[{"name":"uid","type":"long"},{"name":"name","type":"string"}]}'
+  proto='syntax = "proto3"; message Item { int64 user_id = 1; string item = 2; }'
+  jq -n --arg left "$run.left" --arg right "$run.right" --arg avro "$avro" --arg proto "$proto" '{
+    left: {topic: $left, offset: 0, decode: {type: "avro", encoding: "json", schema_text: $avro}},
+    right: {topic: $right, offset: 0, decode: {type: "proto", encoding: "json", schema_text: $proto}},
+    on: {left_key: "uid", right_key: "user_id"}, join: {type: "left"}, window: {size_ms: 3600000},
+    emit: {left_fields: ["name"], right_fields: ["item"]}}' >"$work/join"
+  ask POST '/broker/join?consistency=linearizable' --data-binary "@$work/join"
+  expect 'a join pairs Avro with Protobuf' 200 \
+    '[.rows[] | [.left.name, .right.item]] | sort == [["Ann","pen"],["Bob",null],["Cid","cup"]]'
+  post /broker/query '{}'; refused 'a query without a source is refused' 400 missing_source
+fi
 
 # Rocket topics.
 topic rocket 1 ',"mode":"rocket"'

@@ -95,7 +95,9 @@ check() { # TARGET
   [ "$SMOKE" = 1 ] || return 0
   [ -f test/smoke.sh ] && command -v jq >/dev/null || { echo "  no smoke test: it needs test/smoke.sh and jq"; return 0; }
   from=$(milliseconds)
-  START="$run --port $port --data '$data-smoke'" ROUNDS=${ROUNDS:-1} RECORDS=${RECORDS:-100} WAIT_S=$SECONDS_MAX \
+  # Under qemu-user, a node cannot start its own binary as a query process.
+  case $run in qemu*) queries=0 ;; *) queries=1 ;; esac
+  QUERIES=$queries START="$run --port $port --data '$data-smoke'" ROUNDS=${ROUNDS:-1} RECORDS=${RECORDS:-100} WAIT_S=$SECONDS_MAX \
     timeout "$SECONDS_MAX" sh test/smoke.sh "$url" >"$work/smoke" 2>&1 ||
     { grep -v '^ok ' "$work/smoke"; return 1; }
   echo "  $(tail -n 1 "$work/smoke"), $(grep -c '^ok ' "$work/smoke") checks in $((($(milliseconds) - from) / 1000)) s"

@@ -300,6 +300,7 @@ const createRenewal = (
 const queriesOf = (config: Config, logger: Logger): QueryProcesses =>
   new QueryProcesses({
     program: runningProgram(),
+    libraryPath: input.env["LD_LIBRARY_PATH"],
     logger: logger.component("http"),
     processesMax: config.queryProcessesMax,
     memoryBytesMax: config.queryBytesMax,

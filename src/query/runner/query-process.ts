@@ -35,10 +35,10 @@ export class QueryProcess {
   isSlow = false;
 
   /** @param program The command line that starts this program. The query process is started with it. */
-  constructor(program: readonly string[]) {
+  constructor(program: readonly string[], libraryPath: string | undefined) {
     this.#child = Bun.spawn([...program, QUERY_PROCESS_COMMAND], {
       cwd: "/",
-      env: ENVIRONMENT,
+      env: { ...ENVIRONMENT, LD_LIBRARY_PATH: libraryPath },
       stdin: "pipe",
       stdout: "pipe",
       stderr: "ignore",

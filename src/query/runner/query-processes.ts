@@ -77,6 +77,7 @@ interface Run {
 /** The pool of a node's query processes. */
 export class QueryProcesses {
   readonly #program: readonly string[];
+  readonly #libraryPath: string | undefined;
   readonly #logger: Logger;
   readonly #processesMax: number;
   readonly #memoryBytesMax: number;
@@ -109,6 +110,8 @@ export class QueryProcesses {
   /** @param options.program The command line that starts this program. Query processes are started with it. */
   constructor(options: {
     readonly program: readonly string[];
+    /** The node's `LD_LIBRARY_PATH`: the same binary needs the same libraries. */
+    readonly libraryPath?: string | undefined;
     readonly logger: Logger;
     readonly processesMax: number;
     /** Maximum bytes of memory that one query process may take. */
@@ -119,6 +122,7 @@ export class QueryProcesses {
     readonly nodeBytes?: () => number;
   }) {
     this.#program = options.program;
+    this.#libraryPath = options.libraryPath;
     this.#logger = options.logger;
     this.#processesMax = options.processesMax;
     this.#memoryBytesMax = options.memoryBytesMax;
@@ -335,7 +339,7 @@ export class QueryProcesses {
     const isNeeded = this.#waiting.size > this.#starting.size;
     if (!isNeeded || this.#isStopped || this.#size >= this.#processesMax) return;
     try {
-      const process = new QueryProcess(this.#program);
+      const process = new QueryProcess(this.#program, this.#libraryPath);
       this.#starting.add(process);
       process.hasStarted().then((hasStarted) => {
         this.#starting.delete(process);

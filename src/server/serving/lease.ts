@@ -132,11 +132,9 @@ function leaseOrWait(
     isCounted = true;
     longPolls.countPoll(scope, 1);
     // A change of leader ends the wait like a stop. As a refusal, it would go to the next leader and begin there again.
-    return leasing.leased.then((waited) => {
-      const isDeposed =
-        !waited.ok && isForLeader(waited.error) && services.broker.leaderGate() !== undefined;
-      return isDeposed ? ready : waited;
-    });
+    return leasing.leased.then((waited) =>
+      !waited.ok && isForLeader(waited.error) ? ready : waited,
+    );
   });
   const isCold = queues.some((queue) => hasColdRecords(holdTopic(services, queue.topic)));
   const coldMs = isCold ? limits.COLD_READ_MS_MAX : 0;

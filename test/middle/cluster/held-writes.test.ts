@@ -122,20 +122,26 @@ test("a write after a kill waits for the next leader, and one without a majority
   expect(await post(cluster, last, `${PRODUCE}?timeout_ms=120000`, "b")).toContain("not_leader");
 });
 
-test("a waiting lease ends with its leader, and does not wait again at the next one", async () => {
-  await using cluster = await withTopic({ RF_HA_WRITES: "forward" });
-  const leader = await cluster.leader();
-  const other = cluster.nodes.find((node) => node !== leader);
-  await leader.ask("/broker/groups/t/q", { method: "PUT", body: '{"mode":"queue"}' });
-  const leasing = post(
-    cluster,
-    other,
-    "/broker/lease",
-    '{"topic":"t","group":"q","wait_ms":55000}',
-  );
-  await waitUntil("it waits", async () =>
-    /^ayder_http_long_polls 1$/m.test(await (await leader.ask("/metrics")).text()),
-  );
-  await cluster.transfer(other);
-  expect(await leasing).toBe("ok");
-});
+test.each(["quick", "slow"])(
+  "a %s hand-over ends a waiting lease, which does not wait again",
+  async (speed) => {
+    await using cluster = await withTopic({ RF_HA_WRITES: "forward" });
+    const leader = await cluster.leader();
+    const other = cluster.nodes.find((node) => node !== leader);
+    await leader.ask("/broker/groups/t/q", { method: "PUT", body: '{"mode":"queue"}' });
+    const leasing = post(
+      cluster,
+      cluster.nodes.findLast((node) => node !== leader),
+      "/broker/lease",
+      '{"topic":"t","group":"q","wait_ms":55000}',
+    );
+    await waitUntil("it waits", async () =>
+      /^ayder_http_long_polls 1$/m.test(await (await leader.ask("/metrics")).text()),
+    );
+    if (speed === "slow") other.pause();
+    const transfer = post(cluster, leader, "/ha/transfer", JSON.stringify({ node_id: other.id }));
+    expect(await leasing).toBe("ok");
+    other.resume();
+    await transfer;
+  },
+);

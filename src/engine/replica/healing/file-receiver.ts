@@ -340,6 +340,13 @@ export class FileReceiver {
       if (now - receiving.askedMs >= tuning.pieceAgainMs) this.#askList(receiving);
       return;
     }
+    // The leader gives up a follower that asks for nothing, and frees the entries after the files. The last pieces may
+    // take longer than that to arrive, so ask for one that does not exist.
+    if (now - receiving.askedMs >= tuning.filesGiveUpMs / 2) {
+      receiving.askedMs = now;
+      const position = Number.MAX_SAFE_INTEGER;
+      sendControl(from, { kind: "wantPiece", index, list: fetching.list, file: 0, position });
+    }
     // On a slow link the pieces are only late, and their duplicates would delay all later ones. So wait longer each time.
     if (now - fetching.activeMs < fetching.againMs) return;
     fetching.activeMs = now;

@@ -276,6 +276,21 @@ test("a follower on a slow link does not ask again for pieces that are on their 
   expectWhole();
 });
 
+test("the leader keeps a transfer whose last pieces take longer than it waits for a request", () => {
+  const { cluster, leader, wiped, expectWhole } = withWiped({
+    nodeTuning: { replica: { filesGiveUpMs: 4000 } },
+  });
+  cluster.network.throttle(wiped.id, 60_000);
+  wiped.start();
+  cluster.until(() => wiped.hasSaid("receiving_files"));
+  const isGivenUp = () => leader.replica.raft.progress.get(wiped.id).state !== "snapshot";
+  cluster.until(() => wiped.hasSaid("received_files") || isGivenUp(), 900_000);
+
+  expect(wiped.hasSaid("received_files")).toBe(true);
+  cluster.network.throttle(wiped.id, Number.POSITIVE_INFINITY);
+  expectWhole();
+});
+
 test("the leader does not offer a rejected file again before it has repaired it", () => {
   const { cluster, leader, wiped, expectWhole } = withWiped();
   const name = offeredBy(leader).find(({ kind }) => kind === "archive")?.name ?? "";

@@ -30,12 +30,12 @@ export const AVAILABILITY_PLANTED = {
         },
       }),
   },
-  vote_behind_upkeep: { violation: /No write commits/, hint: 1, plant: behindUpkeep("state") },
-  log_behind_upkeep: { violation: /No write commits/, hint: 1, plant: behindUpkeep("log") },
+  vote_behind_upkeep: { violation: /No write commits/, hint: 4, plant: behindUpkeep("state") },
+  log_behind_upkeep: { violation: /No write commits/, hint: 41, plant: behindUpkeep("log") },
   /** A leader yields after 600 ms, whatever the other disks do. */
   yields_to_anybody: {
     violation: /A healthy leader is deposed/,
-    hint: 1,
+    hint: 2,
     plant: () =>
       replace(Replica.prototype, {
         tick() {
@@ -48,12 +48,12 @@ export const AVAILABILITY_PLANTED = {
   },
   never_yields: {
     violation: /No write commits/,
-    hint: 1,
+    hint: 3,
     plant: () => replace(Yielding.prototype, { successor: () => undefined }),
   },
   priority_forgets_stalls: {
     violation: /gets the lead back/,
-    hint: 1,
+    hint: 3,
     features: { priorities: true },
     plant: () => replace(PeerDisks.prototype, { isTrusted: () => true }),
   },

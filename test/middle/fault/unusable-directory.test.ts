@@ -80,7 +80,7 @@ const cases: readonly {
     name: "a state with both slots damaged",
     damage: (dataDir) => {
       garble(join(dataDir, "state"), 100, 1);
-      garble(join(dataDir, "state"), STATE_SLOT_BYTES + 100, 1);
+      garble(join(dataDir, "state"), stateSlotPosition(1) + 100, 1);
     },
     code: 10,
     reason: "data_unusable",

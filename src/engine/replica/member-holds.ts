@@ -32,8 +32,11 @@ export class MemberHolds {
     for (const [nodeId, seenMs] of this.#seenMs) {
       const isLately = clock.monotonicMs() - seenMs < tuning.absenceMsMax;
       const progress = raft.role === "leader" ? raft.progress.get(nodeId) : undefined;
-      const index = positions.indexOf(nodeId) + 1;
-      // Sorting goes by what the member has reported. A new leader only guesses its `nextIndex`.
+      const reported = positions.indexOf(nodeId) + 1;
+      // A report can overtake the acknowledgements. Without the entry that Raft sends next, it would send a copy.
+      const next = progress?.nextIndex ?? reported;
+      const index = next < log.firstIndex ? reported : Math.min(reported, next);
+      // Sorting goes no further than the member has reported. A new leader only guesses its `nextIndex`.
       yield { holder: "follower", nodeId, isExpired: true, index };
       if (!isLately && !transport.link(nodeId).isConnected) continue;
       // Not `nextIndex`: a late rejection of entries lowers that, also during a transfer.

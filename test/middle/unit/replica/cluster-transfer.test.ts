@@ -415,6 +415,16 @@ test("the entries after offered files are held, even if a late rejection lowers 
   expect(holds).toMatchObject([{ index: index + 1 }]);
 });
 
+test("the entry that a follower is sent next is held, even if it has reported a later one", () => {
+  const cluster = SimCluster.ready();
+  cluster.produce(cluster.topic("t"), "a");
+  cluster.pass(3000);
+  const { log, raft } = cluster.leader().replica;
+  raft.progress.get(cluster.followers()[0].id).nextIndex = 2;
+
+  expect([log.holds.releasedIndex(), log.holds.lackedIndex()]).toEqual([1, 2]);
+});
+
 test("an unanswered offer whose index is compacted is replaced by a new one", () => {
   const { log, index, reclaim, answer } = withUnanswered();
   // No entries are held on a short disk.

@@ -193,7 +193,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   transferIntervalMs: 10_000,
   positionSaveMs: 10_000,
   positionTellMs: 1000,
-  handOversMax: 2,
+  handOversMax: 3,
   // A cluster member whose disk is full tells its peers so every second.
   fullMs: 5000,
   caughtUpEntriesMax: 1000,

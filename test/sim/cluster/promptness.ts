@@ -32,7 +32,10 @@ export class Promptness {
     if (replica === undefined || !replica.isLeading) return;
     const { tickMs } = this.#world.plan;
     const term = replica.leadership.term();
-    const restedMs = node.disk.pending === 0 && replica.writes.isDrained ? tickMs : 0;
+    // The search in a key's backlog asks the majority between its reads.
+    const isAtRest =
+      node.disk.pending === 0 && replica.writes.isDrained && replica.reads.size === 0;
+    const restedMs = isAtRest ? tickMs : 0;
     const graceMs = 4 * (replica.consensus.tuning.upkeepIntervalMs + tickMs);
     const waited = new Map<string, number>();
     for (const [name, allowedMs] of replica.gate.refusal ? [] : dueOn(node, replica)) {

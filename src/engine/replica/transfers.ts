@@ -58,7 +58,9 @@ export class Transfers {
    */
   #isThere(nodeId: string): boolean {
     const { isConnected } = this.#consensus.transport.link(nodeId);
-    return isConnected && this.#time.silentMs(nodeId) < this.#silentMsMax;
+    return (
+      isConnected && this.#time.silentMs(nodeId) < this.#silentMsMax && !this.peers.isHung(nodeId)
+    );
   }
 
   /** Tells the leader that this node's disk is full, so that it neither transfers leadership here nor counts on this node. */

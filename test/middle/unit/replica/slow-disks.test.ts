@@ -156,3 +156,23 @@ test("a transfer to a stopped node ends at once", () => {
   expect(cluster.refusal(leader.broker.transferLeadership(stopped.id))).toBe("timeout");
   expect(cluster.nowMs - fromMs).toBeLessThan(200);
 });
+
+test("a transfer to a node whose disk hangs ends at once", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  const [hung] = cluster.followers();
+  hung.pace.isStalled = true;
+  cluster.produce(topic, "a");
+  cluster.pass(3000);
+  const fromMs = cluster.nowMs;
+  expect(cluster.refusal(leader.broker.transferLeadership(hung.id))).toBe("timeout");
+  expect(cluster.nowMs - fromMs).toBeLessThan(200);
+});
+
+test("a hand-over is given up when the disks of all followers hang", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  for (const { pace } of cluster.followers()) pace.isStalled = true;
+  leader.send(topic, "a");
+  void leader.replica.transfers.handOverNow();
+  cluster.pass(3000);
+  expect(leader.replica.raft.transferee).toBeUndefined();
+});

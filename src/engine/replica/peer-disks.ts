@@ -4,8 +4,6 @@ import type { Consensus } from "./consensus.ts";
 
 interface Stalls {
   readonly isStalling: boolean;
-  /** The first and the last report of the present stall. */
-  readonly sinceMs: number;
   readonly reportedMs: number;
   readonly distrustedUntilMs: number;
 }
@@ -51,19 +49,11 @@ export class PeerDisks {
     const leftMs = Math.max(0, (before?.distrustedUntilMs ?? 0) - nowMs);
     const distrustMs = Math.min(leftMs + stalledMs * tuning.distrustFactor, tuning.distrustMsMax);
     const distrustedUntilMs = nowMs + distrustMs;
-    const sinceMs = before?.isStalling === true ? before.sinceMs : nowMs;
-    this.#stalls.set(nodeId, { isStalling, sinceMs, reportedMs: nowMs, distrustedUntilMs });
+    this.#stalls.set(nodeId, { isStalling, reportedMs: nowMs, distrustedUntilMs });
   }
 
   isStalling(nodeId: string): boolean {
     return this.#stalls.get(nodeId)?.isStalling === true;
-  }
-
-  /** Whether a member has stalled for so long that it would give the lead away again. */
-  isHung(nodeId: string): boolean {
-    const { clock, tuning } = this.#consensus;
-    const stalls = this.#stalls.get(nodeId);
-    return stalls?.isStalling === true && clock.monotonicMs() - stalls.sinceMs >= tuning.yieldMs;
   }
 
   /** Whether a member's disk has room, and has answered for `distrustFactor` times as long as it has stalled. */

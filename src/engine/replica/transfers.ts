@@ -58,9 +58,7 @@ export class Transfers {
    */
   #isThere(nodeId: string): boolean {
     const { isConnected } = this.#consensus.transport.link(nodeId);
-    return (
-      isConnected && this.#time.silentMs(nodeId) < this.#silentMsMax && !this.peers.isHung(nodeId)
-    );
+    return isConnected && this.#time.silentMs(nodeId) < this.#silentMsMax;
   }
 
   /** Tells the leader that this node's disk is full, so that it neither transfers leadership here nor counts on this node. */

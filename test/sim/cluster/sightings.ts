@@ -150,7 +150,7 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   ],
   steering_unapplied_mark_ignored: [8, /is marked after it was marked/, ["queues", "steering"]],
   wake_by_record_forgotten: [7, DUE_JOB, ["queues"]],
-  wake_by_time_forgotten: [1, DUE_JOB, ["queues"]],
+  wake_by_time_forgotten: [7, DUE_JOB, ["queues"]],
   wake_by_rate_forgotten: [3, DUE_JOB, ["queues", "steering"]],
   wake_of_timer_late: [2, /Timer .* has been due for/, ["schedules"]],
   schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],

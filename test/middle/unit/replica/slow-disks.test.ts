@@ -157,22 +157,15 @@ test("a transfer to a stopped node ends at once", () => {
   expect(cluster.nowMs - fromMs).toBeLessThan(200);
 });
 
-test("a transfer to a node whose disk hangs ends at once", () => {
+test("a hand-over outlasts a stall of all followers", () => {
   const { cluster, topic, leader } = pacedCluster();
-  const [hung] = cluster.followers();
-  hung.pace.isStalled = true;
-  cluster.produce(topic, "a");
-  cluster.pass(3000);
-  const fromMs = cluster.nowMs;
-  expect(cluster.refusal(leader.broker.transferLeadership(hung.id))).toBe("timeout");
-  expect(cluster.nowMs - fromMs).toBeLessThan(200);
-});
-
-test("a hand-over is given up when the disks of all followers hang", () => {
-  const { cluster, topic, leader } = pacedCluster();
-  for (const { pace } of cluster.followers()) pace.isStalled = true;
+  const followers = cluster.followers();
+  for (const { pace } of followers) pace.isStalled = true;
   leader.send(topic, "a");
+  cluster.pass(2800);
   void leader.replica.transfers.handOverNow();
-  cluster.pass(3000);
-  expect(leader.replica.raft.transferee).toBeUndefined();
+  cluster.pass(1000);
+  for (const { pace } of followers) pace.isStalled = false;
+  cluster.pass(500);
+  expect(followers.some(({ replica }) => replica.isLeading)).toBe(true);
 });

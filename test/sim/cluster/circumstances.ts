@@ -120,7 +120,7 @@ function withRecovery(plan: ClusterPlan, prng: Prng): ClusterPlan {
   // These thresholds let a leader send less than the clients write, prefer files to any number of entries, or let go of what a member needs.
   const { appendBytes, filesPerEntriesMax, absenceMsMax, ...replica } = plan.tuning.replica ?? {};
   const { inflightBytesMax, inflightMessagesMax, ...raft } = plan.tuning.raft ?? {};
-  const { holdBytesMax, ...limits } = plan.limits;
+  const { entryPieceBytes, holdBytesMax, ...limits } = plan.limits;
   const repairs = prng.fork("repairs").chance(0.3) ? 4 : 0;
   return {
     ...plan,

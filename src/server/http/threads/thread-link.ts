@@ -62,6 +62,7 @@ export class ThreadLink implements WriteOwner {
   #ageMs = 0;
   #isSending = false;
   #isReading = false;
+  #hasFrames = false;
   #listening = Promise.withResolvers<Listening>();
   #formerStopped = Promise.withResolvers<void>();
   #stopped = Promise.withResolvers<void>();
@@ -206,6 +207,7 @@ export class ThreadLink implements WriteOwner {
   #onMessage(message: FromHttpThread): void {
     if (message === 0) {
       this.out.publish();
+      this.#hasFrames = true;
       if (!this.#isReading) this.#read();
       return;
     }
@@ -227,9 +229,12 @@ export class ThreadLink implements WriteOwner {
     });
   }
 
+  /** Reads once per iteration of the event loop. The runtime delivers a thread's messages while any arrive, and runs no timer meanwhile. */
   readonly #read = (): void => {
-    this.#isReading = this.#in.drain(FRAMES_PER_PASS);
-    if (this.#isReading) setImmediate(this.#read);
+    this.#isReading = this.#hasFrames;
+    if (!this.#isReading) return;
+    this.#hasFrames = this.#in.drain(FRAMES_PER_PASS);
+    setImmediate(this.#read);
   };
 
   readonly #take: TakeFrame = (kind, numbers, at, bytes, from, byteCount) => {

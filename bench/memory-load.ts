@@ -37,7 +37,6 @@ async function start(i: number) {
     RF_HA_ENABLED: "1",
     RF_HA_NODE_ID: `n${i}`,
     RF_HA_NODES: range(count, (j) => `n${j}:127.0.0.1:${19_470 + j}:${100 - 40 * j}`).join(),
-    RF_HA_ELECTION_TIMEOUT_MS: "8000",
   };
   const env = { RF_DISK: values.disk, ...(count > 1 && cluster) };
   return stack.use(await startLimited(mib, { dataDir: join(directory, `${i}`), env }));

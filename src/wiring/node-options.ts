@@ -3,7 +3,7 @@
 import { volumeBytes } from "../adapters/io/mod.ts";
 import { ClusterTransport } from "../adapters/peers/mod.ts";
 import type { Config } from "../base/config/mod.ts";
-import { limits, openedBytesOf, rewriteBytesOf } from "../base/config/mod.ts";
+import { limits, openedBytesOf, rewriteBytesOf, tailBytesOf } from "../base/config/mod.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import type { LoopTrace } from "../base/lib/loop-trace.ts";
 import { relieveMemory } from "../base/lib/memory-pressure.ts";
@@ -15,7 +15,6 @@ import { reserveFor } from "../engine/log/mod.ts";
 import type { Clock, Transport } from "../engine/replica/mod.ts";
 import { ALONE, noPeers } from "../engine/replica/mod.ts";
 import { BUILD } from "./build.ts";
-import { GarbageLimit } from "./garbage.ts";
 
 /** Raft timer ticks per heartbeat interval. Election timeouts are counted in ticks. */
 const TICKS_PER_HEARTBEAT = 3;
@@ -67,14 +66,11 @@ export function createNode(
 ): Node {
   const { cluster, kafka } = config;
   const tickMs = tickMsOf(config);
-  const garbage = new GarbageLimit();
   const runTurn = (turn: () => void): void => {
     turn();
     relieveMemory();
-    const replica = node.live?.replica;
-    if (replica !== undefined) garbage.look(replica.kv.changes + replica.state.schedules.changes);
   };
-  const node: Node = new Node({
+  return new Node({
     ...parts,
     ...events,
     nodeId,
@@ -84,7 +80,7 @@ export function createNode(
       startSegmentBytes: Math.min(START_SEGMENT_BYTES, config.segmentBytes),
       reserveBytes: reserveFor(config.segmentBytes, volumeBytes(config.dataDir)),
       slabBytes: Math.min(SLAB_BYTES, config.segmentBytes / 2),
-      tailBytes: limits.TAIL_BUFFER_BYTES,
+      tailBytes: tailBytesOf(config),
       ...(shares && { bufferBytes: shares.pool.bufferBytes }),
       segmentsKept: config.segmentsKept,
       holdBytesMax: config.holdBytesMax,
@@ -140,5 +136,4 @@ export function createNode(
     randomId,
     randomSalt: () => crypto.getRandomValues(new Uint32Array(1))[0] ?? 0,
   });
-  return node;
 }

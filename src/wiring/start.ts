@@ -15,7 +15,7 @@ import { assert } from "../base/lib/assert.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import { LoopTrace } from "../base/lib/loop-trace.ts";
-import { collectWithin, relieveMemory } from "../base/lib/memory-pressure.ts";
+import { collectWithin } from "../base/lib/memory-pressure.ts";
 import { type Every, sharedTimer } from "../base/lib/periodic.ts";
 import type { HttpWay } from "../base/model/cluster.ts";
 import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
@@ -35,6 +35,7 @@ import { die, say } from "./logging.ts";
 import { createNode, openTransport, tickMsOf } from "./node-options.ts";
 import { type OpenBucket, openBucket } from "./open-bucket.ts";
 import { openData, openNode, readyOrLate } from "./open-node.ts";
+import { memoryTicker } from "./process-meter.ts";
 import { handleSignals } from "./signals.ts";
 import { stopNode } from "./stop.ts";
 import { hasInspector, input, runningProgram } from "./surroundings.ts";
@@ -110,10 +111,11 @@ export async function startNode(
   const sources = { http, kafka, bucket, every };
   const metrics = lazyMetrics(serving, probeOf(node, disk), sources, () => renewal.certificates);
   let isMeasured = false;
+  const tickMemory = memoryTicker(serving);
   const endTicks = every(tickMsOf(config), () => {
     trace.beat();
-    tickMemory(serving);
     node.tick();
+    tickMemory();
     for (const listener of listeners) listener.tick();
     monitor.tick(performance.now(), Date.now());
     const { live } = node;
@@ -146,11 +148,6 @@ export async function startNode(
       (error: unknown) => die(logger, error),
     );
   };
-}
-
-function tickMemory({ admission, workMemory }: Serving): void {
-  relieveMemory();
-  admission.setRoom(workMemory.leftBytes);
 }
 
 /** Creates what the listeners share, and tells it who else takes memory. */

@@ -104,6 +104,7 @@ const BROKER: Choices<BrokerTuning> = {
   watchHoldsMax: [1],
 
   leavingKeysShare: [4],
+  youngKeysMs: [0, 1000],
   leavingKeysPerLookMax: [1, 5],
   looksPerRenewal: [1, 3],
 

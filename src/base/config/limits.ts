@@ -271,7 +271,7 @@ export const METRIC_GROUPS_MAX = 500;
 export const CLUSTER_NODES_MAX = 9;
 /** The highest election priority of a node. Of the nodes that could lead, the node with the highest priority becomes leader. */
 export const NODE_PRIORITY_MAX = 1000;
-/** Bytes of the newest log entries that stay in memory, so that consumers and followers that keep up need no disk read. */
+/** The most bytes of the newest log entries that stay in memory, so that consumers and followers that keep up need no disk read. */
 export const TAIL_BUFFER_BYTES = 33_554_432;
 /** Smallest size of a segment file in bytes: file names are numbered, and each file costs an open handle or a mapping. */
 export const SEGMENT_BYTES_MIN = 1_048_576;

@@ -18,7 +18,7 @@ import {
   KEY_BYTES_MIN,
   MESSAGE_BYTES_MAX,
 } from "./limits.ts";
-import { memoryNotices, waitingReadersOf } from "./memory-plan.ts";
+import { memoryNotices, SMALL_NODE_BYTES, waitingReadersOf } from "./memory-plan.ts";
 import { type OidcConfig, oidcOf } from "./oidc.ts";
 import { ConfigSchema, factsOf, type Settings, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
@@ -144,9 +144,11 @@ const BYTES_PER_KEY = 256;
 /** Minimum number of processors for HTTP threads: with fewer, they gave no speedup (docs/adr/0015-http-threads.md). */
 const PROCESSORS_FOR_THREADS = 4;
 
-/** The number of HTTP threads. With `auto`, one processor is left for the main thread, which owns the log. */
-function httpThreadsOf(setting: number | "auto", processors: number): number {
+/** The most HTTP threads. With `auto`, one processor is left for the main thread, which owns the log. */
+function httpThreadsOf(setting: number | "auto", processors: number, memoryBytes: number): number {
   if (setting !== "auto") return setting;
+  // A thread would take room that the default limit of keys needs.
+  if (memoryBytes <= SMALL_NODE_BYTES) return 0;
   return processors < PROCESSORS_FOR_THREADS ? 0 : Math.min(HTTP_THREADS_MAX, processors - 1);
 }
 
@@ -196,7 +198,7 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     ...logFilesOf(settings),
     disk: settings.RF_DISK,
     writeTimeoutMs: settings.RF_WRITE_TIMEOUT_MS,
-    httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1),
+    httpThreads: httpThreadsOf(settings.RF_HTTP_THREADS, input.processors ?? 1, memoryBytes),
     httpThreadsFrom: settings.RF_HTTP_THREADS_FROM,
     memoryBytes,
     refusesForMemory: settings.RF_MEMORY_BYTES !== "off",
@@ -260,7 +262,7 @@ function memoryOf(settings: Settings, input: ConfigInput) {
     memoryBytes,
     typeof stated === "number" ? 0 : reportedMemoryBytes,
   );
-  const keyBytesMax = settings.RF_KV_BYTES ?? Math.floor(memoryBytesForKeys / 4);
+  const keyBytesMax = settings.RF_KV_BYTES ?? Math.floor(memoryBytesForKeys / 2);
   return { memoryBytes, memoryBytesForKeys, keyBytesMax };
 }
 

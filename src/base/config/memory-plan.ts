@@ -18,14 +18,15 @@ import {
 } from "./limits.ts";
 
 const MIB = 1 << 20;
-/** The runtime with its compiled code, the disk's thread, and the smallest buffers. */
-const RUNTIME_BYTES = 72 * MIB;
-/** What a full pool leaves for work and garbage, and so for the next start. A larger node needs a smaller part. */
-const workBytesOf = (limitBytes: number): number =>
-  Math.floor(Math.min(limitBytes / 4, 36 * MIB + limitBytes / 16, 1024 * MIB));
-/** The pool of a node whose runtime alone takes most of the memory. */
-const POOL_PART_MIN = 1 / 3;
-const THREAD_BYTES = 12 * MIB;
+/** A fresh process under load: the runtime, the disk's threads, and the smallest buffers. */
+export const FRESH_BYTES = 72 * MIB;
+/** A process that has compiled the code of every feature. A node smaller than `SMALL_NODE_BYTES` cannot keep room for that. */
+const WARM_BYTES = 160 * MIB;
+/** The least memory that is meant for production. */
+export const SMALL_NODE_BYTES = 512 * MIB;
+const BUCKET_THREAD_BYTES = 12 * MIB;
+/** Two write buffers, which the writes under way take anyway. */
+const TAIL_BYTES_MIN = 8 * MIB;
 /** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 5 MiB for the blocks of compressed files. */
 const READ_BUFFER_BYTES = 36 * MIB;
 /** Two million held and one million foreseen messages of 100 bytes, 100,000 dead jobs with their reasons, and the cancel marks. */
@@ -84,16 +85,31 @@ export const waitingReadersOf = (memoryBytes: number): number =>
     Math.max(WAITING_READERS_MIN, Math.floor(memoryBytes / 20 / WAITING_READER_BYTES)),
   );
 
-const runtimeBytesOf = ({ httpThreads, bucket }: MemorySettings): number =>
-  RUNTIME_BYTES + (httpThreads + (bucket === undefined ? 0 : 1)) * THREAD_BYTES;
+/** The newest log entries that stay in memory. */
+export const tailBytesOf = ({ memoryBytes }: MemorySettings): number =>
+  Math.min(TAIL_BUFFER_BYTES, Math.max(TAIL_BYTES_MIN, Math.floor(memoryBytes / 64)));
 
-/** Divides the memory between the runtime, the state and work. */
+/** An eighth of the memory. A small node needs a larger part, and a large node a smaller one. */
+const marginBytesOf = (limitBytes: number): number =>
+  Math.ceil(
+    Math.max(
+      Math.min(limitBytes / 4, 48 * MIB),
+      Math.min(limitBytes / 8, 128 * MIB),
+      Math.min(limitBytes / 20, 1024 * MIB),
+    ),
+  );
+
+/** Divides the memory between the process, the state and the margin. */
 export function poolSizeOf(config: MemorySettings): PoolSize {
   const limitBytes = config.memoryBytes;
-  const workBytes = workBytesOf(limitBytes);
-  const leftBytes = limitBytes - runtimeBytesOf(config) - workBytes;
-  const poolBytes = Math.max(leftBytes, Math.floor(limitBytes * POOL_PART_MIN));
-  return { limitBytes, workBytes, poolBytes: config.refusesForMemory ? poolBytes : Infinity };
+  const runtimeBytes =
+    limitBytes >= SMALL_NODE_BYTES ? WARM_BYTES : Math.min(FRESH_BYTES, (limitBytes * 3) / 8);
+  return {
+    limitBytes,
+    processBytes: runtimeBytes + (config.bucket === undefined ? 0 : BUCKET_THREAD_BYTES),
+    marginBytes: marginBytesOf(limitBytes),
+    isEnforced: config.refusesForMemory,
+  };
 }
 
 /** The memory of a node and its shares. */
@@ -125,9 +141,9 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
         : withReserves(config, kafkaInputBytes(config.inflightBytesMax)),
     bucket: config.bucket?.memoryBytes ?? 0,
     hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
-    tail_buffer: TAIL_BUFFER_BYTES,
+    tail_buffer: tailBytesOf(config),
     read_buffers: READ_BUFFER_BYTES + (config.kafka === undefined ? 0 : openedBytesOf(config)),
-    other: runtimeBytesOf(config) + workBytesOf(config.memoryBytes),
+    other: poolSizeOf(config).processBytes + marginBytesOf(config.memoryBytes),
     groups: withReserves(
       config,
       GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),
@@ -163,9 +179,10 @@ export function memoryNotices(
   config: MemorySettings,
   given: (setting: keyof typeof UNIT_BYTES) => number | undefined,
 ): ConfigNotice[] {
-  const { poolBytes, workBytes } = poolSizeOf({ ...config, refusesForMemory: true });
+  const { limitBytes, marginBytes, processBytes } = poolSizeOf(config);
+  const poolBytes = limitBytes - marginBytes - processBytes;
   return Object.entries(UNIT_BYTES).flatMap(([setting, unitBytes]) => {
-    const roomBytes = poolBytes + (setting === "RF_QUERY_BYTES" ? workBytes : 0);
+    const roomBytes = poolBytes + (setting === "RF_QUERY_BYTES" ? marginBytes : 0);
     const bytes = unitBytes * (given(setting as keyof typeof UNIT_BYTES) ?? 0);
     const message = `${setting} allows ${inMib(bytes)}, but it can get only ${inMib(roomBytes)} of the node's ${inMib(config.memoryBytes)}`;
     return bytes > roomBytes

@@ -18,11 +18,13 @@ export * as limits from "./limits.ts";
 export { type ListenerConfig, shownAddress } from "./listeners.ts";
 export { type Config, compressesFiles, loadConfig } from "./load.ts";
 export {
+  FRESH_BYTES,
   type MemoryPlan,
   memoryPlanOf,
   openedBytesOf,
   poolSizeOf,
   rewriteBytesOf,
+  tailBytesOf,
 } from "./memory-plan.ts";
 export { keysIn, type OidcConfig } from "./oidc.ts";
 export { cleanPem, readPem } from "./pem.ts";

@@ -193,7 +193,7 @@ export const ConfigSchema = v.object({
   ),
   RF_HTTP_THREADS: countOrAuto(
     HTTP_THREADS_MAX,
-    "Threads that accept connections, read requests and write replies, besides the thread that owns the log. With 0, that thread does everything. `auto`: one less than the processors, at most 7, and 0 on a machine with fewer than 4. Where several sockets cannot share a port, none is used.",
+    "Threads that accept connections, read requests and write replies, besides the thread that owns the log. With 0, that thread does everything. `auto`: one less than the processors, at most 7, and 0 with fewer than 4 or in at most 512 MiB. Only as many start as the memory has room for. Where several sockets cannot share a port, none is used.",
   ),
   RF_HTTP_THREADS_FROM: wholeNumber(
     8,
@@ -320,7 +320,7 @@ export const ConfigSchema = v.object({
     undefined,
     MIB,
     1024 * 1024 * MIB,
-    "Memory in bytes for the keys and values of the key-value store. Default: a quarter of the machine's memory. Set the same value on all nodes of a cluster.",
+    "Memory in bytes for the keys and values of the key-value store. Default: half of the node's memory. Set the same value on all nodes of a cluster.",
   ),
   RF_SCHEDULE_BYTES: size(
     256 * MIB,

@@ -1,5 +1,5 @@
 // An open-addressing hash table from 32-bit hashes to addresses, in typed arrays. It has no object per key, so a million keys
-// do not slow down garbage collection. It grows a few slots per insertion, so that no single insertion is slow. The owner keeps
+// do not slow down garbage collection. It is resized a few slots per change, so that no single change is slow. The owner keeps
 // the keys and compares them: `first` and `next` return the addresses whose hash is equal.
 
 import { assert } from "./assert.ts";
@@ -10,6 +10,10 @@ const REMOVED = -1;
 const SLOTS_MIN = 64;
 /** Slots rehashed per insertion while the hash table is resized. The table doubles, so rehashing ends long before it is full again. */
 const MOVED_PER_INSERT = 16;
+/** A table is halved when an eighth of it is in use. At this pace, that ends before the next halving is due. */
+const MOVED_PER_REMOVAL = 32;
+/** Smaller tables stay, because some fill and drain with every log entry. */
+const SHRINKING_SLOTS_MIN = 32_768;
 
 interface Slots {
   readonly hashes: Uint32Array;
@@ -101,6 +105,9 @@ export class AddressTable {
     const isThere = this.#old !== undefined && take(this.#old, hash, address / this.#grain);
     assert(isHere || isThere, "Only an inserted address may be removed");
     this.#size -= 1;
+    const { length } = this.#slots.addresses;
+    if (this.#old !== undefined) this.#move(MOVED_PER_REMOVAL);
+    else if (length >= SHRINKING_SLOTS_MIN && this.#size * 8 < length) this.#resize(length / 2);
   }
 
   /** Removes all addresses, and keeps the memory. */
@@ -119,11 +126,15 @@ export class AddressTable {
   }
 
   #grow(): void {
-    this.#old = this.#slots;
-    this.#moved = 0;
     // When most used slots are tombstones, rehashing into a table of the same size is enough.
     const isCrowded = this.#size * 2 > this.#slots.addresses.length;
-    this.#slots = newSlots(this.#slots.addresses.length * (isCrowded ? 2 : 1), this.#grain);
+    this.#resize(this.#slots.addresses.length * (isCrowded ? 2 : 1));
+  }
+
+  #resize(count: number): void {
+    this.#old = this.#slots;
+    this.#moved = 0;
+    this.#slots = newSlots(count, this.#grain);
     this.#used = 0;
     this.#move(MOVED_PER_INSERT);
   }
@@ -139,7 +150,9 @@ export class AddressTable {
       old.addresses[this.#moved] = REMOVED;
       this.#place(this.#slots, old.hashes[this.#moved] as number, address - 1);
     }
-    if (this.#moved === old.addresses.length) this.#old = undefined;
+    if (this.#moved < old.addresses.length) return;
+    this.#old = undefined;
+    this.#probeSlots = this.#slots;
   }
 }
 

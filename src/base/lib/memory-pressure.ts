@@ -31,8 +31,8 @@ export function collector(
   };
 }
 
-/** The file stays open, because a burst of connections may take all descriptors. */
-function privateBytesReader(): () => number {
+/** Returns a reader of the memory that the kernel cannot drop. The file stays open, because a burst of connections may take all descriptors. */
+export function privateBytesReader(): () => number {
   try {
     const [file, text] = [openSync("/proc/self/status", "r"), Buffer.alloc(2048)];
     return () => {

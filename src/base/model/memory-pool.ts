@@ -1,78 +1,69 @@
-// The one sum that admits the growth of a node's state. Owners count their bytes; each look adds them up, and tells every table
-// how far it may grow. Only the leader refuses or evicts by that. Requests and buffers get what the state leaves.
+// Admits the growth of a node's state. The pool is the memory less a margin, and less what the process is measured to take
+// beyond its owners' counts. Each `look` tells every table how far it may grow. Only the leader refuses or evicts by that.
+
+import { assert } from "../lib/assert.ts";
+import { type OwnerClass, POOLED, type PooledOwner } from "./memory-classes.ts";
 
 const MIB = 1 << 20;
-/** Reserves are measured in units: this part of the pool, up to `UNIT_BYTES_MAX`. */
-const UNIT_PART = 1 / 256;
+/** Reserves are given in units: this part of the memory, up to `UNIT_BYTES_MAX`. */
+const UNIT_PART = 1 / 512;
 const UNIT_BYTES_MAX = 2 * MIB;
-/** What ordinary growth leaves of the pool for the reserves of tables, and again for those of teams. */
+/** The pool is full when so many units are left. With teams it is twice as many. */
 const RESERVED_UNITS = 16;
-/** Tables that are full in normal use stop so far short, or nothing else could ever grow beside them. */
-const ROLLING = { short: 32 };
-/** What lives only as long as a client may go so far beyond, so that clients can come back to a full pool. */
-const PASSING = { beyond: 8 };
+/** What each table may have however full the pool is. The work of clients gets it on top of what it had then. */
+const OWN_UNITS: Readonly<Record<OwnerClass, number>> = { state: 0.5, evicting: 4, work: 8 };
+/**
+ * A delayed job is acknowledged already, and without room it holds up its partition. So tracked jobs go this far beyond a full
+ * pool. They outlive their leader, so they get nothing on top: each election would add to it.
+ */
+const JOBS = { table: "queue_messages", extraUnits: 24, ownUnits: 1 };
+const ownUnitsOf = (table: string, kind: OwnerClass): number =>
+  table === JOBS.table ? JOBS.ownUnits : OWN_UNITS[kind];
+/** Tables that are full in normal use leave so much free, or nothing else could ever grow beside them. */
+const CACHES_LEAVE_UNITS = 32;
+/** With less than this free, the process drops its compiled code. With still less, old idempotency keys give way. */
+const SHRINK_UNITS = 24;
+const GIVE_WAY_UNITS = 16;
+/** Beyond a quarter of the memory, keys leave so much free for timers, topics and jobs. */
+const KEYS_LEAVE_UNITS = 8;
+/** What the reserves of all teams keep of a table in a full pool, where that is not half a unit. */
+const TEAM_UNITS: Readonly<Record<string, number>> = {
+  key_bytes: 6,
+  schedule_bytes: 3,
+  // Each queue has room of its own.
+  queue_messages: 0,
+  // A reserve that shrank would have a team lose its dead jobs to those of another.
+  dead_jobs: Infinity,
+};
+
+/** The pool of a node whose process alone takes most of the memory. */
+const POOL_PART_MIN = 1 / 8;
 const FILLING_PART = 0.75;
 const BUFFER_PART = 1 / 8;
-/** The part of `workBytes` that stays for buffers and garbage, however large a request is. */
+/** The part of the margin that stays for buffers and garbage, however large a request is. */
 const GARBAGE_PART = 0.8;
-/** Each further owner has the runtime compile its code, and scatters the heap. That takes as much as its state, up to this part of the memory. */
-const CODE = { part: 1 / 32, bytesMax: 32 * MIB };
-
-/** How a shared table draws from the pool. */
-interface Draw {
-  readonly itemBytes: number;
-  /** The units that it may always have. */
-  readonly reserve?: number;
-  /** The units that the reserves of all teams have in a full pool; half of one by default. */
-  readonly teams?: number;
-  /** The units by which it stops before the pool is full. */
-  readonly short?: number;
-  /** The units that it may add to what it had then, whatever the others take. */
-  readonly beyond?: number;
-}
-
-/** The tables that draw from the pool, by the name of their shared limit. */
-export const DRAWS = {
-  key_bytes: { itemBytes: 1.25, teams: 4 },
-  schedule_bytes: { itemBytes: 1, teams: 2 },
-  // A first produce creates its topic.
-  topics: { itemBytes: 3000, reserve: 0.25 },
-  partitions: { itemBytes: 200, reserve: 0.25 },
-  // With the jobs that each queue can always track, which also serve as the reserve of its team.
-  queues: { itemBytes: 28_000 },
-  groups: { itemBytes: 100, reserve: 0.5 },
-  offset_metadata_bytes: { itemBytes: 1, reserve: 0.25 },
-  // A delayed job is acknowledged already, and without room it holds up its partition. So refusals come long before that.
-  queue_messages: { itemBytes: 100, reserve: 1, short: -24, teams: 0 },
-  cancel_marks: { itemBytes: 120, reserve: 0.25 },
-  hook_events: { itemBytes: 128, reserve: 1 },
-  transactional_ids: { itemBytes: 200, reserve: 0.25 },
-  transaction_ranges: { itemBytes: 48, reserve: 0.25 },
-  // A reserve that shrank would have a team lose its dead jobs to those of another.
-  dead_jobs: { itemBytes: 400, reserve: 4, teams: Infinity },
-  producers: { itemBytes: 160, reserve: 1 },
-  idempotency_keys: { itemBytes: 128, reserve: 4, ...ROLLING },
-  rocket_bytes: { itemBytes: 1, reserve: 2, ...ROLLING },
-  foreseen_messages: { itemBytes: 100, reserve: 0.5, ...ROLLING },
-  waiting_readers: { itemBytes: 10_240, ...PASSING },
-  member_bytes: { itemBytes: 2.25, ...PASSING },
-  transaction_bytes: { itemBytes: 1, ...PASSING },
-} as const satisfies Record<string, Draw>;
+/** What an HTTP thread takes under load, and the part of the free pool that all may take. */
+const THREAD_BYTES = 32 * MIB;
+const THREADS_PART = 1 / 4;
 
 /** How a node's memory is divided. */
 export interface PoolSize {
   /** The memory of the machine or container. */
   readonly limitBytes: number;
-  /** The most that the state may take. Infinity: nothing is refused for memory. */
-  readonly poolBytes: number;
-  /** What a full pool leaves to requests, buffers and background work. */
-  readonly workBytes: number;
+  /** The least that is set aside for the process, since state that a fresh node accepts must also fit a warm one. */
+  readonly processBytes: number;
+  /** What a full pool leaves to requests, queries, garbage and the kernel. */
+  readonly marginBytes: number;
+  /** False: nothing is refused or evicted for memory. */
+  readonly isEnforced: boolean;
 }
 
 /** What the pool reads of a table. */
 export interface PooledTable {
   /** Its name in refusals and metrics, such as `members` or `request_bytes`. */
   readonly name: string;
+  /** Whether it is full in normal use, as a cache is. That is then no problem to report. */
+  readonly isRolling?: boolean;
   /** The amount in use. It must take constant time. What `parts` leaves out, such as unapplied entries, counts for whoever asks. */
   total(): number;
   /** The memory of `total`, if large items can take the place of small ones. */
@@ -87,32 +78,76 @@ export interface Allowance {
   readonly unit: number;
   /** So much of it the reserves of all teams have at least. */
   readonly forTeams: number;
+  /** `max` never falls below about this. */
+  readonly least: number;
 }
 
-const UNLIMITED: PoolSize = { limitBytes: Infinity, poolBytes: Infinity, workBytes: 0 };
+interface Member extends Allowance, PooledOwner {
+  readonly table: PooledTable;
+  grantedBytes: number;
+}
+
+const UNLIMITED: PoolSize = {
+  limitBytes: Infinity,
+  processBytes: 0,
+  marginBytes: Infinity,
+  isEnforced: false,
+};
 
 /** The memory of one node's state. */
 export class MemoryPool {
   readonly size: PoolSize;
   /** The bytes of all owners at the last look. */
   usedBytes = 0;
+  /** What the process takes beyond its owners' counts, without passing garbage. */
+  measuredBytes = 0;
+  /** The bytes that old idempotency keys should free for the state. */
+  wantedBytes = 0;
   /** Whether tokens have scopes, whose reserves then lie in the pool. */
   hasTeams = false;
   readonly #unitBytes: number;
   readonly #owners = new Map<string, () => number>();
-  readonly #tables = new Map<
-    string,
-    Allowance & { table: PooledTable; draw: Draw; bytes: number }
-  >();
+  readonly #members = new Map<string, Member>();
+  #threadBytes = 0;
+  #hadRoom = true;
 
   constructor(size: PoolSize = UNLIMITED) {
     this.size = size;
-    this.#unitBytes = Math.min(UNIT_BYTES_MAX, Math.ceil(size.poolBytes * UNIT_PART));
+    this.#unitBytes = Math.min(UNIT_BYTES_MAX, Math.ceil(size.limitBytes * UNIT_PART));
+    const promisedUnits = POOLED.entries().reduce(
+      (sum, [table, { kind }]) => sum + ownUnitsOf(table, kind),
+      JOBS.extraUnits,
+    );
+    assert(
+      (promisedUnits - RESERVED_UNITS) * this.#unitBytes <= size.marginBytes,
+      "What tables may take beyond a full pool must fit into the margin",
+    );
+    assert(
+      size.limitBytes * POOL_PART_MIN > 2 * RESERVED_UNITS * this.#unitBytes,
+      "The smallest pool must have room beside its reserves",
+    );
   }
 
-  /** The use at which growth ends: the pool without its reserves. */
+  /** The use at which growth ends. */
   get fullBytes(): number {
-    return this.size.poolBytes - (this.hasTeams ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
+    const { isEnforced, limitBytes, marginBytes } = this.size;
+    if (!isEnforced) return Infinity;
+    const poolBytes = Math.max(
+      limitBytes - marginBytes - this.processBytes,
+      limitBytes * POOL_PART_MIN,
+    );
+    return Math.floor(poolBytes) - (this.hasTeams ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
+  }
+
+  /** What is set aside for the process now. */
+  get processBytes(): number {
+    return Math.max(this.measuredBytes, this.size.processBytes + this.#threadBytes);
+  }
+
+  /** Whether the pool is nearly full, and smaller than planned. */
+  get isCrowdedByProcess(): boolean {
+    const isNear = this.usedBytes + SHRINK_UNITS * this.#unitBytes > this.fullBytes;
+    return isNear && this.measuredBytes > this.size.processBytes + this.#threadBytes;
   }
 
   /** Whether it is time to tell the operator. */
@@ -125,18 +160,29 @@ export class MemoryPool {
     return this.usedBytes + this.#unitBytes >= this.fullBytes;
   }
 
-  /** What the state leaves to requests, buffers and background work. */
+  /** What the state leaves to requests, buffers and background work. They may borrow the room for warming up. */
   get #spareBytes(): number {
-    return this.size.workBytes + Math.max(0, this.size.poolBytes - this.usedBytes);
+    const { isEnforced, limitBytes, marginBytes } = this.size;
+    if (!isEnforced) return Infinity;
+    return Math.max(marginBytes, limitBytes - this.measuredBytes - this.usedBytes);
   }
 
   /** The most that all requests in flight may take of that. */
   requestBytes(): number {
-    return this.#spareBytes - this.size.workBytes * GARBAGE_PART;
+    const { isEnforced, marginBytes } = this.size;
+    return isEnforced ? this.#spareBytes - marginBytes * GARBAGE_PART : Infinity;
   }
 
   /** The most that one buffer or cache may take of that. */
   readonly bufferBytes = (): number => Math.floor(this.#spareBytes * BUFFER_PART);
+
+  /** Sets memory aside for as many of the wanted HTTP threads as there is room for, and returns their number. */
+  admitThreads(wanted: number): number {
+    const roomBytes = Math.max(0, this.fullBytes - this.usedBytes) * THREADS_PART;
+    const count = Math.min(wanted, Math.floor(roomBytes / THREAD_BYTES));
+    this.#threadBytes = count * THREAD_BYTES;
+    return count;
+  }
 
   /** Adds owners, each with a cheap count of its bytes. They replace earlier ones of their names. */
   count(owners: Readonly<Record<string, () => number>>): void {
@@ -146,48 +192,61 @@ export class MemoryPool {
   /** The bytes of each owner now, the largest first. */
   owners(): (readonly [owner: string, bytes: number])[] {
     const owners = Array.from(this.#owners, ([name, bytes]) => [name, bytes()] as const);
-    owners.push(["code", this.#measure().code]);
+    // Dashboards of 0.7.0 may select this series. Code is part of `measuredBytes`.
+    owners.push(["code", 0]);
     return owners.sort(([, one], [, other]) => other - one);
-  }
-
-  #measure(): { readonly state: number; readonly code: number } {
-    const each = Math.min(CODE.bytesMax, this.size.limitBytes * CODE.part);
-    let [state, code] = [0, -each];
-    for (const count of this.#owners.values()) {
-      const bytes = count();
-      state += bytes;
-      code += Math.min(Math.max(0, bytes), each);
-    }
-    return { state, code: Math.max(0, code) };
   }
 
   /** The allowance of a table, which each look updates. It has no end for a table that does not draw from the pool. */
   allowanceOf(table: PooledTable): Readonly<Allowance> {
-    const draw: Draw | undefined = Reflect.get(DRAWS, table.name);
-    if (draw === undefined) return { max: Infinity, unit: 0, forTeams: 0 };
-    const unit = this.#unitBytes / draw.itemBytes;
-    const forTeams = unit * (draw.teams ?? 0.5);
-    const allowance = { max: Infinity, unit, forTeams, table, draw, bytes: 0 };
-    this.#tables.set(table.name, allowance);
-    return allowance;
+    const owner = POOLED.get(table.name);
+    if (owner === undefined) return { max: Infinity, unit: 0, forTeams: 0, least: 0 };
+    const unit = this.#unitBytes / owner.itemBytes;
+    const forTeams = unit * (TEAM_UNITS[table.name] ?? 0.5);
+    const least = unit * ownUnitsOf(table.name, owner.kind);
+    const member = { max: Infinity, unit, forTeams, least, ...owner, table, grantedBytes: 0 };
+    this.#members.set(table.name, member);
+    return member;
   }
 
   /** @param isNewLeader Whether another node has admitted what the tables have. They may then keep it. */
   look(isNewLeader = false): void {
-    const hadRoom = this.usedBytes < this.fullBytes;
-    const { state, code } = this.#measure();
-    this.usedBytes = state + code;
-    const [free, unit] = [this.fullBytes - this.usedBytes, this.#unitBytes];
-    for (const one of this.#tables.values()) {
-      const { itemBytes, reserve = 0, short = 0, beyond = 0 } = one.draw;
-      const total = one.table.total();
-      const has = (total > 0 && one.table.bytes?.()) || total * itemBytes;
-      const room = free - short * unit;
-      // Without room, an allowance stays. So a table can replace what it loses, and evicts nothing for another owner.
-      if (room > 0 || isNewLeader) one.bytes = has + Math.max(0, room);
-      else if (hadRoom) one.bytes = Math.min(one.bytes, has + Math.max(0, free));
-      const more = Math.max(one.bytes + beyond * unit, reserve * unit) - has;
-      one.max = total + Math.ceil(more / (total > 0 ? has / total : itemBytes));
-    }
+    let usedBytes = 0;
+    for (const count of this.#owners.values()) usedBytes += count();
+    this.usedBytes = usedBytes;
+    const freeBytes = this.fullBytes - usedBytes;
+    for (const member of this.#members.values()) this.#grant(member, freeBytes, isNewLeader);
+    this.#hadRoom = freeBytes > 0;
+    this.wantedBytes = Math.max(0, GIVE_WAY_UNITS * this.#unitBytes - freeBytes);
+  }
+
+  #grant(member: Member, freeBytes: number, isNewLeader: boolean): void {
+    const { table, kind, itemBytes } = member;
+    const total = table.total();
+    const hasBytes = (total > 0 && table.bytes?.()) || total * itemBytes;
+    const roomBytes = this.#roomOf(member, total, freeBytes);
+    // Without room, a grant stays. So a table can replace what it loses, and evicts nothing for another owner.
+    if (roomBytes > 0 || isNewLeader) member.grantedBytes = hasBytes + Math.max(0, roomBytes);
+    else if (table.name === "idempotency_keys" && this.wantedBytes > 0)
+      member.grantedBytes = Math.min(member.grantedBytes, hasBytes);
+    else if (this.#hadRoom)
+      member.grantedBytes = Math.min(member.grantedBytes, hasBytes + Math.max(0, freeBytes));
+    const ownBytes = member.least * itemBytes;
+    const isOnTop = kind === "work" && table.name !== JOBS.table;
+    const maxBytes = isOnTop
+      ? member.grantedBytes + ownBytes
+      : Math.max(member.grantedBytes, ownBytes);
+    member.max =
+      total + Math.ceil((maxBytes - hasBytes) / (total > 0 ? hasBytes / total : itemBytes));
+  }
+
+  /** How much of the free bytes a table may take. */
+  #roomOf({ table, kind, itemBytes }: Member, total: number, freeBytes: number): number {
+    const unitBytes = this.#unitBytes;
+    if (kind === "evicting" && table.isRolling) return freeBytes - CACHES_LEAVE_UNITS * unitBytes;
+    if (table.name === JOBS.table) return freeBytes + JOBS.extraUnits * unitBytes;
+    if (table.name !== "key_bytes") return freeBytes;
+    const toQuarterBytes = (this.size.limitBytes / 4 - total) * itemBytes;
+    return Math.max(freeBytes - KEYS_LEAVE_UNITS * unitBytes, Math.min(freeBytes, toQuarterBytes));
   }
 }

@@ -23,7 +23,7 @@ export function usesOf(limit: SharedLimit): readonly ScopeUse[] {
 }
 
 /** A table of bytes refuses before its last byte is used. */
-const FULL_PART = 0.95;
+export const FULL_PART = 0.95;
 
 /** Whether a table is nearly full, although that is not usual for it. Full memory counts once the table has refused. */
 export const isFull = ({ table, max, refusals }: SharedLimit): boolean =>

@@ -28,8 +28,6 @@ export interface SharedTable extends PooledTable {
   readonly max: number;
   /** The setting that changes `max`, if there is one. */
   readonly setting?: string;
-  /** Whether it is full in normal use, as a cache is. That is then no problem to report. */
-  readonly isRolling?: boolean;
   /** The part of `total` that the table frees before it refuses. */
   reclaimable?(): number;
   /** The amounts in use, each with a scope. Read only when the table is nearly full, and for metrics. */

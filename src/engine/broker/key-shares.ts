@@ -19,6 +19,9 @@ export class KeyShares implements KeyGuard {
   readonly #shares: Shares;
   /** Position of the next idempotency key to check for early eviction. */
   #cursor: KeyCursor = { number: 0, address: 0 };
+  readonly #firstYoung: KeyCursor = { number: 0, address: 0 };
+  /** Its weight is the number of renewed keys in unapplied entries. */
+  readonly #renewals: Pending<undefined>;
   readonly #outcome = newRemembered();
   /** Its weight is the number of keys in unapplied entries, each of which will evict one. Counted only with scopes. */
   readonly #underWay: Pending<undefined>;
@@ -35,6 +38,7 @@ export class KeyShares implements KeyGuard {
     this.#tuning = tuning;
     this.#shares = shares;
     this.#underWay = replica.leadership.pending();
+    this.#renewals = replica.leadership.pending();
     this.#proposed = replica.leadership.pending();
     replica.leadership.onEnd(() => {
       this.#nextMax = undefined;
@@ -58,19 +62,68 @@ export class KeyShares implements KeyGuard {
   tick(): void {
     const { gate, settings, writes } = this.#replica;
     const mayPropose = this.#proposed.size === 0 && gate.refusal === undefined;
-    if (mayPropose) this.#nextMax = this.#fittingMax();
+    const allowed = mayPropose ? this.#allowed() : 0;
+    if (mayPropose) this.#nextMax = this.#fittingMax(allowed);
     // The keys that a lower limit would evict too early are renewed before it.
     const isProtected = this.#protect(this.#tuning.leavingKeysPerLookMax);
-    if (!mayPropose || !isProtected || this.#nextMax === undefined) return;
-    const wanted = { ...settings.wanted, idempotencyKeysMax: this.#nextMax };
+    if (!mayPropose || !isProtected) return;
+    this.#evictSurplus();
+    if (this.#nextMax === undefined) return;
+    // Renewed keys must not push out young ones in place of those that give way, and `#evictSurplus` may renew one more.
+    const least =
+      allowed < this.#limit.allowance.max ? this.#youngCount + this.#renewals.weight + 1 : 0;
+    const idempotencyKeysMax = Math.min(
+      Math.max(this.#nextMax, least),
+      settings.wanted.idempotencyKeysMax,
+    );
+    const wanted = { ...settings.wanted, idempotencyKeysMax };
     this.#proposed.set("", true, writes.propose([{ kind: "settings", ...wanted }]));
   }
 
+  /** A lower limit evicts only when the next key is applied. If state waits for the room, a copy of the oldest key is that key. */
+  #evictSurplus(): void {
+    const { log, state } = this.#replica;
+    const isDue = this.#shares.pool.wantedBytes > 0 && state.keys.size > state.idempotencyKeysMax;
+    if (!isDue || this.#renewals.size > 0 || log.isFull) return;
+    const key = state.keys.pass({ number: 0, address: 0 }, 1, this.#outcome);
+    if (key !== undefined) this.#renew(key);
+  }
+
+  /** Logs a key again, with the `#outcome` that was just read. */
+  #renew(key: Uint8Array): void {
+    const { batcher, writes } = this.#replica;
+    const outcome = this.#outcome;
+    writes.together(rememberedBytes(key) + outcome.detail.length, () =>
+      batcher.addCommand((writer) => putRemembered(writer, outcome, key)),
+    );
+    this.keyAdded();
+    this.#renewals.set("", undefined, writes.openIndex, 1);
+    this.renewed += 1;
+  }
+
+  /** How many keys the memory allows. When the state needs room, the old ones give way. */
+  #allowed(): number {
+    const { max, least } = this.#limit.allowance;
+    const { wantedBytes } = this.#shares.pool;
+    const { state, time } = this.#replica;
+    const { keys } = state;
+    if (wantedBytes === 0 || keys.size <= least) return Math.max(1, max);
+    const { leavingKeysPerLookMax, youngKeysMs } = this.#tuning;
+    keys.passUpTo(this.#firstYoung, time.now() - youngKeysMs, leavingKeysPerLookMax);
+    const fitting = keys.size * (1 - wantedBytes / keys.usedBytes);
+    return Math.max(1, Math.min(max, Math.ceil(Math.max(fitting, least, this.#youngCount + 1))));
+  }
+
+  /** The number of keys that are not known to be old. */
+  get #youngCount(): number {
+    const { keys } = this.#replica.state;
+    return keys.size - Math.max(0, this.#firstYoung.number - keys.dropped);
+  }
+
   /** Undefined if the applied limit will do. A small difference is not worth a log entry. */
-  #fittingMax(): number | undefined {
+  #fittingMax(allowed: number): number | undefined {
     const { state, settings } = this.#replica;
     const [applied, configured] = [state.idempotencyKeysMax, settings.wanted.idempotencyKeysMax];
-    const allowed = Math.max(1, this.#limit.allowance.max);
     const step = allowed / this.#tuning.leavingKeysShare / 4;
     if (allowed >= configured) return applied < configured ? configured : undefined;
     const isNear = state.keys.size + step >= Math.min(allowed, applied);
@@ -125,11 +178,7 @@ export class KeyShares implements KeyGuard {
       if (keys.sizeOf(outcome.topicId) >= share && !owners?.isReserved(key, outcome)) continue;
       // An earlier leader may have renewed it.
       if (owners !== undefined && keys.hasCopyFrom(this.#cursor, key, outcome)) continue;
-      replica.writes.together(rememberedBytes(key) + outcome.detail.length, () =>
-        replica.batcher.addCommand((writer) => putRemembered(writer, outcome, key)),
-      );
-      this.keyAdded();
-      this.renewed += 1;
+      this.#renew(key);
       left -= tuning.looksPerRenewal - 1;
     }
     return false;

@@ -1,6 +1,7 @@
 // Tells the memory pool who owns the bytes of a broker's state.
 
-import { DRAWS, type MemoryPool } from "../../base/model/memory-pool.ts";
+import { STATE } from "../../base/model/memory-classes.ts";
+import type { MemoryPool } from "../../base/model/memory-pool.ts";
 import type { Replica } from "../replica/mod.ts";
 
 type Counted = { readonly bytes: number };
@@ -31,13 +32,12 @@ function ownersOf(broker: Owners): Readonly<Record<string, () => number>> {
       state.groupRows.memoryBytes +
       broker.kafkaGroups.counts().bytes +
       broker.newReaders.memoryBytes,
-    queues: () => broker.queues.memoryBytes + state.queues.size * DRAWS.queues.itemBytes,
+    queues: () => broker.queues.memoryBytes + state.queues.size * STATE.queues,
     schedules: () => state.schedules.memoryBytes,
     producers: () => broker.sequences.memoryBytes,
     transactions: () => broker.kafkaTransactions.counts().bytes,
     hooks: () => broker.hooks.usage.bytes,
-    topics: () =>
-      state.topicCount * DRAWS.topics.itemBytes + state.partitionCount * DRAWS.partitions.itemBytes,
+    topics: () => state.topicCount * STATE.topics + state.partitionCount * STATE.partitions,
     topic_settings: () => state.keyed.memoryBytes,
     rocket: () => broker.rocket.counts.bytes,
   };

@@ -37,6 +37,8 @@ export interface BrokerTuning {
   readonly leavingKeysShare: number;
   /** Maximum number of idempotency keys that the leader checks per timer tick for early eviction. Checking that many takes a millisecond. */
   readonly leavingKeysPerLookMax: number;
+  /** Idempotency keys of less than this age never give way to other state. */
+  readonly youngKeysMs: number;
   /** How many key checks one rewrite of an idempotency key to the log counts as, in the work limit per timer tick. At least 1. */
   readonly looksPerRenewal: number;
 
@@ -281,6 +283,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
 
   leavingKeysShare: 16,
   leavingKeysPerLookMax: 20_000,
+  youngKeysMs: 3_600_000,
   looksPerRenewal: 20,
 
   groupRoundMs: 60_000,

@@ -57,8 +57,6 @@ export class KvState {
   /** Last log index included in the snapshot loaded from disk. For keys changed up to that index, the exact index of the change is unknown. */
   foldedIndex = 0;
   readonly #empty = new Set<Namespace>();
-  /** Number of applied puts and deletions. */
-  changes = 0;
   /** Number of keys with a value, in all namespaces. */
   liveCount = 0;
   /** Total bytes of keys and values, in all namespaces. */
@@ -234,7 +232,6 @@ export class KvState {
     if (!isRenewal && (reader.cas !== before.cas + 1 || !(reader.isPut || before.isLive)))
       this.irregularChanges += 1;
     if (reader.isExpired) this.expiredCount += 1;
-    this.changes += 1;
     this.#change(namespace, reader, known);
     namespace.changedIndex = index;
     return namespace;

@@ -22,6 +22,8 @@ const SLOT_BYTES = 48;
 const ADDRESS_GRAIN = 16;
 /** Memory of an entry in a map of numbers. */
 const SPAN_OVERHEAD_BYTES = 48;
+/** A job's place in a heap of its queue, which doubles. An estimate, since a sum would visit every queue at each tick. */
+const HEAP_OVERHEAD_BYTES = 24;
 /** The null value for the memory address of a job. */
 export const NONE = -1;
 /** The heap position of a job that is in no heap: it is not the first of its chain. */
@@ -45,10 +47,15 @@ export class JobTable {
     this.#arena = new SlotArena({ pageBytes, sharedSlotBytesMax: pageBytes });
   }
 
-  /** Bytes of memory that the tracked jobs of all work queues take, without the queues' heaps. */
+  /** Bytes of memory that the tracked jobs of all work queues take. */
   get memoryBytes(): number {
     const indexBytes = this.#byOffset.bytes + this.#lastOfKey.bytes;
-    return this.#arena.pageBytes + indexBytes + this.#spans.size * SPAN_OVERHEAD_BYTES;
+    return (
+      this.#arena.pageBytes +
+      indexBytes +
+      this.size * HEAP_OVERHEAD_BYTES +
+      this.#spans.size * SPAN_OVERHEAD_BYTES
+    );
   }
 
   /** Records a job's position in one of its work queue's heaps. */

@@ -45,6 +45,8 @@ export class KeyWindow {
   readonly #scopes = new Map<number, { size: number; tagMax: number }>();
   /** Number of idempotency keys that were ever evicted from the window. */
   #dropped = 0;
+  /** The highest tag of an evicted key. Renewed keys keep their tags, so the oldest key may have a lower one. */
+  droppedTagMax = 0;
 
   constructor({ keyPageBytes }: Pick<TopicsTuning, "keyPageBytes">) {
     this.#pageBytes = keyPageBytes;
@@ -247,22 +249,39 @@ export class KeyWindow {
    * the key is not among the `max` oldest keys. The returned bytes are valid until the window changes.
    */
   pass(cursor: KeyCursor, max: number, into: Remembered): Uint8Array | undefined {
-    if (cursor.number < this.#dropped || cursor.address < this.#head) {
-      cursor.number = this.#dropped;
-      cursor.address = this.#head;
-    }
-    const place = cursor.number - this.#dropped;
-    if (place >= Math.min(max, this.size)) return undefined;
-    if (this.#at(cursor.address) >= this.#page(cursor.address).end)
-      cursor.address += this.#pageBytes - this.#at(cursor.address);
+    if (!this.#seek(cursor, max)) return undefined;
     const { address } = cursor;
     const { bytes, view } = this.#page(address);
     const at = this.#at(address);
     this.#read(address, into);
-    cursor.number += 1;
-    cursor.address += align8(this.#size(view, at));
+    this.#advance(cursor);
     const keyStart = at + FIXED_BYTES;
     return bytes.subarray(keyStart, keyStart + view.getUint16(at + 4, true));
+  }
+
+  /** Advances a cursor to the first key whose tag is above `tag`, but by at most `max` keys. */
+  passUpTo(cursor: KeyCursor, tag: number, max: number): void {
+    for (let left = max; left > 0; left--) {
+      if (!this.#seek(cursor, Infinity) || this.#tagAt(cursor.address) > tag) return;
+      this.#advance(cursor);
+    }
+  }
+
+  /** Moves a cursor over evicted keys and the end of a page. Returns whether it is then at one of the `max` oldest keys. */
+  #seek(cursor: KeyCursor, max: number): boolean {
+    if (cursor.number < this.#dropped || cursor.address < this.#head) {
+      cursor.number = this.#dropped;
+      cursor.address = this.#head;
+    }
+    if (cursor.number - this.#dropped >= Math.min(max, this.size)) return false;
+    if (this.#at(cursor.address) >= this.#page(cursor.address).end)
+      cursor.address += this.#pageBytes - this.#at(cursor.address);
+    return true;
+  }
+
+  #advance(cursor: KeyCursor): void {
+    cursor.number += 1;
+    cursor.address += align8(this.#size(this.#page(cursor.address).view, this.#at(cursor.address)));
   }
 
   /** Evicts the oldest idempotency key. */
@@ -272,6 +291,7 @@ export class KeyWindow {
     const at = this.#at(this.#head);
     this.#table.remove(page.view.getUint32(at, true), this.#head);
     this.#dropped += 1;
+    this.droppedTagMax = Math.max(this.droppedTagMax, page.view.getFloat64(at + 24, true));
     const topicId = page.view.getUint32(at + 8, true);
     const scope = this.#scopes.get(topicId);
     if (scope !== undefined && scope.size > 1) scope.size -= 1;

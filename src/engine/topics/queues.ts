@@ -153,9 +153,7 @@ export class QueueTable {
 
   /** Bytes of memory that the unsettled jobs of all work queues take. */
   get memoryBytes(): number {
-    let bytes = this.#table.memoryBytes + this.deadBytes;
-    for (const { tracked } of this.#byId.values()) bytes += tracked.heapBytes;
-    return bytes + MARK_OVERHEAD_BYTES * this.cancelMarkCount;
+    return this.#table.memoryBytes + this.deadBytes + MARK_OVERHEAD_BYTES * this.cancelMarkCount;
   }
 
   get deadBytes(): number {

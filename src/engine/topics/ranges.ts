@@ -25,10 +25,6 @@ export class Ranges {
     this.#transactions = transactions;
   }
 
-  get memoryBytes(): number {
-    return this.#rows.byteLength + 8 * this.#abortedSums.length;
-  }
-
   /** The first offset of the oldest open transaction; `Infinity` without one. */
   get openFrom(): number {
     let first = Infinity;

@@ -45,8 +45,6 @@ export class ScheduleTable {
   size = 0;
   /** The sum of `scheduleBytes`. */
   bytes = 0;
-  /** Number of applied commands. */
-  changes = 0;
   readonly #byTopic = new Map<number, OfTopic>();
   readonly #arena: SlotArena;
   /** The addresses of the fired timers in their long form, about in the order of their firings. */
@@ -138,7 +136,6 @@ export class ScheduleTable {
   /** Sets or removes a schedule. */
   apply(command: KeyedCommand): void {
     const { topicId, key: name } = command;
-    this.changes += 1;
     const topic = this.#byTopic.get(topicId) ?? this.#add(topicId);
     const earlier = topic.names.find(this.#comparing(name));
     if (earlier >= 0) this.#release(topic, earlier);

@@ -53,11 +53,6 @@ export class TrackedJobs {
     return [this.#waiting, this.#due, ...this.#fresh.values(), this.#hidden, this.#leased];
   }
 
-  /** Bytes of memory that the queue's heaps take. */
-  get heapBytes(): number {
-    return this.#heaps.reduce((sum, { bytes }) => sum + bytes, 0);
-  }
-
   /** Finds a tracked job; undefined if there is none, or if the queue was deleted. */
   find(partition: number, offset: number): TrackedJob | undefined {
     const address = this.#isDeleted ? NONE : this.#table.find(this.#queueId, partition, offset);

@@ -5,6 +5,7 @@ import { assert } from "../../base/lib/assert.ts";
 import { getU64, viewOf } from "../../base/lib/bytes.ts";
 import { PrintSum } from "../../base/lib/checksum.ts";
 import { KEYED_TABLE, type KeyedCommand } from "../../base/model/keyed-commands.ts";
+import { STATE } from "../../base/model/memory-classes.ts";
 import {
   decodePosition,
   decodeRange,
@@ -97,10 +98,7 @@ export class TransactionTable {
 
   /** Memory of the ranges. */
   get memoryBytes(): number {
-    let bytes = 0;
-    for (const { ranges } of this.#topics)
-      for (const one of ranges.values()) bytes += one.memoryBytes;
-    return bytes;
+    return this.rangeCount * STATE.transaction_ranges;
   }
 
   /** Whether there is no transaction and no range. */

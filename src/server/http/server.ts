@@ -67,6 +67,7 @@ export class HttpServer implements NodeListener {
   readonly #threads: HttpThreads | undefined;
   /** Set once the HTTP threads begin to start. Resolves when their newest servers get all new connections; the next renewal waits for that. */
   #takeover: Promise<unknown> | undefined;
+  #lackedRoom = false;
   readonly #findListener: (port: number) => ListenerPort | undefined;
   #listener: ListenerPort | undefined;
   #connections: ConnectionLimit | undefined;
@@ -209,12 +210,17 @@ export class HttpServer implements NodeListener {
   #startThreads(): Promise<unknown> {
     // The hand-over is tried only once, and a tick may come before the server listens.
     const isListening = this.#server !== undefined && !this.#services.lifecycle.isStopping;
-    if (this.#threads !== undefined && isListening)
-      this.#takeover ??= this.#handOver(this.#threads);
+    if (this.#threads !== undefined && isListening && this.#takeover === undefined) {
+      const count = this.#services.shares.pool.admitThreads(this.#config.httpThreads);
+      if (count > 0) this.#takeover = this.#handOver(this.#threads, count);
+      else if (!this.#lackedRoom)
+        this.#logger.warn("no_http_threads", { message: "The memory has no room for one" });
+      this.#lackedRoom = count === 0;
+    }
     return this.#takeover ?? Promise.resolve();
   }
 
-  async #handOver(threads: HttpThreads): Promise<void> {
+  async #handOver(threads: HttpThreads, count: number): Promise<void> {
     const [app, services, server, listener] = [
       this.#app,
       this.#services,
@@ -226,13 +232,14 @@ export class HttpServer implements NodeListener {
       this.#logger.warn("no_http_threads", {
         message: "This system does not let several sockets share a port",
       });
+      services.shares.pool.admitThreads(0);
       return;
     }
     this.#letGo();
     const answer = (request: Request) => app.fetch(request);
     const sendContinue = (address: string, port: number) => listener.sendContinue(address, port);
     const place = { port: server.port, isShared: true, tls: this.#tls };
-    await threads.start({ services, answer, sendContinue }, place, (error) => {
+    await threads.start(count, { services, answer, sendContinue }, place, (error) => {
       // An HTTP thread has died. The node cannot serve without it, so stop the process.
       if (!this.#services.lifecycle.isStopping) throw error;
     });

@@ -28,6 +28,7 @@ import cluster from "../../../docs/operating/cluster.md" with { type: "text" };
 import deploy from "../../../docs/operating/deploy.md" with { type: "text" };
 import kubernetes from "../../../docs/operating/kubernetes.md" with { type: "text" };
 import logins from "../../../docs/operating/logins.md" with { type: "text" };
+import memory from "../../../docs/operating/memory.md" with { type: "text" };
 import monitoring from "../../../docs/operating/monitoring.md" with { type: "text" };
 import prove from "../../../docs/operating/prove.md" with { type: "text" };
 import recovery from "../../../docs/operating/recovery.md" with { type: "text" };
@@ -113,6 +114,7 @@ export const MANUAL: readonly Page[] = [
   entry("operating/security", "Security", security, "access-rules"),
   entry("operating/logins", "Logins", logins, "access-rules"),
   entry("operating/sizing", "Sizing", sizing, "storage"),
+  entry("operating/memory", "Memory", memory, "alerts"),
   entry("operating/space", "Disk usage", space, "storage"),
   entry("operating/monitoring", "Monitoring", monitoring, "alerts"),
   entry("operating/backup", "Backup", backup, "storage"),

@@ -40,6 +40,11 @@ export function shareMetrics(shares: Shares): Metric[] {
       "The memory of the state at which its growth ends.",
       () => shares.pool.fullBytes,
     ),
+    gauge(
+      "ayder_memory_process_bytes",
+      "What the process takes beyond the pool and requests.",
+      () => shares.pool.measuredBytes,
+    ),
     gauges("ayder_memory_pool_used_bytes", "What an owner has of the memory pool.", () =>
       shares.pool.owners().map(([owner, value]) => ({ value, labels: { owner } })),
     ),

@@ -1,8 +1,10 @@
 // The problems of a node's memory pool.
 
 import type { MemoryPool } from "../../base/model/memory-pool.ts";
+import { FULL_PART } from "../../base/model/share-usage.ts";
 import type { Problem } from "../../base/model/vitals.ts";
-import { problem, size } from "./problems.ts";
+import type { Broker } from "../../engine/broker/mod.ts";
+import { counted, duration, problem, size } from "./problems.ts";
 
 /** What lowers the owners that nobody can delete. */
 const SETTINGS: Readonly<Record<string, string>> = {
@@ -38,6 +40,18 @@ export function* problemsOfMemory(
     .map(([owner, bytes]) => `${owner} ${size(bytes)}${SETTINGS[owner] ?? ""}`)
     .join(", ");
   const effect = `${isFull ? "It is full, so" : "Once it is full,"} new keys, timers and topics are refused, and new dead jobs and idempotency keys evict old ones`;
-  const message = `The memory pool of ${node} holds ${size(usedBytes)} of ${size(fullBytes)}: ${owners}. ${effect}.`;
+  const message = `The memory pool of ${node} holds ${size(usedBytes)} of ${size(fullBytes)}: ${owners}. The process is given another ${size(pool.processBytes)}. ${effect}.`;
   yield problem(isFull ? "memory_full" : "memory_filling", { node }, message);
+}
+
+/** The problem of a leader whose memory holds fewer idempotency keys than its settings ask for. */
+export function* problemsOfIdempotency(node: string, broker: Broker): Iterable<Problem> {
+  const { isLeading, settings, state } = broker.replica;
+  const { idempotencyKeysMax, idempotencyTtlMs, keys } = state;
+  const isLowered = idempotencyKeysMax < settings.wanted.idempotencyKeysMax;
+  if (!isLeading || !isLowered || keys.size < FULL_PART * idempotencyKeysMax) return;
+  const windowMs = broker.now() - (keys.droppedTagMax || keys.oldestTag);
+  if (windowMs >= idempotencyTtlMs) return;
+  const message = `The memory of ${node} has room for ${counted(idempotencyKeysMax, "idempotency key")}. They cover the last ${duration(windowMs)} instead of ${duration(idempotencyTtlMs)}, so a later retry can be stored twice.`;
+  yield problem("idempotency_window_short", { node }, message);
 }

@@ -15,7 +15,7 @@ import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
 import { problemsOfHooks } from "./hook-problems.ts";
 import { problemsOfListeners } from "./listener-problems.ts";
-import { problemsOfMemory } from "./memory-problems.ts";
+import { problemsOfIdempotency, problemsOfMemory } from "./memory-problems.ts";
 import {
   problem,
   problemsOfClock,
@@ -23,11 +23,11 @@ import {
   problemsOfIssuer,
   problemsOfMembers,
   problemsOfNode,
-  problemsOfShares,
   worstFirst,
 } from "./problems.ts";
 import { QueueHistory } from "./queue-history.ts";
 import { Rounds } from "./rounds.ts";
+import { TableWatch } from "./table-problems.ts";
 
 /** Milliseconds between two reports: after each round, but at least this often. */
 const REPORT_MS_MAX = 1500;
@@ -64,6 +64,7 @@ export class Monitor {
   readonly queueHistory = new QueueHistory();
   readonly #sources: MonitorSources;
   readonly #access: AccessWatch | undefined;
+  readonly #tables = new TableWatch();
   #survey: Survey | undefined;
   /** Undefined while the node is not ready: a replay of the log would look like a flood of writes. */
   #rounds: Rounds | undefined;
@@ -231,7 +232,8 @@ export class Monitor {
           survey.broker.shares.pool,
           this.resourcesOf(survey.leaderId ?? "")?.memoryBytesMax,
         ),
-        ...problemsOfShares(node, survey.broker.shares),
+        ...problemsOfIdempotency(node, survey.broker),
+        ...this.#tables.problemsOf(node, survey.broker, atMs),
         ...problemsOfDuplicates(node, survey.broker),
         ...problemsOfClock(node, survey.broker),
         ...problemsOfListeners(node, survey.broker),

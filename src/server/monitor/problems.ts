@@ -1,8 +1,5 @@
 // The kinds of problems, and those that a node finds in itself and in the members of its cluster.
 
-import { shownScope } from "../../base/model/scopes.ts";
-import { isFull, usesOf } from "../../base/model/share-usage.ts";
-import type { Shares } from "../../base/model/shares.ts";
 import type { MemberView, Problem, Resources } from "../../base/model/vitals.ts";
 import type { Broker } from "../../engine/broker/mod.ts";
 
@@ -19,10 +16,11 @@ export const KINDS = {
   disk_too_small: ["critical", "operating/recovery#a-node-has-no-room-to-catch-up"],
   disk_short: ["warning", "operating/space#how-much-space-a-node-needs"],
   disk_slow: ["warning", "operating/cluster#which-disks-suffice"],
-  memory_short: ["warning", "operating/deploy#memory"],
-  memory_filling: ["warning", "operating/deploy#memory"],
-  memory_full: ["critical", "operating/deploy#memory"],
-  memory_below_leader: ["warning", "operating/deploy#memory"],
+  memory_short: ["warning", "operating/memory#out-of-memory"],
+  memory_filling: ["warning", "operating/memory#when-the-pool-is-full"],
+  memory_full: ["critical", "operating/memory#when-the-pool-is-full"],
+  memory_below_leader: ["warning", "operating/memory#set-the-memory-limit"],
+  idempotency_window_short: ["warning", "operating/memory#idempotency-keys"],
   keys_over_budget: ["warning", "concepts/keys#limits"],
   table_full: ["warning", "operating/monitoring#shared-limits"],
   listener_missing: ["warning", "concepts/kafka#several-listeners"],
@@ -86,6 +84,13 @@ export const counted = (count: number, one: string, many = `${one}s`): string =>
 /** A size in MiB or GiB. */
 export const size = (bytes: number): string =>
   bytes < 2 ** 30 ? `${Math.round(bytes / 2 ** 20)} MiB` : `${(bytes / 2 ** 30).toFixed(1)} GiB`;
+
+/** A time in seconds, minutes or hours. */
+export function duration(ms: number): string {
+  if (ms < 120_000) return counted(Math.ceil(ms / 1000), "second");
+  if (ms < 7_200_000) return counted(Math.floor(ms / 60_000), "minute");
+  return counted(Math.floor(ms / 3_600_000), "hour");
+}
 
 /** What a node knows of itself. */
 export interface NodeFacts extends Resources {
@@ -161,19 +166,6 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
       { node },
       `A certificate of ${node} expires within ${left}.`,
     );
-  }
-}
-
-/** The shared tables that are full on a node. */
-export function* problemsOfShares(node: string, shares: Shares): Iterable<Problem> {
-  for (const limit of shares.limits()) {
-    const most = isFull(limit) ? usesOf(limit)[0] : undefined;
-    if (most === undefined) continue;
-    const { name, max, setting } = limit.table;
-    const scope = shownScope(most.scope);
-    const part = `${Math.round((100 * most.used) / max)}% of its limit${setting ? ` (${setting})` : ""}`;
-    const message = `The shared table ${name} is full on ${node}. The scope ${scope} has most: ${part}.`;
-    yield problem("table_full", { node, scope }, message);
   }
 }
 

@@ -2,9 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { send } from "../../../bench/growth/subject.ts";
-import { mibByOwner, startLimited } from "../../../bench/memory/limited.ts";
+import { startLimited } from "../../../bench/memory/limited.ts";
 import { OWNERS } from "../../../bench/memory/owners.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
+import { metrics } from "../../support/process/node-client.ts";
 
 const start = (dataDir: string) =>
   startLimited(256, {
@@ -23,8 +24,12 @@ test("a node with a full pool stays within 256 MiB, and so does its next start",
     for (let round = 0; (await OWNERS["keys"]!.add(node, -1 - round)) > 0; round++)
       for (const owner of Object.values(owners)) await owner.add(node, round);
     expect(node.peak.mib).toBeWithin(150, 256);
-    // What no owner counts fits into the runtime's 72 MiB and the 52 for work.
-    expect((await mibByOwner(node.url))["other"]).toBeLessThan(120);
+    const [processBytes, poolBytes] = await metrics(node.url, [
+      "ayder_memory_process_bytes",
+      "ayder_memory_pool_bytes",
+    ]);
+    expect(processBytes).toBeGreaterThan(40 << 20);
+    expect(processBytes + poolBytes).toBeLessThanOrEqual(200 << 20);
   }
   await using again = await start(dataDir);
   expect(again.peak.mib).toBeWithin(80, 256);

@@ -33,7 +33,12 @@ export class Pools {
     // The reserves must hold the members and the open transactions of the clients, as they do in production.
     const { groups, txn } = this.#world.plan.features;
     const poolBytes = (groups || txn ? 2048 : pick(32, 256, 2048)) * KIB;
-    const pool = new MemoryPool({ limitBytes: 2 * poolBytes, poolBytes, workBytes: 64 * KIB });
+    const pool = new MemoryPool({
+      limitBytes: 2 * poolBytes,
+      processBytes: poolBytes / 2,
+      marginBytes: poolBytes / 2,
+      isEnforced: true,
+    });
     const periodMs = pick(300, 1000, 4000);
     let [ballast, phase] = [ROOMY, 0];
     const look = pool.look.bind(pool);
@@ -45,6 +50,7 @@ export class Pools {
         : isHealed || ledger.topics.size < 2
           ? 0
           : Math.floor(now / periodMs) % 3;
+      if (next !== phase) pool.measuredBytes = pick(0, poolBytes);
       if (next === 0) ballast = ROOMY;
       else if (next !== phase) {
         const used = pool.owners().reduce((sum, [, bytes]) => sum + bytes, 0);

@@ -78,9 +78,7 @@ export class QueueCounts {
 
   /** Bytes of memory that the indexed records take. */
   get memoryBytes(): number {
-    let bytes = this.#table.memoryBytes;
-    for (const { jobs } of this.#indexes.values()) bytes += jobs.heapBytes;
-    return bytes;
+    return this.#table.memoryBytes;
   }
 
   of(queue: Queue, topic: Topic): JobCounts {
@@ -123,10 +121,6 @@ export class QueueCounts {
     const budget = { left: this.#tuning.queueCountedPerStep };
     for (let left = budget.left; left > 0 && this.#forgotten.length > 0; left--)
       if (this.#forgotten[0]?.next().done === true) this.#forgotten.shift();
-    // Hash tables never shrink, so a table that was large is replaced once it is empty.
-    const isIdle = this.#table.size === 0 && this.#forgotten.length === 0;
-    if (isIdle && this.#table.memoryBytes > 16 * this.#replica.state.tuning.queuePageBytes)
-      this.#renewTable();
     this.#work(budget);
   }
 
@@ -230,17 +224,12 @@ export class QueueCounts {
     return this.#reading;
   }
 
-  #renewTable(): void {
-    this.#table = new JobTable(this.#replica.state.tuning);
-    for (const index of this.#indexes.values()) index.moveTo(this.#table);
-  }
-
   /** This node is no longer the leader. */
   #drop(): void {
     for (const index of this.#indexes.values()) index.drain();
     this.#indexes.clear();
     this.#forgotten = [];
     this.#noted.clear();
-    this.#renewTable();
+    this.#table = new JobTable(this.#replica.state.tuning);
   }
 }

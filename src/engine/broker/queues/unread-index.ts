@@ -19,7 +19,7 @@ export class UnreadIndex {
   /** The time before which no record is read, as after a failed read. */
   pausedUntilMs = 0;
   /** The indexed jobs. The first job of a key that the queue tracks is hidden, and so is a copy for another queue. */
-  #jobs: TrackedJobs;
+  readonly #jobs: TrackedJobs;
   /** By partition, the offsets `[from, to)` that the index covers. */
   readonly #from: number[] = [];
   readonly #to: number[] = [];
@@ -32,13 +32,8 @@ export class UnreadIndex {
     queue.cancelMarks.onMark = (partition, offset) => this.#remove(partition, offset);
   }
 
-  get jobs(): Pick<TrackedJobs, "size" | "heapBytes" | "advance" | "nextMoveMs" | "firstOfKey"> {
+  get jobs(): Pick<TrackedJobs, "size" | "advance" | "nextMoveMs" | "firstOfKey"> {
     return this.#jobs;
-  }
-
-  /** Continues in another table. The index must be empty. */
-  moveTo(table: JobTable): void {
-    this.#jobs = new TrackedJobs(table, this.queue.id);
   }
 
   /** The first unread record of a partition that is not deleted. */

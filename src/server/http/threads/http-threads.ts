@@ -36,13 +36,22 @@ export class HttpThreads {
    * @param place The port to listen on, which other sockets must be able to share.
    * @param died Called when a thread has ended unexpectedly.
    */
-  async start(backend: ThreadBackend, place: Place, died: (error: Error) => void): Promise<void> {
+  async start(
+    count: number,
+    backend: ThreadBackend,
+    place: Place,
+    died: (error: Error) => void,
+  ): Promise<void> {
     this.#services = backend.services;
     this.#port = place.port;
     this.showState();
-    const parts = { ...backend, config: this.#config, shared: this.#shared };
+    const parts = {
+      ...backend,
+      config: { ...this.#config, httpThreads: count },
+      shared: this.#shared,
+    };
     this.#threads = Array.from(
-      { length: this.#config.httpThreads },
+      { length: count },
       (_, i) => new ThreadLink(i + 1, parts, died, () => this.showState()),
     );
     this.#showTokens(backend.services.authority);

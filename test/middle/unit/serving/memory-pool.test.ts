@@ -1,7 +1,7 @@
 // A node whose memory pool is full: what it refuses, what goes on, and who is told.
 
 import { expect, setDefaultTimeout, test } from "bun:test";
-import { DRAWS } from "../../../../src/base/model/memory-pool.ts";
+import { POOLED } from "../../../../src/base/model/memory-classes.ts";
 import { problemsOfMemory } from "../../../../src/server/monitor/memory-problems.ts";
 import { commit, joining, member, startScene } from "../../../suites/shares/scene.ts";
 import { transactor } from "../../../support/kafka-transactor.ts";
@@ -15,9 +15,9 @@ const QUEUE = { topic: "a.t", group: "q" };
 const until = (isSo: () => unknown) =>
   waitUntil(`${isSo}`, async () => (await isSo()) || undefined);
 
-/** A node of 64 MiB, whose unit of reserves has 85 KiB. `leave` lets another owner take all but so many bytes. */
-async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }) {
-  const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env } });
+/** A node of 64 MiB, whose unit of reserves has 128 KiB. `leave` lets another owner take all but so many bytes. */
+async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }, brokerLimits = {}) {
+  const scene = await startScene({ env: { RF_MEMORY_BYTES: "64MiB", ...env }, brokerLimits });
   const { pool } = scene.node.serving.shares;
   let ballast = 10 * MIB;
   pool.count({ ballast: () => ballast });
@@ -46,7 +46,9 @@ async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }) 
   for (const topic of ["a.t", "b.t"])
     await ask("PUT", `/broker/groups/${topic}/q`, { mode: "queue" });
   const { state } = scene.node.broker.replica;
-  const parts = { scene, pool, state, leave, ask, post, send, lease, keyed };
+  const told = async (wanted) =>
+    (await ask("GET", "/admin/problems")).problems.find(({ code }) => code === wanted)?.message;
+  const parts = { told, scene, pool, state, leave, ask, post, send, lease, keyed };
   return { ...parts, [Symbol.asyncDispose]: scene[Symbol.asyncDispose] };
 }
 
@@ -61,6 +63,13 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
     await ask("PUT", "/broker/groups/a.t/other", { mode: "queue" }),
   ];
   await ask("PUT", "/kv/n/old", "v");
+  // Each table has a little room of its own.
+  await ask("PUT", "/kv/n/large", "v".repeat(70_000));
+  await post("txn", {
+    schedule: range(7, (i) => ({ ...timer, name: `t${i}`, value: "v".repeat(10_000) })),
+  });
+  await post("topics", { name: "wide", partitions: 200 });
+  await ask("PUT", "/broker/groups/a.t/third", { mode: "queue" });
   node.leave(-100_000);
 
   const memory = {
@@ -92,7 +101,7 @@ test("growth gets the refusal of its own budget, and the rest goes on", async ()
   node.leave(8 * MIB);
   expect((await grow()).map(({ ok }) => ok)).toEqual([true, true, true, true]);
   const tables = Array.from(scene.node.serving.shares.limits(), ({ table }) => table.name);
-  expect(tables).toEqual(expect.arrayContaining(Object.keys(DRAWS)));
+  expect(tables).toEqual(expect.arrayContaining([...POOLED.keys()]));
 });
 
 test("delayed jobs and another queue's retries leave the reserve of leases", async () => {
@@ -152,7 +161,7 @@ test("delayed jobs are still tracked when keys are refused", async () => {
   await node.send(5000, "&delay_ms=1000000");
   await node.send(1);
   await until(async () => (await node.lease()).length === 1);
-  expect((await node.ask("PUT", "/kv/n/k", "v")).error).toBe("overloaded");
+  expect((await node.ask("PUT", "/kv/n/k", "v".repeat(70_000))).error).toBe("overloaded");
 });
 
 test("a queue's merges leave room for another's leases and for its few delayed jobs", async () => {
@@ -205,15 +214,15 @@ test("dead jobs are announced, and forgotten only for further dead jobs", async 
   };
   const codes = async () =>
     (await node.ask("GET", "/admin/problems")).problems.map(({ code }: { code: string }) => code);
-  await kill(1200);
+  await kill(1600);
   node.leave(4 * MIB);
   await until(async () => (await codes()).includes("dead_jobs_near_limit"));
   node.leave(-MIB);
   await until(async () => (await codes()).includes("memory_full"));
-  expect(node.state.queues.dead.size).toBe(1200);
+  expect(node.state.queues.dead.size).toBe(1600);
 
   await kill(500);
-  await until(() => node.state.queues.dead.size === 1200);
+  await until(() => node.state.queues.dead.size === 1600);
 });
 
 test("idempotency keys are evicted through the log, and spare a quiet team", async () => {
@@ -236,7 +245,7 @@ test("idempotency keys are evicted through the log, and spare a quiet team", asy
   expect(state.byName("a.t")?.nextOffset[0]).toBe(10);
 
   const { size } = state.keys;
-  node.leave(5 * MIB);
+  node.leave(7 * MIB);
   await until(() => state.idempotencyKeysMax > 2 * size);
   await node.scene.restart();
   expect(node.scene.node.broker.replica.state.keys.size).toBe(size);
@@ -245,7 +254,7 @@ test("idempotency keys are evicted through the log, and spare a quiet team", asy
 test("in-memory records leave room for keys, and give their memory back", async () => {
   await using node = await start();
   await node.post("topics", { name: "r", partitions: 1, mode: "rocket" });
-  node.leave(5.2 * MIB);
+  node.leave(6.5 * MIB);
   for (let i = 0; i < 40; i++)
     expect((await node.post("topics/r/produce", "x".repeat(100_000))).ok).toBe(true);
   const { rocket } = node.scene.node.broker;
@@ -257,7 +266,7 @@ test("in-memory records leave room for keys, and give their memory back", async 
 
 test("a team has its reserve in a full pool, and sees no other's memory", async () => {
   await using node = await start({});
-  const put = async (key: string) => (await node.ask("PUT", `/kv/${key}`, "v".repeat(40_000))).ok;
+  const put = async (key: string) => (await node.ask("PUT", `/kv/${key}`, "v".repeat(100_000))).ok;
   node.leave(-1);
   expect([await put("b.n/1"), await put("b.n/2"), await put("a.n/1")]).toEqual([true, false, true]);
   const { tables } = await node.ask("GET", "/admin/shares");
@@ -274,7 +283,7 @@ test("the operator is told at three quarters, and of a larger leader", async () 
   expect(told(128)).toMatchObject([{ code: "memory_below_leader" }]);
   node.leave(4 * MIB);
   expect(told()).toMatchObject([
-    { code: "memory_filling", message: expect.stringContaining("16 MiB of 20 MiB: ballast") },
+    { code: "memory_filling", message: expect.stringContaining("18 MiB of 22 MiB: ballast") },
   ]);
 });
 
@@ -284,4 +293,57 @@ test("RF_MEMORY_BYTES=off refuses nothing", async () => {
   node.pool.look();
   expect((await node.post("topics", { name: "c", partitions: 256 })).ok).toBe(true);
   expect((await node.ask("GET", "/admin/shares")).memory.max_bytes).toBeNull();
+});
+
+test.each([
+  ["without teams", { RF_BEARER_TOKENS: "dev" }],
+  ["with teams", {}],
+])("%s, only idempotency keys older than an hour give way to state", async (_, env) => {
+  await using node = await start(env);
+  const { state, keyed, scene } = node;
+  node.leave(12 * MIB);
+  // Those of a quiet topic are renewed.
+  await keyed("a.t", 0, 1000);
+  for (let from = 0; from < 10_000; from += 1000) await keyed("b.t", from, 1000);
+  const { clock } = scene.node.broker.replica.consensus;
+  const laterMs = 3_700_000;
+  Object.assign(clock, {
+    wallMs: () => Date.now() + laterMs,
+    monotonicMs: () => performance.now() + laterMs,
+  });
+  for (let from = 10_000; from < 20_000; from += 1000) await keyed("b.t", from, 1000);
+  expect(await node.told("idempotency_window_short")).toBeUndefined();
+
+  node.leave(-100_000);
+  await until(() => state.keys.size < 13_000);
+  await until(() => !node.pool.isFull);
+  expect(await until(() => node.told("idempotency_window_short"))).toContain("the last 61 minutes");
+  node.leave(-MIB);
+  await Bun.sleep(300);
+  await keyed("b.t", 10_000, 1000);
+  await keyed("a.t", 0, 1000);
+  expect(["a.t", "b.t"].map((name) => state.byName(name).nextOffset[0])).toEqual([1000, 20_000]);
+});
+
+test("beyond a quarter of the memory, keys leave room for timers, and warn by namespace", async () => {
+  await using node = await start({ RF_BEARER_TOKENS: "dev" }, { keysMax: 1e6, bytesMax: 32 * MIB });
+  node.leave(20 * MIB);
+  await node.ask("PUT", "/kv/small/k", "v");
+  let count = 0;
+  const put = async () => (await node.ask("PUT", `/kv/results/${count++}`, "v".repeat(60_000))).ok;
+  while (node.pool.usedBytes < node.pool.fullBytes - 1.8 * MIB) {
+    expect(await put()).toBe(true);
+    node.pool.look();
+  }
+  expect(await until(() => node.told("table_full"))).toMatch(
+    /namespace is results, .* lasts for \d+ second/,
+  );
+  while (await put()) node.pool.look();
+  const schedule = range(60, (i) => ({
+    topic: "a.t",
+    name: `t${i}`,
+    at_ms: Date.now() + 1e6,
+    value: "v".repeat(10_000),
+  }));
+  expect((await node.post("txn", { schedule })).ok).toBe(true);
 });

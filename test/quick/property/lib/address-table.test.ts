@@ -98,3 +98,14 @@ test("a cleared table is empty, also in the middle of a resize", () => {
     expect([table.size, found.filter((address) => address >= 0)]).toEqual([1, [7]]);
   }
 });
+
+test("a table shrinks after a peak, and still finds what is left", () => {
+  const table = new AddressTable();
+  const hashOf = (address) => Math.imul(address, 0x9e_37_79_b1) >>> 0;
+  const addresses = Array.from({ length: 300_000 }, (_, i) => i);
+  for (const address of addresses) table.insert(hashOf(address), address);
+  for (const address of addresses) if (address % 1000 > 0) table.remove(hashOf(address), address);
+  expect(table.bytes).toBeLessThan(300_000);
+  const found = addresses.filter((address) => table.first(hashOf(address)) === address);
+  expect(found).toEqual(addresses.filter((address) => address % 1000 === 0));
+});

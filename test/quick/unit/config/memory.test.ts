@@ -9,6 +9,7 @@ import {
   poolSizeOf,
 } from "../../../../src/base/config/mod.ts";
 import { collector } from "../../../../src/base/lib/memory-pressure.ts";
+import { MemoryPool } from "../../../../src/base/model/memory-pool.ts";
 
 const MIB = 1 << 20;
 const NONE = Number.POSITIVE_INFINITY;
@@ -94,15 +95,16 @@ test("RF_MEMORY_BYTES states a hidden limit, and raises none", () => {
   expect(load(8192, { RF_MEMORY_BYTES: "512MiB" }).config).toEqual(load(512).config);
   expect(sizeWith(512, "1GiB")).toEqual({
     limitBytes: 512 * MIB,
-    poolBytes: 372 * MIB,
-    workBytes: 68 * MIB,
+    processBytes: 160 * MIB,
+    marginBytes: 64 * MIB,
+    isEnforced: true,
   });
-  expect(sizeWith(512, "OFF").poolBytes).toBe(NONE);
+  expect(sizeWith(512, "OFF").isEnforced).toBe(false);
   expect(() => sizeWith(512, "0")).toThrow("such as 512MiB");
 });
 
 test("only a setting that cannot fit gets a warning", () => {
-  expect(load(512, { RF_ROCKET_BYTES: "300MiB", RF_KV_BYTES: "300MiB" }).warnings).toEqual([]);
+  expect(load(512, { RF_ROCKET_BYTES: "280MiB", RF_KV_BYTES: "280MiB" }).warnings).toEqual([]);
   expect(load(2048, { RF_QUERY_BYTES: String(4096 * MIB) }).warnings).toEqual([
     expect.stringContaining("RF_QUERY_BYTES allows 4096 MiB"),
   ]);
@@ -111,7 +113,7 @@ test("only a setting that cannot fit gets a warning", () => {
 test("a limit that the runtime misses neither lowers nor refuses the limit of the keys", () => {
   const reported = { reportedMemoryBytes: 8192 * MIB };
 
-  expect(load(1024, {}, reported).config.keyBytesMax).toBe(2048 * MIB);
+  expect(load(1024, {}, reported).config.keyBytesMax).toBe(4096 * MIB);
   expect(load(1024, { RF_KV_BYTES: String(4096 * MIB) }, reported).warnings).toHaveLength(1);
 });
 
@@ -131,4 +133,37 @@ test.each([
   }
   expect(peak).toBeWithin(most - 3, most + 2);
   expect(collections).toBeLessThan(1000 / (most - 3 - alive));
+});
+
+test.each([
+  [256, "auto", 0, 128],
+  [256, "7", 1, 96],
+  [512, "auto", 0, 272],
+  [512, "7", 2, 208],
+  [1024, "auto", 5, 544],
+  [2048, "auto", 7, 1504],
+])(
+  "%d MiB with %s threads on 8 processors starts %d, and has a pool of %d",
+  (mib, setting, threads, poolMib) => {
+    const { config } = load(mib, { RF_HTTP_THREADS: setting }, { processors: 8 });
+    const pool = new MemoryPool(poolSizeOf(config));
+    expect(pool.fullBytes).toBe(new MemoryPool(poolSizeOf(load(mib).config)).fullBytes);
+    expect([pool.admitThreads(config.httpThreads), pool.fullBytes / MIB]).toEqual([
+      threads,
+      poolMib,
+    ]);
+  },
+);
+
+test("the shares of any memory permit progress", () => {
+  fc.assert(
+    fc.property(
+      fc.oneof(fc.integer({ min: 64, max: 2048 }), fc.integer({ min: 64, max: 2 ** 20 })),
+      (mib) => {
+        const pool = new MemoryPool(poolSizeOf(load(mib).config));
+        Object.assign(pool, { hasTeams: true, measuredBytes: mib * MIB });
+        return pool.fullBytes > 0 && pool.requestBytes() > 3 * MIB;
+      },
+    ),
+  );
 });

@@ -1,0 +1,77 @@
+// One process runs each kind of operation at speed, without a restart, and is judged by the bytes that an operation leaves.
+
+import { afterAll, expect, test } from "bun:test";
+import { testDirectory } from "../../support/disk/test-directory.ts";
+import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
+import { operationsOn, TTL_MS } from "../../support/leaks/operations.ts";
+import { privateMib } from "../../support/process/memory.ts";
+import { startNode } from "../../support/process/node.ts";
+import { call } from "../../support/process/node-client.ts";
+
+const LANES = 32;
+const ROUND_OPERATIONS = 10_000;
+const BYTES_MAX = 100;
+/** Compiled code and bounded caches grow at first. A leak never stops, so one level stretch of so many rounds acquits. */
+const LEVEL_ROUNDS = 3;
+const ROUNDS_MAX = 12;
+
+const node = await startNode({
+  dataDir: testDirectory(),
+  env: {
+    ...KAFKA_ENV,
+    RF_MEMORY_BYTES: "512MiB",
+    RF_SEGMENT_BYTES: "4MiB",
+    RF_BODY_BYTES_MAX: "2MiB",
+    RF_IDEMPOTENCY_TTL_MS: `${TTL_MS}`,
+    RF_GROUP_INITIAL_DELAY_MS: "0",
+  },
+});
+afterAll(() => node[Symbol.asyncDispose]());
+const operations = await operationsOn(node.url, await kafkaPort(node));
+let number = 0;
+
+/** Runs a round, and returns its lowest private bytes, which are those after a collection. */
+async function lowestBytesOfRound(operation) {
+  const end = number + ROUND_OPERATIONS;
+  let mib = Infinity;
+  const runLane = async (_, lane) => {
+    while (number < end) {
+      if (number % 100 === 0) mib = Math.min(mib, privateMib(node.pid));
+      await operation(number++, lane);
+    }
+  };
+  await Promise.all(Array.from({ length: LANES }, runLane));
+  return mib * 2 ** 20;
+}
+
+async function bytesPerOperation(operation) {
+  // The first round also frees what the operation before has left.
+  await lowestBytesOfRound(operation);
+  const lows = [];
+  let bytes = Infinity;
+  while (lows.length < ROUNDS_MAX && bytes > BYTES_MAX) {
+    lows.push(await lowestBytesOfRound(operation));
+    if (lows.length < 2 * LEVEL_ROUNDS) continue;
+    const before = Math.min(...lows.slice(-2 * LEVEL_ROUNDS, -LEVEL_ROUNDS));
+    bytes = (Math.min(...lows.slice(-LEVEL_ROUNDS)) - before) / (LEVEL_ROUNDS * ROUND_OPERATIONS);
+  }
+  return Math.round(bytes);
+}
+
+test.each(Object.keys(operations))(
+  "%s leaves nothing in memory",
+  async (name) => {
+    const bytes = await bytesPerOperation(operations[name]);
+    console.log(
+      `${name}: ${bytes} bytes per operation, at ${Math.round(privateMib(node.pid))} MiB`,
+    );
+    expect(bytes).toBeLessThanOrEqual(BYTES_MAX);
+  },
+  900_000,
+);
+
+test("the judge finds an operation that keeps 500 bytes", async () => {
+  const keep = async (i) =>
+    (await call(node.url, `/kv/kept/${i}`, { method: "PUT", body: "v".repeat(450) })).text();
+  expect(await bytesPerOperation(keep)).toBeGreaterThan(BYTES_MAX);
+}, 900_000);

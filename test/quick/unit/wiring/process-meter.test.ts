@@ -1,0 +1,57 @@
+// The pool of 512 MiB follows what the process takes, but not its garbage.
+
+import { expect, test } from "bun:test";
+import { loadConfig, poolSizeOf } from "../../../../src/base/config/mod.ts";
+import { MemoryPool } from "../../../../src/base/model/memory-pool.ts";
+import { ProcessMeter } from "../../../../src/wiring/process-meter.ts";
+
+const MIB = 1 << 20;
+
+/** A process whose parts, in MiB, a test sets. `after` returns the size of the pool. */
+function metered(parts) {
+  const { config } = loadConfig({
+    argv: [],
+    env: {},
+    memoryBytes: 512 * MIB,
+    readFile: () => undefined,
+  }).value;
+  const pool = new MemoryPool(poolSizeOf(config));
+  const made = { state: 0, fixed: 100, code: 0, garbage: 0, pauses: 0, ...parts };
+  pool.count({ state: () => made.state * MIB });
+  const meter = new ProcessMeter(pool, {
+    bytes: () => (made.state + made.fixed + made.code + made.garbage) * MIB,
+    collect: () => Object.assign(made, { garbage: 0, pauses: made.pauses + 1 }),
+    shrink: () => Object.assign(made, { garbage: 0, code: 0, pauses: made.pauses + 1 }),
+  });
+  let nowMs = 0;
+  made.after = (seconds) => {
+    for (const endMs = nowMs + 1000 * seconds; nowMs < endMs; nowMs += 100) {
+      pool.look();
+      meter.tick(nowMs);
+    }
+    return pool.fullBytes / MIB;
+  };
+  return made;
+}
+
+test("a fresh node keeps room for warming up, and a lasting excess shrinks the pool", () => {
+  const node = metered({});
+  expect(node.after(60)).toBe(272);
+  node.fixed = 200;
+  expect([node.after(14), node.after(2), node.pauses]).toEqual([272, 232, 0]);
+  node.fixed = 100;
+  expect(node.after(1)).toBe(272);
+});
+
+test("garbage that the runtime keeps is collected before it counts", () => {
+  const node = metered({ state: 260, garbage: 120 });
+  for (let second = 0; second < 60; second++) expect(node.after(1)).toBe(272);
+  expect(node.pauses).toBe(1);
+});
+
+test("compiled code gives way only to a pool that is nearly full", () => {
+  const node = metered({ code: 100 });
+  expect(node.after(60)).toBe(232);
+  node.state = 220;
+  expect([node.after(2), node.pauses]).toEqual([272, 1]);
+});

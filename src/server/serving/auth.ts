@@ -11,8 +11,8 @@ import { EXPIRED, type Identity, isJwt, type OidcTokens, type Verified } from ".
 import { RateLimiter } from "./rate-limiter.ts";
 import { readSignedToken, type SignedGrant, signToken } from "./signed-tokens.ts";
 
-/** Size of the cache of verified signed tokens: verifying one takes some microseconds. */
-const SIGNED_KEPT = 10_000;
+/** Size of the cache of verified signed tokens: verifying one takes some microseconds, and keeping it some KB on every thread. */
+const SIGNED_KEPT = 1000;
 
 const digest = (text: string): string => hash("sha256", text, "base64");
 

@@ -24,12 +24,20 @@ interface Metered {
   shrink(): void;
 }
 
-/** Keeps `MemoryPool.measuredBytes` current. */
+/** Replaces the oldest sample, and returns the lowest. */
+function lowestWith(samples: number[], newest: number): number {
+  samples.shift();
+  samples.push(newest);
+  return Math.min(...samples);
+}
+
+/** Tells the pool which use of memory is lasting. */
 export class ProcessMeter {
   readonly #pool: MemoryPool;
   readonly #process: Metered;
   /** A start leaves garbage, so the figure begins at that of a fresh process. */
   readonly #samples = new Array<number>(SAMPLES).fill(FRESH_BYTES);
+  readonly #clientSamples = new Array<number>(SAMPLES).fill(0);
   #nextMs = 0;
   #nextShrinkMs = 0;
   #risenSamples = 0;
@@ -45,9 +53,8 @@ export class ProcessMeter {
     this.#nextMs = nowMs + SAMPLE_MS;
     const pool = this.#pool;
     const bytes = Math.max(0, this.#process.bytes() - pool.usedBytes);
-    this.#samples.shift();
-    this.#samples.push(bytes);
-    pool.measuredBytes = Math.min(...this.#samples);
+    pool.measuredBytes = lowestWith(this.#samples, bytes);
+    pool.lastingClientBytes = lowestWith(this.#clientSamples, pool.clientBytes);
 
     // A process that has outgrown its room gives way before the state does.
     if (pool.isCrowdedByProcess && nowMs >= this.#nextShrinkMs) {

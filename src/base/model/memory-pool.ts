@@ -101,6 +101,9 @@ export class MemoryPool {
   usedBytes = 0;
   /** What the process takes beyond its owners' counts, without passing garbage. */
   measuredBytes = 0;
+  /** What waiting readers, members and open transactions take of `usedBytes`, and how much of that is no passing peak. */
+  clientBytes = 0;
+  lastingClientBytes = 0;
   /** The bytes that old idempotency keys should free for the state. */
   wantedBytes = 0;
   /** Whether tokens have scopes, whose reserves then lie in the pool. */
@@ -157,7 +160,7 @@ export class MemoryPool {
 
   /** Whether growth is refused, or is about to be. */
   get isFull(): boolean {
-    return this.usedBytes + this.#unitBytes >= this.fullBytes;
+    return this.usedBytes + (KEYS_LEAVE_UNITS + 1) * this.#unitBytes >= this.fullBytes;
   }
 
   /** What the state leaves to requests, buffers and background work. They may borrow the room for warming up. */
@@ -215,9 +218,11 @@ export class MemoryPool {
     for (const count of this.#owners.values()) usedBytes += count();
     this.usedBytes = usedBytes;
     const freeBytes = this.fullBytes - usedBytes;
+    this.clientBytes = 0;
     for (const member of this.#members.values()) this.#grant(member, freeBytes, isNewLeader);
     this.#hadRoom = freeBytes > 0;
-    this.wantedBytes = Math.max(0, GIVE_WAY_UNITS * this.#unitBytes - freeBytes);
+    const peakBytes = Math.max(0, this.clientBytes - this.lastingClientBytes);
+    this.wantedBytes = Math.max(0, GIVE_WAY_UNITS * this.#unitBytes - freeBytes - peakBytes);
   }
 
   #grant(member: Member, freeBytes: number, isNewLeader: boolean): void {
@@ -232,8 +237,9 @@ export class MemoryPool {
     else if (this.#hadRoom)
       member.grantedBytes = Math.min(member.grantedBytes, hasBytes + Math.max(0, freeBytes));
     const ownBytes = member.least * itemBytes;
-    const isOnTop = kind === "work" && table.name !== JOBS.table;
-    const maxBytes = isOnTop
+    const isOfClients = kind === "work" && table.name !== JOBS.table;
+    if (isOfClients) this.clientBytes += hasBytes;
+    const maxBytes = isOfClients
       ? member.grantedBytes + ownBytes
       : Math.max(member.grantedBytes, ownBytes);
     member.max =

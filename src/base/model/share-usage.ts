@@ -25,9 +25,12 @@ export function usesOf(limit: SharedLimit): readonly ScopeUse[] {
 /** A table of bytes refuses before its last byte is used. */
 export const FULL_PART = 0.95;
 
-/** Whether a table is nearly full, although that is not usual for it. Full memory counts once the table has refused. */
+/**
+ * Whether a table is nearly full, although that is not usual for it. Full memory counts once the table has refused, and
+ * for keys at once, since workers halt when their results are refused.
+ */
 export const isFull = ({ table, max, refusals }: SharedLimit): boolean =>
   table.isRolling !== true &&
   table.max > 0 &&
   table.total() - (table.reclaimable?.() ?? 0) >=
-    FULL_PART * (refusals.total() > 0 ? max : table.max);
+    FULL_PART * (refusals.total() > 0 || table.name === "key_bytes" ? max : table.max);

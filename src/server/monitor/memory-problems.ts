@@ -50,8 +50,8 @@ export function* problemsOfIdempotency(node: string, broker: Broker): Iterable<P
   const { idempotencyKeysMax, idempotencyTtlMs, keys } = state;
   const isLowered = idempotencyKeysMax < settings.wanted.idempotencyKeysMax;
   if (!isLeading || !isLowered || keys.size < FULL_PART * idempotencyKeysMax) return;
-  const windowMs = broker.now() - (keys.droppedTagMax || keys.oldestTag);
-  if (windowMs >= idempotencyTtlMs) return;
+  const windowMs = broker.now() - keys.droppedTagMax;
+  if (state.keysDroppedEarly === 0 || windowMs >= idempotencyTtlMs) return;
   const message = `The memory of ${node} has room for ${counted(idempotencyKeysMax, "idempotency key")}. They cover the last ${duration(windowMs)} instead of ${duration(idempotencyTtlMs)}, so a later retry can be stored twice.`;
   yield problem("idempotency_window_short", { node }, message);
 }

@@ -1,7 +1,7 @@
 // The problem of a shared table that is nearly full. For keys, it also says which namespace is largest, and how long the room lasts.
 
 import { type Scope, shownScope } from "../../base/model/scopes.ts";
-import { FULL_PART, isFull, usesOf } from "../../base/model/share-usage.ts";
+import { isFull, usesOf } from "../../base/model/share-usage.ts";
 import type { SharedLimit } from "../../base/model/shares.ts";
 import type { Problem } from "../../base/model/vitals.ts";
 import type { Broker } from "../../engine/broker/mod.ts";
@@ -10,6 +10,8 @@ import { counted, duration, problem, size } from "./problems.ts";
 const KEY_TABLES = ["keys", "key_bytes"];
 /** The rate of growth is that of the last one or two such periods. */
 const PERIOD_MS = 300_000;
+/** Room for less time than this may not hold the next batch. */
+const NO_ROOM_MS = 3000;
 
 interface Sample {
   readonly atMs: number;
@@ -26,9 +28,7 @@ export class TableWatch {
       const { name, max, setting } = limit.table;
       const isOfKeys = KEY_TABLES.includes(name);
       const leftMs = isOfKeys ? this.#leftMs(limit, broker, nowMs) : 0;
-      // Workers halt when their results are refused, so keys warn before the memory ends too.
-      const isNear = isFull(limit) || (isOfKeys && limit.table.total() >= FULL_PART * limit.max);
-      const most = isNear ? usesOf(limit)[0] : undefined;
+      const most = isFull(limit) ? usesOf(limit)[0] : undefined;
       if (most === undefined) continue;
       const scope = shownScope(most.scope);
       const part = `${Math.round((100 * most.used) / max)}% of its limit${setting ? ` (${setting})` : ""}`;
@@ -59,7 +59,7 @@ export class TableWatch {
 }
 
 function outlook(leftMs: number): string {
-  if (leftMs === 0) return "No room is left.";
+  if (leftMs < NO_ROOM_MS) return "No room is left.";
   if (leftMs === Infinity) return "The keys have not grown lately.";
   return `At the recent rate of growth, the room lasts for ${duration(leftMs)}.`;
 }

@@ -312,11 +312,18 @@ test.each([
     monotonicMs: () => performance.now() + laterMs,
   });
   for (let from = 10_000; from < 20_000; from += 1000) await keyed("b.t", from, 1000);
-  expect(await node.told("idempotency_window_short")).toBeUndefined();
+  node.leave(2.5 * MIB);
+  await Promise.all(
+    range(150, (i) => node.ask("GET", `/broker/consume/none/g?wait_ms=${2000 + i}`)),
+  );
+  expect([state.keysDroppedEarly, await node.told("idempotency_window_short")]).toEqual([
+    0,
+    undefined,
+  ]);
 
   node.leave(-100_000);
   await until(() => state.keys.size < 13_000);
-  await until(() => !node.pool.isFull);
+  await until(async () => (await node.ask("PUT", "/kv/n/k", "v".repeat(200_000))).ok);
   expect(await until(() => node.told("idempotency_window_short"))).toContain("the last 61 minutes");
   node.leave(-MIB);
   await Bun.sleep(300);
@@ -336,9 +343,10 @@ test("beyond a quarter of the memory, keys leave room for timers, and warn by na
     node.pool.look();
   }
   expect(await until(() => node.told("table_full"))).toMatch(
-    /namespace is results, .* lasts for \d+ second/,
+    /namespace is results, .*(room lasts for|No room)/,
   );
   while (await put()) node.pool.look();
+  await until(() => node.told("memory_full"));
   const schedule = range(60, (i) => ({
     topic: "a.t",
     name: `t${i}`,

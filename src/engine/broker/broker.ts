@@ -174,13 +174,13 @@ export class Broker {
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),
       relayed: (nodeId, message) => relay.told(nodeId, message),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
-      tick: () => {
-        this.shares.pool.look();
+      tick: (isResting) => {
+        if (!isResting) this.shares.pool.look();
         this.#keyValues.tick();
         this.retentionPass.step();
         this.groupRounds.tick();
         members.tick();
-        this.keyShares.tick();
+        if (!isResting) this.keyShares.tick();
         queues.tick();
         this.firings.tick();
         this.sequences.tick();

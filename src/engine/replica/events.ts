@@ -5,8 +5,8 @@ import type { RelayMessage } from "../../base/model/relayed.ts";
 
 /** Callbacks by which the replica notifies the broker. */
 export interface ReplicaEvents {
-  /** Called periodically, so that the broker can do its background work. */
-  readonly tick: () => void;
+  /** Called periodically, so that the broker can do its background work. @param isResting True for an idle log, except once a second. */
+  readonly tick: (isResting: boolean) => void;
   /** Called in each turn, after its entries are applied and before its write is submitted. */
   readonly turn: () => void;
   /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */

@@ -471,7 +471,7 @@ export class Replica {
     }
     if (keepsFiles) this.#keepFiles(now);
     this.turns.enter("keys");
-    this.events.tick();
+    this.events.tick(!keepsFiles);
     if (keepsCluster) this.#keepCluster(now);
   }
 

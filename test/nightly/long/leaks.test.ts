@@ -1,7 +1,9 @@
 // One process runs each kind of operation at speed, without a restart, and is judged by the bytes that an operation leaves.
 
 import { afterAll, expect, test } from "bun:test";
-import { testDirectory } from "../../support/disk/test-directory.ts";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
 import { operationsOn, TTL_MS } from "../../support/leaks/operations.ts";
 import { privateMib } from "../../support/process/memory.ts";
@@ -15,8 +17,9 @@ const BYTES_MAX = 100;
 const LEVEL_ROUNDS = 3;
 const ROUNDS_MAX = 12;
 
+const dataDir = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
 const node = await startNode({
-  dataDir: testDirectory(),
+  dataDir,
   env: {
     ...KAFKA_ENV,
     RF_MEMORY_BYTES: "512MiB",
@@ -26,7 +29,10 @@ const node = await startNode({
     RF_GROUP_INITIAL_DELAY_MS: "0",
   },
 });
-afterAll(() => node[Symbol.asyncDispose]());
+afterAll(async () => {
+  await node[Symbol.asyncDispose]();
+  rmSync(dataDir, { recursive: true });
+});
 const operations = await operationsOn(node.url, await kafkaPort(node));
 let number = 0;
 

@@ -16,7 +16,7 @@ const OWN_UNITS: Readonly<Record<OwnerClass, number>> = { state: 0.5, evicting: 
  * A delayed job is acknowledged already, and without room it holds up its partition. So tracked jobs go this far beyond a full
  * pool. They outlive their leader, so they get nothing on top: each election would add to it.
  */
-const JOBS = { table: "queue_messages", extraUnits: 24, ownUnits: 1 };
+const JOBS = { table: "queue_messages", extraUnits: 36, ownUnits: 1 };
 const ownUnitsOf = (table: string, kind: OwnerClass): number =>
   table === JOBS.table ? JOBS.ownUnits : OWN_UNITS[kind];
 /** Tables that are full in normal use leave so much free, or nothing else could ever grow beside them. */
@@ -117,13 +117,12 @@ export class MemoryPool {
   constructor(size: PoolSize = UNLIMITED) {
     this.size = size;
     this.#unitBytes = Math.min(UNIT_BYTES_MAX, Math.ceil(size.limitBytes * UNIT_PART));
-    const promisedUnits = POOLED.entries().reduce(
-      (sum, [table, { kind }]) => sum + ownUnitsOf(table, kind),
-      JOBS.extraUnits,
-    );
+    const workUnits = POOLED.entries()
+      .filter(([, { kind }]) => kind === "work")
+      .reduce((sum, [table, { kind }]) => sum + ownUnitsOf(table, kind), JOBS.extraUnits);
     assert(
-      (promisedUnits - RESERVED_UNITS) * this.#unitBytes <= size.marginBytes,
-      "What tables may take beyond a full pool must fit into the margin",
+      workUnits * this.#unitBytes <= size.marginBytes,
+      "What work may take beyond a full pool must fit into the margin",
     );
     assert(
       size.limitBytes * POOL_PART_MIN > 2 * RESERVED_UNITS * this.#unitBytes,

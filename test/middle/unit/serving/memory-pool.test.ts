@@ -117,7 +117,7 @@ test("delayed jobs and another queue's retries leave the reserve of leases", asy
     );
   await node.send(250, "&delay_ms=1000000", "b.t");
   await node.lease(other);
-  node.leave(-3 * MIB);
+  node.leave(-5 * MIB);
   await node.send(3000, "&delay_ms=1000000");
   await node.send(1);
   await node.send(3000, "", "b.t");
@@ -172,7 +172,7 @@ test("a queue's merges leave room for another's leases and for its few delayed j
     order: "key",
     coalesce: true,
   });
-  node.leave(-3 * MIB);
+  node.leave(-5 * MIB);
   const records = range(5000, (i) => ({
     value: 1,
     partition: 0,
@@ -193,7 +193,7 @@ test("however many queues hold their leases, another has its own", async () => {
   const groups = range(16, (i) => `g${i}`);
   for (const group of groups)
     await node.ask("PUT", `/broker/groups/b.t/${group}`, { mode: "queue" });
-  node.leave(-3 * MIB);
+  node.leave(-5 * MIB);
   await node.send(500, "", "b.t");
   for (const group of groups) await node.lease({ topic: "b.t", group });
 

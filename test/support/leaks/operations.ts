@@ -70,7 +70,9 @@ export async function operationsOn(url, port) {
       if (messages.length > 0)
         await post("settle", { ...QUEUE, ack: messages.map(({ lease }) => lease) });
     },
-    async topic(i) {
+    // The life of a topic takes as long as ten other operations.
+    async "a tenth of a topic"(i) {
+      if (i % 10 > 0) return;
       await post("topics", { name: `t${i}`, partitions: 1 });
       await post(`topics/t${i}/produce`, VALUE);
       await ask("PUT", `/broker/groups/t${i}/q`, { mode: "queue" });

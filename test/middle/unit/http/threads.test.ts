@@ -184,7 +184,7 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
   const backend = { services, answer, sendContinue: () => undefined };
 
   const place = { port: 0, isShared: true };
-  void threads.start(backend, place, died.resolve).catch(() => undefined);
+  void threads.start(1, backend, place, died.resolve).catch(() => undefined);
 
   expect(await died.promise).toMatchObject({ reason: "http_thread_failed" });
 });

@@ -67,7 +67,7 @@ export async function startNode(
   const { lock, disk } = await openData(loaded, logger);
   const config = withGeneratedToken(loaded, logger);
   const trace = new LoopTrace();
-  const { serving, bucket } = await openServing(config, logger);
+  const { serving, shares, bucket } = await openServing(config, logger);
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
   const every = sharedTimer(tickMsOf(config));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
@@ -77,7 +77,6 @@ export async function startNode(
   const http: HttpServer = createHttp(serving, httpParts, () => metrics());
   const kafka = await kafkaOf(serving, http, logger);
   const listeners: Listeners = kafka === undefined ? [http] : [http, kafka];
-  const clock = systemClock();
   // A cluster member listens at once, and answers that it is not ready while it waits for its peers. A single node waits for no
   // peer.
   const waiting = config.cluster && (await listen(listeners, logger));
@@ -91,7 +90,7 @@ export async function startNode(
   signals.renew = () => renewal.look(true);
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
   setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
-  const parts = { logger, trace, disk, clock, transport, httpUrl, shares: serving.shares };
+  const parts = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
   let isServing = false;
   let isStopping = false;
   const node = createNode(config, parts, {
@@ -156,7 +155,7 @@ async function openServing(config: Config, logger: Logger) {
   serving.queries.promisedBytes = () => serving.admission.copiedBytes + serving.workMemory.bytes;
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
-  return { serving, bucket };
+  return { serving, shares: serving.shares, bucket };
 }
 
 /** Throws for an insecure cluster, and for a port that is in use: a first start that cannot listen must leave no data directory. */

@@ -20,7 +20,7 @@ import {
 const MIB = 1 << 20;
 /** A fresh process under load: the runtime, the disk's threads, and the smallest buffers. */
 export const FRESH_BYTES = 72 * MIB;
-/** A process that has compiled the code of every feature. A node smaller than `SMALL_NODE_BYTES` cannot keep room for that. */
+/** The room for a warm process; the code of all features at once takes more. A node smaller than `SMALL_NODE_BYTES` cannot keep it. */
 const WARM_BYTES = 160 * MIB;
 /** The least memory that is meant for production. */
 export const SMALL_NODE_BYTES = 512 * MIB;

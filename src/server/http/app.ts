@@ -1,13 +1,13 @@
-// Registers the routes on an Elysia app, and answers requests without a route: unknown paths, unsupported methods, OPTIONS.
+// The main thread's app. It also answers requests without a route: unknown paths, unsupported methods, OPTIONS.
 
-import { Elysia } from "elysia";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { refusalOf } from "../serving/mod.ts";
 import { afterBody } from "./body/read-on.ts";
 import { withCors } from "./cors.ts";
+import { type App, elysiaApp } from "./elysia-app.ts";
 import { foreignHostRefusal } from "./host-check.ts";
 import { withClose } from "./reply/replies.ts";
-import { failed, grantOf, type Params, type Route, verifying } from "./route.ts";
+import { grantOf, type Params, type Route, verifying } from "./route.ts";
 import { decodePathText } from "./schemas/parameters.ts";
 import type { HttpServices } from "./services.ts";
 import { pathOf } from "./target.ts";
@@ -66,11 +66,7 @@ function paramsOf({ segments }: Place, pathname: string): Params {
 const PATHS_FOR_ANY_HOST = ["/health", "/ready", "/hooks/:name"];
 
 /** Creates the Elysia app with every HTTP route, and a handler for all other requests. */
-export function createApp(services: HttpServices, routes: readonly Route[]) {
-  // Elysia parses the source of handlers to find out what they use. Handlers that use only `request` and `params` avoid
-  // that work.
-  // Elysia compiles each handler at its first request: compiling all of them at once would slow down the start.
-  const app = new Elysia({ handler: { standardHostname: false } });
+export function createApp(services: HttpServices, routes: readonly Route[]): App {
   const refusalOfHost = services.config.hasKnownToken ? foreignHostRefusal : () => undefined;
   const { corsOrigins } = services.config;
   /** Serves a route. A node with a publicly known token first checks the `Host` header. */
@@ -85,16 +81,6 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
       corsOrigins.length === 0 ? reply : withCors(corsOrigins, request, reply),
     );
   };
-  for (const route of routes) {
-    app.route(
-      route.method,
-      route.path,
-      ({ request, params }) => serve(route, request, readable(params ?? {})),
-      {
-        parse: "none",
-      },
-    );
-  }
   const table = new RouteTable(routes);
   const stats = services.stats.route("ANY", "unmatched");
   const leftOver = (request: Request): Response | Promise<Response> => {
@@ -126,26 +112,10 @@ export function createApp(services: HttpServices, routes: readonly Route[]) {
     const login = isKnown ? undefined : verifying(services, request);
     return login?.then((one) => answer(one.ok ? undefined : one.error)) ?? answer(refusal);
   };
-  app.onError(({ request, error, code }) =>
-    code === "NOT_FOUND"
-      ? leftOver(request)
-      : services.errors.reply(failed(services, "framework", error)),
+  const guarded = routes.map(
+    (route): Route => ({ ...route, serve: (request, params) => serve(route, request, params) }),
   );
-  app.all("/*", ({ request }) => leftOver(request), { parse: "none" });
-  return app;
-}
-
-/**
- * Fills in path parameters that Elysia could not decode. For invalid percent-encoded UTF-8 Bun's router returns the
- * replacement character. Elysia's own router returns null; it handles paths that end in `*` and paths with `/./` in them.
- */
-function readable(params: Readonly<Record<string, string | null>>): Params {
-  for (const name in params) {
-    if (params[name] !== null) continue;
-    const entries = Object.entries(params);
-    return Object.fromEntries(entries.map(([key, value]) => [key, value ?? "\ufffd"]));
-  }
-  return params as Params;
+  return elysiaApp(services, guarded, leftOver);
 }
 
 /** Without a token, a client must not find out which paths exist. The supported methods of a known path are public. */

@@ -3,10 +3,8 @@
 
 import { type Config, limits, readPem } from "../../base/config/mod.ts";
 import { FatalError } from "../../base/lib/fatal.ts";
-import type { createApp } from "./app.ts";
+import type { App } from "./elysia-app.ts";
 import type { HttpServices } from "./services.ts";
-
-type App = ReturnType<typeof createApp>;
 
 /**
  * Milliseconds after which every HTTP/1.1 connection to a server with an old certificate has received a reply or was closed as
@@ -35,7 +33,7 @@ export interface Place {
 }
 
 /** The options of every HTTP server of a node: address, certificate, protocols, limits. */
-export const serveOptions = (
+const serveOptions = (
   config: Config,
   { errors, logger }: Pick<HttpServices, "errors" | "logger">,
   place?: Place,
@@ -58,7 +56,7 @@ export const serveOptions = (
 });
 
 /** Builds the fatal error for an HTTP server that cannot listen on its address. */
-export function cannotListen({ httpHost, httpPort }: Config, error: unknown): FatalError {
+function cannotListen({ httpHost, httpPort }: Config, error: unknown): FatalError {
   const { code } = error as { readonly code?: unknown };
   const why = error instanceof Error ? error.message : String(error);
   return new FatalError(
@@ -86,7 +84,11 @@ export function checkAddress(config: Config): void {
  * Starts an HTTP server that listens on the configured address.
  * @throws FatalError `address_in_use` or `invalid_configuration` when it cannot listen.
  */
-export function listen(app: App, services: HttpServices, place?: Place): Bun.Server<unknown> {
+export function listen(
+  app: App,
+  services: Pick<HttpServices, "config" | "errors" | "logger">,
+  place?: Place,
+): Bun.Server<unknown> {
   const { config } = services;
   const leavers = process.listeners("beforeExit").length;
   try {

@@ -8,6 +8,7 @@ import type { HttpWay } from "../../base/model/cluster.ts";
 import type { NodeListener, Serving, TopicTraffic } from "../serving/mod.ts";
 import { createApp } from "./app.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
+import type { App } from "./elysia-app.ts";
 import { ErrorReplies } from "./errors.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { Rerouter } from "./forward/rerouter.ts";
@@ -34,8 +35,6 @@ interface HttpOptions
   /** What replication knows about another node's HTTP server. */
   readonly wayTo?: (httpUrl: string) => HttpWay;
 }
-
-type App = ReturnType<typeof createApp>;
 
 const NO_WAYS = { forwarder: undefined, rerouter: undefined };
 

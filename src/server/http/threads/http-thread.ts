@@ -21,20 +21,13 @@ import {
 } from "../../serving/mod.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
+import { type App, elysiaApp } from "../elysia-app.ts";
 import { ErrorReplies } from "../errors.ts";
 import { Verifier } from "../hooks/verifier.ts";
 import { foreignHostRefusal } from "../host-check.ts";
-import {
-  cannotListen,
-  type Listening,
-  MOVED_ON_MS,
-  type Place,
-  sendOn,
-  serveOptions,
-  stopServers,
-} from "../listen.ts";
+import { type Listening, listen, MOVED_ON_MS, type Place, sendOn, stopServers } from "../listen.ts";
 import { withClose } from "../reply/replies.ts";
-import type { Route } from "../route.ts";
+import type { Params, Route } from "../route.ts";
 import { ADD_URL, keyWriteRoutes } from "../routes/kv.ts";
 import { produceRoutes } from "../routes/produce.ts";
 import { decodePathText } from "../schemas/parameters.ts";
@@ -47,7 +40,7 @@ import { OutgoingRequests } from "./outgoing-requests.ts";
 import { RemoteBroker } from "./remote-broker.ts";
 import type { FromHttpThread, ThreadStart } from "./thread-messages.ts";
 
-type Serve = (request: Bun.BunRequest) => Response | Promise<Response>;
+type Serve = (route: Route, request: Request, params: Params) => Response | Promise<Response>;
 
 /** Matches key-value URLs whose namespace needs no percent-decoding. The main thread routes all other key-value URLs. */
 const PLAIN_KEY_URL = /^https?:\/\/[^/]+\/kv\/([\w.:-]+)\/[^/?]/;
@@ -83,6 +76,7 @@ export class HttpThread {
   });
   #isSending = false;
   #nowMs = 0;
+  #app: App | undefined;
   #server: Bun.Server<unknown> | undefined;
   #former: Bun.Server<unknown> | undefined;
   #cancelStopFormer: () => void = () => undefined;
@@ -148,23 +142,16 @@ export class HttpThread {
    * @throws FatalError when it cannot listen.
    */
   listen(place: Place): Listening {
-    try {
-      const next = Bun.serve({
-        ...serveOptions(this.#config, this.#services, place),
-        routes: this.#routes(),
-        fetch: this.#pass,
-      });
-      const former = this.#server;
-      if (former !== undefined) {
-        this.#former = former;
-        sendOn(former, { fetch: this.#pass });
-        this.#cancelStopFormer = this.#alarms.after(MOVED_ON_MS, () => this.stopFormer());
-      }
-      this.#server = next;
-      return { port: next.port ?? place.port, url: next.url.href };
-    } catch (error) {
-      throw cannotListen(this.#config, error);
+    this.#app ??= elysiaApp(this.#services, this.#routes(), this.#pass);
+    const next = listen(this.#app, this.#services, place);
+    const former = this.#server;
+    if (former !== undefined) {
+      this.#former = former;
+      sendOn(former, { fetch: this.#pass });
+      this.#cancelStopFormer = this.#alarms.after(MOVED_ON_MS, () => this.stopFormer());
     }
+    this.#server = next;
+    return { port: next.port ?? place.port, url: next.url.href };
   }
 
   /** Rolls back a certificate renewal: closes the newest HTTP server and keeps the previous server. */
@@ -245,22 +232,19 @@ export class HttpThread {
     return withClose(request, withCors(this.#config.corsOrigins, request, reply));
   }
 
-  /** The request handlers of this HTTP thread, by path and method. */
-  #routes(): Record<string, Partial<Record<Route["method"], Serve>>> {
-    const routes: Record<string, Partial<Record<Route["method"], Serve>>> = {};
-    const add = ({ method, path }: Route, serve: Serve): void => {
-      routes[path] = {
-        ...routes[path],
-        [method]: (request: Bun.BunRequest) => withClose(request, serve(request)),
-      };
-    };
-    for (const route of produceRoutes(this.#services))
-      add(route, (request) => this.#produce(route, request));
-    for (const route of keyWriteRoutes(this.#services))
-      add(route, (request) => this.#writeKey(route, request));
-    for (const route of operationRoutes(this.#services, this.#requests))
-      add(route, (request) => this.#operate(route, request));
-    return routes;
+  /** The routes that this thread answers itself, unless a request needs the main thread. */
+  #routes(): Route[] {
+    const services = this.#services;
+    const via = (routes: readonly Route[], serve: Serve): Route[] =>
+      routes.map((route) => ({
+        ...route,
+        serve: (request, params) => withClose(request, serve(route, request, params)),
+      }));
+    return [
+      ...via(produceRoutes(services), this.#produce.bind(this)),
+      ...via(keyWriteRoutes(services), this.#writeKey.bind(this)),
+      ...via(operationRoutes(services, this.#requests), this.#operate.bind(this)),
+    ];
   }
 
   /** Whether this HTTP thread can admit a write request itself, instead of forwarding it to the main thread. */
@@ -283,8 +267,7 @@ export class HttpThread {
     return withCors(this.#config.corsOrigins, request, route.serve(request, { namespace }));
   }
 
-  #produce(route: Route, request: Bun.BunRequest): Response | Promise<Response> {
-    const { topic = "" } = request.params as Readonly<Record<string, string>>;
+  #produce(route: Route, request: Request, { topic = "" }: Params): Response | Promise<Response> {
     if (this.#broker.knows(topic) && this.#isOrdinary(request) && !DELAYED_URL.test(request.url))
       return withCors(this.#config.corsOrigins, request, route.serve(request, { topic }));
     return this.#requests.pass(request).then((reply) => {

@@ -195,10 +195,9 @@ class Watch implements StreamSource {
     // The initial key listing may or may not include changes made since the watch began, so all those changes are sent after it.
     if (next === null) this.#readyIndex = this.#services.broker.appliedBatchId;
     const batch = this.#nextIndex - 1;
-    const events = keys.map(
-      (key) => `event: put\ndata: ${JSON.stringify({ ...key, batch_id: batch })}\n\n`,
-    );
-    return encoder.encode(events.join(""));
+    const putOf = (key: object): string =>
+      `event: put\ndata: ${JSON.stringify({ ...key, batch_id: batch })}\n\n`;
+    return this.#services.reading.count(() => encoder.encode(keys.map(putOf).join("")));
   }
 
   /** The `ready` event, which follows the initial listing of keys and all changes that were made during the listing. */

@@ -180,7 +180,9 @@ export class Outbox {
     for (const part of parts) total += part.length;
     assert(
       total <= MESSAGE_BYTES_MAX,
-      `Cannot send ${total} bytes: the limit is ${MESSAGE_BYTES_MAX}`,
+      "Cannot send %s bytes: the limit is %s",
+      total,
+      MESSAGE_BYTES_MAX,
     );
     const queue = priority === "urgent" ? this.#urgent : this.#bulk;
     const ahead = queue.unsent + (priority === "urgent" ? queue.wireBytes(total) : 0);

@@ -74,6 +74,7 @@ export class DeadlineHeap {
   /** Addresses of the items whose deadline has passed, soonest first, at most `max`. */
   due(nowMs: number, max: number): readonly number[] {
     const due: number[] = [];
+    if (this.#size === 0 || this.soonestMs > nowMs) return due;
     /** An auxiliary heap that yields expired deadlines in order. It holds the main-heap positions of those whose parents were already output. */
     const next: number[] = [];
     const timeOf = (at: number): number => this.#times[next[at] as number] as number;

@@ -301,7 +301,7 @@ export function putRemembered(writer: ByteWriter, outcome: Remembered, key: Uint
 /** Fills in the header of the command that began at `at`, once its body is written. */
 export function finishCommand(writer: ByteWriter, at: number, kind: number): void {
   const length = writer.length - at - COMMAND_HEADER_BYTES;
-  assert(length < 1 << 24, `A command body of ${length} bytes does not fit its length field`);
+  assert(length < 1 << 24, "A command body of %s bytes does not fit its length field", length);
   writer.patchU32(at, (kind | (length << 8)) >>> 0);
 }
 

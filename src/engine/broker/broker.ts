@@ -203,7 +203,6 @@ export class Broker {
       /** Why `/ready` fails, as a machine-readable code; otherwise empty. */
       reason: whyNotReady(replica),
       lastSyncedBatchId: replica.raft.commitIndex,
-      segmentBytes: replica.log.segmentBytes,
       readOnly: replica.log.isFull,
     };
   }

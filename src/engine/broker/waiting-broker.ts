@@ -30,7 +30,6 @@ export const WAITING_BROKER = {
     term: 0,
     reason: "waiting_for_peers",
     lastSyncedBatchId: 0,
-    segmentBytes: 0,
     readOnly: false,
   }),
   writeGate: refusal,

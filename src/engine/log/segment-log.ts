@@ -251,10 +251,12 @@ export class SegmentLog {
     const { active } = this.segments;
     const file = this.#file;
     assert(file !== undefined, "The active segment must be open");
-    assert(this.#hasRoom(bytes), `A write of ${bytes} bytes must fit a prepared segment`);
+    assert(this.#hasRoom(bytes), "A write of %s bytes must fit a prepared segment", bytes);
     assert(
       write.firstIndex === active.chain.index + 1,
-      `Index ${write.firstIndex} must follow ${active.chain.index}`,
+      "Index %s must follow %s",
+      write.firstIndex,
+      active.chain.index,
     );
     const { slab } = write;
     putFrame(

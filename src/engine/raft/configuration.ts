@@ -67,8 +67,14 @@ export type VoteOutcome = "pending" | "won" | "lost";
  * majority. Infinity if there are no voters, so that an empty set holds nothing back.
  */
 export function majorityIndex(matchIndexes: readonly number[]): number {
-  const descending = [...matchIndexes].sort((left, right) => right - left);
-  return descending[Math.floor(descending.length / 2)] ?? Number.POSITIVE_INFINITY;
+  if (matchIndexes.length === 0) return Number.POSITIVE_INFINITY;
+  let highest = 0;
+  for (const index of matchIndexes) {
+    let holders = 0;
+    for (const other of matchIndexes) if (other >= index) holders += 1;
+    if (2 * holders > matchIndexes.length) highest = Math.max(highest, index);
+  }
+  return highest;
 }
 
 /** The highest log index that a majority of the configuration's voters has stored. */

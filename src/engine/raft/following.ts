@@ -40,7 +40,9 @@ function acceptEntries(state: RaftState, owed: Owed, message: AppendMessage): vo
 function truncate(state: RaftState, owed: Owed, from: number): void {
   assert(
     from > state.commitIndex,
-    `Cannot drop entry ${from}: it is committed up to ${state.commitIndex}`,
+    "Cannot drop entry %s: it is committed up to %s",
+    from,
+    state.commitIndex,
   );
   state.terms.truncate(from - 1);
   state.durableIndex = Math.min(state.durableIndex, from - 1);

@@ -34,9 +34,8 @@ const KINDS = [
 /** Maximum size of a node id in a Raft message, in bytes. */
 const ID_BYTES_MAX = 120;
 
-/** Encodes a Raft message. The log entries of an AppendEntries are not included: they are sent after the message. */
-export function encodeMessage(message: RaftMessage): Uint8Array {
-  const writer = new ByteWriter(128);
+/** Encodes a Raft message after what `writer` has. The log entries of an AppendEntries are not included: they are sent after the message. */
+export function encodeMessage(message: RaftMessage, writer = new ByteWriter(128)): Uint8Array {
   writer.u8(KINDS.indexOf(message.kind) + 1);
   putId(writer, message.from);
   putId(writer, message.to);
@@ -48,7 +47,7 @@ export function encodeMessage(message: RaftMessage): Uint8Array {
 function putRest(writer: ByteWriter, message: RaftMessage): void {
   switch (message.kind) {
     case "append":
-      assert(message.runs.length <= RUNS_MAX, `An append cannot have ${message.runs.length} runs`);
+      assert(message.runs.length <= RUNS_MAX, "An append cannot have %s runs", message.runs.length);
       writer.u64(message.prevIndex).u64(message.prevTerm);
       writer.u64(message.commitIndex).u64(message.lastIndex).u32(message.runs.length);
       for (const { index, term } of message.runs) writer.u64(index).u64(term);
@@ -93,7 +92,7 @@ function putRest(writer: ByteWriter, message: RaftMessage): void {
 
 function putId(writer: ByteWriter, nodeId: string): void {
   const text = encodeText(nodeId);
-  assert(text.length <= ID_BYTES_MAX, `The id ${nodeId} is longer than ${ID_BYTES_MAX} bytes`);
+  assert(text.length <= ID_BYTES_MAX, "The id %s is longer than %s bytes", nodeId, ID_BYTES_MAX);
   writer.u8(text.length).raw(text);
 }
 

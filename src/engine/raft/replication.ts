@@ -53,7 +53,7 @@ export function makeAppend(
 ): AppendMessage {
   const prevTerm = state.terms.at(prevIndex);
   assert(state.role === "leader", "Only a leader appends");
-  assert(prevTerm !== undefined, `The term at ${prevIndex} is compacted`);
+  assert(prevTerm !== undefined, "The term at %s is compacted", prevIndex);
   return {
     kind: "append",
     from: state.nodeId,
@@ -88,7 +88,7 @@ export function noteSent(
   // Do not track this AppendEntries as in flight: the follower's replication state has changed since `nextAppend` allowed the message.
   if (progress === undefined || progress.isPaused || sent.prevIndex !== progress.nextIndex - 1)
     return;
-  assert(sent.lastIndex <= state.lastIndex, `There is no entry ${sent.lastIndex} to send yet`);
+  assert(sent.lastIndex <= state.lastIndex, "There is no entry %s to send yet", sent.lastIndex);
   progress.sent(sent.lastIndex, sent.bytes, state.commitIndex);
 }
 

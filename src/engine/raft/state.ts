@@ -167,7 +167,8 @@ export function createRaft(options: RaftOptions): RaftState {
   assert(options.heartbeatTicks > 0, "The heartbeat interval must be at least one tick");
   assert(
     options.electionTicks > options.heartbeatTicks,
-    `An election timeout of ${options.electionTicks} ticks is not longer than the heartbeat interval`,
+    "An election timeout of %s ticks is not longer than the heartbeat interval",
+    options.electionTicks,
   );
   const { inflightBytesMax, inflightMessagesMax } = { ...RAFT_TUNING, ...options };
   assert(
@@ -176,7 +177,9 @@ export function createRaft(options: RaftOptions): RaftState {
   );
   assert(
     options.appliedIndex <= options.lastIndex,
-    `Applied up to ${options.appliedIndex}, but the log ends at ${options.lastIndex}`,
+    "Applied up to %s, but the log ends at %s",
+    options.appliedIndex,
+    options.lastIndex,
   );
   return new RaftState({
     quickTicks: options.electionTicks,
@@ -235,7 +238,7 @@ export function trackMembers(state: RaftState, nextIndex: number, isActive: bool
 
 /** Moves the commit index forward. It never goes back, and never beyond the log. */
 export function commitTo(state: RaftState, index: number): void {
-  assert(index <= state.lastIndex, `Cannot commit ${index}: the log ends at ${state.lastIndex}`);
+  assert(index <= state.lastIndex, "Cannot commit %s: the log ends at %s", index, state.lastIndex);
   state.commitIndex = Math.max(state.commitIndex, index);
 }
 
@@ -250,12 +253,17 @@ export class TermRuns {
 
   /** @param runs The first index of each term, ascending, from the first entry whose term is known. Empty for an empty log. */
   constructor(runs: readonly TermRun[], lastIndex: number) {
-    assert(runs.length > 0 || lastIndex === 0, `A log that ends at ${lastIndex} must have terms`);
+    assert(runs.length > 0 || lastIndex === 0, "A log that ends at %s must have terms", lastIndex);
     for (const [i, run] of runs.entries()) {
       const before = runs[i - 1];
-      assert(run.index > (before?.index ?? 0), `A run of terms cannot begin at ${run.index}`);
-      assert(run.term >= (before?.term ?? 0), `Term ${run.term} comes after ${before?.term}`);
-      assert(run.index <= lastIndex, `A run begins at ${run.index}, the log ends at ${lastIndex}`);
+      assert(run.index > (before?.index ?? 0), "A run of terms cannot begin at %s", run.index);
+      assert(run.term >= (before?.term ?? 0), "Term %s comes after %s", run.term, before?.term);
+      assert(
+        run.index <= lastIndex,
+        "A run begins at %s, the log ends at %s",
+        run.index,
+        lastIndex,
+      );
     }
     this.#runs = [...runs];
     this.#lastIndex = lastIndex;
@@ -285,8 +293,8 @@ export class TermRuns {
 
   /** Records that the Raft log has grown to `lastIndex`, with entries of `term`. */
   append(lastIndex: number, term: number): void {
-    assert(lastIndex > this.#lastIndex, `The log has an entry ${lastIndex} already`);
-    assert(term >= this.lastTerm, `Term ${term} cannot follow term ${this.lastTerm}`);
+    assert(lastIndex > this.#lastIndex, "The log has an entry %s already", lastIndex);
+    assert(term >= this.lastTerm, "Term %s cannot follow term %s", term, this.lastTerm);
     if (this.#runs.length === 0 || term > this.lastTerm)
       this.#runs.push({ index: this.#lastIndex + 1, term });
     this.#lastIndex = lastIndex;
@@ -296,7 +304,8 @@ export class TermRuns {
   truncate(lastIndex: number): void {
     assert(
       lastIndex >= this.firstIndex || lastIndex === 0,
-      `Cannot truncate to ${lastIndex}: it is compacted`,
+      "Cannot truncate to %s: it is compacted",
+      lastIndex,
     );
     while ((this.#runs.at(-1)?.index ?? 0) > lastIndex) this.#runs.pop();
     this.#lastIndex = Math.min(this.#lastIndex, lastIndex);
@@ -317,10 +326,10 @@ export class TermRuns {
 
   /** The terms of the log entries `(prevIndex, lastIndex]`, run-length encoded. */
   slice(prevIndex: number, lastIndex: number): TermRun[] {
-    assert(lastIndex <= this.#lastIndex, `There is no entry ${lastIndex} yet`);
+    assert(lastIndex <= this.#lastIndex, "There is no entry %s yet", lastIndex);
     if (prevIndex === lastIndex) return [];
     const from = this.#find(prevIndex + 1);
-    assert(from >= 0, `Entry ${prevIndex + 1} is compacted`);
+    assert(from >= 0, "Entry %s is compacted", prevIndex + 1);
     const slice: TermRun[] = [];
     for (let i = from; i < this.#runs.length; i += 1) {
       const run = this.#runs[i] as TermRun;

@@ -92,7 +92,8 @@ export function step(state: RaftState, input: RaftInput): RaftReady {
   if (wasLeader && !isLeader) owed.lostLeadership = true;
   assert(
     state.commitIndex >= commitIndex,
-    `The commit index must not decrease from ${commitIndex}`,
+    "The commit index must not decrease from %s",
+    commitIndex,
   );
   owed.commitIndex = state.commitIndex;
   return owed;
@@ -190,7 +191,9 @@ function stateSaved(
 function applied(state: RaftState, owed: Owed, index: number): void {
   assert(
     index <= state.commitIndex,
-    `Entry ${index} was applied, but only ${state.commitIndex} is committed`,
+    "Entry %s was applied, but only %s is committed",
+    index,
+    state.commitIndex,
   );
   const isNews = index > state.appliedIndex;
   state.appliedIndex = Math.max(state.appliedIndex, index);
@@ -201,7 +204,9 @@ function applied(state: RaftState, owed: Owed, index: number): void {
 function compacted(state: RaftState, index: number): void {
   assert(
     index <= state.commitIndex,
-    `Entry ${index} was compacted, but only ${state.commitIndex} is committed`,
+    "Entry %s was compacted, but only %s is committed",
+    index,
+    state.commitIndex,
   );
   if (index <= state.compactedIndex) return;
   state.compactedIndex = index;

@@ -63,17 +63,21 @@ export class Applier {
   #apply(bytes: Uint8Array, view: DataView, at: number, header: EntryHeader): void {
     assert(
       header.index === this.appliedIndex + 1,
-      `Entry ${header.index} must follow ${this.appliedIndex}`,
+      "Entry %s must follow %s",
+      header.index,
+      this.appliedIndex,
     );
     if (header.kind === ENTRY_KIND.commands) {
       const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
       const commands = this.#commands.reset(bytes, view, start, start + header.commandBytes);
       while (commands.next()) this.#command(commands, header.index);
-      assert(!commands.isBroken, `Entry ${header.index} must hold whole commands`);
+      assert(!commands.isBroken, "Entry %s must hold whole commands", header.index);
     } else {
       assert(
         header.kind === ENTRY_KIND.noOp,
-        `Entry ${header.index} must be of a known kind, not ${header.kind}`,
+        "Entry %s must be of a known kind, not %s",
+        header.index,
+        header.kind,
       );
     }
     // The records of a transaction come before the command that hides them, so nobody may look in the middle of an entry.
@@ -87,7 +91,7 @@ export class Applier {
     else if (isKvCommand(commands.kind)) this.onKeyChange(this.#kv.apply(commands, index), index);
     else if (commands.kind === COMMAND.configured) {
       const command = commands.control();
-      assert(command?.kind === "configured", `Entry ${index} must state a membership`);
+      assert(command?.kind === "configured", "Entry %s must state a membership", index);
       this.configured = { membership: command.membership, index };
       this.onConfigured(command.membership, index);
     } else {
@@ -161,15 +165,16 @@ export class UnappliedEntries {
       this.#letGo(entry);
       count += 1;
     }
+    if (count === 0) return undefined;
     this.#entries.splice(0, count);
-    return count === 0 ? undefined : chainOf(this.#header);
+    return chainOf(this.#header);
   }
 
   /** For a log truncation at `index`: the first entry to remove, and the last entry to keep, which may be the last applied entry (`applied`). */
   cutAt(index: number, applied: ChainEnd): { readonly first: SealedEntry; readonly end: ChainEnd } {
     const at = this.#at(index);
     const first = this.#entries[at];
-    assert(first !== undefined && first.index === index, `Entry ${index} must be unapplied`);
+    assert(first !== undefined && first.index === index, "Entry %s must be unapplied", index);
     const before = this.#entries[at - 1];
     if (before === undefined) return { first, end: applied };
     readEntryHeader(before.view, before.at, this.#header);

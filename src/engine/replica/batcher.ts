@@ -397,7 +397,7 @@ export class Batcher {
       );
       data += chunk.bytes;
     }
-    slab.bytes.set(this.#commands.written(), at);
+    if (this.#commandCount > 0) slab.bytes.set(this.#commands.written(), at);
     at += this.#commands.length;
     const { index, term } = this.#consensus.propose(isConfiguration);
     const header = this.#header;
@@ -429,7 +429,8 @@ export class Batcher {
     this.#chunks = [];
     this.#chunkCommandBytes = 0;
     this.#runs = [];
-    this.#chunkOf.clear();
+    // Clearing a map allocates its table anew.
+    if (this.#chunkOf.size > 0) this.#chunkOf.clear();
     this.#commands.clear();
     this.#commandCount = 0;
   }
@@ -447,7 +448,9 @@ export class Batcher {
     assert(!this.#isOpen, "A node that receives entries must have no open entry of its own");
     assert(
       header.previousChecksum === this.#chain.checksum && header.index === this.#chain.index + 1,
-      `Entry ${header.index} must follow ${this.#chain.index} in the chain of checksums`,
+      "Entry %s must follow %s in the chain of checksums",
+      header.index,
+      this.#chain.index,
     );
     if (this.#slab !== undefined && this.#entryStart + header.bytes > this.#writeLimit)
       this.#closeWrite();

@@ -13,6 +13,8 @@ import { PeerPositions } from "./positions.ts";
 import type { RecoveredState } from "./recovered-state.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
+const NONE: readonly never[] = [];
+
 /** Callbacks by which a Raft step acts on the rest of the replica, in the order in which they are called. */
 export interface RaftEffects {
   /** Called when this node is no longer the leader. */
@@ -138,13 +140,13 @@ export class Consensus {
     }
     for (const message of ready.messages)
       this.send(message.to, message.kind, "urgent", [encodeRaft(message, this.clock.wallMs())]);
-    for (const { context, index } of ready.reads ?? []) {
+    for (const { context, index } of ready.reads ?? NONE) {
       this.#effects.confirmRead(context, index);
       this.wantTurn();
     }
     if (ready.snapshotOffered !== undefined)
       this.#effects.takeOffer(ready.snapshotOffered.from, ready.snapshotOffered.index);
-    for (const context of ready.failedReads ?? []) this.#effects.failRead(context);
+    for (const context of ready.failedReads ?? NONE) this.#effects.failRead(context);
     if (ready.becameLeader === true) this.#effects.lead();
     return ready;
   }

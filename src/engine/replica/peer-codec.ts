@@ -2,7 +2,14 @@
 //
 //   kind u8 | zero u8 × 7 | sender's wall clock in ms u64 | body
 
-import { decodeText, encodeText, getU64, putU64, viewOf } from "../../base/lib/bytes.ts";
+import {
+  ByteWriter,
+  decodeText,
+  encodeText,
+  getU64,
+  putU64,
+  viewOf,
+} from "../../base/lib/bytes.ts";
 import {
   HOST_LENGTH_MAX,
   type KafkaAddress,
@@ -158,12 +165,13 @@ function head(kind: number, wallMs: number, bodyBytes: number): Uint8Array {
   return bytes;
 }
 
+/** A new buffer with a `DataView` would cost more than the encoding. */
+const raftWriter = new ByteWriter();
+
 /** Encodes a Raft message for a peer. The log entries of an AppendEntries follow it in the form that they have on disk. */
 export function encodeRaft(message: RaftMessage, wallMs: number): Uint8Array {
-  const body = encodeMessage(message);
-  const bytes = head(KIND.raft, wallMs, body.length);
-  bytes.set(body, HEAD_BYTES);
-  return bytes;
+  raftWriter.clear().u64(KIND.raft).u64(wallMs);
+  return encodeMessage(message, raftWriter).slice();
 }
 
 /** Encodes a control message (one that is not part of Raft) for a peer. */

@@ -101,6 +101,8 @@ export class Replica {
   readonly replayedEntries: number;
   /** Number of elections that this node has won. */
   elections = 0;
+  /** Whether the log has had no work for a while. */
+  isResting = false;
   /** Callbacks to the broker, which installs them. */
   events: ReplicaEvents = NO_EVENTS;
   /** Called when this replica's log files were replaced, or its data directory got a new id: the caller must open a new replica. */
@@ -461,7 +463,8 @@ export class Replica {
       this.disk.shrink();
       this.settings.tellOutlook();
     }
-    const keepsFiles = !this.#times.isResting(now, this.appliedIndex) || checksRoom;
+    this.isResting = this.#times.isResting(now, this.appliedIndex);
+    const keepsFiles = !this.isResting || checksRoom;
     // The timeouts of peers run also while the log rests.
     const keepsCluster = keepsFiles || !this.isReady || !this.consensus.transport.hasNoPeers;
     this.gate.logRoom();

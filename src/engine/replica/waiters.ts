@@ -48,6 +48,7 @@ export class Concerns {
   readonly #all: WideWaiters;
   /** Writes that wait for the number of voters that the configured write concern requires. */
   readonly #some: WideWaiters;
+  readonly #wides: readonly WideWaiters[];
   readonly #configured: WriteConcern;
   readonly #unconfirmedMax: number;
 
@@ -62,6 +63,7 @@ export class Concerns {
     this.#all = new WideWaiters("all", waitersCapacityMin);
     const voters = typeof configured === "number" ? configured : "all";
     this.#some = new WideWaiters(voters, waitersCapacityMin);
+    this.#wides = [this.#all, this.#some];
   }
 
   /** Number of waiting produce requests. */
@@ -69,12 +71,8 @@ export class Concerns {
     return [
       this.#leader,
       this.#majority,
-      ...this.#wides().flatMap((wide) => [wide.unapplied, wide.unconfirmed]),
+      ...this.#wides.flatMap((wide) => [wide.unapplied, wide.unconfirmed]),
     ].reduce((sum, ring) => sum + ring.size, 0);
-  }
-
-  #wides(): readonly WideWaiters[] {
-    return [this.#all, this.#some];
   }
 
   /** Registers a produce request that waits for the log entry being built. */
@@ -110,7 +108,7 @@ export class Concerns {
   /** Called when the log is committed and applied up to `appliedIndex`: answers the requests that wait for a majority. */
   applied(appliedIndex: number, sink: ProduceSink): void {
     this.#majority.wake(appliedIndex, SYNCED.yes, sink);
-    for (const { unapplied, unconfirmed } of [this.#all, this.#some])
+    for (const { unapplied, unconfirmed } of this.#wides)
       if (unapplied.size > 0) unapplied.wake(appliedIndex, SYNCED.later, sink, unconfirmed);
   }
 
@@ -119,7 +117,7 @@ export class Concerns {
    * @param matchOf Returns the index up to which a voter's log is durable.
    */
   widened(membership: Membership, matchOf: (nodeId: string) => number, sink: ProduceSink): void {
-    for (const wide of [this.#all, this.#some]) {
+    for (const wide of this.#wides) {
       if (wide.unconfirmed.size === 0) continue;
       // While a voter is offline, the list of waiting writes must not grow without limit: the oldest writes are answered as
       // committed, but not synced by enough voters.
@@ -133,7 +131,7 @@ export class Concerns {
   lost(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
     this.#leader.refuse(refusalOf, sink);
     this.#majority.refuse(refusalOf, sink);
-    for (const wide of this.#wides()) {
+    for (const wide of this.#wides) {
       wide.unapplied.refuse(refusalOf, sink);
       wide.unconfirmed.wake(Number.MAX_SAFE_INTEGER, SYNCED.no, sink);
     }

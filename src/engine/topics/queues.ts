@@ -230,11 +230,15 @@ export class QueueTable {
       const isNew = offset >= queue.nextOf(partition);
       assert(
         isNew === (how === HELD.first),
-        `Message ${offset} of ${queue.group} must be held only once`,
+        "Message %s of %s must be held only once",
+        offset,
+        queue.group,
       );
       assert(
         isNew || (queue.tracked.find(partition, offset) === undefined) === (how === HELD.back),
-        `Message ${offset} of ${queue.group} must be held unless it comes back`,
+        "Message %s of %s must be held unless it comes back",
+        offset,
+        queue.group,
       );
     }
     queue.tracked.put(job);
@@ -252,9 +256,15 @@ export class QueueTable {
         isSaved ||
         (offset < queue.nextOf(partition) &&
           (this.settlementOf(queue, partition, offset)?.tag ?? tag) === tag),
-      `Message ${offset} of ${queue.group} must be settled under only one lease`,
+      "Message %s of %s must be settled under only one lease",
+      offset,
+      queue.group,
     );
     this.#settlements.add(queue.id, partition, offset, tag, settledHowOf(command));
+  }
+
+  hasAnyOf(topicId: number): boolean {
+    return this.#byName.has(topicId);
   }
 
   /** The work queues of a topic. */

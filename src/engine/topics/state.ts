@@ -165,11 +165,15 @@ export class TopicsState {
     bytes: number,
   ): Topic {
     const topic = this.#byId.get(topicId);
-    assert(topic !== undefined, `Topic ${topicId} of the records must exist`);
+    assert(topic !== undefined, "Topic %s of the records must exist", topicId);
     const nextOffset = topic.writtenOffset[partition];
     assert(
       nextOffset === baseOffset,
-      `Partition ${partition} of ${topic.name} continues at ${nextOffset}, not at ${baseOffset}`,
+      "Partition %s of %s continues at %s, not at %s",
+      partition,
+      topic.name,
+      nextOffset,
+      baseOffset,
     );
     topic.writtenOffset[partition] = baseOffset + count;
     // An open transaction keeps the stable end below the records.
@@ -213,7 +217,7 @@ export class TopicsState {
         return undefined;
       default: {
         const control = command.control();
-        assert(control !== undefined, `Command kind ${command.kind} must be known`);
+        assert(control !== undefined, "Command kind %s must be known", command.kind);
         if ("topicId" in control) this.#touchKnown(control.topicId);
         else if ("queueId" in control) this.#touchQueue(control.queueId);
         return this.#control(control);

@@ -30,8 +30,10 @@ export function urlWarnings(
 ): Result<string[], Refusal> {
   const known = schema?.entries ?? {};
   const start = url.indexOf("?");
-  const pairs = start < 0 ? [] : url.slice(start + 1).split("&");
-  const unknown = pairs
+  if (start < 0) return succeed([]);
+  const unknown = url
+    .slice(start + 1)
+    .split("&")
     .map((pair) => pair.split("=", 1)[0] as string)
     .filter((name) => !Object.hasOwn(known, name));
   if (unknown.length === 0) return succeed([]);

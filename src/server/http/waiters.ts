@@ -322,7 +322,7 @@ export class Waiters implements WriteOwner {
   /** Whether an outcome from the broker belongs to the write that now occupies the slot, and not to an earlier, timed-out write. */
   #isOwed(slot: number, waiter: number): boolean {
     if (waiter >>> SLOT_BITS !== this.#generations[slot]) return false;
-    assert(this.#isTaken[slot] === true, `Slot ${slot} must be completed only once`);
+    assert(this.#isTaken[slot] === true, "Slot %s must be completed only once", slot);
     return true;
   }
 

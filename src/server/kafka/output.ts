@@ -28,13 +28,15 @@ export class Output {
     for (const piece of pieces) {
       const sent = Math.max(0, socket.write(piece));
       hasMoved ||= sent > 0;
-      pieces[whole] = piece.subarray(sent);
-      if (sent < piece.length) break;
+      if (sent < piece.length) {
+        pieces[whole] = piece.subarray(sent);
+        break;
+      }
       buffers.giveBack(piece);
       whole += 1;
     }
     pieces.splice(0, whole);
-    if (this.#borrowed === undefined) return hasMoved;
+    if (this.#borrowed === undefined || this.isSent) return hasMoved;
     this.#pieces = pieces.map((piece) =>
       piece.buffer === this.#borrowed ? new Uint8Array(piece) : piece,
     );

@@ -188,7 +188,7 @@ export const WIRE_TARGETS: readonly ParserTarget[] = [
   {
     name: "raft messages",
     weight: 2,
-    seeds: MESSAGES.map(encodeMessage),
+    seeds: MESSAGES.map((message) => encodeMessage(message)),
     run: (bytes) => {
       const decoded = decodeMessage(bytes);
       if (decoded === undefined) return false;

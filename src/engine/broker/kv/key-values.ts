@@ -300,6 +300,7 @@ export class KeyValues {
    * @param steps At most one for each key.
    */
   overBudget(steps: readonly KvStep[]): Refusal | undefined {
+    if (steps.length === 0) return undefined;
     const { kv } = this.#replica;
     const puts = steps.filter(({ value }) => value !== undefined);
     // An empty key-value namespace does not count towards the namespace limit. Only its name remains, and counts towards the byte limit.

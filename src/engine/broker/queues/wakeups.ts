@@ -42,7 +42,7 @@ export class Wakeups {
 
   /** Lets the queues of a topic work when the entries of this turn are applied. */
   topicChanged(topicId: number): void {
-    if (this.#replica.state.queues.size > 0) this.#wokenTopics.add(topicId);
+    if (this.#replica.state.queues.hasAnyOf(topicId)) this.#wokenTopics.add(topicId);
   }
 
   /** Lets a queue work at the first tick from `timeMs` on, or earlier if it has asked for that. */
@@ -77,7 +77,7 @@ export class Wakeups {
     const { state, consensus } = this.#replica;
     for (const topicId of this.#wokenTopics)
       for (const queue of state.queues.ofTopic(topicId)) this.#woken.add(queue);
-    this.#wokenTopics.clear();
+    if (this.#wokenTopics.size > 0) this.#wokenTopics.clear();
     let left = consensus.tuning.wokenPerTurnMax;
     for (const queue of this.#woken) {
       if (left-- === 0) break;

@@ -82,6 +82,7 @@ export function scheduleChangesOf(
   { schedule = [], unschedule = [] }: InferOutput<typeof TransactionBody>,
   grant: Grant,
 ): Result<readonly ScheduleChange[], Refusal> {
+  if (schedule.length + unschedule.length === 0) return succeed([]);
   const changes: ScheduleChange[] = unschedule.map(({ topic, name }, part) => ({
     op: "cancel",
     topic,

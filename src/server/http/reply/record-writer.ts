@@ -85,7 +85,7 @@ export class RecordWriter {
   #timestampMs = -1;
   #isBase64 = false;
   /** The cached JSON between a record's offset and its value, which is the same for most records of a reply. */
-  #middle: Uint8Array = new Uint8Array(0);
+  #middle: Uint8Array = NOTHING;
 
   /** Resets the record writer for a new reply. */
   reset(partition: number, encoding: Encoding): this {

@@ -150,26 +150,32 @@ class Transactor implements WriteHandler {
 
   #tooLarge({ produce, kv, schedules = [] }: Transaction): Refusal | undefined {
     const { broker, config } = this.#services;
-    const maxOf = ({ topic }: { readonly topic: string }): number =>
-      valueBytesMaxOf(config, broker.topic(topic));
-    const set = schedules.flatMap((one) => (one.op === "set" ? one : []));
-    for (const [part, values, maxima] of [
-      ["produce", produce, produce.map(maxOf)],
-      ["kv", kv, kv.map(() => config.recordBytesMax)],
-      ["schedule", set.flatMap(({ schedule }) => schedule.record ?? []), set.map(maxOf)],
-    ] as const) {
-      const at = values.findIndex(({ value }, i) => (value?.length ?? 0) > (maxima[i] ?? 0));
-      const bytesMax = maxima[at];
-      if (bytesMax === undefined) continue;
-      const gotBytes = values[at]?.value?.length ?? 0;
-      return refuse("payload_too_large", `Value has ${gotBytes} bytes: the limit is ${bytesMax}`, {
-        failed: { [part]: at },
-        max_bytes: bytesMax,
-        got_bytes: gotBytes,
-      });
-    }
-    return undefined;
+    const maxOf = (topic: string): number => valueBytesMaxOf(config, broker.topic(topic));
+    return (
+      firstOf(produce, ({ topic, value }, at) => oversize("produce", at, value, maxOf(topic))) ??
+      firstOf(kv, ({ value }, at) => oversize("kv", at, value, config.recordBytesMax)) ??
+      firstOf(schedules, (one) =>
+        one.op === "set"
+          ? oversize("schedule", one.part, one.schedule.record?.value, maxOf(one.topic))
+          : undefined,
+      )
+    );
   }
+}
+
+/** Refuses the value of the part at `at` in a transaction's `list`, if it is too large. */
+function oversize(
+  list: string,
+  at: number,
+  value: Uint8Array | undefined,
+  bytesMax: number,
+): Refusal | undefined {
+  if (value === undefined || value.length <= bytesMax) return undefined;
+  return refuse("payload_too_large", `Value has ${value.length} bytes: the limit is ${bytesMax}`, {
+    failed: { [list]: at },
+    max_bytes: bytesMax,
+    got_bytes: value.length,
+  });
 }
 
 type ProducePart = NonNullable<v.InferOutput<typeof TransactionBody>["produce"]>[number];
@@ -332,11 +338,13 @@ function refusalOf(grant: Grant, transaction: Transaction): Refusal | undefined 
   );
 }
 
-const firstOf = <Part>(
+function firstOf<Part>(
   parts: readonly Part[],
-  check: (part: Part) => Refusal | undefined,
-): Refusal | undefined =>
-  parts
-    .values()
-    .map(check)
-    .find((refusal) => refusal !== undefined);
+  check: (part: Part, at: number) => Refusal | undefined,
+): Refusal | undefined {
+  for (let at = 0; at < parts.length; at++) {
+    const refusal = check(parts[at] as Part, at);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
+}

@@ -32,7 +32,7 @@ import { BUILD } from "./build.ts";
 import { withGeneratedToken } from "./generated-token.ts";
 import { lazyMetrics } from "./lazy-metrics.ts";
 import { die, say } from "./logging.ts";
-import { createNode, openTransport, tickMsOf } from "./node-options.ts";
+import { createNode, openTransport, tickMsOf, tickStrideOf } from "./node-options.ts";
 import { type OpenBucket, openBucket } from "./open-bucket.ts";
 import { openData, openNode, readyOrLate } from "./open-node.ts";
 import { memoryTicker } from "./process-meter.ts";
@@ -69,7 +69,8 @@ export async function startNode(
   const trace = new LoopTrace();
   const { serving, shares, bucket } = await openServing(config, logger);
   const monitor = createMonitor(serving, bucket, () => [node.live?.broker, renewal]);
-  const every = sharedTimer(tickMsOf(config));
+  let isServing = false;
+  const every = sharedTimer(tickMsOf(config), () => (isServing ? tickStrideOf(config, node) : 1));
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
   const peers = () =>
     serving.broker === WAITING_BROKER ? undefined : probeOf(node, disk)().cluster().peers;
@@ -91,7 +92,6 @@ export async function startNode(
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
   setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
   const parts = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
-  let isServing = false;
   let isStopping = false;
   const node = createNode(config, parts, {
     sink: serving.completions,
@@ -107,7 +107,7 @@ export async function startNode(
     },
   });
   const first = await openNode(node, serving.lifecycle, logger, startedMs);
-  const sources = { http, kafka, bucket, every };
+  const sources = { http, kafka, bucket, every, disk };
   const metrics = lazyMetrics(serving, probeOf(node, disk), sources, () => renewal.certificates);
   let isMeasured = false;
   const tickMemory = memoryTicker(serving);

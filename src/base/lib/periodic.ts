@@ -12,12 +12,22 @@ export const ownTimer: Every = (periodMs, run) => {
   return () => clearInterval(timer);
 };
 
-/** Starts one timer for all work whose period is at least `tickMs`. It runs until the process ends, and keeps it alive. */
-export function sharedTimer(tickMs: number): Every {
+/**
+ * Starts one timer for all work whose period is at least `tickMs`. It runs until the process ends, and keeps it alive.
+ * @param strideOf How many ticks may run together at the next wake-up.
+ */
+export function sharedTimer(tickMs: number, strideOf: () => number = () => 1): Every {
   const steps = new Set<(lateMs: number) => void>();
-  startTimer(tickMs, (lateMs) => {
-    for (const step of steps) step(lateMs);
-  });
+  const start = (stride: number): void => {
+    const timer = startTimer(stride * tickMs, (lateMs) => {
+      for (let tick = 0; tick < stride; tick++) for (const step of steps) step(lateMs);
+      const next = strideOf();
+      if (next === stride) return;
+      clearInterval(timer);
+      start(next);
+    });
+  };
+  start(1);
   return (periodMs, run) => {
     if (periodMs < tickMs) return ownTimer(periodMs, run);
     const ticksPerRun = Math.floor(periodMs / tickMs);

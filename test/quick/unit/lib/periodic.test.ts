@@ -31,3 +31,16 @@ test("work learns of a delay at a tick at which it did not run", () => {
   }
   expect(delays).toEqual([300, 1]);
 });
+
+test("a longer stride wakes less often, and loses no tick", () => {
+  let [stride, wakes, ticks] = [3, 0, 0];
+  sharedTimer(10, () => {
+    wakes++;
+    return stride;
+  })(10, () => void ticks++);
+  jest.advanceTimersByTime(310);
+  expect([wakes, ticks]).toEqual([11, 31]);
+  stride = 1;
+  jest.advanceTimersByTime(100);
+  expect([wakes, ticks, jest.getTimerCount()]).toEqual([19, 41, 1]);
+});

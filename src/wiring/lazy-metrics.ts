@@ -6,6 +6,7 @@ import type { Every } from "../base/lib/periodic.ts";
 import type { NodeProbe } from "../engine/broker/mod.ts";
 import type { HttpServer } from "../server/http/mod.ts";
 import type { KafkaListener } from "../server/kafka/mod.ts";
+import type { MetricsSources } from "../server/metrics/mod.ts";
 import type { Serving } from "../server/serving/mod.ts";
 import { BUILD } from "./build.ts";
 import type { OpenBucket } from "./open-bucket.ts";
@@ -19,11 +20,13 @@ export function lazyMetrics(
     kafka,
     bucket,
     every,
+    disk,
   }: {
     readonly http: HttpServer;
     readonly kafka: KafkaListener | undefined;
     readonly bucket: OpenBucket | undefined;
     readonly every: Every;
+    readonly disk: { readonly mapped: MetricsSources["mapped"] };
   },
   certificates: () => Renewal["certificates"],
 ) {
@@ -40,6 +43,7 @@ export function lazyMetrics(
           issuer,
           shares,
           every,
+          mapped: disk.mapped,
           node: probe,
           certificates,
           memoryPlan: {

@@ -1,6 +1,6 @@
 // Opens the data of a node, and waits until the node can serve.
 
-import { lockDirectory, openDisk } from "../adapters/io/mod.ts";
+import { lockDirectory, MappedReads, openDisk } from "../adapters/io/mod.ts";
 import type { Config } from "../base/config/mod.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
@@ -47,8 +47,9 @@ export async function openData(config: Config, logger: Logger) {
   const { disk, reason } = await openDisk(config.dataDir, {
     prefer: config.disk === "auto" ? undefined : config.disk,
     isAlone: config.cluster === undefined,
+    mapped: config.mapsReads ? MappedReads.open(config.dataDir) : undefined,
   });
-  logger.info("disk", { kind: disk.kind, reason });
+  logger.info("disk", { kind: disk.kind, reason, mmap: disk.mapped !== undefined });
   return { lock, disk };
 }
 

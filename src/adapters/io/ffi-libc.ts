@@ -1,7 +1,7 @@
 // Functions of libc that Bun does not offer: locks, memory files, socket pairs, socket options. Works on glibc and musl.
 // Only the `ffi-` files of this module import bun:ffi.
 
-import { dlopen, type Pointer, ptr, read } from "bun:ffi";
+import { type ConvertFns, dlopen, type FFIFunction, type Pointer, ptr, read } from "bun:ffi";
 
 /** File names under which libc is loaded. musl's loader also accepts glibc's name; musl's own name is the fallback. */
 const LIBRARY_NAMES = [
@@ -116,9 +116,9 @@ function portIn(address: DataView): number {
   return family === AF_INET || family === AF_INET6 ? address.getUint16(2) : 0;
 }
 
-/** The milliseconds in a `struct timespec`, which consists of seconds and nanoseconds. */
+/** The milliseconds in a `struct timespec`, which consists of seconds and nanoseconds. Since the boot, both fit 32 bits. */
 const msAt = (times: DataView, at: number): number =>
-  Number(times.getBigInt64(at, true)) * 1000 + Number(times.getBigInt64(at + 8, true)) / 1e6;
+  times.getUint32(at, true) * 1000 + times.getUint32(at + 8, true) / 1e6;
 
 /** A classic BPF program: a list of instructions, each an operation code and its operand. */
 type BpfProgram = readonly (readonly [number, number])[];
@@ -164,7 +164,7 @@ function dropByTimeToLive(
 }
 
 function load(): Libc {
-  const symbols = openFirst();
+  const symbols = openLibc(SYMBOLS);
   const { flock, memfd_create, socketpair, getsockopt, getsockname, setsockopt } = symbols;
   const { accept, dup3, getpeername, syscall } = symbols;
   const { poll, write, socket, sendto, close, clock_gettime, _exit, __errno_location } = symbols;
@@ -263,13 +263,16 @@ function load(): Libc {
   };
 }
 
-function openFirst() {
+/** Opens functions of libc. Throws if this process cannot call C. */
+export function openLibc<Symbols extends Record<string, FFIFunction>>(
+  symbols: Symbols,
+): ConvertFns<Symbols> {
   // Elsewhere the loader would look for these names in the working directory.
   if (process.platform !== "linux") throw new Error("Cannot load libc: this is not Linux");
   const reasons: string[] = [];
   for (const name of LIBRARY_NAMES) {
     try {
-      return dlopen(name, SYMBOLS).symbols;
+      return dlopen(name, symbols).symbols;
     } catch (error) {
       reasons.push(error instanceof Error ? error.message : String(error));
     }

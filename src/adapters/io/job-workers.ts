@@ -2,29 +2,39 @@
 
 import { type DiskCompletion, type DiskJob, type JobLane, laneOf } from "../../engine/log/mod.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
+import type { MappedReads } from "./mapped-reads.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 /** Options that all disk backends have. */
 export interface DiskOptions {
   /** Set for a node without peers. Nothing waits for its votes, so they share the thread of the log's lane. */
   readonly isAlone?: boolean;
+  /** Set if reads try these mappings first. */
+  readonly mapped?: MappedReads | undefined;
 }
 
 /** Runs the jobs of one data directory. */
 export class JobWorkers {
   readonly #workers: Readonly<Record<JobLane, WorkerClient>>;
+  readonly #mapped: MappedReads | undefined;
 
   constructor(
     directory: string,
-    { isAlone = false }: DiskOptions,
-    onDone: (completion: DiskCompletion) => void,
+    { isAlone = false, mapped }: DiskOptions,
+    complete: (completion: DiskCompletion) => void,
   ) {
+    this.#mapped = mapped;
+    const onDone = (completion: DiskCompletion): void => {
+      mapped?.jobEnded(completion.token);
+      complete(completion);
+    };
     const log = new WorkerClient(directory, "log", onDone);
     const state = isAlone ? log : new WorkerClient(directory, "state", onDone);
     this.#workers = { log, state, upkeep: new WorkerClient(directory, "upkeep", onDone) };
   }
 
   run(job: DiskJob, token: number): void {
+    this.#mapped?.jobBegins(job, token);
     this.#workers[laneOf(job)].submit({ kind: "job", token, job });
   }
 

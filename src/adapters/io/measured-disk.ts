@@ -14,6 +14,8 @@ export interface MeasuredDisk extends Disk {
   readonly syncs: number;
   /** Number of file reads. */
   readonly reads: number;
+  /** The bytes that they copied from mapped files; undefined if no file is mapped. */
+  readonly mapped: { readonly bytes: number } | undefined;
   /** Number of I/O submissions to the kernel or to a worker thread. */
   readonly submits: number;
   /** Histogram of the microseconds from the submission of a log append (write and fsync) until its completion was seen. */

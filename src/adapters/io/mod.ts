@@ -11,5 +11,6 @@ export { attempt } from "./file-errors.ts";
 export { LOCK_NAME, NodeFiles, volumeBytes, writeFully } from "./files.ts";
 export { Listener } from "./listener.ts";
 export { isLocked, lockDirectory } from "./lock.ts";
+export { MappedReads } from "./mapped-reads.ts";
 export { platform } from "./platform.ts";
 export { reportStarted } from "./service-manager.ts";

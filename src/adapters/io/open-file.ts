@@ -13,11 +13,13 @@ export class OpenFile implements DiskFile {
   static count = 0;
   readonly name: string;
   readonly #descriptor: number;
+  readonly #onClose: ((file: DiskFile) => void) | undefined;
   #isOpen = true;
 
   /** Opens an existing file for reading and writing. Throws `FileError`. */
-  constructor(directory: string, name: string) {
+  constructor(directory: string, name: string, onClose?: (file: DiskFile) => void) {
     this.name = name;
+    this.#onClose = onClose;
     this.#descriptor = attempt(`open ${name}`, () => openDescriptor(pathOf(directory, name), "r+"));
     OpenFile.count += 1;
   }
@@ -25,15 +27,16 @@ export class OpenFile implements DiskFile {
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    this.#onClose?.(this);
     OpenFile.count -= 1;
     attempt(`close ${this.name}`, () => closeSync(this.#descriptor));
   }
 
   /** Returns the descriptor of a `DiskFile`, which must be an `OpenFile` that is still open. */
   static descriptorOf(file: DiskFile): number {
-    assert(file instanceof OpenFile, `The file ${file.name} belongs to another disk`);
+    assert(file instanceof OpenFile, "The file %s belongs to another disk", file.name);
     // After the file is closed, its descriptor number may belong to another file.
-    assert(file.#isOpen, `The file ${file.name} is closed`);
+    assert(file.#isOpen, "The file %s is closed", file.name);
     return file.#descriptor;
   }
 }

@@ -30,6 +30,7 @@ import { errnoName, fileError } from "./file-errors.ts";
 import { NodeFiles } from "./files.ts";
 import { type DiskOptions, JobWorkers } from "./job-workers.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
+import type { MappedReads } from "./mapped-reads.ts";
 import { SYNC_LATENCY_BOUNDS_US, slabBytes, type WatchingDisk } from "./measured-disk.ts";
 import { OpenFile } from "./open-file.ts";
 import { type ReadUnderWay, UringReads } from "./uring-reads.ts";
@@ -77,6 +78,7 @@ interface AppendUnderWay {
 export class UringDisk implements WatchingDisk {
   readonly kind = "uring";
   readonly files: Files;
+  readonly mapped: MappedReads | undefined;
   readonly syncLatencyUs = new Histogram(SYNC_LATENCY_BOUNDS_US);
   appends = 0;
   appendBytes = 0;
@@ -120,6 +122,7 @@ export class UringDisk implements WatchingDisk {
   ) {
     this.#directory = directory;
     this.files = new NodeFiles(directory);
+    this.mapped = options.mapped;
     this.#wakeDescriptor = wakeDescriptor;
     const { ring, isCooperative } = setUpRing(library);
     this.#ring = ring;
@@ -191,7 +194,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   open(name: string): DiskFile {
-    return new OpenFile(this.#directory, name);
+    return new OpenFile(this.#directory, name, this.mapped?.closing);
   }
 
   allocate(bytes: number): Uint8Array {
@@ -210,11 +213,12 @@ export class UringDisk implements WatchingDisk {
   ): void {
     assert(!this.#isClosed, "Cannot append: the disk is closed");
     assert(this.#append === undefined, "Cannot append: another append is in flight");
-    assert(start >= 0 && start < end, `Cannot append from ${start} to ${end}`);
-    assert(end <= slab.length, `Cannot append up to ${end}: the slab has ${slab.length} bytes`);
+    assert(start >= 0 && start < end, "Cannot append from %s to %s", start, end);
+    assert(end <= slab.length, "Cannot append up to %s: the slab has %s bytes", end, slab.length);
     const descriptor = OpenFile.descriptorOf(file);
     const address = this.#addressOf(slab) + start;
     const bytes = end - start;
+    if (this.mapped !== undefined) this.mapped.activeName = file.name;
     this.appends += 1;
     this.appendBytes += bytes;
     const started = performance.now();
@@ -274,6 +278,7 @@ export class UringDisk implements WatchingDisk {
     const descriptor = OpenFile.descriptorOf(file);
     const address = this.#addressOf(into);
     this.reads += 1;
+    if (this.mapped?.copy(file, position, into, length)) return Promise.resolve(length);
     return new Promise((resolve, reject) => {
       const { name } = file;
       this.#reads.add({ name, descriptor, position, into, address, length, resolve, reject });
@@ -406,7 +411,7 @@ export class UringDisk implements WatchingDisk {
       this.#wakeTaken(result);
       return;
     }
-    assert(append !== undefined, `A completion came for the append tag ${tag}, which is free`);
+    assert(append !== undefined, "A completion came for the append tag %s, which is free", tag);
     if (tag === APPEND_WRITE) this.#writeTaken(append, result);
     else this.#syncTaken(append, result);
   }

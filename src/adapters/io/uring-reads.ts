@@ -103,7 +103,7 @@ export class UringReads {
 
   #at(slot: number): ReadUnderWay {
     const read = this.#slots[slot];
-    assert(read !== undefined, `A completion came for the read slot ${slot}, which is free`);
+    assert(read !== undefined, "A completion came for the read slot %s, which is free", slot);
     return read;
   }
 }

@@ -93,7 +93,7 @@ export class WorkerClient {
 
   #answered({ token, failure, result }: FromWorker): void {
     const expected = this.#owed.shift();
-    assert(expected === token, `The worker answered ${token}: expected ${expected}`);
+    assert(expected === token, "The worker answered %s: expected %s", token, expected);
     const error = failure && new FileError(failure.kind, failure.message);
     this.#done(result === undefined ? { token, error } : { token, error, result });
   }

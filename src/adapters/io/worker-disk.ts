@@ -15,6 +15,7 @@ import { asReadError } from "./file-errors.ts";
 import { NodeFiles } from "./files.ts";
 import { type DiskOptions, JobWorkers } from "./job-workers.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
+import type { MappedReads } from "./mapped-reads.ts";
 import { SYNC_LATENCY_BOUNDS_US, slabBytes, type WatchingDisk } from "./measured-disk.ts";
 import { OpenFile } from "./open-file.ts";
 import { WorkerClient } from "./worker-client.ts";
@@ -23,6 +24,7 @@ import { WorkerClient } from "./worker-client.ts";
 export class WorkerDisk implements WatchingDisk {
   readonly kind = "worker";
   readonly files: Files;
+  readonly mapped: MappedReads | undefined;
   readonly syncLatencyUs = new Histogram(SYNC_LATENCY_BOUNDS_US);
   appends = 0;
   appendBytes = 0;
@@ -51,6 +53,7 @@ export class WorkerDisk implements WatchingDisk {
   constructor(directory: string, options: DiskOptions = {}) {
     this.#directory = directory;
     this.files = new NodeFiles(directory);
+    this.mapped = options.mapped;
     this.#appender = new WorkerClient(directory, "appends", (completion) => {
       this.syncLatencyUs.record((performance.now() - this.#appendStarted) * 1000);
       if (completion.error === undefined) this.syncs += 1;
@@ -64,7 +67,7 @@ export class WorkerDisk implements WatchingDisk {
   }
 
   open(name: string): DiskFile {
-    return new OpenFile(this.#directory, name);
+    return new OpenFile(this.#directory, name, this.mapped?.closing);
   }
 
   allocate(bytes: number): Uint8Array {
@@ -83,9 +86,10 @@ export class WorkerDisk implements WatchingDisk {
   ): void {
     assert(!this.#isClosed, "Cannot append: the disk is closed");
     assert(this.#appender.owed === 0, "Cannot append: another append is in flight");
-    assert(start >= 0 && start < end, `Cannot append from ${start} to ${end}`);
-    assert(end <= slab.length, `Cannot append up to ${end}: the slab has ${slab.length} bytes`);
+    assert(start >= 0 && start < end, "Cannot append from %s to %s", start, end);
+    assert(end <= slab.length, "Cannot append up to %s: the slab has %s bytes", end, slab.length);
     this.#appendStarted = performance.now();
+    if (this.mapped !== undefined) this.mapped.activeName = file.name;
     this.appends += 1;
     this.appendBytes += end - start;
     this.submits += 1;
@@ -109,6 +113,7 @@ export class WorkerDisk implements WatchingDisk {
     assert(length <= into.length, `Cannot ${act} into ${into.length} bytes`);
     const descriptor = OpenFile.descriptorOf(file);
     this.reads += 1;
+    if (this.mapped?.copy(file, position, into, length)) return Promise.resolve(length);
     this.submits += 1;
     this.#readsUnderWay += 1;
     return new Promise((resolve, reject) => {

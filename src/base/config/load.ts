@@ -59,6 +59,7 @@ export interface Config {
   readonly compressesFiles: boolean;
   readonly compressAfterMs: number;
   readonly sortsSegments: boolean;
+  readonly mapsReads: boolean;
   readonly disk: "auto" | "uring" | "worker";
   readonly writeTimeoutMs: number;
   /** Number of HTTP threads besides the main thread, which owns the log; 0: the main thread serves HTTP itself. */
@@ -306,6 +307,7 @@ const logFilesOf = (settings: Settings) => ({
   segmentBytes: settings.RF_SEGMENT_BYTES,
   segmentsKept: settings.RF_SEGMENTS_KEPT,
   holdBytesMax: settings.RF_HOLD_BYTES,
+  mapsReads: settings.RF_MMAP_READS,
   compressesFiles: settings.RF_COMPRESS_FILES,
   compressAfterMs: settings.RF_COMPRESS_AFTER_MS,
   sortsSegments: settings.RF_SORT_SEGMENTS,

@@ -185,6 +185,10 @@ export const ConfigSchema = v.object({
     ["auto", "uring", "worker"],
     "How the node writes the log: `uring` uses io_uring, `worker` uses a thread, `auto` uses io_uring if the kernel allows it and a thread otherwise.",
   ),
+  RF_MMAP_READS: onOff(
+    true,
+    "Whether the node reads full log files through mmap, as far as they are in the page cache of a local file system. Other reads are asynchronous.",
+  ),
   RF_WRITE_TIMEOUT_MS: duration(
     5000,
     1,

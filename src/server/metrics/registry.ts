@@ -24,6 +24,7 @@ export interface MetricsSources {
   readonly memoryPlan: MemoryPlan;
   readonly issuer?: OidcSource | undefined;
   readonly shares: Shares;
+  readonly mapped?: { readonly bytes: number } | undefined;
   /** The timer that samples the delay of the event loop. */
   readonly every?: Every;
   readonly http: Pick<HttpServer, "probe">;
@@ -309,7 +310,7 @@ const keyMetrics = ({ node }: MetricsSources) => [
 ];
 
 /** Metrics of the log files and their background maintenance. */
-const logMetrics = ({ node }: MetricsSources) => [
+const logMetrics = ({ node, mapped }: MetricsSources) => [
   gauge(
     "ayder_turn_longest_seconds",
     "The longest turn of the replica since the last scrape.",
@@ -337,6 +338,11 @@ const logMetrics = ({ node }: MetricsSources) => [
     "ayder_log_read_bytes_total",
     "Bytes that readers of records have read from the log's files.",
     () => node().log().readBytes,
+  ),
+  counter(
+    "ayder_mmap_read_bytes_total",
+    "Bytes that were read through mmap.",
+    () => mapped?.bytes ?? 0,
   ),
   gauge("ayder_segments", "Files of the log.", () => node().log().segments),
   gauge("ayder_segment_bytes", "Bytes of the log's files.", () => node().log().segmentBytes),

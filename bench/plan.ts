@@ -48,6 +48,8 @@ const PLAN: readonly Benchmark[] = [
   entry("kafka", missingForKafka, "bench/kafka/run.ts"),
   entry("kafka-disk", missingForKafka, "bench/kafka/disk.ts"),
   entry("peers", missingPeers, "bench/peers/run.ts --rounds 3 --seconds 2"),
+  entry("tail", programs(), "bench/tail.ts"),
+  entry("garbage", programs(), "bench/garbage.ts"),
   entry("published", programs(), "bench/published.ts"),
   entry("delay", programs(), "bench/cluster-delay.ts"),
   entry("ratios", programs(), "bench/ratios.ts --seconds 2"),

@@ -4,17 +4,10 @@
 // With --url it writes to the leader of a running cluster, leaves the records there, and only prints its figures.
 
 import { parseArgs } from "node:util";
-import { LatencyHistogram, produceWork, runLoad, type Work } from "../src/tools/load/mod.ts";
 import { NODES, startMeasured, TARGET } from "./cluster-nodes.ts";
 import { circumstances, keepResult, median, milliseconds, printTable } from "./load/report.ts";
-import { demandGood } from "./load/rounds.ts";
 import { benchDirectory, createTopic } from "./load/servers.ts";
-
-/** A time in the last fields of a reply to a request with `timing=1`; 0 if the reply has none. */
-function timeIn(ending: string, field: string): number {
-  const at = ending.lastIndexOf(field);
-  return at < 0 ? 0 : Number.parseInt(ending.slice(at + field.length), 10);
-}
+import { demandCounts, findLeader, type Leader, timedWrites } from "./load/timed-writes.ts";
 
 const { values } = parseArgs({
   options: {
@@ -30,44 +23,9 @@ const { values } = parseArgs({
 const { url: urls, token, topic, ...settings } = values;
 const target = { ...TARGET, token, topic };
 const HEADER = ["", "full rate", "half rate"];
-const WARMUP_MS = 500;
-const ASK_MS_MAX = 5000;
-const ONE_RECORD = { records: 1 };
 
-/** Where the load goes. The processes are known only on this machine. */
-interface Leader {
-  readonly url: string;
-  readonly serverPids?: readonly number[];
-}
-
-async function round(leader: Leader, ratePerSecond?: number) {
-  const [server, sync] = [new LatencyHistogram(), new LatencyHistogram()];
-  const plain = produceWork(target, Number(settings.bytes));
-  let warmMs: number | undefined;
-  const work: Work = {
-    ...plain,
-    request: { ...plain.request, path: `${plain.request.path}&timing=1` },
-    readReply: (ending, { sent, now }) => {
-      warmMs ??= sent + WARMUP_MS;
-      if (now < warmMs) return ONE_RECORD;
-      server.record(timeIn(ending, '"server_us":'));
-      sync.record(timeIn(ending, '"sync_wait_us":'));
-      return ONE_RECORD;
-    },
-  };
-  const result = await runLoad({
-    ...leader,
-    ...(ratePerSecond !== undefined && { ratePerSecond }),
-    work,
-    connections: Number(settings.connections),
-    durationMs: Number(settings.seconds) * 1000,
-    warmupMs: WARMUP_MS,
-  });
-  // The latencies omit unanswered requests, and would look better than they are.
-  if (demandGood(result).unanswered > 0)
-    throw new Error(`${result.unanswered} requests at ${ratePerSecond} a second got no reply`);
-  return { result, server: server.summary(), sync: sync.summary() };
-}
+const round = (leader: Leader, ratePerSecond?: number) =>
+  timedWrites(leader, target, settings, ratePerSecond);
 
 type Round = Awaited<ReturnType<typeof round>>;
 
@@ -109,42 +67,8 @@ async function measure(leader: Leader): Promise<string[][]> {
   return rows;
 }
 
-interface Membership {
-  readonly leader_id: string | null;
-  readonly nodes: readonly { readonly node_id: string; readonly lag_entries: number | null }[];
-}
-
-/** Returns the leader's URL, which may differ from the address that the cluster advertises. Throws with each node's answer. */
-async function findLeader(candidates: readonly string[]): Promise<string> {
-  const answers = [];
-  for (const url of candidates) {
-    try {
-      const reply = await fetch(`${url}/ha/membership`, {
-        headers: { authorization: `Bearer ${token}` },
-        signal: AbortSignal.timeout(ASK_MS_MAX),
-      });
-      if (!reply.ok) throw new Error(`${reply.status} ${await reply.text()}`);
-      const { leader_id, nodes } = ((await reply.json()) as { membership: Membership }).membership;
-      // Only the leader reports a lag for the leader.
-      if (nodes.some((node) => node.node_id === leader_id && node.lag_entries !== null)) {
-        console.log(`${url} leads a cluster of ${nodes.length}`);
-        return url;
-      }
-      answers.push(`${url}: the leader is ${leader_id || "unknown"}`);
-    } catch (error) {
-      answers.push(`${url}: ${error instanceof Error ? error.message.trim() : error}`);
-    }
-  }
-  throw new Error(`None of the nodes in --url answers as the leader\n${answers.join("\n")}`);
-}
-
-const urlOf = (text: string): string =>
-  (text.includes("://") ? text : `http://${text}`).replace(/\/+$/, "");
-
 try {
-  for (const [name, value] of Object.entries(settings))
-    if (!/^[1-9]\d*$/.test(value))
-      throw new Error(`--${name} needs a positive integer, not "${value}"`);
+  demandCounts(settings);
   if (urls === undefined) {
     const about = await circumstances(benchDirectory);
     await using measured = await startMeasured({ nodes: NODES });
@@ -152,12 +76,7 @@ try {
     const rows = await measure({ url: measured.leader.url, serverPids });
     await keepResult("published", { ...about, settings, header: HEADER, rows });
   } else {
-    const url = await findLeader(
-      urls
-        .split(/[\s,]+/)
-        .filter(Boolean)
-        .map(urlOf),
-    );
+    const url = await findLeader(urls, token);
     await createTopic(url, target);
     await measure({ url });
   }

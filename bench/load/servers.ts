@@ -119,10 +119,10 @@ async function startHttp(
 }
 
 /** Starts the no-op HTTP server of `noop.ts`, which stores nothing and is the baseline of benchmarks. */
-export function startNoop(): Promise<RunningServer> {
+export function startNoop(environment?: Readonly<Record<string, string>>): Promise<RunningServer> {
   const port = freePort();
   const command = [BUN, join(import.meta.dir, "noop.ts"), "--port", String(port)];
-  return startHttp("noop", scratchDirectory("noop"), command, port);
+  return startHttp("noop", scratchDirectory("noop"), command, port, environment);
 }
 
 /** Starts an Ayder node. @param binary The compiled program. Default: runs the sources. @param environment The node's settings. */

@@ -40,6 +40,16 @@ const published = partOf<Rows>("published", ({ settings, ...rows }) => [
   table(rows),
 ]);
 
+const tail = partOf<Rows>("tail", ({ settings, ...rows }) => [
+  `A client writes ${figure(Number(settings["rate"]))} records of ${settings["bytes"]} bytes a second for ${settings["seconds"]} s, one per request, after as long a warm-up. Its times count from when a request was due, so they include up to 1 ms of its own timer. The server's time is \`server_us\`, from the start of the handler to the reply, with the fsyncs.`,
+  table(rows),
+]);
+
+const garbage = partOf<Rows>("garbage", ({ settings, ...rows }) => [
+  `One client sends ${figure(Number(settings["requests"]))} requests, one at a time, after three times as many that warm the node up. Garbage is the growth of the node's private memory while its collector is off.`,
+  table(rows),
+]);
+
 const delay = partOf<Rows>("cluster-delay", ({ settings, header, rows }) => [
   `Three nodes take single records of ${settings["bytes"]} bytes over HTTP/1.1. A TCP proxy on loopback delays the bytes between the nodes, but not those of the client. It runs in the client's process, and the figures include its cost. They are medians of ${counted(settings["rounds"], "round")} of ${settings["seconds"]} s.`,
   table({ header, rows }),
@@ -182,6 +192,8 @@ const importing = partOf<Numbers<"fileMB" | "fileRows" | "seconds" | "peakMB">>(
 
 /** The parts, by the names in their markers. */
 export const SHORT_PARTS: Readonly<Record<string, Part>> = {
+  tail,
+  garbage,
   published,
   delay,
   ratios,

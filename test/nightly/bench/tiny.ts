@@ -24,6 +24,8 @@ const missingMinio = programs("minio");
 export const TINY_RUNS = {
   alone: [
     [`run.ts --against-previous --rounds 1 --scale 0.25 --binary ${BINARY}`],
+    ["tail.ts --rate 100 --seconds 1 --connections 8"],
+    ["garbage.ts --requests 50"],
     ["published.ts --rounds 1 --seconds 1 --connections 8"],
     [`cluster-delay.ts ${BRIEF} --delays 1 --in-flight 8`],
     ["cluster-failover.ts --kills 1 --clients 2"],

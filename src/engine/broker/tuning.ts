@@ -21,7 +21,7 @@ export interface BrokerTuning {
   /** Maximum bytes that one key-value put or deletion may take in a log entry. */
   readonly keyEntryBytesMax: number;
 
-  /** Approximate bytes of log entries that one read of key-value changes covers. A watch formats them in one turn. */
+  /** Approximate bytes of log entries that one read of key-value changes covers. */
   readonly keyChangesBytes: number;
   /** Maximum number of ranges of log entries in which the changes of one namespace are known to lie. At least 4. */
   readonly changeRangesMax: number;
@@ -274,7 +274,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   sweptPerTickMax: 512,
   listedPerStepMax: 2000,
   keyEntryBytesMax: 4 << 20,
-  keyChangesBytes: 128 << 10,
+  keyChangesBytes: 1 << 20,
   changeRangesMax: 128,
   removalSearchesMax: 4096,
   // Longer than the time between two keep-alives, and less than half of the time that a pass of compaction waits.

@@ -187,7 +187,7 @@ export class EntryReader {
     follower: string | undefined,
   ): Promise<EntrySpan> {
     const generation = this.#generation;
-    let wanted = Math.min(this.#tuning.entryPieceBytes, bytesMax + this.#tuning.readPieceBytes);
+    let wanted = this.#tuning.entryPieceBytes;
     while (span.lastIndex < span.firstIndex) {
       // Log entries whose disk write is still in flight exist only in memory.
       this.#walkMemory(span, place, lastIndex, bytesMax);

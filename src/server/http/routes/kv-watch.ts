@@ -99,6 +99,10 @@ const removed = (from: number, firstIndex: number): Refusal =>
   );
 
 const encoder = new TextEncoder();
+/** So many events take about a millisecond to format. */
+const STEP_EVENTS = 250;
+/** About what an event takes besides its key and value. */
+const EVENT_BYTES = 100;
 
 /** Produces the server-sent events for one client that watches a key-value namespace. */
 class Watch implements StreamSource {
@@ -173,7 +177,7 @@ class Watch implements StreamSource {
     if (isMissing(found, this.#nextIndex)) return this.end("offset_out_of_range");
     const hasMore = found.nextIndex > this.#nextIndex;
     this.#nextIndex = found.nextIndex;
-    const piece = reading.count(() => this.#pieceOf(found.changes));
+    const piece = await this.#pieceOf(found.changes);
     if (piece.length > 0) return piece;
     return hasMore ? "look again" : undefined;
   }
@@ -210,19 +214,38 @@ class Watch implements StreamSource {
   }
 
   /** Formats key changes as server-sent events, followed by `ready` if it is due. */
-  #pieceOf(changes: readonly KeyChange[]): Uint8Array {
+  async #pieceOf(changes: readonly KeyChange[]): Promise<Uint8Array> {
+    const { reading, replyMemory } = this.#services;
     // A client that resumed at an id from before `ready` would never get that event.
     const hasIds = this.#readyIndex === undefined;
     const { prefix } = this.#asked;
-    const shown = changes.filter(
-      ({ key }) => Buffer.compare(key.subarray(0, prefix.length), prefix) === 0,
+    const hasPrefix = ({ key }: KeyChange): boolean => prefix.every((byte, i) => key[i] === byte);
+    const shown = reading.count(() => changes.filter(hasPrefix));
+    const stepFrom = (from: number): Uint8Array => {
+      const lines = shown.slice(from, from + STEP_EVENTS).map((change, i) => {
+        // Only the last event of a log entry has an `id`: a client that is disconnected before that event gets all of the entry's changes again.
+        const isLast = shown[from + i + 1]?.index !== change.index;
+        return eventOf(this.#services, change, hasIds && isLast, this.#asked.encoding);
+      });
+      const isEnd = from + STEP_EVENTS >= shown.length;
+      return encoder.encode(lines.join("") + (isEnd ? this.#readyText() : ""));
+    };
+    const first = reading.count(() => stepFrom(0));
+    if (shown.length <= STEP_EVENTS) return first;
+    const steps = [first];
+    // The changes and their text both wait in memory.
+    const bytes = shown.reduce(
+      (sum, { key, value }) => sum + 2 * (EVENT_BYTES + key.length + (value?.length ?? 0)),
+      0,
     );
-    const lines = shown.map((change, i) => {
-      // Only the last event of a log entry has an `id`: a client that is disconnected before that event gets all of the entry's changes again.
-      const isLast = shown[i + 1]?.index !== change.index;
-      return eventOf(this.#services, change, hasIds && isLast, this.#asked.encoding);
-    });
-    return encoder.encode(lines.join("") + this.#readyText());
+    const held = replyMemory.hold(this.#scope, bytes, () => undefined);
+    try {
+      for (let from = STEP_EVENTS; from < shown.length; from += STEP_EVENTS)
+        steps.push(await reading.run(() => stepFrom(from)));
+    } finally {
+      held.release();
+    }
+    return Buffer.concat(steps);
   }
 }
 

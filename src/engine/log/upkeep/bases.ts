@@ -110,11 +110,12 @@ export class Bases {
   #dueDeltas(): readonly LiveSegment[] | undefined {
     const { deadKeys, isWanted, manifest, segmentBytes, segments, space, tuning } = this.#options;
     const { lastIndex = 0, bytes: baseBytes = 0 } = manifest.current.base ?? {};
-    const unmerged = segments
+    const later = segments
       .all()
-      .filter(
-        ({ kind, isDerived, chain }) => kind === "log" && isDerived && chain.index > lastIndex,
-      );
+      .filter(({ kind, chain }) => kind === "log" && chain.index > lastIndex);
+    // A delta that is being rebuilt leaves a gap, and a base beyond it would lack its changes.
+    const gap = later.findIndex(({ isDerived }) => !isDerived);
+    const unmerged = gap < 0 ? later : later.slice(0, gap);
     const bytes = deltaBytesOf(unmerged);
     const isFreeing = isWanted() || deadKeys.wantsBase;
     const isDue =

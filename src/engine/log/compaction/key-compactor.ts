@@ -334,7 +334,12 @@ export class KeyCompactor {
     for (const key of keys)
       for (const file of segments.of(key)) {
         const { firstOffset = 0, nextOffset = 0, bytes = 0 } = file.index.range(key) ?? {};
-        records += Math.min(nextOffset - firstOffset, bytes / recordSize(0, -1, 0));
+        // Earlier passes leave a long hole at the start, which must not count as records.
+        const { baseOffset = nextOffset, bytesBefore = bytes } =
+          file.index.findAfter(key, firstOffset) ?? {};
+        records +=
+          recordsIn(baseOffset - firstOffset, bytesBefore) +
+          recordsIn(nextOffset - baseOffset, bytes - bytesBefore);
       }
     const bytes = KeyMap.bytesFor(4 ** Math.ceil(Math.log2(records) / 2), tuning.keyMapBytes);
     if (this.#map === undefined || this.#map.byteLength < bytes)
@@ -342,3 +347,7 @@ export class KeyCompactor {
     return this.#map;
   }
 }
+
+/** The most records that so many offsets and bytes can hold. */
+const recordsIn = (offsets: number, bytes: number): number =>
+  Math.min(offsets, bytes / recordSize(0, -1, 0));

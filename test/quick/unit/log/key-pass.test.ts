@@ -48,3 +48,20 @@ test("a pass spares the records that are written after compaction was turned off
   expect(replica.log.keys.probe.records).toBe(0);
   expect(node.texts(topic).slice(FIRST_RECORDS + 1)).toEqual(later.flatMap((text) => [text, text]));
 });
+
+test("the key map does not grow with the records that earlier passes have removed", () => {
+  const node = SimNode.ready(simDisk(), { limits: { archiveEntryBytes: 16 } });
+  const { broker, replica } = node;
+  const topic = node.topic("t");
+  const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
+  node.good(broker.configureTopics([{ name: "t", changesOf }]));
+  const sizes = Array.from({ length: 8 }, () => {
+    for (let i = 0; i < 200; i++) node.send(topic, "old", { key: "0" });
+    for (let i = 0; i < 40; i++) node.produce(topic, "x".repeat(200), { key: `${i}` });
+    const { passes } = replica.log.keys.probe;
+    broker.compact();
+    node.until(() => replica.log.keys.probe.passes > passes);
+    return replica.log.keys.mapBytes;
+  });
+  expect(sizes.at(-1)).toBe(sizes[1]);
+});

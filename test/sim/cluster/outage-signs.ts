@@ -8,6 +8,7 @@ import type { EntryHeader } from "../../../src/engine/log/mod.ts";
 export class OutageSigns {
   /** The newest committed entry at the last sign of an outage. */
   lastIndex = 0;
+  #signMs = 0;
   readonly #outageMs: number;
   readonly #now: () => number;
   #newest = { index: 0, term: 0, timestampMs: 0 };
@@ -29,6 +30,8 @@ export class OutageSigns {
     const waitedMs = nowMs - (this.#committedMs[index - 1] ?? nowMs);
     const gapMs = Math.max(waitedMs, timestampMs - before.timestampMs);
     // The log's clock may run twice as fast, and the leader may have waited for two writes.
-    if (term > before.term || gapMs >= this.#outageMs / 4) this.lastIndex = this.#newest.index;
+    if (term > before.term || gapMs >= this.#outageMs / 4) this.#signMs = this.#newest.timestampMs;
+    // Entries of the same moment were written before the leader knew that the outage had ended.
+    if (this.#newest.timestampMs <= this.#signMs + 10) this.lastIndex = this.#newest.index;
   }
 }

@@ -25,8 +25,8 @@ export function drawSorting(seed: Prng, { sorting }: Weights<"sorting">): Partia
     sortKeysAgeMs: pick([0, 300, 300, 2000]),
     // Few seeds fill more segments than a log keeps by default.
     ...(prng.chance(0.7) && { segmentsKept: 0 }),
-    // Simulated records rarely grow when sorted. A limit below 1 makes a node discard sorts anyway.
-    sortGrowthMax: pick([0.7, 1.25, 1.25, 9, 9]),
+    // Simulated records rarely grow when sorted. A limit below 1 makes a node keep the order of time anyway.
+    sortGrowthMax: pick([0.3, 0.7, 1.2, 1.2, 9]),
   };
 }
 

@@ -280,10 +280,6 @@ const LOG: Choices<LogTuning> = {
   sortLookMs: [],
   sortKeysAgeMs: [],
   sortGrowthMax: [],
-  // The checks of freed space expect that a reclaim which shrinks a file is kept.
-  reclaimGrowthMax: [],
-  growthSamplesMax: [],
-  retryDeadShareMin: [0.01],
   blockCacheBytes: [0, 5000],
   keyMapBytes: [],
   keyPieceBytes: [],

@@ -102,7 +102,9 @@ export const FEATURE = {
   queueVerbs: 6,
   /** Feature: a job that its queue does not track can be cancelled by a mark (`cancel-mark.ts`). */
   cancelMarks: 7,
+  /** Feature: an archive can be in the order of time (ADR 27). */
+  timeArchives: 8,
 } as const;
 
 /** The highest feature level that this program supports. Version 0.1.0 knows no feature levels, which counts as level 0. */
-export const FEATURE_LEVEL = 7;
+export const FEATURE_LEVEL = 8;

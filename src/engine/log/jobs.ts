@@ -50,8 +50,12 @@ export interface ArchiveSource {
 
 /** A step of the making of an archive in memory (`reclaim/draft.ts`). `readBytes` is about what it reads. */
 export type DraftJob =
-  /** Frees the last draft. Without a form, it begins none. */
-  | { readonly kind: "begin_draft"; readonly form: ArchiveForm | undefined }
+  /** Frees the last draft. Without a form, it begins none. With `blockBytes`, it estimates `timeBytes`. */
+  | {
+      readonly kind: "begin_draft";
+      readonly form: ArchiveForm | undefined;
+      readonly blockBytes?: number;
+    }
   | (Pick<PlanArchiveJob, "source" | "floors"> & {
       readonly kind: "measure_source";
       /** Whether a batch in which a start offset lies loses its deleted records. Otherwise it is kept whole. */
@@ -70,6 +74,8 @@ export type DraftJob =
 /** The result of a `close_draft` job: the size of each window, and what is done to the records. */
 export interface Drafted {
   readonly windows: readonly number[];
+  /** About what the entries take when compressed in the order of time. */
+  readonly timeBytes: number | undefined;
   readonly isDropping: boolean;
   readonly opensBatch: boolean;
 }

@@ -181,7 +181,11 @@ export class SegmentLog {
   }
 
   /** Advances the work that frees disk space, which throttles itself. @param allowed What the feature level allows. */
-  reclaim(nowMs: number, floors: Floors, allowed = { compressed: false, sorted: false }): void {
+  reclaim(
+    nowMs: number,
+    floors: Floors,
+    allowed = { compressed: false, sorted: false, inTime: false },
+  ): void {
     this.#upkeep.allow(allowed);
     this.#upkeep.reclaim(nowMs, floors, this.probe.writtenBytes, this.reader.files.walkedBytes);
   }

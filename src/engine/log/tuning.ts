@@ -49,13 +49,8 @@ export interface LogTuning {
   /** Milliseconds between two searches for a segment to sort, and the age from which one with changes of keys is sorted. */
   readonly sortLookMs: number;
   readonly sortKeysAgeMs: number;
-  /** A sort or a reclaim is discarded if it multiplies the disk space of its sources by more than this. */
+  /** Records keep their order of time if that by partition would multiply their disk space by more than this. */
   readonly sortGrowthMax: number;
-  readonly reclaimGrowthMax: number;
-  /** Number of blocks from which that check estimates the compressed size of a plain segment. */
-  readonly growthSamplesMax: number;
-  /** The share of a file's live bytes that must be deleted before a discarded rewrite is tried again. A short disk lowers it. */
-  readonly retryDeadShareMin: number;
   /** Number of partitions that compaction checks per step, to find out how much of a segment is still live. */
   readonly rangesPerStepMax: number;
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
@@ -163,10 +158,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   scatteredChunkBytes: 8 << 10,
   sortLookMs: 250,
   sortKeysAgeMs: 24 * 3600 * 1000,
-  sortGrowthMax: 1.25,
-  reclaimGrowthMax: 1.25,
-  growthSamplesMax: 64,
-  retryDeadShareMin: 0.25,
+  sortGrowthMax: 1.2,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
   compressLookMs: 500,

@@ -64,10 +64,11 @@ export class ClusterSettings {
   }
 
   /** The forms that this node's files may have. One that catches up compresses early, because it may lack the room otherwise. */
-  get fileForms(): { readonly compressed: boolean; readonly sorted: boolean } {
+  get fileForms(): Readonly<Record<"compressed" | "sorted" | "inTime", boolean>> {
     return {
       compressed: this.clusterLevel >= FEATURE.compressedFiles,
       sorted: this.#state.featureLevel >= FEATURE.sortedArchives,
+      inTime: this.#state.featureLevel >= FEATURE.timeArchives,
     };
   }
 

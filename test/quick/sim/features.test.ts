@@ -62,6 +62,7 @@ const DRAWS: Record<string, number> = {
   compressedFiles: cluster.zstd,
   storedTransfers: cluster.zstd,
   sortedArchives: cluster.sorting,
+  timeArchives: cluster.sorting,
   // Only `ayder repair` writes it, for a stopped node. Every seed of its property test repairs.
   repairs: 1,
 };

@@ -74,7 +74,11 @@ export class Sorts {
     disk.run = (job, token) => {
       // Reclaiming and compaction by key write such entries too.
       const form = "content" in job && "form" in job.content ? job.content.form : undefined;
-      const isSorted = (job.kind === "begin_draft" ? job.form : form)?.isSorted === true;
+      const { isSorted, isInTime } = (job.kind === "begin_draft" ? job.form : form) ?? {};
+      claim(
+        !isInTime || world.ledger.featureLevel >= FEATURE.timeArchives,
+        `${node.id} keeps the order of time at feature level ${world.ledger.featureLevel}`,
+      );
       claim(
         !isSorted || world.ledger.featureLevel >= FEATURE.sortedArchives,
         `${node.id} writes sorted entries at feature level ${world.ledger.featureLevel}`,

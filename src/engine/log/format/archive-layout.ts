@@ -7,28 +7,21 @@ import { keptBytes, putKept } from "./archive.ts";
 import {
   type ArchiveForm,
   type Chunk,
-  ENTRY_CHUNKS_MIN,
+  type EntrySize,
+  isFullEntry,
   putRow,
   putRunHead,
   rowBytes,
   runHeadBytes,
+  sealEntries,
+  type Window,
+  windowsOf,
 } from "./chunks.ts";
-import {
-  ENTRY_HEADER_BYTES,
-  ENTRY_KIND,
-  entryBytes,
-  newEntryHeader,
-  sealEntry,
-} from "./segment.ts";
-
-interface Size {
-  chunks: number;
-  dataBytes: number;
-  rowBytes: number;
-}
+import { ENTRY_HEADER_BYTES, entryBytes, newEntryHeader } from "./segment.ts";
+import { TimeLayout } from "./time-layout.ts";
 
 /** Consecutive chunks of one partition from one source. */
-interface Run extends Size {
+interface Run extends EntrySize {
   readonly key: number;
   readonly baseOffset: number;
   readonly timestampMs: number;
@@ -45,23 +38,17 @@ interface Run extends Size {
   following: Run | undefined;
 }
 
-interface Entry extends Size {
+interface Entry extends EntrySize {
   readonly runs: Run[];
 }
 
-/** Consecutive entries that are built in memory together. */
-interface Window {
-  readonly entries: Entry[];
-  bytes: number;
-}
-
-/** The layout of one archive, or of a part of one. */
+/** The layout of one archive by partition, or of a part of one. */
 export class ArchiveLayout {
   readonly #form: ArchiveForm;
   readonly #runs: Run[] = [];
   /** The run of each partition that gets its next chunk. */
   readonly #open = new Map<number, Run>();
-  readonly #windows: Window[] = [];
+  #windows: readonly Window<Entry>[] = [];
   readonly #header = newEntryHeader();
   #output = memoryOf(new Uint8Array(0));
 
@@ -73,7 +60,7 @@ export class ArchiveLayout {
   add(chunk: Chunk, source = 0, position = 0): void {
     let run = this.#open.get(chunk.key);
     const isNext = run?.source === source && run.nextOffset === chunk.baseOffset;
-    if (run === undefined || !isNext || this.#isFull(run)) {
+    if (run === undefined || !isNext || isFullEntry(run, this.#form)) {
       run = newRun(chunk, source, position);
       this.#runs.push(run);
       this.#open.set(chunk.key, run);
@@ -93,7 +80,7 @@ export class ArchiveLayout {
     const entries: Entry[] = [];
     for (const run of this.#runs.sort((left, right) => left.key - right.key)) {
       let entry = entries.at(-1);
-      if (entry === undefined || this.#isFull(entry)) {
+      if (entry === undefined || isFullEntry(entry, this.#form)) {
         entry = { runs: [], chunks: 0, dataBytes: 0, rowBytes: 0 };
         entries.push(entry);
       }
@@ -103,15 +90,7 @@ export class ArchiveLayout {
       entry.dataBytes += run.dataBytes;
       entry.rowBytes += run.rowBytes;
     }
-    for (const entry of entries) {
-      const [last, bytes] = [this.#windows.at(-1), this.#bytesOf(entry)];
-      if (last === undefined || last.bytes + bytes > windowBytes)
-        this.#windows.push({ entries: [entry], bytes });
-      else {
-        last.entries.push(entry);
-        last.bytes += bytes;
-      }
-    }
+    this.#windows = windowsOf(entries, (entry) => this.#bytesOf(entry), windowBytes);
     return this.#windows.map(({ bytes }) => bytes);
   }
 
@@ -146,7 +125,7 @@ export class ArchiveLayout {
     return { from, to };
   }
 
-  /** Whether the window waits for a chunk of a source. */
+  /** Whether the window waits for a live chunk of a source. */
   wants({ key, baseOffset, count }: Chunk, source: number): boolean {
     const run = this.#open.get(key);
     return run?.source === source && baseOffset + count > run.baseOffset;
@@ -173,28 +152,14 @@ export class ArchiveLayout {
   /** Completes a window that has all its chunks. */
   seal(window: number): void {
     assert(this.#open.size === 0, "A window must get every chunk that was measured");
-    if (!this.#form.isSorted) return;
-    const { bytes, view } = this.#output;
-    const header = { ...newEntryHeader(), kind: ENTRY_KIND.sorted, index: this.#form.firstIndex };
-    let at = 0;
-    for (const entry of this.#entriesOf(window)) {
-      header.dataBytes = entry.dataBytes;
-      header.commandBytes = entry.rowBytes;
-      sealEntry(bytes, view, at, header);
-      at += header.bytes;
-    }
+    if (this.#form.isSorted) sealEntries(this.#output, this.#entriesOf(window), this.#form);
   }
 
   #entriesOf(window: number): readonly Entry[] {
     return this.#windows[window]?.entries ?? [];
   }
 
-  #isFull({ chunks, dataBytes, rowBytes: rows }: Size): boolean {
-    const times = chunks < ENTRY_CHUNKS_MIN ? ENTRY_CHUNKS_MIN : 1;
-    return dataBytes + rows >= times * this.#form.entryBytes;
-  }
-
-  #bytesOf({ dataBytes, rowBytes: rows }: Size): number {
+  #bytesOf({ dataBytes, rowBytes: rows }: EntrySize): number {
     return this.#form.isSorted ? entryBytes(dataBytes, rows) : dataBytes + rows;
   }
 }
@@ -217,9 +182,13 @@ const newRun = ({ key, baseOffset, timestampMs }: Chunk, source: number, from: n
   following: undefined,
 });
 
+/** An empty layout in the order that a form asks for. */
+export const layoutFor = (form: ArchiveForm): ArchiveLayout | TimeLayout =>
+  form.isInTime ? new TimeLayout(form) : new ArchiveLayout(form);
+
 /** The size of chunks as entries. */
 export function laidOutBytes(form: ArchiveForm, chunks: Iterable<Chunk>): number {
-  const layout = new ArchiveLayout(form);
+  const layout = layoutFor(form);
   for (const chunk of chunks) layout.add(chunk);
   return layout.close()[0] ?? 0;
 }
@@ -230,7 +199,7 @@ export function layOut<Given extends Chunk>(
   chunks: readonly Given[],
   dataOf: (chunk: Given) => { readonly data: Uint8Array; readonly checksum: number },
 ): Uint8Array {
-  const layout = new ArchiveLayout(form);
+  const layout = layoutFor(form);
   for (const chunk of chunks) layout.add(chunk);
   const bytes = new Uint8Array(layout.close()[0] ?? 0);
   layout.begin(0, bytes);

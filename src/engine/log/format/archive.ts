@@ -1,5 +1,6 @@
-// Archives: live records that were moved out of segments. Chunks (record batches) of one partition are adjacent, in the order
-// of their offsets. They are in entries, so the same code reads archives and segments. An archive contains no other commands,
+// Archives: live records that were moved out of segments. Chunks (record batches) of one partition are in the order of their
+// offsets, and adjacent unless the lead says that the archive is in the order of time.
+// They are in entries, so the same code reads archives and segments. An archive contains no other commands,
 // and is not replayed at start. Packs and the records that peers send for a repair have one chunk in each entry.
 
 import { isZero, viewOf } from "../../../base/lib/bytes.ts";
@@ -58,13 +59,23 @@ export function encodeArchiveHeader(
   return header;
 }
 
+/** The term of the lead of an archive in the order of time. */
+const IN_TIME_TERM = 2;
+const isTimeLead = ({ kind, term }: EntryHeader): boolean =>
+  kind === ENTRY_KIND.noOp && term === IN_TIME_TERM;
+
 /**
  * The empty entry with which sorted entries begin. `export --data` of the releases up to 0.5.0 ignores a file in which it finds no
  * valid entry. After this one, it reports the others as damage.
  */
-export function encodeLead(firstIndex: number): Uint8Array {
+export function encodeLead(firstIndex: number, isInTime = false): Uint8Array {
   const bytes = new Uint8Array(ENTRY_HEADER_BYTES);
-  const header = { ...newEntryHeader(), kind: ENTRY_KIND.noOp, term: 1, index: firstIndex };
+  const header = {
+    ...newEntryHeader(),
+    kind: ENTRY_KIND.noOp,
+    term: isInTime ? IN_TIME_TERM : 1,
+    index: firstIndex,
+  };
   sealEntry(bytes, viewOf(bytes), 0, header);
   return bytes;
 }
@@ -95,7 +106,8 @@ export function scanArchive(
   const chunk = new ChunkCursor();
   const walk = new SourceWalk(files, name, Math.min(SCAN_BYTES, validBytes));
   let lastKey = -1;
-  let nextOffset = 0;
+  let isInTime = false;
+  const nextOffsets = new Map<number, number>();
   for (let position = SEGMENT_DATA_START; position < validBytes; position += header.bytes) {
     walk.need(position, ENTRY_HEADER_BYTES);
     if (!readEntryHeader(walk.view, walk.at, header) || !isOfArchive(header, position))
@@ -105,11 +117,13 @@ export function scanArchive(
     const { bytes, view, at: start } = walk;
     if (!isIntact(bytes, view, start, header))
       throw at(position, "a chunk whose checksum does not match");
+    isInTime ||= isTimeLead(header);
     for (chunk.open(bytes, view, start, header); chunk.next(); ) {
-      if (chunk.key < lastKey || (chunk.key === lastKey && chunk.baseOffset !== nextOffset))
+      const nextOffset = nextOffsets.get(chunk.key) ?? chunk.baseOffset;
+      if ((chunk.key < lastKey && !isInTime) || chunk.baseOffset !== nextOffset)
         throw at(position, "a chunk that does not follow the one before it");
       lastKey = chunk.key;
-      nextOffset = chunk.baseOffset + chunk.count;
+      nextOffsets.set(chunk.key, chunk.baseOffset + chunk.count);
     }
     visit(bytes, view, start, header, position);
   }
@@ -268,8 +282,10 @@ export function endOfKept(bytes: Uint8Array, key: number, offset: number): numbe
 /** Builds the offset index of an archive file by reading the archive. Throws `FileError` if the archive is damaged. */
 export function indexArchive(files: Files, archive: Omit<DeriveArchiveJob, "kind">): GrowingIndex {
   const index = new GrowingIndex(4 * (archive.entryBytes ?? LOG_TUNING.archiveEntryBytes));
-  scanArchive(files, archive, (bytes, view, at, header, position) =>
-    index.addEntry(bytes, view, at, header, position),
-  );
+  scanArchive(files, archive, (bytes, view, at, header, position) => {
+    // Each partition may be all over the file, so its points must be as far apart as in a segment.
+    if (isTimeLead(header)) index.spacingBytes *= 16;
+    index.addEntry(bytes, view, at, header, position);
+  });
   return index;
 }

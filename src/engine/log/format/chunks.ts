@@ -5,9 +5,16 @@
 // chunk: 2 × offsets, + 1 for a whole batch | data bytes | time − that of the chunk before, zigzag | [plain bytes] | checksum u32
 
 import { viewOf } from "../../../base/lib/bytes.ts";
+import type { Memory } from "../../../base/model/batches/layout.ts";
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import { PARTITIONS_PER_TOPIC_MAX, putVarint, varintSize } from "../../../base/model/record.ts";
-import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "./segment.ts";
+import {
+  ENTRY_HEADER_BYTES,
+  ENTRY_KIND,
+  type EntryHeader,
+  newEntryHeader,
+  sealEntry,
+} from "./segment.ts";
 
 /** What a file says of a chunk. */
 export interface Chunk {
@@ -28,6 +35,8 @@ export interface Chunk {
 export interface ArchiveForm {
   /** Whether its entries have many chunks. Otherwise each has one, which every release reads. */
   readonly isSorted: boolean;
+  /** Whether chunks keep the order of their sources, in place of that by partition. Needs `isSorted`. */
+  readonly isInTime?: boolean;
   /** The size at which an entry ends. */
   readonly entryBytes: number;
   /** The first log index from which its records come. */
@@ -35,7 +44,61 @@ export interface ArchiveForm {
 }
 
 /** So many chunks save more than the header of their entry costs. An entry of fewer grows to that many times its usual size. */
-export const ENTRY_CHUNKS_MIN = 16;
+const ENTRY_CHUNKS_MIN = 16;
+
+/** What an entry of an archive has so far. */
+export interface EntrySize {
+  chunks: number;
+  dataBytes: number;
+  rowBytes: number;
+}
+
+/** Whether an entry takes no further chunk. */
+export function isFullEntry(size: EntrySize, form: ArchiveForm): boolean {
+  const times = size.chunks < ENTRY_CHUNKS_MIN ? ENTRY_CHUNKS_MIN : 1;
+  return size.dataBytes + size.rowBytes >= times * form.entryBytes;
+}
+
+/** Writes the headers of consecutive sorted entries, whose data and runs are in place. */
+export function sealEntries(
+  { bytes, view }: Memory,
+  entries: readonly EntrySize[],
+  form: ArchiveForm,
+): void {
+  const header = { ...newEntryHeader(), kind: ENTRY_KIND.sorted, index: form.firstIndex };
+  let at = 0;
+  for (const entry of entries) {
+    header.dataBytes = entry.dataBytes;
+    header.commandBytes = entry.rowBytes;
+    sealEntry(bytes, view, at, header);
+    at += header.bytes;
+  }
+}
+
+/** Consecutive entries that are built in memory together. */
+export interface Window<Entry> {
+  readonly entries: Entry[];
+  bytes: number;
+}
+
+/** Divides entries into windows of about `windowBytes`. */
+export function windowsOf<Entry>(
+  entries: readonly Entry[],
+  bytesOf: (entry: Entry) => number,
+  windowBytes: number,
+): Window<Entry>[] {
+  const windows: Window<Entry>[] = [];
+  for (const entry of entries) {
+    const [last, bytes] = [windows.at(-1), bytesOf(entry)];
+    if (last === undefined || last.bytes + bytes > windowBytes)
+      windows.push({ entries: [entry], bytes });
+    else {
+      last.entries.push(entry);
+      last.bytes += bytes;
+    }
+  }
+  return windows;
+}
 
 /** About the size of a sorted entry with chunks of this average size. */
 export const expectedEntryBytes = (entryBytes: number, chunkBytes: number): number =>

@@ -98,11 +98,6 @@ export interface Manifest {
   readonly keyless?: readonly [first: number, last: number] | undefined;
   /** Sequence numbers of files that compression does not shrink. May include files that are gone. */
   readonly incompressible?: readonly number[];
-  /**
-   * The files whose sort or reclaim was discarded because it took more disk space, by sequence number. Each value is the plain
-   * size of the live records at that time. May include files that are gone.
-   */
-  readonly discarded?: Readonly<Record<number, number>>;
   /** What a repair has yet to move to a folder of `quarantine/`, and its report. */
   readonly repair?: {
     readonly folder: string;

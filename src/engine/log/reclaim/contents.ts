@@ -15,6 +15,10 @@ import { WINDOW } from "./draft.ts";
 /** The entries of a new archive. */
 export interface Contents {
   readonly bytes: number;
+  /** The size of the window in which they are built, if there is one. */
+  readonly memoryBytes?: number;
+  /** About what they take when compressed in the order of time. */
+  readonly timeBytes: number | undefined;
   /** Whether records of the sources are left out. */
   readonly isDropping: boolean;
   /** Whether it stores records of a whole batch, which shrink by another ratio than their source. */
@@ -37,9 +41,9 @@ export function* liveContents(
   form: ArchiveForm,
   tuning: LogTuning,
   isExact: boolean,
-): Steps<Contents & { readonly memoryBytes: number }> {
+): Steps<Contents> {
   const { compressBlockBytes, reclaimPieceBytes } = tuning;
-  yield { kind: "begin_draft", form };
+  yield { kind: "begin_draft", form, blockBytes: compressBlockBytes };
   for (const { source, floors } of sources)
     yield { kind: "measure_source", source, floors, isExact, readBytes: source.validBytes };
   const windowBytes = Math.min(tuning.rewriteWindowBytes, tuning.rewriteMemoryBytes);
@@ -84,32 +88,64 @@ export interface SiftedSource {
 }
 
 /** The chunks of a plan. */
-export function siftedContents(
+export function* siftedContents(
   { source, plan, order, blockBytes }: SiftedSource,
   form: ArchiveForm,
   { compressBlockBytes, reclaimPieceBytes }: LogTuning,
-): Contents {
-  const contentOf = (chunks: Float64Array): Content => {
-    const bytes = laidOutBytes(form, keptChunksOf(chunks));
-    return { chunks, source, order, form, bytes };
-  };
-  const piecesFrom = (at: number, bytes: number): Generator<Float64Array, undefined> =>
-    piecesOf(plan.chunks.subarray(at * CHUNK_FIELDS), bytes, blockBytes);
-  const pieces = piecesFrom(0, reclaimPieceBytes).map(contentOf).toArray();
+): Steps<Contents> {
+  const inTime = { chunks: inTimeOrder(plan.chunks), form: { ...form, isInTime: true } };
+  const chosen = form.isInTime ? inTime : { chunks: plan.chunks, form };
+  const piecesFrom = (all: typeof chosen, at: number, bytes: number) =>
+    piecesOf(all.chunks.subarray(at * CHUNK_FIELDS), bytes, blockBytes).map(
+      (chunks): Content => ({
+        chunks,
+        source,
+        order,
+        form: all.form,
+        bytes: laidOutBytes(all.form, keptChunksOf(chunks)),
+      }),
+    );
   const count = plan.chunks.length / CHUNK_FIELDS;
+  const samplesOf = (all: typeof chosen): Content[] =>
+    SAMPLED.flatMap((at) =>
+      piecesFrom(all, Math.floor(at * count), compressBlockBytes)
+        .take(1)
+        .toArray(),
+    );
+  const pieces = piecesFrom(chosen, 0, reclaimPieceBytes).toArray();
+  const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+  const sampled =
+    bytes === 0
+      ? undefined
+      : yield { kind: "sample_blocks", blockBytes: compressBlockBytes, samples: samplesOf(inTime) };
   return {
-    bytes: pieces.reduce((sum, { bytes }) => sum + bytes, 0),
+    bytes,
+    timeBytes: sampled?.share && sampled.share * bytes,
     isDropping: true,
     opensBatch: opensBatch(plan),
-    samples: () =>
-      SAMPLED.flatMap((at) =>
-        piecesFrom(Math.floor(at * count), compressBlockBytes)
-          .take(1)
-          .map(contentOf)
-          .toArray(),
-      ),
+    samples: () => samplesOf(chosen),
     pieces,
   };
+}
+
+/** The chunks of a plan in the order of their source. */
+function inTimeOrder(chunks: Float64Array): Float64Array {
+  const positions = new Float64Array(chunks.length / CHUNK_FIELDS);
+  for (let i = 0, at = 0; at < chunks.length; i++, at += CHUNK_FIELDS) {
+    // A hole has no position of its own, and stays behind the chunk before it.
+    const follows = chunks[at + CHUNK.key] === chunks[at - CHUNK_FIELDS + CHUNK.key];
+    positions[i] = Math.max(
+      chunks[at + CHUNK.position] ?? 0,
+      follows ? (positions[i - 1] ?? 0) : 0,
+    );
+  }
+  const order = Uint32Array.from(positions.keys()).sort(
+    (left, right) => (positions[left] ?? 0) - (positions[right] ?? 0) || left - right,
+  );
+  const sorted = new Float64Array(chunks.length);
+  for (const [to, from] of order.entries())
+    sorted.set(chunks.subarray(from * CHUNK_FIELDS, (from + 1) * CHUNK_FIELDS), to * CHUNK_FIELDS);
+  return sorted;
 }
 
 /** Divides a plan into parts that each take about as long as writing `pieceBytes`. */

@@ -9,8 +9,8 @@ import { openedBytes } from "../../../base/model/batches/open.ts";
 import { RecordCursor } from "../../../base/model/record.ts";
 import { damaged, type Files, type ReadableFiles } from "../disk.ts";
 import { SourceWalk } from "../format/archive.ts";
-import { ArchiveLayout } from "../format/archive-layout.ts";
-import { type Chunk, ChunkCursor } from "../format/chunks.ts";
+import { layoutFor } from "../format/archive-layout.ts";
+import { type ArchiveForm, type Chunk, ChunkCursor, rowBytes } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
 import {
   ENTRY_HEADER_BYTES,
@@ -23,26 +23,36 @@ import {
 import { PIECE_BYTES } from "../format/segment-scan.ts";
 import type { ArchiveSource, Drafted, DraftJob } from "../jobs.ts";
 import { floorsFrom, readingFile, visitSource } from "./archive-jobs.ts";
+import { SizeSampler } from "./size-sampler.ts";
 
 /** The name under which jobs read the present window. */
 export const WINDOW = "window";
 
 interface Source {
   readonly name: string;
-  /** For an exact cut, the first live offset of each partition. */
-  readonly cuts: ReadonlyMap<number, number> | undefined;
+  /** The first live offset of each partition. */
+  readonly floors: ReadonlyMap<number, number>;
+  readonly isExact: boolean;
 }
 
 class Draft {
-  readonly layout: ArchiveLayout;
+  readonly layout: ReturnType<typeof layoutFor>;
+  readonly #sampler: SizeSampler | undefined;
+  #rowBytes = 0;
   readonly #sources: Source[] = [];
   readonly #chunks = new ChunkCursor();
   window: Uint8Array = new Uint8Array(0);
   isDropping = false;
   opensBatch = false;
 
-  constructor(layout: ArchiveLayout) {
-    this.layout = layout;
+  constructor(form: ArchiveForm, blockBytes: number | undefined) {
+    this.layout = layoutFor(form);
+    this.#sampler = blockBytes === undefined ? undefined : new SizeSampler(blockBytes);
+  }
+
+  /** A chunk's row is mostly its checksum, which does not shrink. */
+  get timeBytes(): number | undefined {
+    return this.#sampler && this.#sampler.end() + this.#rowBytes;
   }
 
   /** Measures the live chunks of the next source. */
@@ -53,7 +63,7 @@ class Draft {
     isExact: boolean,
   ): void {
     const name = fileName(source.sequence, source.kind);
-    const number = this.#sources.push({ name, cuts: isExact ? floors : undefined }) - 1;
+    const number = this.#sources.push({ name, floors, isExact }) - 1;
     const chunk = this.#chunks;
     const unseen = new Set(floors.keys());
     visitSource(files, source, (bytes, view, at, header, position) => {
@@ -65,8 +75,12 @@ class Draft {
         unseen.delete(chunk.key);
         if (isDead) continue;
         this.opensBatch ||= isCut && chunk.batchBytes > 0;
-        const kept = isCut ? cut(chunk, verified(name, chunk, bytes, at), floor) : chunk;
-        this.layout.add(kept, number, position);
+        const rest = isCut ? cut(chunk, verified(name, chunk, bytes, at), floor) : undefined;
+        this.layout.add(rest ?? chunk, number, position);
+        this.#rowBytes += rowBytes(chunk, chunk.timestampMs);
+        if (rest === undefined)
+          this.#sampler?.add(bytes, at + chunk.start, at + chunk.start + chunk.bytes);
+        else this.#sampler?.add(rest.data.bytes, 0, rest.bytes);
       }
     });
     // Such as the placeholder of a repair. Without it, its lost offsets would look like the end of their partitions.
@@ -77,7 +91,7 @@ class Draft {
   /** Copies what a source has of a window, which begins with the first source and is complete after the last. */
   fill(files: ReadableFiles, window: number, number: number): void {
     const { layout } = this;
-    const { name, cuts } = this.#sources[number] as Source;
+    const { name, floors, isExact } = this.#sources[number] as Source;
     if (number === 0) layout.begin(window, this.window);
     const { from, to } = layout.spanOf(window, number);
     const walk = new SourceWalk(files, name, Math.min(PIECE_BYTES, Math.max(0, to - from)));
@@ -94,10 +108,10 @@ class Draft {
       const { bytes, view, at } = walk;
       if (!verifyEntry(bytes, at, header)) throw invalid(position);
       for (chunk.open(bytes, view, at, header); chunk.next(); ) {
-        if (!layout.wants(chunk, number)) continue;
+        const floor = floors.get(chunk.key) ?? Infinity;
+        if (chunk.baseOffset + chunk.count <= floor || !layout.wants(chunk, number)) continue;
         const data = verified(name, chunk, bytes, at);
-        const floor = cuts?.get(chunk.key) ?? 0;
-        const rest = chunk.baseOffset < floor ? cut(chunk, data, floor) : undefined;
+        const rest = isExact && chunk.baseOffset < floor ? cut(chunk, data, floor) : undefined;
         if (rest === undefined) layout.put(chunk, walk, at + chunk.start);
         else layout.put(rest, rest.data, 0);
       }
@@ -145,7 +159,7 @@ export function runDraft(
   if (job.kind === "begin_draft") {
     if (draft !== undefined) free(draft.window);
     if (job.form === undefined) drafts.delete(directory);
-    else drafts.set(directory, new Draft(new ArchiveLayout(job.form)));
+    else drafts.set(directory, new Draft(job.form, job.blockBytes));
     return undefined;
   }
   assert(draft !== undefined, "A draft must have begun");
@@ -157,7 +171,8 @@ export function runDraft(
   else {
     const windows = draft.layout.close(job.windowBytes);
     draft.window = new Uint8Array(windows.reduce((most, bytes) => Math.max(most, bytes), 0));
-    return { windows, isDropping: draft.isDropping, opensBatch: draft.opensBatch };
+    const { isDropping, opensBatch, timeBytes } = draft;
+    return { windows, isDropping, opensBatch, timeBytes };
   }
   return undefined;
 }

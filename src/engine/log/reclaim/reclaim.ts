@@ -11,10 +11,9 @@ import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
-import { Discards } from "./discards.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import { type LogParts, type Purpose, RewriteGrows, type Rewriter } from "./rewriter.ts";
+import type { LogParts, Purpose, Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogParts {
@@ -42,7 +41,6 @@ export class Reclaimer {
   readonly lane: Lane;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
-  readonly #discards: Discards;
   /** A pass of compaction by key. It takes turns with other tasks, file by file. */
   #pass: KeySteps | undefined;
   #passMs = Number.NEGATIVE_INFINITY;
@@ -64,8 +62,7 @@ export class Reclaimer {
       () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
     );
     this.#shares = new LiveShares(tuning.rangesPerStepMax);
-    this.#discards = new Discards(options, this.#shares);
-    this.sorter = new Sorter({ ...options, discards: this.#discards }, this.#shares);
+    this.sorter = new Sorter(options, this.#shares);
   }
 
   /** Turns off the throttle until there is no more disk space to reclaim. */
@@ -86,7 +83,11 @@ export class Reclaimer {
   /** Whether at most half of a file is live, and a rewrite may be tried. */
   isSparse(file: LiveSegment): boolean {
     const { keptBytes } = this.#shares.of(file);
-    return 2 * keptBytes <= file.position && this.#discards.mayTry(file);
+    return 2 * keptBytes <= file.position && this.#mayTry(file, keptBytes);
+  }
+
+  #mayTry(file: LiveSegment, keptBytes: number): boolean {
+    return keptBytes === 0 || !this.#options.rewriter.wouldGrow(file);
   }
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
@@ -98,7 +99,7 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    if (!this.#discards.mayTry(file, keptBytes)) return false;
+    if (!this.#mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
     // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
@@ -202,7 +203,8 @@ export class Reclaimer {
         shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
-    const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
+    const mayRewrite = (file: LiveSegment): boolean =>
+      rewriter.mayRewrite(file, this.#nowMs) && !rewriter.wouldGrow(file);
     const ready = waiting.filter(mayRewrite);
     let olds: readonly LiveSegment[] | undefined;
     if (space.isShort) {
@@ -237,8 +239,7 @@ export class Reclaimer {
         keptBytes += this.#shares.of(file).keptBytes;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
         const fits = run.length < countMax && keptBytes <= segmentBytes;
-        const mayJoin = this.#discards.mayJoin(first) && this.#discards.mayJoin(file);
-        if (file !== first && !(file === all[at + run.length] && isAlike && fits && mayJoin)) break;
+        if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
         run.push(file);
       }
       yield run;
@@ -259,10 +260,7 @@ export class Reclaimer {
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
-      // A full disk stops a growing result before it can be measured.
-      const isNoGain = purpose === "reclaim" && error instanceof NoRoom && !error.isGain;
-      if (error instanceof RewriteGrows || isNoGain) this.#discards.note(olds);
-      else rewriter.failed(error, olds, this.#nowMs);
+      rewriter.failed(error, olds, this.#nowMs);
     }
   }
 

@@ -14,14 +14,14 @@ import { FileError, type Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { encodeArchiveHeader, encodeLead } from "../format/archive.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
-import { blockCount, compressedName } from "../format/compressed.ts";
+import { compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
 import { COMPRESSED_FORMAT, fileName, SORTED_FORMAT } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
 import { IndexFile } from "../format/offset-index.ts";
-import { CHAIN_START, SEGMENT_DATA_START } from "../format/segment.ts";
-import type { ArchivePlan, BlockLayout, Content } from "../jobs.ts";
+import { CHAIN_START, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
+import type { ArchivePlan, BlockLayout } from "../jobs.ts";
 import {
   archiveOf,
   diskBytesOf,
@@ -36,7 +36,7 @@ import type { DiskJobs } from "../upkeep/disk-jobs.ts";
 import { isSurvived, type Task } from "../upkeep/lane.ts";
 import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
 import { verifyJobOf } from "../upkeep/scrubber.ts";
-import type { DiskSpace, Room } from "../upkeep/space.ts";
+import { type DiskSpace, NoRoom, type Room } from "../upkeep/space.ts";
 import { sourceOf } from "./archive-jobs.ts";
 import { type Contents, liveContents, siftedContents } from "./contents.ts";
 import type { Floors } from "./live-share.ts";
@@ -57,7 +57,7 @@ export interface LogParts {
   readonly onCompressed: (file: LiveSegment) => void;
 }
 
-/** Why live records move. A purge must erase data: it also cuts the deleted records out of a chunk, and is never discarded. */
+/** Why live records move. A purge must erase data: it also cuts the deleted records out of a chunk. */
 export type Purpose = "reclaim" | "sort" | "purge";
 
 /** The records that remain of adjacent files. */
@@ -67,8 +67,8 @@ interface Choice {
   readonly contents: Contents;
 }
 
-/** Thrown when a sort or a reclaim is discarded, because its archive takes clearly more disk space than its sources. */
-export class RewriteGrows extends Error {}
+/** Ordered by partition, records take clearly more disk space than before. */
+class Outgrown extends NoRoom {}
 
 /** Rewrites the files of one log. */
 export class Rewriter {
@@ -80,6 +80,8 @@ export class Rewriter {
   compresses = false;
   /** Whether new archives have sorted entries. */
   isSorted = false;
+  /** Whether they may be in the order of time. */
+  mayKeepTime = false;
   /** Memory of the window of a new archive, or of the sources that are kept decompressed. */
   memoryBytes = 0;
   /** The last entry that can have influenced the choice of records. */
@@ -92,6 +94,8 @@ export class Rewriter {
   #savedFormat: number;
   /** The files whose last rewrite has failed: when the next may begin, and after how many failures. */
   #backoffs = new WeakMap<LiveSegment, { readonly untilMs: number; readonly failures: number }>();
+  /** The files that have outgrown their limit while the feature level allowed no other order. */
+  #grown = new WeakSet<LiveSegment>();
 
   constructor(parts: LogParts) {
     this.#parts = parts;
@@ -130,9 +134,15 @@ export class Rewriter {
     return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
   }
 
+  /** Whether sorting and reclaiming must leave a file until the feature level rises. */
+  wouldGrow(file: LiveSegment): boolean {
+    return !this.mayKeepTime && this.#grown.has(file);
+  }
+
   /** Lets the files that have failed be tried again at once. */
   wake(): void {
     this.#backoffs = new WeakMap();
+    this.#grown = new WeakSet();
   }
 
   /** Handles the exception of a task: its files are retried with exponential backoff. Throws if the node must stop. */
@@ -212,7 +222,7 @@ export class Rewriter {
     return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
   }
 
-  /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError` and `RewriteGrows`. */
+  /** Replaces adjacent files by an archive of their live records. Returns it, if there are any. Throws `FileError`. */
   *keepLive(
     olds: readonly LiveSegment[],
     floorOf: Floors["floorOf"],
@@ -226,11 +236,10 @@ export class Rewriter {
       const floors = Float64Array.from(live.flatMap(({ key }) => [key, floorOf(key)]));
       return { source: sourceOf(old, meta.clusterId), floors };
     });
-    const form = this.formFor(olds);
     try {
-      const contents = yield* liveContents(sources, form, tuning, purpose === "purge");
-      this.memoryBytes = contents.memoryBytes;
-      return yield* this.#rewrite({ olds, form, contents }, purpose);
+      return yield* this.#rewrite(olds, purpose, (form) =>
+        liveContents(sources, form, tuning, purpose === "purge"),
+      );
     } finally {
       this.memoryBytes = 0;
       jobs.run({ kind: "begin_draft", form: undefined }, () => undefined);
@@ -244,26 +253,75 @@ export class Rewriter {
     order: SieveOrder,
   ): Task<LiveSegment | undefined> {
     const { meta, tuning } = this.#parts;
-    const [source, form] = [sourceOf(file, meta.clusterId), this.formFor([file])];
+    const source = sourceOf(file, meta.clusterId);
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
-    const contents = siftedContents({ source, plan, order, blockBytes }, form, tuning);
-    return this.#rewrite({ olds: [file], form, contents }, "purge");
+    return this.#rewrite([file], "purge", (form) =>
+      siftedContents({ source, plan, order, blockBytes }, form, tuning),
+    );
   }
 
-  *#rewrite(choice: Choice, purpose: Purpose): Task<LiveSegment | undefined> {
+  /**
+   * Orders the records by partition, unless that enlarges them or finds no room: then they keep their order. Similar records
+   * that were written together to different partitions compress well only in the order of time.
+   */
+  *#rewrite(
+    olds: readonly LiveSegment[],
+    purpose: Purpose,
+    contentsIn: (form: ArchiveForm) => Steps<Contents>,
+  ): Task<LiveSegment | undefined> {
+    const form = this.formFor(olds);
+    const choice = { olds, form, contents: yield* contentsIn(form) };
+    const limit = this.#limitOf(choice, purpose);
+    try {
+      return yield* this.#attempt(choice, purpose, limit);
+    } catch (error) {
+      if (error instanceof Outgrown) for (const old of olds) this.#grown.add(old);
+      if (!(error instanceof NoRoom && limit !== undefined && this.mayKeepTime)) throw error;
+    }
+    const inTime = { ...this.formFor(olds), isInTime: true };
+    return yield* this.#attempt(
+      { olds, form: inTime, contents: yield* contentsIn(inTime) },
+      purpose,
+    );
+  }
+
+  /** What an archive by partition may take with its index. Undefined: without compression, the order does not matter. */
+  #limitOf({ olds, contents }: Choice, purpose: Purpose): DiskBytes | undefined {
+    if (!this.compresses && !olds.some(({ isCompressed }) => isCompressed)) return undefined;
+    // Without the other order, an erasure must still happen, and a reclaim that frees little is better than none.
+    if (!this.mayKeepTime && purpose === "purge") return undefined;
+    const [present, inTime] = [DiskBytes.sum(olds.map(diskBytesOf)), this.#sizeInTime(contents)];
+    const isBetter = inTime.isBelow(present) && (this.mayKeepTime || purpose === "sort");
+    return (isBetter ? inTime : present)
+      .plus(this.#indexesOf(olds))
+      .times(this.#parts.tuning.sortGrowthMax);
+  }
+
+  /** The expected size of an archive in the order of time, compressed if that pays. */
+  #sizeInTime({ bytes, timeBytes = bytes }: Contents): DiskBytes {
+    const plain = new DiskBytes(SEGMENT_DATA_START + ENTRY_HEADER_BYTES + bytes);
+    const size = sizeAt(this.#layoutOf(plain.count), timeBytes / plain.count);
+    return plain.times(this.#parts.tuning.compressShareMax).isBelow(size) ? plain : size;
+  }
+
+  *#attempt(choice: Choice, purpose: Purpose, limit?: DiskBytes): Task<LiveSegment | undefined> {
     const { manifest, space } = this.#parts;
     const { olds, contents } = choice;
+    this.memoryBytes = contents.memoryBytes ?? this.memoryBytes;
     const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
     const sequence = manifest.allocate();
     let archive: LiveSegment | undefined;
     try {
-      if (contents.bytes > 0) archive = yield* this.#archive(choice, sequence, room);
-      if (purpose !== "purge" && archive !== undefined)
-        yield* this.#refuseGrowth(olds, archive, purpose);
+      if (contents.bytes > 0)
+        archive = yield* this.#archive(choice, sequence, limit ? limited(room, limit) : room);
       this.#assertUnchanged(olds);
     } catch (error) {
-      this.#remove([{ sequence, kind: "archive" }], room);
+      const remove = (then?: () => void): void =>
+        this.#remove([{ sequence, kind: "archive" }], room, then);
+      // A second attempt needs the room of this one.
+      if (error instanceof NoRoom) yield remove;
+      else remove();
       throw error;
     }
     yield (then) =>
@@ -273,35 +331,6 @@ export class Rewriter {
         isCounted: purpose !== "sort",
       });
     return archive;
-  }
-
-  /** Similar records that were written together to different partitions compress well only in the order of time. */
-  *#refuseGrowth(olds: readonly LiveSegment[], archive: LiveSegment, purpose: Purpose): Steps {
-    const { reclaimGrowthMax, sortGrowthMax } = this.#parts.tuning;
-    let before = this.#indexesOf(olds);
-    for (const old of olds) before = before.plus(yield* this.#sizeIfKept(old));
-    const growth = diskBytesOf(archive)
-      .plus(this.#indexesOf([archive]))
-      .shareOf(before);
-    this.#assertUnchanged(olds);
-    if (growth > (purpose === "sort" ? sortGrowthMax : reclaimGrowthMax)) throw new RewriteGrows();
-  }
-
-  /** The disk space that a file will take if it stays. Under load, a rewrite reaches it before compression does. */
-  *#sizeIfKept(file: LiveSegment): Steps<DiskBytes> {
-    const present = diskBytesOf(file);
-    // A short disk takes a certain gain now over an estimated one later.
-    if (file.isCompressed || !this.compresses || this.#parts.space.isShort) return present;
-    const { compressShareMax, growthSamplesMax } = this.#parts.tuning;
-    const layout = this.#layoutOf(file.position);
-    const length = Math.min(growthSamplesMax, blockCount(layout));
-    const samples = Array.from({ length }, (_, i): Content => {
-      const position = Math.floor((i * file.position) / length);
-      const bytes = Math.min(layout.blockBytes, file.position - position);
-      return { name: nameOf(file), position, bytes };
-    });
-    const size = yield* estimate(layout, samples);
-    return present.times(compressShareMax).isBelow(size) ? present : size;
   }
 
   #indexesOf(olds: readonly Pick<LiveSegment, "sequence">[]): DiskBytes {
@@ -317,10 +346,12 @@ export class Rewriter {
       tuning,
     } = this.#parts;
     const { olds, form, contents } = choice;
-    const lead = form.isSorted ? encodeLead(form.firstIndex) : new Uint8Array(0);
+    const lead = form.isSorted ? encodeLead(form.firstIndex, form.isInTime) : new Uint8Array(0);
     const validBytes = SEGMENT_DATA_START + lead.length + contents.bytes;
     // A page of many partitions takes a few records from a block of each.
-    const blockBytes = Math.ceil(tuning.compressBlockBytes / (form.isSorted ? 2 : 1));
+    const blockBytes = Math.ceil(
+      tuning.compressBlockBytes / (form.isSorted && !form.isInTime ? 2 : 1),
+    );
     const layout = { plainBytes: validBytes, blockBytes };
     const compressed = yield* this.#compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
@@ -349,9 +380,16 @@ export class Rewriter {
   }
 
   /** The expected size of an archive that should be compressed; undefined if it should be plain. */
-  *#compressedSize({ olds, contents }: Choice, layout: BlockLayout): Steps<DiskBytes | undefined> {
+  *#compressedSize(
+    { olds, form, contents }: Choice,
+    layout: BlockLayout,
+  ): Steps<DiskBytes | undefined> {
     const { compressShareMax } = this.#parts.tuning;
     const plain = new DiskBytes(layout.plainBytes);
+    if (form.isInTime) {
+      const size = this.#sizeInTime(contents);
+      return size.isBelow(plain) ? size : undefined;
+    }
     const wasCompressed = olds.every(({ isCompressed }) => isCompressed);
     if (wasCompressed && !contents.opensBatch) {
       const blocks = olds.map((old) =>
@@ -405,7 +443,11 @@ export class Rewriter {
   }
 
   /** Removes files that the manifest marks for deletion. */
-  #remove(olds: readonly Pick<LiveSegment, "sequence" | "kind">[], room: Room): void {
+  #remove(
+    olds: readonly Pick<LiveSegment, "sequence" | "kind">[],
+    room: Room,
+    then?: () => void,
+  ): void {
     const { jobs, manifest } = this.#parts;
     const gone = new Set(olds.map(({ sequence }) => sequence));
     const names = olds.flatMap(({ sequence, kind }) =>
@@ -414,11 +456,20 @@ export class Rewriter {
     jobs.run({ kind: "remove_files", names }, (error) => {
       if (error !== undefined) throw writeFailed("Cannot maintain the log's files", error);
       manifest.note(({ incoming }) => ({ incoming: incoming.filter((one) => !gone.has(one)) }));
-      room.end();
+      room.end(then);
       return undefined;
     });
   }
 }
+
+/** A room that throws `Outgrown` as soon as its file exceeds `limit`. */
+const limited = (room: Room, limit: DiskBytes): Room => ({
+  ...room,
+  use: (size) => {
+    room.use(size);
+    if (limit.isBelow(size)) throw new Outgrown();
+  },
+});
 
 function* writePlain(
   name: string,

@@ -3,12 +3,10 @@
 
 import type { LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
-import type { Discards } from "./discards.ts";
 import type { LiveShares } from "./live-share.ts";
 import type { LogParts, Rewriter } from "./rewriter.ts";
 
 interface SorterOptions extends LogParts {
-  readonly discards: Discards;
   readonly holds: LogHolds;
   readonly rewriter: Rewriter;
 }
@@ -32,11 +30,11 @@ export class Sorter {
 
   /** The segment to sort now, or `base` if the full state snapshot must cover it first. */
   next(nowMs: number): LiveSegment | "base" | undefined {
-    const { discards, manifest, rewriter, segments, space, tuning } = this.#options;
+    const { manifest, rewriter, segments, space, tuning } = this.#options;
     if (nowMs < this.#lookMs) return undefined;
     const scattered = segments
       .all()
-      .filter((file) => this.#isScattered(file) && discards.mayTry(file));
+      .filter((file) => this.#isScattered(file) && !rewriter.wouldGrow(file));
     this.probe.scatteredBytes = scattered.reduce((sum, { position }) => sum + position, 0);
     const index = this.isOn && !space.isShort && scattered.length > 0 ? this.#freeIndex() : 0;
     const due = scattered.filter(

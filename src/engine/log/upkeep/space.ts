@@ -20,12 +20,8 @@ export const reserveFor = (segmentBytes: number, volumeBytes: number): number =>
 
 /** The budget has refused a job its room. */
 export class NoRoom extends FileError {
-  /** Whether the work would have freed more than it needs. */
-  readonly isGain: boolean;
-
-  constructor(isGain: boolean) {
+  constructor() {
     super("no_space", "The disk has no room for this work now");
-    this.isGain = isGain;
   }
 }
 
@@ -35,8 +31,8 @@ export interface Room {
   take(needs: DiskBytes): void;
   /** Notes the present size of the new file. */
   use(size: DiskBytes): void;
-  /** Call once the removal of the old files, or of the unfinished one, is submitted. */
-  end(): void;
+  /** Call once the removal of the old files, or of the unfinished one, is submitted. `then` follows when the room is free. */
+  end(then?: () => void): void;
 }
 
 interface SpaceOptions {
@@ -153,14 +149,18 @@ export class DiskSpace {
         if (!taken.isBelow(needs)) return;
         const held = used.plus(unwritten());
         if (needs.isBelow(frees)) this.claim(needs.minus(held));
-        if (!this.allows(needs, frees, held)) throw new NoRoom(needs.isBelow(frees));
+        if (!this.allows(needs, frees, held)) throw new NoRoom();
         set(needs, used);
       },
       use: (size) => {
         this.free = this.free.minus(size.minus(used));
         set(taken, size);
       },
-      end: () => this.#measure(() => set(DiskBytes.NONE, DiskBytes.NONE)),
+      end: (then) =>
+        this.#measure(() => {
+          set(DiskBytes.NONE, DiskBytes.NONE);
+          then?.();
+        }),
     };
   }
 

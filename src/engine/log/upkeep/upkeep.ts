@@ -240,9 +240,14 @@ export class Upkeep {
   }
 
   /** Tells which forms of files the feature level allows. */
-  allow({ compressed, sorted }: { readonly compressed: boolean; readonly sorted: boolean }): void {
+  allow({
+    compressed,
+    sorted,
+    inTime,
+  }: Readonly<Record<"compressed" | "sorted" | "inTime", boolean>>): void {
     this.rewriter.compresses = compressed && this.#limits.compresses === true;
     this.rewriter.isSorted = sorted;
+    this.rewriter.mayKeepTime = inTime;
     this.reclaimer.sorter.isOn = sorted && this.#limits.sorts === true;
   }
 

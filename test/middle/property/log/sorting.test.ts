@@ -38,8 +38,13 @@ class Twins {
     this.#partitions = this.#pick(8, 24, 40);
     const limits = {
       ...{ segmentBytes: 1 << 15, slabBytes: 1 << 14, tailBytes: 1 << 14, segmentsKept: 0 },
-      ...{ sorts: false, sortLookMs: 0, sortGrowthMax: 9, scatteredChunkBytes: 1 << 20 },
-      ...{ compresses: random.chance(0.5), compressAgeMs: 0, compressBlockBytes: 4096 },
+      ...{
+        sorts: false,
+        sortLookMs: 0,
+        sortGrowthMax: this.#pick(0, 9),
+        scatteredChunkBytes: 1 << 20,
+      },
+      ...{ compresses: random.chance(0.75), compressAgeMs: 0, compressBlockBytes: 4096 },
       archiveEntryBytes: this.#pick(1, 100, 1000, 16_384),
       rewriteWindowBytes: this.#pick(3000, 1 << 20),
       readBudgetBytes: this.#pick(1, 3000, 1 << 20),

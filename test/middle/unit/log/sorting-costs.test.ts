@@ -43,48 +43,39 @@ test.each([
   ["is compressed", COMPRESSING, SORTING],
   ["is not compressed yet", PLAIN, { ...SORTING, compressAgeMs: 60_000 }],
   ["was compressed before compression was turned off", COMPRESSING, { ...PLAIN, sorts: true }],
-])("a segment that %s is sorted unless it would grow, and is tried once", (_, before, limits) => {
-  expect(archivesOf(pass(filled(1, before).node.restarted({ limits })))).toHaveLength(1);
+])(
+  "a segment that %s keeps its order if a sort would enlarge it, and is rewritten once",
+  (_, before, limits) => {
+    expect(archivesOf(pass(filled(1, before).node.restarted({ limits })))).toHaveLength(1);
 
-  const { node: first, topicId } = filled(PARTITIONS, before);
-  const posts = first.texts(topicId, 7);
-  const node = pass(first.restarted({ limits }));
-  expect(archivesOf(node)).toEqual([]);
+    const { node: first, topicId } = filled(PARTITIONS, before);
+    const posts = first.texts(topicId, 7);
+    const node = pass(first.restarted({ limits }));
+    expect(archivesOf(node)).toHaveLength(1);
+    expect(compressedBytes(node)).toBeWithin(1, PLAIN.segmentBytes / PARTITIONS);
 
-  const { disk } = node;
-  const run = disk.run.bind(disk);
-  const jobs: string[] = [];
-  disk.run = (job, token) => {
-    jobs.push(job.kind);
-    run(job, token);
-  };
-  const next = pass(node.restarted({ limits }));
-  expect(jobs).not.toContain("measure_source");
-  expect(next.replica.log.counts.sorting).toMatchObject({ segments: 0, scatteredBytes: 0 });
-  expect(next.texts(topicId, 7)).toEqual(posts);
-});
+    const { disk } = node;
+    const run = disk.run.bind(disk);
+    const jobs: string[] = [];
+    disk.run = (job, token) => {
+      jobs.push(job.kind);
+      run(job, token);
+    };
+    const next = pass(node.restarted({ limits }));
+    expect(jobs).not.toContain("measure_source");
+    expect(next.replica.log.counts.sorting).toMatchObject({ segments: 0, scatteredBytes: 0 });
+    expect(next.texts(topicId, 7)).toEqual(posts);
+  },
+);
 
 test("without compression, copies do not prevent a sort", () => {
   const limits = { ...PLAIN, sorts: true };
   expect(archivesOf(pass(filled(PARTITIONS).node.restarted({ limits })))).toHaveLength(1);
 });
 
-test("a segment that sorting would enlarge is reclaimed only once that frees space", () => {
-  const { node, times } = filled(PARTITIONS, SORTING);
-  const keep = (partitions: number): string[] => {
-    for (const partition of ALL.slice(partitions))
-      node.good(
-        node.broker.deleteBefore({ topic: "inbox", partition, beforeOffset: times.length }),
-      );
-    return archivesOf(pass(node));
-  };
-  expect(keep(8)).toEqual([]);
-  expect(keep(1)).toHaveLength(1);
-});
-
 /** A node with one full segment: copies of posts in `inbox`, and lines that compress to nothing in `logs`. */
-function mixed(limits: typeof PLAIN, lineBytes: number): SimNode {
-  const node = SimNode.ready(simDisk(), { limits });
+function mixed(limits: typeof PLAIN, lineBytes: number, featureLevelMax?: number): SimNode {
+  const node = SimNode.ready(simDisk(), { limits, featureLevelMax });
   const [inbox, logs] = [node.topic("inbox", PARTITIONS), node.topic("logs")];
   const prng = new Prng(1);
   for (let bytes = 0; bytes < 1.1 * PLAIN.segmentBytes; bytes += PARTITIONS * 1000 + lineBytes) {
@@ -101,13 +92,12 @@ const compressedBytes = ({ disk: { files } }: SimNode): number =>
 test("deleting the topic that made a sort too large frees its space", () => {
   const node = mixed(SORTING, 10_000);
   const before = compressedBytes(node);
-  expect(archivesOf(node)).toEqual([]);
   node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
   expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
 });
 
-test("reclaiming does not enlarge a file and tries once, but a purge rewrites it", () => {
-  const node = mixed(COMPRESSING, 25_000);
+test("below level 8, reclaiming does not enlarge a file and tries once, but a purge rewrites it", () => {
+  const node = mixed(COMPRESSING, 25_000, 7);
   const before = compressedBytes(node);
   node.good(node.broker.deleteTopic(node.broker.topic("logs")!));
   expect(compressedBytes(pass(node))).toBe(before);
@@ -118,23 +108,6 @@ test("reclaiming does not enlarge a file and tries once, but a purge rewrites it
   const { log, appliedIndex: index } = node.replica;
   log.reclaimer.purge.begin({ index, hasKeys: false, sparedIndex: () => Infinity });
   expect(compressedBytes(pass(node))).toBeGreaterThan(2 * before);
-});
-
-test("a full disk does not repeat a reclaim that would free nothing, nor promise its space", () => {
-  const node = mixed(COMPRESSING, 25_000);
-  node.disk.files.freeBytesLimit = node.replica.log.counts.reserveBytes - 1;
-  pass(node).good(node.broker.deleteTopic(node.broker.topic("logs")!));
-
-  expect(pass(node).replica.log.counts.reclaimableBytes).toBe(0);
-  expect(archivesOf(node)).toEqual([]);
-});
-
-test("a file that reclaiming would enlarge does not keep its neighbours from it", () => {
-  const node = mixed(COMPRESSING, 25_000);
-  for (let i = 0; i < 40; i++) node.produce(2, "x".repeat(25_000));
-  pass(node).good(node.broker.deleteTopic(node.broker.topic("logs")!));
-  expect(archivesOf(pass(node))).toHaveLength(1);
-  expect(node.disk.files.list().filter((name) => name.endsWith(".log.zst"))).toHaveLength(1);
 });
 
 test("retention and a search by time read little of each partition in an archive", () => {

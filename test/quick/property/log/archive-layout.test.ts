@@ -1,4 +1,4 @@
-// The entries of archives: what `ArchiveLayout` writes, `ChunkCursor` reads, for any chunks and any size of entries and windows.
+// The entries of archives: what a layout writes, `ChunkCursor` reads, for any chunks and any size of entries and windows.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -7,9 +7,9 @@ import { crc32 } from "../../../../src/base/lib/checksum.ts";
 import { memoryOf } from "../../../../src/base/model/batches/layout.ts";
 import { CHUNK_COMMAND_BYTES } from "../../../../src/base/model/command-codec.ts";
 import {
-  ArchiveLayout,
   laidOutBytes,
   layOut,
+  layoutFor,
 } from "../../../../src/engine/log/format/archive-layout.ts";
 import {
   type ArchiveForm,
@@ -57,8 +57,9 @@ const cases = fc
     fc.array(drawn, { maxLength: 80, size: "max" }),
     fc.boolean(),
     fc.constantFrom(1, 40, 1000, 16_384),
+    fc.boolean(),
   )
-  .map(([list, isSorted, entryBytes]) => {
+  .map(([list, isSorted, entryBytes, isInTime]) => {
     const ends = new Map<number, number>();
     const chunks = list.map(({ gap, ...chunk }): Stored => {
       const baseOffset = (ends.get(chunk.key) ?? 0) + gap;
@@ -69,7 +70,12 @@ const cases = fc
         ...{ batchBytes: isSorted ? chunk.batchBytes : 0, raftIndex: FIRST_INDEX, term: 1 },
       };
     });
-    const form: ArchiveForm = { isSorted, entryBytes, firstIndex: FIRST_INDEX };
+    const form: ArchiveForm = {
+      isSorted,
+      isInTime: isSorted && isInTime,
+      entryBytes,
+      firstIndex: FIRST_INDEX,
+    };
     return { chunks, form };
   });
 
@@ -93,17 +99,19 @@ function decoded(bytes: Uint8Array): Stored[] {
 const check = (predicate: (drawnCase: { chunks: Stored[]; form: ArchiveForm }) => void): void =>
   fc.assert(fc.property(cases, predicate), { numRuns: runs(400) });
 
-test("an archive has the same chunks, by partition", () => {
+test("an archive has the same chunks, by partition or in their order", () => {
   check(({ chunks, form }) => {
     const bytes = encoded(form, chunks);
     expect(bytes).toHaveLength(laidOutBytes(form, chunks));
-    expect(decoded(bytes)).toEqual(chunks.toSorted((left, right) => left.key - right.key));
+    expect(decoded(bytes)).toEqual(
+      form.isInTime ? chunks : chunks.toSorted((left, right) => left.key - right.key),
+    );
   });
 });
 
 test.each([1, 700, 5000])("windows of %d bytes make the same archive", (windowBytes) => {
   check(({ chunks, form }) => {
-    const layout = new ArchiveLayout(form);
+    const layout = layoutFor(form);
     for (const [position, chunk] of chunks.entries()) layout.add(chunk, 0, position);
     const windows = layout.close(windowBytes).map((size, window) => {
       const bytes = new Uint8Array(size);

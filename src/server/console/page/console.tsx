@@ -1,5 +1,6 @@
 // The entry point of the console: its frame, the choice of the view, and the question for a token.
 
+import { ROOT } from "./root.ts";
 import "./older-browsers.ts";
 import { type ComponentChildren, type ComponentType, render, type VNode } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
@@ -81,7 +82,7 @@ function TokenForm({ done }: { readonly done: () => void }): VNode {
 function Unreachable({ nodes }: { readonly nodes: readonly Fields[] }): VNode {
   const others = nodes
     .map(({ http_addr: url }) => url as string)
-    .filter((url) => /^https?:\/\//.test(url) && url !== location.origin);
+    .filter((url) => /^https?:\/\//.test(url) && url !== ROOT);
   return (
     <p class="notice" role="alert">
       This node does not answer. {others.length > 0 && "Other nodes: "}
@@ -124,7 +125,7 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
     <>
       <aside>
         <a class="brand" href={href([])}>
-          <img src="/console/icon.svg" alt="" />
+          <img src={`${ROOT}/console/icon.svg`} alt="" />
           Ayder
         </a>
         <nav aria-label="Views">
@@ -140,11 +141,11 @@ function Console({ enter }: { readonly enter: () => void }): VNode {
           ))}
         </nav>
         <div class="more">
-          <a href="/docs">
+          <a href={`${ROOT}/docs`}>
             <Icon name="docs" />
             <span>Docs</span>
           </a>
-          <a href="/swagger">
+          <a href={`${ROOT}/swagger`}>
             <Icon name="api" />
             <span>API</span>
           </a>

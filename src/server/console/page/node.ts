@@ -2,6 +2,7 @@
 
 import { Ayder, AyderError, type Call } from "../../../client/client/mod.ts";
 import { parseExactly } from "./exact-json.ts";
+import { ROOT } from "./root.ts";
 
 /** The key under which the browser keeps the token. */
 const STORED = "ayder.token";
@@ -17,7 +18,7 @@ const token = (): string => localStorage.getItem(STORED) ?? KNOWN_TOKEN;
 
 const connect = (bearer = token()): Ayder =>
   new Ayder({
-    nodes: [location.origin],
+    nodes: [ROOT],
     token: bearer,
     timeoutMs: TIMEOUT_MS,
     silenceMs: 2000,
@@ -86,7 +87,7 @@ export function curlOf({ method, path: target, body, headers = {} }: Call): stri
     "curl",
     ...((method ?? usual) === usual ? [] : [`-X ${method}`]),
     ...(/%2F\.|[[{]/i.test(target) ? ["--path-as-is --globoff"] : []),
-    quoted(location.origin + target),
+    quoted(ROOT + target),
     `-H "Authorization: Bearer ${token() === KNOWN_TOKEN ? KNOWN_TOKEN : "$AYDER_TOKEN"}"`,
     ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
     ...(isInCluster ? ["-H 'Ayder-Forward: 1'"] : []),

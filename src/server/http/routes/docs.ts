@@ -13,6 +13,7 @@ import { guarded, type Handler, type Outcome, type Route, type RouteDoc } from "
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { nameInPath, searchWords } from "../schemas/parameters.ts";
 import type { HttpServices } from "../services.ts";
+import { pathOf } from "../target.ts";
 
 // Without `validatorUrl: null`, Swagger UI would send requests to another host.
 // `Ayder-Forward` makes a follower ask the leader itself: the page may not follow a redirect to another node.
@@ -21,8 +22,10 @@ const SWAGGER_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><titl
 <link rel="stylesheet" href="/swagger/swagger-ui.css"><div id="swagger-ui"></div>
 <script src="/swagger/swagger-ui-bundle.js"></script>
 <script>document.documentElement.classList.toggle("dark-mode", matchMedia("(prefers-color-scheme: dark)").matches);
-SwaggerUIBundle({ url: "/openapi.json", dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true,
-showMutatedRequest: false, requestInterceptor: (request) => { request.headers["Ayder-Forward"] = "1"; return request; } });</script></html>`;
+const root = new URL("..", document.querySelector("script[src]").src).href;
+fetch(root + "openapi.json").then((reply) => reply.text()).then((text) =>
+SwaggerUIBundle({ spec: { ...JSON.parse(text.replaceAll("](/", "](" + root)), servers: [{ url: root }] }, dom_id: "#swagger-ui", validatorUrl: null, persistAuthorization: true,
+showMutatedRequest: false, requestInterceptor: (request) => { request.headers["Ayder-Forward"] = "1"; return request; } }));</script></html>`;
 
 const INLINE = /<(script|style)>(.*?)<\/\1>/gs;
 
@@ -39,12 +42,20 @@ function policyOf(text: string): string {
   return `default-src 'none'; script-src 'self'${hashes.script}; style-src 'self'${hashes.style}; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'`;
 }
 
-const html = (text: string, location?: string) =>
+/** The way from a page up to the node's root, which a proxy may serve under a prefix that the node does not know. */
+const rootOf = ({ url }: Request): string =>
+  "../".repeat(pathOf(url).split("/").length - 2) || "./";
+
+/** Makes the links of a page relative. */
+const relative = (request: Request, text: string): string =>
+  text.replace(/(<\w[^<>]* (?:href|src|action)=")\/(?!\/)/g, `$1${rootOf(request)}`);
+
+const html = (request: Request, text: string, location?: string) =>
   succeed(
-    new Response(text, {
+    new Response(relative(request, text), {
       status: location === undefined ? 200 : 301,
       headers: {
-        ...(location !== undefined && { location }),
+        ...(location !== undefined && { location: rootOf(request) + location }),
         "content-type": "text/html; charset=utf-8",
         "content-security-policy": policyOf(text),
         "x-content-type-options": "nosniff",
@@ -61,11 +72,13 @@ const CONSOLE_HEADERS = {
   "cache-control": "no-cache",
 };
 
-const consoleFile = (path: string): Outcome => {
+const consoleFile = (request: Request, path: string): Outcome => {
   const file = CONSOLE[path];
   if (file === undefined) return fail(refuse("not_found", "The console has no such file"));
   const headers = { ...CONSOLE_HEADERS, "content-type": file.type };
-  return succeed(new Response(file.text, { headers }));
+  return succeed(
+    new Response(path === "/" ? relative(request, file.text) : file.text, { headers }),
+  );
 };
 
 const asset = (path: string, type: string) => () =>
@@ -106,11 +119,11 @@ const docsPage: Handler = (call) => {
   const wanted = `${section}/${name.replace(/\.md$/, "")}`;
   const moved = MOVED.get(wanted);
   // Browsers keep the anchor across a redirect. The page is the body, for clients that follow none.
-  if (moved !== undefined) return html(page(moved) ?? "", `/docs/${moved}`);
+  if (moved !== undefined) return html(call.request, page(moved) ?? "", `docs/${moved}`);
   const text = page(wanted);
   return text === undefined
     ? fail(refuse("not_found", "No page of the docs has this path"))
-    : html(text);
+    : html(call.request, text);
 };
 
 const About = v.object({
@@ -154,14 +167,14 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
       },
       ({ request }) => {
         const isBrowser = request.headers.get("accept")?.includes("text/html") === true;
-        const outcome = isBrowser ? consoleFile("/") : succeed(jsonReply(about));
+        const outcome = isBrowser ? consoleFile(request, "/") : succeed(jsonReply(about));
         if (outcome.ok) outcome.value.headers.set("vary", "accept");
         return outcome;
       },
     ],
     [
       { ...doc("/console", "console", "Open the console", "text/html"), access: "open" },
-      () => consoleFile("/"),
+      ({ request }) => consoleFile(request, "/"),
     ],
     [
       {
@@ -169,9 +182,12 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
         access: "open",
         params: ConsolePath,
       },
-      (call) => consoleFile(`/${call.params["file"]}`),
+      (call) => consoleFile(call.request, `/${call.params["file"]}`),
     ],
-    [doc("/swagger", "swagger", "Browse the API", "text/html"), () => html(SWAGGER_PAGE)],
+    [
+      doc("/swagger", "swagger", "Browse the API", "text/html"),
+      ({ request }) => html(request, SWAGGER_PAGE),
+    ],
     [
       doc("/swagger/swagger-ui.css", "swaggerStyle", "The style of the API browser", "text/css"),
       asset(uiStyle, "text/css"),
@@ -193,7 +209,7 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
       ({ request }) => {
         const query = checkQuery(DocsQuery, request.url);
         if (!query.ok) return query;
-        return html(query.value.q === undefined ? indexPage() : searchPage(query.value.q));
+        return html(request, query.value.q === undefined ? indexPage() : searchPage(query.value.q));
       },
     ],
     [

@@ -11,6 +11,7 @@ import { type Column, Pager, Table } from "../parts/table.tsx";
 import { Words } from "../parts/words.tsx";
 import { useProblems } from "../problems.ts";
 import type { Hook, HookPage } from "../replies.ts";
+import { ROOT } from "../root.ts";
 
 /** Each request may search the hooks' topics. */
 const EVERY_MS = 10_000;
@@ -98,7 +99,8 @@ function refusalsOf({
       </p>
       <p class="quiet">
         {row > 0 ? `${counted(row, "refusal")} in a row` : "A request was accepted since"} ·{" "}
-        {reasons.join(" · ")} · <a href="/docs/concepts/webhooks#when-a-hook-refuses">What to do</a>
+        {reasons.join(" · ")} ·{" "}
+        <a href={`${ROOT}/docs/concepts/webhooks#when-a-hook-refuses`}>What to do</a>
       </p>
     </>
   );
@@ -133,7 +135,7 @@ export function HooksView({ query: { after } }: Address): VNode {
             page.hooks.length === 0 ? (
               <Empty title="No hooks">
                 This node has none for a topic that the token may read.{" "}
-                <a href="/docs/concepts/webhooks#receiving-webhooks">Define a hook</a>
+                <a href={`${ROOT}/docs/concepts/webhooks#receiving-webhooks`}>Define a hook</a>
               </Empty>
             ) : (
               <>

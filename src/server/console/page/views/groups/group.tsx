@@ -22,6 +22,7 @@ import {
 import { Table } from "../../parts/table.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { GroupLag, MemberList } from "../../replies.ts";
+import { ROOT } from "../../root.ts";
 import "./groups.css";
 import { usePace } from "./pace.ts";
 import { type GroupName, groupPath, ResetGroup } from "./reset.tsx";
@@ -191,7 +192,9 @@ export function Group(name: GroupName): VNode {
             {pace?.problem && (
               <p class="notice warn">
                 <Words>{sentenceOf(pace.problem)}</Words>{" "}
-                <a href="/docs/operating/monitoring#stopped-and-slow-consumers">What to do</a>
+                <a href={`${ROOT}/docs/operating/monitoring#stopped-and-slow-consumers`}>
+                  What to do
+                </a>
               </p>
             )}
             <Figures>

@@ -11,6 +11,7 @@ import { Icon } from "../../parts/icon.tsx";
 import { Shown } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { Problem, ProblemList } from "../../replies.ts";
+import { ROOT } from "../../root.ts";
 
 const PROBLEMS = { path: "/admin/problems" };
 const EVERY_MS = 1000;
@@ -18,7 +19,7 @@ const EVERY_MS = 1000;
 const FIRST = 5;
 
 /** The node's own copy of a page of the documentation, which needs no internet. */
-const ownPage = (url: string): string => `/docs/${url.split("/").slice(-2).join("/")}`;
+const ownPage = (url: string): string => `${ROOT}/docs/${url.split("/").slice(-2).join("/")}`;
 
 function Cause({ problem }: { readonly problem: Problem }): VNode | null {
   const { code, node, topic, group, queue } = problem;

@@ -11,6 +11,7 @@ import { Action } from "../../parts/action.tsx";
 import { Badge, Page, Shown, Tabs } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
 import type { QueueFacts } from "../../replies.ts";
+import { ROOT } from "../../root.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { Activity } from "./activity.tsx";
 import { Jobs, STATES, type State } from "./jobs.tsx";
@@ -101,13 +102,14 @@ export function Queue({
             {stuck !== undefined && (
               <p class="notice warn">
                 <Words>{stuck}</Words>{" "}
-                <a href="/docs/operating/monitoring#stuck-jobs">What to do</a>
+                <a href={`${ROOT}/docs/operating/monitoring#stuck-jobs`}>What to do</a>
               </p>
             )}
             {queue.lost > 0 && (
               <p class="notice warn">
                 {counted(queue.lost, "job was", "jobs were")} deleted from the topic before a worker
-                had finished. <a href="/docs/concepts/queues#retention">Retention and queues</a>
+                had finished.{" "}
+                <a href={`${ROOT}/docs/concepts/queues#retention`}>Retention and queues</a>
               </p>
             )}
             <Retained queue={queue} />
@@ -134,7 +136,7 @@ function Retained({ queue }: { readonly queue: QueueFacts }): VNode | null {
       This queue keeps about {size(bytes)} on the disk beyond the retention, {size(job.bytes)} of it
       behind job {job.partition}:{job.offset}, which is {job.state}
       {job.until_ms !== undefined && ` until ${moment(job.until_ms)}`}.{" "}
-      <a href="/docs/concepts/queues#retention">What to do</a>
+      <a href={`${ROOT}/docs/concepts/queues#retention`}>What to do</a>
     </p>
   );
 }

@@ -13,6 +13,7 @@ import { useLoaded } from "../../loading.ts";
 import { ayder } from "../../node.ts";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Table } from "../../parts/table.tsx";
+import { ROOT } from "../../root.ts";
 import { SetState, titleOf } from "./cells.tsx";
 import { TaskSet } from "./set.tsx";
 import { Task } from "./task.tsx";
@@ -68,8 +69,9 @@ const Sets = (): VNode => (
         {(sets) =>
           sets.length === 0 ? (
             <Empty title="No tasks yet" call={`ayder task send mail welcome '{"user":17}'`}>
-              A set appears with its first <a href="/docs/concepts/tasks">task or worker</a>.
-              Celery's tasks are under <a href={href(["queues"])}>Queues</a>.
+              A set appears with its first{" "}
+              <a href={`${ROOT}/docs/concepts/tasks`}>task or worker</a>. Celery's tasks are under{" "}
+              <a href={href(["queues"])}>Queues</a>.
             </Empty>
           ) : (
             <Table label="Sets" rows={sets} keyOf={({ set }) => set} columns={COLUMNS} />

@@ -12,6 +12,7 @@ import { isControlFlow, noStore } from "./hosts.ts";
 import type { LateReplies } from "./late-replies.ts";
 import { bodyOf } from "./messages.ts";
 import type { Warn } from "./options.ts";
+import { fragilePathOf } from "./paths.ts";
 import { ownConnection, SilenceWatch } from "./silence.ts";
 import { untraced } from "./untraced.ts";
 import { after, onAbort, orAbort, pause } from "./waiting.ts";
@@ -288,6 +289,8 @@ export class Cluster {
     attempt.isSent = true;
     const headers: Record<string, string> = { ...call.headers, authorization: `Bearer ${token}` };
     if (this.#wantsForward) headers["ayder-forward"] = "1";
+    const exact = fragilePathOf(call.path);
+    if (exact !== undefined) headers["ayder-path"] = exact;
     const request = (signal: AbortSignal): Promise<Response> =>
       this.#fetch(node + call.path, {
         method: methodOf(call),

@@ -22,3 +22,7 @@ export function queryOf(parameters: Readonly<Record<string, string | number | un
 /** The path of a consumer group or work queue. */
 export const groupPathOf = (topic: string, group: string): string =>
   `/broker/groups/${segmentOf(topic)}/${segmentOf(group)}`;
+
+/** The path of a target in which a name has a slash. A proxy may change it, so the header `Ayder-Path` repeats it. */
+export const fragilePathOf = (target: string): string | undefined =>
+  /^[^?]*%(?:2F|5C)/i.test(target) ? new URL(target, "http://localhost").pathname : undefined;

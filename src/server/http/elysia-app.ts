@@ -1,6 +1,7 @@
 // Registers routes on an Elysia app. The main thread and the HTTP threads both serve through it.
 
 import { Elysia } from "elysia";
+import { withExactPath } from "./exact-path.ts";
 import { failed, type Params, type Route } from "./route.ts";
 import type { WriteServices } from "./services.ts";
 
@@ -17,16 +18,25 @@ export function elysiaApp(
   // that work.
   // Elysia compiles each handler at its first request: compiling all of them at once would slow down the start.
   const app = new Elysia({ handler: { standardHostname: false } });
+  const rerouted = (request: Request): Response | Promise<Response> | undefined => {
+    const exact = withExactPath(request);
+    return exact && (exact.ok ? app.fetch(exact.value) : services.errors.reply(exact.error));
+  };
   for (const { method, path, serve } of routes)
-    app.route(method, path, ({ request, params }) => serve(request, readable(params ?? {})), {
-      parse: "none",
-    });
+    app.route(
+      method,
+      path,
+      ({ request, params }) => rerouted(request) ?? serve(request, readable(params ?? {})),
+      {
+        parse: "none",
+      },
+    );
   app.onError(({ request, error, code }) =>
     code === "NOT_FOUND"
-      ? leftOver(request)
+      ? (rerouted(request) ?? leftOver(request))
       : services.errors.reply(failed(services, "framework", error)),
   );
-  app.all("/*", ({ request }) => leftOver(request), { parse: "none" });
+  app.all("/*", ({ request }) => rerouted(request) ?? leftOver(request), { parse: "none" });
   return app;
 }
 

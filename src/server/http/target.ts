@@ -4,7 +4,7 @@
 /** Path and query of a URL. */
 export function targetOf(url: string): string {
   const host = url.indexOf("://");
-  if (host < 0) return url;
+  if (host < 0 || url.startsWith("/")) return url;
   const path = url.indexOf("/", host + 3);
   return path < 0 ? "/" : url.slice(path);
 }

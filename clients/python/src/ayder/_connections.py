@@ -46,6 +46,10 @@ def request_of(node: str, method: str, path: str, headers: Mapping[str, str], bo
     url = urlsplit(node)
     head = f"{method.upper()} {quote(url.path + path, SAFE_IN_TARGET)} HTTP/1.1\r\n"
     head += f"host: {url.netloc}\r\n"
+    bare = path.partition("?")[0]
+    # A proxy may change a path in which a name has a slash. The node then goes by this header.
+    if "%2F" in bare or "%5C" in bare:
+        head += f"ayder-path: {quote(bare, SAFE_IN_TARGET)}\r\n"
     for name, value in headers.items():
         head += f"{name}: {value}\r\n"
     if body or method != "GET":

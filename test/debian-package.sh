@@ -65,8 +65,8 @@ holds() { # VALUES...
   got=$(inside ayder consume orders --json | sed -n 's/.*"value":"\([^"]*\)".*/\1/p' | sort | tr '\n' ' ')
   [ "$got" = "$* " ] || fail "the topic has $got, not $*"
 }
-# Act as a new user who follows the documentation: no root, no token, no settings.
-as_reader() { inside runuser --login reader --command "$1"; }
+# Act as a new user who follows the documentation: no root, no settings.
+as_reader() { inside runuser --login reader --whitelist-environment=AYDER_TOKEN --command "$1"; }
 write() { # VALUE
   as_reader "echo '$1' | ayder produce orders" >/dev/null || fail "the node takes no record"
   # A tail ends only when it is stopped.
@@ -79,6 +79,10 @@ write() { # VALUE
 
 inside useradd --create-home --shell /bin/bash reader
 install /ayder.deb
+if inside ayder status 2>/dev/null; then fail "a new install accepts the token dev"; fi
+AYDER_TOKEN=$(inside cat /var/lib/ayder/generated-token)
+export AYDER_TOKEN
+inside ss -Hltn | grep -q ' 127.0.0.1:1109 ' || fail "a new install does not listen on loopback"
 write first
 holds first
 [ "$(inside ps -o user= -C ayder | sort -u)" = ayder ] || fail "the node runs as another user"
@@ -106,6 +110,12 @@ until_true "the service runs after the removal" inside sh -c '! systemctl --quie
 install /next.deb
 holds first second
 echo "removed and installed again: the records are still there"
+
+# As after an install of a release that generated no token.
+inside rm /etc/default/ayder
+install /next.deb
+AYDER_TOKEN=dev holds first second
+echo "upgraded an install with the token dev: it still works"
 
 inside dpkg --purge ayder
 # The upper layer of the overlay has every file that was created in the container.

@@ -122,6 +122,20 @@ export const onOff = (fallback: boolean, description: string): Field<boolean> =>
     fallback ? "1" : "0",
   );
 
+/** A switch that is off by default, and has the third value `always`. */
+export const onOffAlways = (description: string): Field<boolean | "always"> =>
+  field(
+    v.pipe(
+      v.string(),
+      v.toLowerCase(),
+      v.picklist([...YES, ...NO, "always"]),
+      v.transform((word) => (word === "always" ? word : YES.includes(word))),
+    ),
+    description,
+    { range: "0, 1 or always" },
+    "0",
+  );
+
 /** A setting that is one of several words, with a default. */
 export const oneOf = <const Word extends string>(
   fallback: Word,

@@ -1,4 +1,4 @@
-// The random token of a single node that listens on a network without tokens or users, where `dev` must stay shut.
+// The random token of a single node without tokens or users, where `dev` must stay shut.
 
 import { resolve } from "node:path";
 import { isLoopback } from "../lib/loopback.ts";
@@ -16,9 +16,11 @@ export function generatedTokenPathOf(settings: Settings): string | undefined {
   const node = { httpHost, httpPort: 0, hasKnownToken: true, cluster: undefined };
   const kafka = listenersOf(settings, node, () => httpHost, { problems: [], notices: [] });
   const isLocal = isLoopback(httpHost) && kafka.every(({ host }) => isLoopback(host));
-  return isLocal ? undefined : resolve(settings.RF_DATA_DIR, GENERATED_TOKEN_FILE);
+  return isLocal && settings.RF_GENERATE_TOKEN !== "always"
+    ? undefined
+    : resolve(settings.RF_DATA_DIR, GENERATED_TOKEN_FILE);
 }
 
 /** Says how to print the token. It stays true after a reload has brought other tokens. */
 export const generatedTokenHint = (path: string): string =>
-  `Until you set tokens or users, the node uses a random token. Print it with: docker exec CONTAINER cat ${path}`;
+  `Until you set tokens or users, the node uses a random token. Print it with: sudo cat ${path}, or in a container: docker exec CONTAINER cat ${path}`;

@@ -17,6 +17,7 @@ import {
   LOG_LEVELS,
   oneOf,
   onOff,
+  onOffAlways,
   optionalAddress,
   optionalPath,
   optionalWord,
@@ -44,7 +45,7 @@ const MIB = 1_048_576;
 /** The schema of every setting, by environment variable. Flags, environment and file all supply values as text. */
 export const ConfigSchema = v.object({
   RF_HTTP_ADDR: address(
-    "The address to listen on for HTTP. The default host is 127.0.0.1, and 0.0.0.0 when you have tokens or users of your own; the default port is 1109.",
+    "The address to listen on for HTTP. The default host is 127.0.0.1, and all addresses of IPv4 and IPv6 when you have tokens or users of your own; the default port is 1109. The host `*` also means all addresses, but only those of IPv4 with the token `dev`.",
     "--http",
   ),
   RF_HTTP_PORT: wholeNumber(
@@ -128,11 +129,10 @@ export const ConfigSchema = v.object({
   ),
   RF_HTTP_INSECURE: onOff(
     false,
-    "`1` allows a node to listen on a network address although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
+    "`1` allows a node to listen on a network address, and to serve the clients of a proxy, although the publicly known token `dev` is valid. This is meant for containers: publish the port on 127.0.0.1 only.",
   ),
-  RF_GENERATE_TOKEN: onOff(
-    false,
-    "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](deployment.md#the-generated-token) instead of refusing to start. The container images set this.",
+  RF_GENERATE_TOKEN: onOffAlways(
+    "`1`: a single node on a network address, without tokens, users or RF_HTTP_INSECURE, [generates a token](deployment.md#the-generated-token) instead of refusing to start. The container images set this. `always`: so does a node on loopback, as after a new install of the Debian package.",
   ),
   RF_CORS_ORIGINS: originList(
     "The origins of web pages that may use this node, separated by commas: `https://shop.example`. `*`: every page; this needs tokens of your own.",

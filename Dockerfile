@@ -37,7 +37,7 @@ COPY --from=build /usr/local/bin/ayder /usr/local/bin/ayder
 COPY --from=build /notices /usr/share/doc/ayder
 USER ayder
 # Outside its container nobody reaches 127.0.0.1. Without RF_BEARER_TOKENS the node therefore generates a token.
-ENV RF_HTTP_ADDR=0.0.0.0 RF_GENERATE_TOKEN=1 RF_DATA_DIR=/data AYDER_DOCS_URL_DEFAULT=/docs
+ENV RF_HTTP_ADDR=* RF_GENERATE_TOKEN=1 RF_DATA_DIR=/data AYDER_DOCS_URL_DEFAULT=/docs
 VOLUME /data
 # 9092 is for Kafka clients, with RF_KAFKA_ADDR=9092.
 EXPOSE 1109 9092

@@ -104,9 +104,8 @@ spec:
             - name: RF_HA_NODES
               value: ayder-0:ayder-0.ayder-nodes:7000,ayder-1:ayder-1.ayder-nodes:7000,ayder-2:ayder-2.ayder-nodes:7000
             # The name of a node may not be known yet when it starts.
-            # If pods have IPv6 addresses only, set RF_HA_BIND and RF_HTTP_ADDR to "[::]".
             - name: RF_HA_BIND
-              value: 0.0.0.0
+              value: "[::]"
             - name: RF_HA_WRITES
               value: forward
             # Kafka clients dial each node by its name in RF_HA_NODES. For other namespaces, write the full names there.

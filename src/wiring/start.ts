@@ -10,7 +10,13 @@ import {
 } from "../adapters/io/mod.ts";
 import { ClusterTransport } from "../adapters/peers/mod.ts";
 import type { Config, ConfigNotice } from "../base/config/mod.ts";
-import { advertisedUrl, insecureReason, Renewal, readPem } from "../base/config/mod.ts";
+import {
+  advertisedUrl,
+  insecureReason,
+  Renewal,
+  reachNotice,
+  readPem,
+} from "../base/config/mod.ts";
 import { assert } from "../base/lib/assert.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
@@ -30,6 +36,7 @@ import { Serving } from "../server/serving/mod.ts";
 import { greetingOf } from "../tools/cli/mod.ts";
 import { BUILD } from "./build.ts";
 import { withGeneratedToken } from "./generated-token.ts";
+import { awaitAddresses } from "./late-addresses.ts";
 import { lazyMetrics } from "./lazy-metrics.ts";
 import { die, say } from "./logging.ts";
 import { createNode, openTransport, tickMsOf, tickStrideOf } from "./node-options.ts";
@@ -62,7 +69,7 @@ export async function startNode(
   if (process.platform === "darwin") logger.warn("development_build");
   for (const { level, event, fields } of notices) logger[level](event, fields);
 
-  checkStart(loaded);
+  await checkStart(loaded, logger);
   collectWithin(loaded.memoryBytes);
   const { lock, disk } = await openData(loaded, logger);
   const config = withGeneratedToken(loaded, logger);
@@ -155,13 +162,19 @@ async function openServing(config: Config, logger: Logger) {
   serving.queries.promisedBytes = () => serving.admission.copiedBytes + serving.workMemory.bytes;
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
+  // A slow name server must not delay the start.
+  void reachNotice(config.cluster).then((notice) => {
+    if (notice !== undefined) logger.warn(notice.event, notice.fields);
+    serving.lifecycle.advice = notice?.fields["message"]?.toString();
+  });
   return { serving, shares: serving.shares, bucket };
 }
 
-/** Throws for an insecure cluster, and for a port that is in use: a first start that cannot listen must leave no data directory. */
-function checkStart(config: Config): void {
+/** Throws for an insecure cluster, a missing address and a port that is in use: a first start that cannot listen must leave no data directory. */
+async function checkStart(config: Config, logger: Logger): Promise<void> {
   const insecure = config.cluster && insecureReason(config.cluster);
   if (insecure !== undefined) throw new FatalError("insecure_cluster", insecure);
+  await awaitAddresses(config, logger);
   if (!existsSync(config.dataDir)) checkAddress(config);
 }
 

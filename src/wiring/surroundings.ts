@@ -14,6 +14,18 @@ function readFile(path: string): string | undefined {
   }
 }
 
+/** Whether a host is, or resolves to, an address of this machine. */
+export function canListenOn(hostname: string): boolean {
+  try {
+    Bun.listen({ hostname, port: 0, socket: { data: () => undefined } }).stop(true);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+let hasIpv6: boolean | undefined;
+
 // A container may have less memory and fewer processors than its host.
 const container = containerLimits(readFile);
 const reportedMemoryBytes = Math.min(
@@ -30,6 +42,10 @@ export const input = {
   isTerminal: process.stderr.isTTY === true,
   readFile,
   exists: existsSync,
+  hasIpv6: (): boolean => {
+    hasIpv6 ??= canListenOn("::");
+    return hasIpv6;
+  },
   stampOf: (path: string): string => {
     try {
       const stat = statSync(path);

@@ -70,7 +70,7 @@ first pod, and the others keep their old ones even if they restart.
 {{- define "ayder.settings" -}}
 {{- $name := include "ayder.name" . }}
 {{- $domain := include "ayder.domain" . -}}
-RF_HTTP_ADDR: "0.0.0.0:1109"
+RF_HTTP_ADDR: "[::]:1109"
 RF_DATA_DIR: /data/log
 RF_DOCS_URL: /docs
 RF_KAFKA_ADDR: "9092"
@@ -100,7 +100,7 @@ RF_HA_ENABLED: "1"
 RF_HA_NODE_ID: $(POD_NAME)
 RF_HA_NODES: {{ join "," $nodes | quote }}
 # The name of a pod may not resolve yet when it starts.
-RF_HA_BIND: "0.0.0.0"
+RF_HA_BIND: "[::]"
 RF_HA_WRITES: forward
 {{- if .Values.tls.existingSecret }}
 RF_HA_TLS: "1"

@@ -2,6 +2,7 @@
 
 import {
   closeSync,
+  existsSync,
   ftruncateSync,
   mkdirSync,
   openSync,
@@ -9,7 +10,7 @@ import {
   statSync,
   writeSync,
 } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { FatalError } from "../../base/lib/fatal.ts";
 import { asFileError, errnoName } from "./file-errors.ts";
 import { DIRECTORY_MODE, LOCK_NAME } from "./files.ts";
@@ -47,8 +48,12 @@ export function lockDirectory(directory: string, load = platform.locks): Directo
     // Append mode creates a missing lock file, and keeps the process id in an existing one.
     descriptor = openSync(join(directory, LOCK_NAME), "a+", 0o600);
   } catch (error) {
-    const { message } = asFileError(error, `use the data directory ${directory}`);
-    throw new FatalError("data_unusable", message, { cause: error });
+    const { kind, message } = asFileError(error, `use the data directory ${directory}`);
+    throw new FatalError(
+      "data_unusable",
+      kind === "denied" ? `${message}. ${ownerCure(directory)}` : message,
+      { cause: error },
+    );
   }
   try {
     const guard = take(directory, descriptor, load);
@@ -61,6 +66,20 @@ export function lockDirectory(directory: string, load = platform.locks): Directo
     const { message } = asFileError(error, `lock the data directory ${directory}`);
     throw new FatalError("data_unusable", message, { cause: error });
   }
+}
+
+/** Says who owns the lock file, or else the nearest directory above it, and how to give the data directory to this user. */
+function ownerCure(directory: string): string {
+  let found = resolve(directory, LOCK_NAME);
+  while (!existsSync(found) && found !== dirname(found)) found = dirname(found);
+  const { uid, mode } = statSync(found);
+  const [user, group] = [process.getuid?.(), process.getgid?.()];
+  const path = Bun.$.escape(resolve(directory));
+  const command =
+    uid === user && existsSync(directory)
+      ? `chmod -R u+rwX ${path}`
+      : `mkdir -p ${path} && chown -R ${user}:${group} ${path}`;
+  return `The node runs as uid ${user}, and ${found} belongs to uid ${uid}, with mode ${(mode & 0o777).toString(8)}. Run as root, for a container with the volume's path on the host: ${command}`;
 }
 
 /** Whether another process is known to hold the lock. Writes nothing, but holds a free lock for a moment. */

@@ -2,6 +2,7 @@
 // the source address with the most of them loses one, so that a client that opens many harms only itself. Connections from
 // the hosts of cluster nodes are closed last.
 
+import { plainAddress } from "../../base/lib/loopback.ts";
 import type { Link } from "./link.ts";
 
 /** Maximum number of connections to the peer port that have not completed their handshake. */
@@ -47,9 +48,6 @@ export class Strangers {
     return sources[0]?.[1][0]?.[0];
   }
 }
-
-/** Returns an IPv4 address in its usual form. A dual-stack socket reports it as `::ffff:10.0.0.1`. */
-const plainAddress = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, "");
 
 /**
  * The source under which a remote address is counted for the connection limit: the IPv4 address itself, or the first 64

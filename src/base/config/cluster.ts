@@ -8,6 +8,7 @@ import type { ConfigInput } from "./sources.ts";
 import { tlsProblems } from "./tls.ts";
 import { KNOWN_TOKEN, SECRET_CHARS_MIN, type Token } from "./tokens.ts";
 import type { ClusterNode, WriteConcern } from "./topology.ts";
+import { boundHost } from "./wildcard.ts";
 
 /** The cluster settings of a node: its id, its peers, and how it replicates. */
 export interface ClusterConfig {
@@ -65,7 +66,7 @@ const ELECTION_TIMEOUT_MS_MIN = 1500;
 export function clusterOf(
   settings: Settings,
   values: Readonly<Record<string, string>>,
-  input: Pick<ConfigInput, "readFile" | "nowMs">,
+  input: Pick<ConfigInput, "readFile" | "nowMs" | "hasIpv6">,
   found: Findings,
 ): ClusterConfig | undefined {
   if (!settings.RF_HA_ENABLED) {
@@ -125,7 +126,7 @@ export function clusterOf(
     catchUpBytes: settings.RF_HA_CATCH_UP_BYTES,
     absenceMs: settings.RF_HA_ABSENCE_MS,
     raftHost: own.host,
-    bindHost: settings.RF_HA_BIND?.host ?? own.host,
+    bindHost: boundHost(settings.RF_HA_BIND?.host ?? own.host, input),
     bindPort: settings.RF_HA_BIND?.port ?? own.port,
   });
 }
@@ -193,7 +194,7 @@ function nodesOf(concern: WriteConcern, nodeCount: number): number {
 
 function tlsOf(
   settings: Settings,
-  { readFile, nowMs }: Pick<ConfigInput, "readFile" | "nowMs">,
+  { readFile, nowMs }: Pick<ConfigInput, "readFile" | "nowMs" | "hasIpv6">,
   { problems }: Findings,
 ): ClusterConfig["tls"] {
   if (!settings.RF_HA_TLS) return undefined;

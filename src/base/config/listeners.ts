@@ -6,7 +6,9 @@ import type { ClusterConfig } from "./cluster.ts";
 import { type Address, parseAddress } from "./fields.ts";
 import type { Findings } from "./findings.ts";
 import type { Settings } from "./schema.ts";
+import type { ConfigInput } from "./sources.ts";
 import { Tables } from "./tables.ts";
+import { boundHost } from "./wildcard.ts";
 
 const PORT_DEFAULT = 9092;
 const LISTENERS_MAX = 16;
@@ -25,7 +27,7 @@ export interface ListenerConfig {
 }
 
 /** The other settings from which the defaults of listeners follow. */
-export interface NodePlace {
+export interface NodePlace extends Pick<ConfigInput, "hasIpv6"> {
   readonly httpHost: string;
   readonly httpPort: number;
   readonly hasKnownToken: boolean;
@@ -76,7 +78,7 @@ export function listenersOf(
     name: string,
     { addr, advertise, tls }: v.InferOutput<typeof ListenerSchema>,
   ): ListenerConfig => {
-    const host = addr?.host ?? node.httpHost;
+    const host = boundHost(addr?.host ?? node.httpHost, node, node.hasKnownToken);
     return {
       name,
       host,

@@ -25,6 +25,7 @@ import { type ConfigInput, readSources } from "./sources.ts";
 import { type NamedFile, tlsProblems } from "./tls.ts";
 import { acceptedTokens, KNOWN_TOKEN, type Token, tokenNotices } from "./tokens.ts";
 import { type User, usersOf } from "./users.ts";
+import { ANY_HOST, boundHost } from "./wildcard.ts";
 
 /** The validated configuration of a node. The object is frozen. */
 export interface Config {
@@ -47,6 +48,8 @@ export interface Config {
   readonly hookEventsMax: number;
   /** Whether the publicly known token `dev` is valid. If so, the node serves only requests to loopback names. */
   readonly hasKnownToken: boolean;
+  /** Whether other machines may use that token. */
+  readonly isInsecure: boolean;
   /** CORS origins of the web pages that may read the node's replies; `*` stands for all. */
   readonly corsOrigins: readonly string[];
   readonly logLevel: LogLevel;
@@ -181,12 +184,21 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     settings.RF_LOG_FORMAT === "auto"
       ? input.isTerminal === true
       : settings.RF_LOG_FORMAT === "text";
-  const httpHost = settings.RF_HTTP_ADDR.host ?? (hasKnownToken ? "127.0.0.1" : "0.0.0.0");
+  const httpHost = boundHost(
+    settings.RF_HTTP_ADDR.host ?? defaultHostOf(settings, clients),
+    input,
+    hasKnownToken,
+  );
   const httpPort = settings.RF_HTTP_PORT ?? settings.PORT ?? settings.RF_HTTP_ADDR.port ?? 1109;
   const cluster = clusterOf(settings, values, input, { problems, notices });
   const config: Config = {
     httpHost,
-    kafka: kafkaOf(settings, values, { httpHost, httpPort, hasKnownToken, cluster }, found),
+    kafka: kafkaOf(
+      settings,
+      values,
+      { ...input, httpHost, httpPort, hasKnownToken, cluster },
+      found,
+    ),
     httpPort,
     bucket: bucketOf(settings, input.env, memoryBytes, problems),
     dataDir: settings.RF_DATA_DIR,
@@ -254,6 +266,16 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
   return succeed({ config: Object.freeze(config), notices });
 }
 
+/** Only the operator opens a node to the network: a token that a package has generated does not. */
+function defaultHostOf(
+  settings: Settings,
+  clients: Pick<Config, "hasKnownToken" | "generatedTokenPath">,
+): string {
+  const isPackaged =
+    clients.generatedTokenPath !== undefined && settings.RF_GENERATE_TOKEN === "always";
+  return clients.hasKnownToken || isPackaged ? "127.0.0.1" : ANY_HOST;
+}
+
 /** The memory that the node has found, or the lower one that a setting states. */
 function memoryOf(settings: Settings, input: ConfigInput) {
   const stated = settings.RF_MEMORY_BYTES;
@@ -284,7 +306,10 @@ function clientsOf(
   values: Readonly<Record<string, string>>,
   { readFile }: ConfigInput,
   found: Findings,
-): Pick<Config, "tokens" | "generatedTokenPath" | "users" | "oidc" | "hasKnownToken"> {
+): Pick<
+  Config,
+  "tokens" | "generatedTokenPath" | "users" | "oidc" | "hasKnownToken" | "isInsecure"
+> {
   const own = acceptedTokens(values["RF_BEARER_TOKENS"] ?? "", settings.RF_BEARER_TOKENS ?? []);
   const users = usersOf(values["RF_USERS"], own, readFile, found);
   const hasNone = settings.RF_BEARER_TOKENS === undefined && users.length === 0;
@@ -299,6 +324,7 @@ function clientsOf(
     users,
     oidc,
     hasKnownToken: tokens.some(({ secret }) => secret === KNOWN_TOKEN),
+    isInsecure: settings.RF_HTTP_INSECURE,
   };
 }
 

@@ -27,6 +27,7 @@ export {
   tailBytesOf,
 } from "./memory-plan.ts";
 export { keysIn, type OidcConfig } from "./oidc.ts";
+export { reachNotice } from "./peer-reach.ts";
 export { cleanPem, readPem } from "./pem.ts";
 export { Renewal } from "./renewal.ts";
 export type { ConfigInput } from "./sources.ts";

@@ -44,6 +44,8 @@ export interface ConfigInput {
    * store follow it: stored keys may have been accepted under those limits, and must still fit.
    */
   readonly reportedMemoryBytes?: number;
+  /** Whether the machine can listen on IPv6. Undefined counts as true. */
+  readonly hasIpv6?: () => boolean;
   /** Whether log messages go to a terminal. Undefined counts as false. */
   readonly isTerminal?: boolean;
   /** Number of processors that this process may use. Undefined: not known, and one is assumed. */

@@ -27,6 +27,7 @@ export const EXIT_CODES = {
   invalid_configuration: 64,
   invalid_arguments: 64,
   address_in_use: 69,
+  address_unavailable: 69,
 } as const;
 
 /** The name of a fatal error, which determines the exit status. */

@@ -3,6 +3,7 @@
 /** The default `message` of a log line, by event name. A caller can pass a more specific message. Values go into other fields. */
 export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   access_denied: "A Kafka client lacks a right",
+  address_awaited: "Waiting for an address to listen on, which this machine does not have yet",
   admin_change: "An administrator has made a change",
   backup_cut_off: "Aborted a backup because its client stopped reading",
   backup_ended_early: "A backup ended before all its data was sent",

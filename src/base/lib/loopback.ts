@@ -10,3 +10,6 @@ export const isLoopback = (host: string): boolean => LOOPBACK.test(host);
 /** Whether a `Host` header is a loopback name or address, which cannot mean any other machine. */
 export const isLoopbackAuthority = (authority: string): boolean =>
   LOOPBACK_AUTHORITY.test(authority);
+
+/** Returns an IPv4 address in its usual form. A dual-stack socket reports it as `::ffff:10.0.0.1`. */
+export const plainAddress = (address: string): string => address.replace(/^::ffff:(?=\d+\.)/i, "");

@@ -5,7 +5,7 @@ import { refusalOf } from "../serving/mod.ts";
 import { afterBody } from "./body/read-on.ts";
 import { withCors } from "./cors.ts";
 import { type App, elysiaApp } from "./elysia-app.ts";
-import { foreignHostRefusal } from "./host-check.ts";
+import { foreignRefusal } from "./host-check.ts";
 import { withClose } from "./reply/replies.ts";
 import { grantOf, type Params, type Route, verifying } from "./route.ts";
 import { decodePathText } from "./schemas/parameters.ts";
@@ -67,11 +67,12 @@ const PATHS_FOR_ANY_HOST = ["/health", "/ready", "/hooks/:name"];
 
 /** Creates the Elysia app with every HTTP route, and a handler for all other requests. */
 export function createApp(services: HttpServices, routes: readonly Route[]): App {
-  const refusalOfHost = services.config.hasKnownToken ? foreignHostRefusal : () => undefined;
   const { corsOrigins } = services.config;
-  /** Serves a route. A node with a publicly known token first checks the `Host` header. */
+  /** Serves a route. A node with a publicly known token first checks where the request comes from. */
   const serve = (route: Route, request: Request, params: Params): Response | Promise<Response> => {
-    const refusal = PATHS_FOR_ANY_HOST.includes(route.path) ? undefined : refusalOfHost(request);
+    const refusal = PATHS_FOR_ANY_HOST.includes(route.path)
+      ? undefined
+      : foreignRefusal(services, request);
     const reply =
       refusal === undefined
         ? route.serve(request, params)
@@ -104,7 +105,7 @@ export function createApp(services: HttpServices, routes: readonly Route[]): App
         withCors(corsOrigins, request, afterBody(services.alarms, request, reply)),
       );
     };
-    const refusal = refusalOfHost(request);
+    const refusal = foreignRefusal(services, request);
     const isKnown =
       refusal !== undefined ||
       isPublic(places, request) ||

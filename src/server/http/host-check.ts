@@ -1,20 +1,62 @@
-// Keeps web pages of other hosts from using the publicly known token.
+// Keeps other machines from using the publicly known token: through a web page, or through a proxy.
 
-import { isLoopbackAuthority } from "../../base/lib/loopback.ts";
+import { isLoopback, isLoopbackAuthority, plainAddress } from "../../base/lib/loopback.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
+import type { WriteServices } from "./services.ts";
 
-/**
- * Refuses a request whose `Host` is not a loopback name; undefined when the request may pass. This protects a node with the
- * publicly known token `dev` against DNS rebinding: a web page whose host name is changed to 127.0.0.1 after loading can send
- * requests with that token, but they still have the page's host name in `Host`. A request without `Host` may pass, because every
- * browser sends one.
- */
-export function foreignHostRefusal({ headers }: Request): Refusal | undefined {
+/** The headers in which proxies list the addresses of their clients, besides `Forwarded` (RFC 7239). */
+const CLIENT_HEADERS = [
+  "x-forwarded-for",
+  "x-real-ip",
+  "x-client-ip",
+  "true-client-ip",
+  "cf-connecting-ip",
+  "x-envoy-external-address",
+];
+const CURE = "set RF_BEARER_TOKENS to tokens of your own";
+
+/** While the token `dev` is valid, refuses a request that comes from elsewhere; undefined when it may pass. */
+export function foreignRefusal(
+  { config, authority }: Pick<WriteServices, "config" | "authority">,
+  request: Request,
+): Refusal | undefined {
+  if (!config.hasKnownToken) return undefined;
+  const { headers } = request;
+  // DNS rebinding lets a web page reach 127.0.0.1, but under its own name. Every browser sends `Host`.
   const host = headers.get("host");
-  if (host === null || host === "" || isLoopbackAuthority(host)) return undefined;
+  if (host && !isLoopbackAuthority(host))
+    return refuse(
+      "forbidden",
+      `The token dev works for requests to localhost only, not to ${host.slice(0, 200)}: ${CURE}`,
+    );
+  const client = config.isInsecure ? undefined : remoteClientIn(headers);
+  if (client === undefined) return undefined;
+  const mayUseIt =
+    authority.mayBeKnown(headers.get("authorization")) || request.url.includes("access_token=");
+  if (!mayUseIt) return undefined;
   return refuse(
     "forbidden",
-    `The token dev works for requests to localhost only, not to ${host.slice(0, 200)}: set RF_BEARER_TOKENS to tokens of your own`,
+    `The token dev works on this machine only, not for a proxy's client ${client.slice(0, 200)}: ${CURE}`,
   );
+}
+
+/** Any of the listed clients counts, because the first ones may be the client's own invention. */
+function remoteClientIn(headers: Headers): string | undefined {
+  for (const name of CLIENT_HEADERS) {
+    const client = headers
+      .get(name)
+      ?.match(/[^\s,]+/g)
+      ?.find(isRemote);
+    if (client !== undefined) return client;
+  }
+  return headers
+    .get("forwarded")
+    ?.match(/(?<=\bfor="?)[^\s",;]+/gi)
+    ?.find(isRemote);
+}
+
+function isRemote(client: string): boolean {
+  const host = /^\[(.*)\](?::\w+)?$/.exec(client)?.[1] ?? client.replace(/(?<=\.\d+):\w+$/, "");
+  return !isLoopback(plainAddress(host));
 }

@@ -197,7 +197,8 @@ export class HttpServer implements NodeListener {
       tls: config.tls !== undefined,
       connections_max: this.#connections?.connectionsMax,
     });
-    return { port, url: server.url.href.replace(/\/$/, "") };
+    // Programs dial this URL, and the machine may have no address of IPv6.
+    return { port, url: server.url.href.replace("[::]", "0.0.0.0").replace(/\/$/, "") };
   }
 
   /** Most client connections of the node, through any listener. */

@@ -3,6 +3,7 @@
 
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";
+import { plainAddress } from "../../base/lib/loopback.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,
@@ -115,7 +116,7 @@ export class Connection implements Line {
   constructor(socket: Socket<unknown>, owner: Owner) {
     this.#socket = socket;
     this.shared = owner;
-    this.clientHost = socket.remoteAddress;
+    this.clientHost = plainAddress(socket.remoteAddress ?? "");
     this.session = new Session(owner.serving, owner.stats, this.clientHost);
   }
 

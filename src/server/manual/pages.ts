@@ -31,6 +31,7 @@ import logins from "../../../docs/operating/logins.md" with { type: "text" };
 import memory from "../../../docs/operating/memory.md" with { type: "text" };
 import monitoring from "../../../docs/operating/monitoring.md" with { type: "text" };
 import prove from "../../../docs/operating/prove.md" with { type: "text" };
+import proxy from "../../../docs/operating/proxy.md" with { type: "text" };
 import recovery from "../../../docs/operating/recovery.md" with { type: "text" };
 import security from "../../../docs/operating/security.md" with { type: "text" };
 import sizing from "../../../docs/operating/sizing.md" with { type: "text" };
@@ -111,6 +112,7 @@ export const MANUAL: readonly Page[] = [
   entry("operating/kubernetes", "Kubernetes", kubernetes, "deployment"),
   entry("operating/cluster", "Clusters", cluster, "cluster-rules"),
   entry("operating/tls", "TLS and secrets", tls, "access-rules"),
+  entry("operating/proxy", "Reverse proxies", proxy),
   entry("operating/security", "Security", security, "access-rules"),
   entry("operating/logins", "Logins", logins, "access-rules"),
   entry("operating/sizing", "Sizing", sizing, "storage"),

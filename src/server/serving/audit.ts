@@ -2,6 +2,7 @@
 
 import type { RateLimit } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";
+import { plainAddress } from "../../base/lib/loopback.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { shownScope } from "../../base/model/scopes.ts";
 import type { Alarms } from "./alarms.ts";
@@ -40,8 +41,12 @@ export class Audit {
   }
 
   /** @param fields Never a secret, nor a name that may be a secret in the wrong place. */
-  loginFailed(protocol: "http" | "kafka", fields: Fields): void {
-    this.#write("warn", "login_failed", FAILURES, { protocol }, fields);
+  loginFailed(
+    protocol: "http" | "kafka",
+    fields: Fields & { readonly address: string | undefined },
+  ): void {
+    const address = fields.address && plainAddress(fields.address);
+    this.#write("warn", "login_failed", FAILURES, { protocol }, { ...fields, address });
   }
 
   /** For Kafka's refusals, most of which have no place for a message. */

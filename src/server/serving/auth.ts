@@ -1,7 +1,7 @@
 // Authentication: finds the token or the user that a secret belongs to.
 
 import { hash } from "node:crypto";
-import { type Holder, SECRET_CHARS_MIN } from "../../base/config/mod.ts";
+import { type Holder, KNOWN_TOKEN, SECRET_CHARS_MIN } from "../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Sharer } from "../../base/model/shares.ts";
@@ -149,6 +149,12 @@ export class Authority {
       if (verified.value.expiresMs <= Date.now()) return EXPIRED;
       return fail(refuse("unauthorized", "The OpenID Connect token has just lost its key"));
     });
+  }
+
+  /** Whether a header has the publicly known token, or a short-lived one, which anybody can sign with that. */
+  mayBeKnown(header: string | null): boolean {
+    const token = bearerOf(header ?? "");
+    return token !== undefined && (token === KNOWN_TOKEN || this.signedGrant(token) !== undefined);
   }
 
   /** Returns the permissions of a token, a user's secret or a signed token; undefined when it is not valid. */

@@ -6,6 +6,8 @@ export class Lifecycle {
   isEmpty = false;
   /** When the node opened its log, by `performance.now()`; 0 until then. */
   openedMs = 0;
+  /** A likely cause, in case that the node does not become ready. */
+  advice: string | undefined;
   readonly #listeners = new Set<() => void>();
   #isStopping = false;
 

@@ -6,6 +6,7 @@ import {
   insecureReason,
   type ListenerConfig,
   loadConfig,
+  reachNotice,
   shownAddress,
 } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
@@ -15,13 +16,15 @@ import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
 /** Checks the settings of a node. Returns the exit status with which a node would fail at start, or 0. */
-export function checkConfig(
+export async function checkConfig(
   { values }: Given<"check-config">,
   input: ConfigInput,
   voice: Voice,
-): number {
+): Promise<number> {
   const loaded = loadConfig({ ...input, nowMs: Date.now() });
-  const { notices } = loaded.ok ? loaded.value : loaded.error;
+  const notices = loaded.ok
+    ? loaded.value.notices.concat((await reachNotice(loaded.value.config.cluster)) ?? [])
+    : loaded.error.notices;
   const failed = (error: FatalError, facts: object): number => {
     const status = reportFailure(error, values.json, voice, { ...facts, notices });
     for (const notice of notices) voice.complain(lineOf(notice));

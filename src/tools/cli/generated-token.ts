@@ -21,6 +21,7 @@ export function withOwnToken<Name extends CommandName>(
   if (path === undefined || !input.exists?.(path)) return given;
   const own = readyUrl(loaded.value.config);
   const hosts = ["0.0.0.0", "::"].includes(httpHost) ? ["localhost", "127.0.0.1"] : [];
+  if (httpHost === "::") hosts.push("[::1]");
   const isOwn = (address: string): boolean => {
     const url = URL.parse(addressOf(address.trim()));
     if (url !== null && hosts.includes(url.hostname)) url.hostname = own.hostname;

@@ -63,14 +63,11 @@ const anyHost = (): undefined => undefined;
 
 /** The address of `/ready` of the node with these settings. */
 export function readyUrl({ httpHost, httpPort, tls }: Config): URL {
-  // A node that listens on all addresses can be reached on loopback, too.
-  const host =
-    httpHost === "0.0.0.0"
-      ? "127.0.0.1"
-      : httpHost === "::"
-        ? "[::1]"
-        : httpHost.includes(":")
-          ? `[${httpHost}]`
-          : httpHost;
+  // A node on all addresses has 127.0.0.1, also in a container without ::1.
+  const host = ["0.0.0.0", "::"].includes(httpHost)
+    ? "127.0.0.1"
+    : httpHost.includes(":")
+      ? `[${httpHost}]`
+      : httpHost;
   return new URL(`${tls === undefined ? "http" : "https"}://${host}:${httpPort}/ready`);
 }

@@ -116,6 +116,8 @@ function causeOf({ protocol, hostname, host }: URL, error: Error & { code?: unkn
     return `${said}. Give the certificate of the authority that signed the node's with --ca`;
   if (code === "ECONNRESET" && protocol === "http:")
     return `${said}. If the node uses TLS, its address is https://${host}`;
+  if (/^(?:ECONNREFUSED|ConnectionRefused|ENOTFOUND)$/.test(code))
+    return `${said.replace(/\.? Is the computer.*/, "")}. Start a node there, or give its address with --url or AYDER_URL, or as the command's <url>`;
   if (code === "EPROTO") return `${said} If not, its address is http://${host}`;
   return said;
 }

@@ -34,10 +34,11 @@ const READY: RouteDoc = {
   otherReplies: { 503: ReadyReply },
 };
 
-function notReady(reason: string, isEmpty: boolean): Response {
+function notReady(reason: string, { advice, isEmpty }: HttpServices["lifecycle"]): Response {
   const body = {
     ready: false,
     reason,
+    message: advice,
     see: "/docs/operating/recovery",
     ...(isEmpty && { empty: true }),
   };
@@ -64,7 +65,7 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
     const query = checkQuery(HealthQuery, request.url);
     if (!query.ok) return query;
     if (query.value.connected && isConnecting(services))
-      return succeed(notReady("waiting_for_peers", services.lifecycle.isEmpty));
+      return succeed(notReady("waiting_for_peers", services.lifecycle));
     return succeed(textReply('{"ok":true}'));
   }),
   guarded(services, READY, () => {
@@ -75,6 +76,6 @@ export const healthRoutes = (services: HttpServices): readonly Route[] => [
     if (status.ready && lacksLeader) reason = "no_leader";
     if (services.lifecycle.isStopping) reason = "stopping";
     if (reason === "") return succeed(textReply('{"ready":true}'));
-    return succeed(notReady(reason, services.lifecycle.isEmpty));
+    return succeed(notReady(reason, services.lifecycle));
   }),
 ];

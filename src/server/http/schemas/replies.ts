@@ -497,6 +497,7 @@ export const TokenReply = v.strictObject({
 export const ReadyReply = v.strictObject({
   ready: v.boolean(),
   reason: v.optional(v.string()),
+  message: v.optional(v.string()),
   see: v.optional(v.string()),
   empty: v.optional(v.literal(true)),
 });

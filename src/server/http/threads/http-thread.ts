@@ -24,7 +24,7 @@ import { withCors } from "../cors.ts";
 import { type App, elysiaApp } from "../elysia-app.ts";
 import { ErrorReplies } from "../errors.ts";
 import { Verifier } from "../hooks/verifier.ts";
-import { foreignHostRefusal } from "../host-check.ts";
+import { foreignRefusal } from "../host-check.ts";
 import { type Listening, listen, MOVED_ON_MS, type Place, sendOn, stopServers } from "../listen.ts";
 import { withClose } from "../reply/replies.ts";
 import type { Params, Route } from "../route.ts";
@@ -249,10 +249,7 @@ export class HttpThread {
 
   /** Whether this HTTP thread can admit a write request itself, instead of forwarding it to the main thread. */
   #isOrdinary(request: Request): boolean {
-    return (
-      this.#shared.isWritable &&
-      !(this.#config.hasKnownToken && foreignHostRefusal(request) !== undefined)
-    );
+    return this.#shared.isWritable && foreignRefusal(this.#services, request) === undefined;
   }
 
   #operate(route: Route, request: Request): Response | Promise<Response> {

@@ -62,3 +62,26 @@ test("a node that generates its token refuses dev, and says how to print the tok
   expect(reply.status).toBe(401);
   expect(await reply.text()).toMatch(/docker exec CONTAINER cat \S+generated-token/);
 });
+
+test.each([
+  [{ "x-forwarded-for": "203.0.113.7" }, 403],
+  [{ "x-forwarded-for": "127.0.0.1, 203.0.113.7" }, 403],
+  [{ "x-real-ip": "2001:db8::1" }, 403],
+  [{ forwarded: 'for=127.0.0.1, proto=https;For="[2001:db8::1]:4711"' }, 403],
+  [{ forwarded: "for=_hidden" }, 403],
+  [{ "x-forwarded-for": "203.0.113.7", authorization: "bearer  dev" }, 403],
+  [{ "x-forwarded-for": "203.0.113.7", authorization: "Bearer a-token-of-my-own" }, 200],
+  [{ "x-forwarded-for": "127.0.0.1:4711,::1, ::ffff:127.0.0.1" }, 200],
+  [{ forwarded: 'for="[::1]:4711";by=203.0.113.7' }, 200],
+])("through a proxy, %j gets %d unless RF_HTTP_INSECURE is set", async (more, status) => {
+  for (const insecure of ["0", "1"]) {
+    await using server = await startHttpNode({
+      RF_BEARER_TOKENS: "dev,a-token-of-my-own",
+      RF_HTTP_INSECURE: insecure,
+    });
+    const reply = await fetch(`${server.url}/broker/topics`, {
+      headers: { authorization: "Bearer dev", ...more },
+    });
+    expect(reply.status).toBe(insecure === "1" ? 200 : status);
+  }
+});

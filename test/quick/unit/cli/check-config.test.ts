@@ -17,18 +17,18 @@ const NOTICE = {
   },
 };
 
-function check(env: Record<string, string>, ...argv: string[]) {
+async function check(env: Record<string, string>, ...argv: string[]) {
   const voice = recordedVoice();
   const { own, settings } = partArguments("check-config", argv);
   const given = parseArguments("check-config", own);
   if (!given.ok) throw new Error(given.error);
   const input = { argv: settings, env, readFile: () => undefined };
-  const code = checkConfig(given.value, input, voice);
+  const code = await checkConfig(given.value, input, voice);
   return { code, ...voice };
 }
 
-test("a valid configuration is printed with its warnings", () => {
-  expect(check(TYPO)).toMatchObject({
+test("a valid configuration is printed with its warnings", async () => {
+  expect(await check(TYPO)).toMatchObject({
     code: 0,
     printed: [
       "The configuration is valid",
@@ -36,19 +36,19 @@ test("a valid configuration is printed with its warnings", () => {
     ],
     complaints: [],
   });
-  expect(check({})).toMatchObject({
+  expect(await check({})).toMatchObject({
     printed: [
       "The configuration is valid",
       "Warning: The publicly known token dev is valid, so the node serves only this machine: set RF_BEARER_TOKENS to serve others",
     ],
   });
   expect(
-    check({ RF_BEARER_TOKENS: "a-token-that-is-long-enough" }, "--workers", "4").printed[1],
+    (await check({ RF_BEARER_TOKENS: "a-token-that-is-long-enough" }, "--workers", "4")).printed[1],
   ).toStartWith("Notice: flag_ignored, flag --workers");
 });
 
-test("an invalid configuration is reported with its problems first, then its warnings", () => {
-  expect(check({ ...TYPO, RF_DISK: "tape" })).toMatchObject({
+test("an invalid configuration is reported with its problems first, then its warnings", async () => {
+  expect(await check({ ...TYPO, RF_DISK: "tape" })).toMatchObject({
     code: 64,
     printed: [],
     complaints: [
@@ -58,8 +58,8 @@ test("an invalid configuration is reported with its problems first, then its war
   });
 });
 
-test("settings that contradict each other are reported", () => {
-  const { complaints } = check({ RF_TLS_CERT: "/gone", RF_DATA_DIRR: "/data" });
+test("settings that contradict each other are reported", async () => {
+  const { complaints } = await check({ RF_TLS_CERT: "/gone", RF_DATA_DIRR: "/data" });
 
   expect(complaints[0]).toBe(
     "RF_TLS_KEY: not set, but RF_TLS_CERT requires it\nRF_TLS_CERT=/gone: must be a path to a readable file",
@@ -68,7 +68,7 @@ test("settings that contradict each other are reported", () => {
   expect(complaints[2]).toContain("The publicly known token dev is valid");
 });
 
-test("a cluster without a secret is reported", () => {
+test("a cluster without a secret is reported", async () => {
   const env = {
     RF_HA_ENABLED: "1",
     RF_HA_NODE_ID: "node1",
@@ -76,25 +76,25 @@ test("a cluster without a secret is reported", () => {
     RF_HA_NODE: "1",
   };
 
-  const { code, complaints } = check(env);
+  const { code, complaints } = await check(env);
 
   expect(code).toBe(7);
   expect(complaints[0]).toContain("RF_HA_SECRET");
   expect(complaints[1]).toContain("Did you mean RF_HA_NODES?");
-  expect(JSON.parse(check(env, "--json").printed[0] ?? "")).toMatchObject({
+  expect(JSON.parse((await check(env, "--json")).printed[0] ?? "")).toMatchObject({
     ok: false,
     error: "insecure_cluster",
     notices: [{ event: "unknown_variable" }, { event: "default_token" }],
   });
 });
 
-test("with --json, problems and warnings are lists", () => {
-  expect(check(TYPO, "--json")).toMatchObject({
+test("with --json, problems and warnings are lists", async () => {
+  expect(await check(TYPO, "--json")).toMatchObject({
     code: 0,
     printed: [JSON.stringify({ ok: true, notices: [NOTICE] })],
     complaints: [],
   });
-  const { code, printed } = check({ ...TYPO, RF_DISK: "tape" }, "--json");
+  const { code, printed } = await check({ ...TYPO, RF_DISK: "tape" }, "--json");
   expect(code).toBe(64);
   expect(JSON.parse(printed[0] ?? "")).toEqual({
     ok: false,
@@ -105,17 +105,17 @@ test("with --json, problems and warnings are lists", () => {
   });
 });
 
-test("named listeners are shown with their defaults", () => {
+test("named listeners are shown with their defaults", async () => {
   const env = {
     RF_KAFKA_ADDR: "9092",
     RF_LISTENERS: '{"a":{"addr":9094,"advertise":"a.example"}}',
   };
 
-  expect(check(env).printed.slice(1, 3)).toEqual([
+  expect((await check(env)).printed.slice(1, 3)).toEqual([
     "Listener of RF_KAFKA_ADDR: 127.0.0.1:9092, advertised as 127.0.0.1:9092, without TLS",
     "Listener a: 127.0.0.1:9094, advertised as a.example:9094, without TLS",
   ]);
-  expect(JSON.parse(check(env, "--json").printed.join("")).listeners).toMatchObject([
+  expect(JSON.parse((await check(env, "--json")).printed.join("")).listeners).toMatchObject([
     { name: null },
     { name: "a", addr: "127.0.0.1:9094", advertise: "a.example:9094", tls: false },
   ]);

@@ -81,7 +81,7 @@ test.each([
   [":80", {}, "127.0.0.1", 80],
   ["127.0.0.2:80", { PORT: "81" }, "127.0.0.2", 81],
   ["", { RF_BEARER_TOKENS: "dev@100,a" }, "127.0.0.1", 1109],
-  ["", { RF_BEARER_TOKENS: "a" }, "0.0.0.0", 1109],
+  ["", { RF_BEARER_TOKENS: "a" }, "::", 1109],
   ["127.0.0.1", { RF_BEARER_TOKENS: "a" }, "127.0.0.1", 1109],
 ])("RF_HTTP_ADDR=%p sets the host and the port", (address, env, httpHost, httpPort) => {
   expect(configOf({ env: { RF_HTTP_ADDR: address, ...env } })).toMatchObject({
@@ -273,4 +273,19 @@ test("a missing or invalid file is reported", () => {
 
 test("docs/reference/configuration.md is up to date", async () => {
   expect(await Bun.file("docs/reference/configuration.md").text()).toBe(describeConfig());
+});
+
+test.each(["", "*", "[::]"])("without IPv6, the host %j means all addresses of IPv4", (host) => {
+  const env = {
+    RF_BEARER_TOKENS: "a",
+    RF_HTTP_ADDR: `${host}:1109`,
+    RF_KAFKA_ADDR: `${host}:9092`,
+  };
+  const { config } = loadConfig({
+    argv: [],
+    env,
+    readFile: () => undefined,
+    hasIpv6: () => false,
+  }).value;
+  expect([config.httpHost, config.kafka.listeners[0].host]).toEqual(["0.0.0.0", "0.0.0.0"]);
 });

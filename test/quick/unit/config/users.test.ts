@@ -53,7 +53,7 @@ test.each([
 test("users end the token dev, and the node listens on all addresses", () => {
   const { config } = loaded({ a: { secret_file: "/secret", read: "*", rate: 5 } });
 
-  expect(config).toMatchObject({ tokens: [], hasKnownToken: false, httpHost: "0.0.0.0" });
+  expect(config).toMatchObject({ tokens: [], hasKnownToken: false, httpHost: "::" });
   expect(config.users).toMatchObject([
     { secrets: [SECRET], topics: { read: ["*"] }, rate: { perSecond: 5 } },
   ]);

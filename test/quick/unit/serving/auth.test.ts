@@ -127,7 +127,7 @@ test("the source code checks tokens only with grant(), and never compares them w
     const isAsking = /get\("authorization"\)/.test(text);
     if (isAsking) asking.push(path);
     for (const [call] of text.matchAll(/[^\n]*get\("authorization"\)[^\n]*/g))
-      expect(call).toMatch(/authority\.(grant|verify|credentialOf)\(|looksExpired\(/);
+      expect(call).toMatch(/authority\.(grant|verify|credentialOf|mayBeKnown)\(|looksExpired\(/);
     expect({
       path,
       comparison: /secret\)?\s*[!=]==|[!=]==[^\n;]*\.secret/.exec(text)?.[0],

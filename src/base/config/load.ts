@@ -184,21 +184,13 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
     settings.RF_LOG_FORMAT === "auto"
       ? input.isTerminal === true
       : settings.RF_LOG_FORMAT === "text";
-  const httpHost = boundHost(
-    settings.RF_HTTP_ADDR.host ?? defaultHostOf(settings, clients),
-    input,
-    hasKnownToken,
-  );
+  const httpHost = boundHost(httpHostOf(settings, clients), input, hasKnownToken);
   const httpPort = settings.RF_HTTP_PORT ?? settings.PORT ?? settings.RF_HTTP_ADDR.port ?? 1109;
   const cluster = clusterOf(settings, values, input, { problems, notices });
+  const place = { ...input, httpHost, httpPort, hasKnownToken, cluster };
   const config: Config = {
     httpHost,
-    kafka: kafkaOf(
-      settings,
-      values,
-      { ...input, httpHost, httpPort, hasKnownToken, cluster },
-      found,
-    ),
+    kafka: kafkaOf(settings, values, place, found),
     httpPort,
     bucket: bucketOf(settings, input.env, memoryBytes, problems),
     dataDir: settings.RF_DATA_DIR,
@@ -267,13 +259,15 @@ export function loadConfig(input: ConfigInput): Result<LoadedConfig, RefusedConf
 }
 
 /** Only the operator opens a node to the network: a token that a package has generated does not. */
-function defaultHostOf(
+function httpHostOf(
   settings: Settings,
   clients: Pick<Config, "hasKnownToken" | "generatedTokenPath">,
 ): string {
   const isPackaged =
     clients.generatedTokenPath !== undefined && settings.RF_GENERATE_TOKEN === "always";
-  return clients.hasKnownToken || isPackaged ? "127.0.0.1" : ANY_HOST;
+  return (
+    settings.RF_HTTP_ADDR.host ?? (clients.hasKnownToken || isPackaged ? "127.0.0.1" : ANY_HOST)
+  );
 }
 
 /** The memory that the node has found, or the lower one that a setting states. */

@@ -126,6 +126,12 @@ const docsPage: Handler = (call) => {
     : html(call.request, text);
 };
 
+const docsIndex: Handler = ({ request }) => {
+  const query = checkQuery(DocsQuery, request.url);
+  if (!query.ok) return query;
+  return html(request, query.value.q === undefined ? indexPage() : searchPage(query.value.q));
+};
+
 const About = v.object({
   name: v.literal("ayder"),
   version: v.string(),
@@ -206,11 +212,7 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
         ...doc("/docs", "docs", "List or search the pages of the docs", "text/html"),
         query: DocsQuery,
       },
-      ({ request }) => {
-        const query = checkQuery(DocsQuery, request.url);
-        if (!query.ok) return query;
-        return html(request, query.value.q === undefined ? indexPage() : searchPage(query.value.q));
-      },
+      docsIndex,
     ],
     [
       {

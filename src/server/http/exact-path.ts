@@ -8,6 +8,7 @@ import { decodePathText } from "./schemas/parameters.ts";
 import { pathOf, targetOf } from "./target.ts";
 
 const HEADER = "ayder-path";
+const originals = new WeakMap<Request, Request>();
 
 /**
  * The request with the path that its client has sent; undefined if it has that one. The header can only spell the received path
@@ -31,17 +32,24 @@ export function withExactPath(request: Request): Result<Request, Refusal> | unde
   return succeed(withUrl(request, exact + targetOf(request.url).slice(received.length)));
 }
 
-function withUrl({ method, headers: given, body, signal }: Request, target: string): Request {
-  const headers = new Headers(given);
+/** The request that Bun's server knows: only that one has a connection. */
+export const asReceived = (request: Request): Request => originals.get(request) ?? request;
+
+function withUrl(request: Request, target: string): Request {
+  const { method, body, signal } = request;
+  const headers = new Headers(request.headers);
   headers.delete(HEADER);
-  return new Request(`http://localhost${target}`, { method, headers, body, signal });
+  const exact = new Request(`http://localhost${target}`, { method, headers, body, signal });
+  originals.set(exact, request);
+  return exact;
 }
 
 function normalised(path: string): string {
   const segments: string[] = [];
-  for (const segment of decodePathText(path).split(/[/\\]/)) {
+  for (const segment of decodePathText(path).split("/")) {
     if (segment === "..") segments.pop();
     else if (segment !== "" && segment !== ".") segments.push(segment);
   }
-  return segments.join("/");
+  // A backslash that the proxy has decoded arrives as a slash.
+  return segments.join("/").split(/[/\\]/).filter(Boolean).join("/");
 }

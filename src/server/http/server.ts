@@ -10,6 +10,7 @@ import { createApp } from "./app.ts";
 import { ConnectionLimit, type ListenerPort } from "./connection-limit.ts";
 import type { App } from "./elysia-app.ts";
 import { ErrorReplies } from "./errors.ts";
+import { asReceived } from "./exact-path.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { Rerouter } from "./forward/rerouter.ts";
 import { listen, MOVED_ON_MS, type ServedTls, sendOn, stopServers } from "./listen.ts";
@@ -102,13 +103,14 @@ export class HttpServer implements NodeListener {
       cluster?.isForwarding === true ? "never" : cluster?.redirectStatus,
       (request, why) =>
         serving.audit.loginFailed("http", {
-          address: this.#first?.requestIP(request)?.address,
+          address: this.#first?.requestIP(asReceived(request))?.address,
           why,
         }),
       config.generatedTokenPath,
     );
     const sendContinue = (request: Request): void => {
-      const client = config.tls === undefined ? this.#first?.requestIP(request) : undefined;
+      const client =
+        config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;
       if (client) this.#listener?.sendContinue(client.address, client.port);
     };
     const forwarding = { admission, alarms, errors, logger, sendContinue };
@@ -127,7 +129,8 @@ export class HttpServer implements NodeListener {
       stats: new HttpStats(trace ?? new LoopTrace()),
       waiters: new Waiters({ shares: serving.shares, alarms, errors, completions }),
       keepOpen: (request) => {
-        if (this.#threads?.keepOpen(request) !== true) this.#first?.timeout(request, 0);
+        if (this.#threads?.keepOpen(asReceived(request)) !== true)
+          this.#first?.timeout(asReceived(request), 0);
       },
     };
     if (config.httpThreads > 0) this.#threads = new HttpThreads(config);

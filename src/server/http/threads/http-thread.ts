@@ -23,6 +23,7 @@ import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import { type App, elysiaApp } from "../elysia-app.ts";
 import { ErrorReplies } from "../errors.ts";
+import { asReceived } from "../exact-path.ts";
 import { Verifier } from "../hooks/verifier.ts";
 import { foreignRefusal } from "../host-check.ts";
 import { type Listening, listen, MOVED_ON_MS, type Place, sendOn, stopServers } from "../listen.ts";
@@ -93,13 +94,17 @@ export class HttpThread {
       config.docsUrl,
       config.cluster?.isForwarding === true ? "never" : config.cluster?.redirectStatus,
       (request, why) =>
-        audit.loginFailed("http", { address: this.#server?.requestIP(request)?.address, why }),
+        audit.loginFailed("http", {
+          address: this.#server?.requestIP(asReceived(request))?.address,
+          why,
+        }),
       config.generatedTokenPath,
     );
     const authority = new Authority(holdersOf(config), undefined, [], config.oidc && this.#oidc);
     this.#shares.configure(authority.sharers);
     const sendContinue = (request: Request): void => {
-      const client = config.tls === undefined ? this.#server?.requestIP(request) : undefined;
+      const client =
+        config.tls === undefined ? this.#server?.requestIP(asReceived(request)) : undefined;
       if (client) post({ kind: "continue", address: client.address, port: client.port });
     };
     const wake = (): void => post(0);
@@ -334,7 +339,7 @@ export class HttpThread {
         return;
       case TO_HTTP.keepOpen: {
         const request = this.#requests.request(first);
-        if (request !== undefined) this.#server?.timeout(request, 0);
+        if (request !== undefined) this.#server?.timeout(asReceived(request), 0);
         return;
       }
       case TO_HTTP.window:

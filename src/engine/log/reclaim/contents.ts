@@ -12,6 +12,8 @@ import { READ_COST } from "../upkeep/lane.ts";
 import { CHUNK, CHUNK_FIELDS, keptChunksOf, opensBatch, sourceBytes } from "./archive-jobs.ts";
 import { WINDOW } from "./draft.ts";
 
+const SIFTED_SAMPLES = 12;
+
 /** The entries of a new archive. */
 export interface Contents {
   readonly bytes: number;
@@ -105,12 +107,9 @@ export function* siftedContents(
         bytes: laidOutBytes(all.form, keptChunksOf(chunks)),
       }),
     );
-  const count = plan.chunks.length / CHUNK_FIELDS;
   const samplesOf = (all: typeof chosen): Content[] =>
-    SAMPLED.flatMap((at) =>
-      piecesFrom(all, Math.floor(at * count), compressBlockBytes)
-        .take(1)
-        .toArray(),
+    sampledChunks(all.chunks).flatMap((at) =>
+      piecesFrom(all, at, compressBlockBytes).take(1).toArray(),
     );
   const pieces = piecesFrom(chosen, 0, reclaimPieceBytes).toArray();
   const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
@@ -126,6 +125,22 @@ export function* siftedContents(
     samples: () => samplesOf(chosen),
     pieces,
   };
+}
+
+/** Where samples begin. They are spread by bytes, since many small chunks may compress unlike a few large ones. */
+function sampledChunks(chunks: Float64Array): number[] {
+  const ends = new Float64Array(chunks.length / CHUNK_FIELDS);
+  let total = 0;
+  for (let i = 0; i < ends.length; i++) {
+    total += chunks[i * CHUNK_FIELDS + CHUNK.bytes] ?? 0;
+    ends[i] = total;
+  }
+  const starts = new Set<number>();
+  for (let sample = 0, i = 0; sample < SIFTED_SAMPLES; sample++) {
+    while ((ends[i] ?? total) < ((sample + 0.5) / SIFTED_SAMPLES) * total) i++;
+    starts.add(i);
+  }
+  return [...starts];
 }
 
 /** The chunks of a plan in the order of their source. */

@@ -80,14 +80,10 @@ export class Reclaimer {
     return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
   }
 
-  /** Whether at most half of a file is live, and a rewrite may be tried. */
+  /** Whether at most half of a file is live. */
   isSparse(file: LiveSegment): boolean {
     const { keptBytes } = this.#shares.of(file);
-    return 2 * keptBytes <= file.position && this.#mayTry(file, keptBytes);
-  }
-
-  #mayTry(file: LiveSegment, keptBytes: number): boolean {
-    return keptBytes === 0 || !this.#options.rewriter.wouldGrow(file);
+    return 2 * keptBytes <= file.position;
   }
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
@@ -99,7 +95,6 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
-    if (!this.#mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
     // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
@@ -203,8 +198,7 @@ export class Reclaimer {
         shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
-    const mayRewrite = (file: LiveSegment): boolean =>
-      rewriter.mayRewrite(file, this.#nowMs) && !rewriter.wouldGrow(file);
+    const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
     const ready = waiting.filter(mayRewrite);
     let olds: readonly LiveSegment[] | undefined;
     if (space.isShort) {

@@ -134,7 +134,7 @@ export class Rewriter {
     return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
   }
 
-  /** Whether sorting and reclaiming must leave a file until the feature level rises. */
+  /** Whether sorting must leave a file until the feature level rises. */
   wouldGrow(file: LiveSegment): boolean {
     return !this.mayKeepTime && this.#grown.has(file);
   }
@@ -287,11 +287,12 @@ export class Rewriter {
   }
 
   /** What an archive by partition may take with its index. Undefined: without compression, the order does not matter. */
-  #limitOf({ olds, contents }: Choice, purpose: Purpose): DiskBytes | undefined {
+  #limitOf(choice: Choice, purpose: Purpose): DiskBytes | undefined {
+    const { olds } = choice;
     if (!this.compresses && !olds.some(({ isCompressed }) => isCompressed)) return undefined;
     // Without the other order, an erasure must still happen, and a reclaim that frees little is better than none.
     if (!this.mayKeepTime && purpose === "purge") return undefined;
-    const [present, inTime] = [DiskBytes.sum(olds.map(diskBytesOf)), this.#sizeInTime(contents)];
+    const [present, inTime] = [DiskBytes.sum(olds.map(diskBytesOf)), this.#sizeInTime(choice)];
     const isBetter = inTime.isBelow(present) && (this.mayKeepTime || purpose === "sort");
     return (isBetter ? inTime : present)
       .plus(this.#indexesOf(olds))
@@ -299,9 +300,13 @@ export class Rewriter {
   }
 
   /** The expected size of an archive in the order of time, compressed if that pays. */
-  #sizeInTime({ bytes, timeBytes = bytes }: Contents): DiskBytes {
+  #sizeInTime({ olds, contents }: Omit<Choice, "form">): DiskBytes {
+    const { bytes, timeBytes = bytes } = contents;
     const plain = new DiskBytes(SEGMENT_DATA_START + ENTRY_HEADER_BYTES + bytes);
-    const size = sizeAt(this.#layoutOf(plain.count), timeBytes / plain.count);
+    const sampled = sizeAt(this.#layoutOf(plain.count), timeBytes / plain.count);
+    // Samples can miss what compresses, but the same records in the same order need no more than they take now.
+    const present = DiskBytes.sum(olds.map(diskBytesOf));
+    const size = present.isBelow(sampled) && !contents.opensBatch ? present : sampled;
     return plain.times(this.#parts.tuning.compressShareMax).isBelow(size) ? plain : size;
   }
 
@@ -387,7 +392,7 @@ export class Rewriter {
     const { compressShareMax } = this.#parts.tuning;
     const plain = new DiskBytes(layout.plainBytes);
     if (form.isInTime) {
-      const size = this.#sizeInTime(contents);
+      const size = this.#sizeInTime({ olds, contents });
       return size.isBelow(plain) ? size : undefined;
     }
     const wasCompressed = olds.every(({ isCompressed }) => isCompressed);

@@ -54,6 +54,11 @@ export function planOf(prng: Prng, overrides: Overrides<ClusterFeature> = {}): C
     unsentBytesMax: features.upgrade ? plan.unsentBytesMax : unsentBytesMax,
     tuning: { ...plan.tuning, replica: { listPieceBytes: 2 * KIB, ...plan.tuning.replica } },
   };
+  if (features.upgrade && plan.finishesUpgrade) {
+    // A member must then return under load, which never ends if the leader prefers files to any number of entries.
+    const { filesPerEntriesMax, ...replica } = plan.tuning.replica ?? {};
+    plan = { ...plan, tuning: { ...plan.tuning, replica } };
+  }
   if (features.limits) plan = withLimits(plan, prng.fork("limits"));
   if (features.pool)
     plan = {

@@ -1,6 +1,7 @@
 // Conditions that must hold in the whole simulated cluster after every event. The checks only read and use no random numbers, so
 // that they do not change the simulation.
 
+import { isMember } from "../../../src/base/model/cluster.ts";
 import { quorumIndex } from "../../../src/engine/raft/configuration.ts";
 import { claim } from "../shadow.ts";
 import type { ClusterNode } from "./node.ts";
@@ -252,6 +253,8 @@ export class Invariants {
     const isStranger = member !== undefined && member.incarnation !== incarnation;
     claim(
       !isStranger ||
+        // An accepted node that catches up passes through the memberships of its old directory.
+        ledger.memberships.some(({ membership }) => isMember(membership, replica.self)) ||
         replica.raft.vote === "" ||
         replica.raft.term === this.#firstTerms.get(replica),
       `${node.id} votes with a directory that the cluster has not accepted`,

@@ -12,8 +12,6 @@ import { READ_COST } from "../upkeep/lane.ts";
 import { CHUNK, CHUNK_FIELDS, keptChunksOf, opensBatch, sourceBytes } from "./archive-jobs.ts";
 import { WINDOW } from "./draft.ts";
 
-const SIFTED_SAMPLES = 12;
-
 /** The entries of a new archive. */
 export interface Contents {
   readonly bytes: number;
@@ -135,12 +133,7 @@ function sampledChunks(chunks: Float64Array): number[] {
     total += chunks[i * CHUNK_FIELDS + CHUNK.bytes] ?? 0;
     ends[i] = total;
   }
-  const starts = new Set<number>();
-  for (let sample = 0, i = 0; sample < SIFTED_SAMPLES; sample++) {
-    while ((ends[i] ?? total) < ((sample + 0.5) / SIFTED_SAMPLES) * total) i++;
-    starts.add(i);
-  }
-  return [...starts];
+  return SAMPLED.map((at) => ends.findIndex((end) => end >= at * total));
 }
 
 /** The chunks of a plan in the order of their source. */

@@ -2,10 +2,18 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
+import { succeed } from "../../../../src/base/lib/result.ts";
 import { runs, SEED } from "../../../support/seeded.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
-const SEGMENT_BYTES = 1 << 20;
+const LIMITS = {
+  segmentBytes: 1 << 20,
+  slabBytes: 1 << 18,
+  tailBytes: 1 << 18,
+  segmentsKept: 0,
+  compresses: true,
+  compressAgeMs: 0,
+};
 const KINDS = ["in time", "by partition", "not at all"];
 const ACTS = ["sort", "erasure", "deletion", "deletion on a full disk"];
 const CASES = Array.from({ length: runs(12) }, (_, i) => [
@@ -39,10 +47,7 @@ test.each(CASES)(
     const prng = new Prng(seed);
     const pick = (...choices) => choices[prng.below(choices.length)];
     const noise = (bytes) => new Uint8Array(bytes).map(() => prng.below(256));
-    const limits = {
-      ...{ segmentBytes: SEGMENT_BYTES, slabBytes: 1 << 18, tailBytes: 1 << 18, segmentsKept: 0 },
-      ...{ compresses: true, compressAgeMs: 0, rewriteWindowBytes: pick(100_000, 32 << 20) },
-    };
+    const limits = { ...LIMITS, rewriteWindowBytes: pick(100_000, 32 << 20) };
     const [partitions, valueBytes] =
       kind === "by partition" ? [80, 1000] : [pick(8, 40), pick(300, 1500)];
     const otherBytes = Math.ceil(
@@ -88,3 +93,34 @@ test.each(CASES)(
   },
   60_000,
 );
+
+test("compaction keeps a file compressed in which most chunks are small and do not compress", () => {
+  const prng = new Prng(SEED);
+  const noise = (bytes) => new Uint8Array(bytes).map(() => prng.below(256));
+  const limits = { ...LIMITS, segmentBytes: 6 << 20 };
+  let node = SimNode.ready(simDisk(), { limits });
+  const [documents, small] = [node.topic("documents", 20), node.topic("small", 100)];
+  for (let round = 0; round < 30; round++) {
+    for (let partition = 0; partition < 99; partition++)
+      node.send(small, noise(600), { partition });
+    node.produce(small, noise(600));
+  }
+  const { log } = node.replica;
+  for (let round = 0; log.segments.all().length < 2; round++) {
+    const [value, key] = [noise(25_000), round % 3 === 0 ? "hot" : `${round}`];
+    for (let partition = 1; partition < 20; partition++)
+      node.send(documents, value, { partition, key });
+    node.produce(documents, value, { key });
+  }
+  const end = log.segments.active.firstIndex;
+  const before = bytesBefore(pass(node), end);
+
+  // Nothing may compress the result afterwards.
+  node = node.restarted({ limits: { ...limits, compressAgeMs: 3_600_000 } });
+  const changesOf = () => succeed(new Map([["cleanup.policy", "compact"]]));
+  node.good(node.broker.configureTopics([{ name: "documents", changesOf }]));
+  node.broker.compact();
+  node.until(() => node.replica.log.keys.probe.records > 0);
+
+  expect(bytesBefore(pass(node), end)).toBeLessThanOrEqual(1.25 * before);
+});

@@ -96,6 +96,9 @@ test.each(["0", "2"])(
     for (const path of ["/broker/topics/t/produce", "/kv/a/b", "/broker/lease"])
       expect((await ask("POST", path, { "x-forwarded-for": "203.0.113.7" })).status).toBe(403);
     await ask("PUT", "/kv/a/https:/x?ttl_ms=99000", { "ayder-path": "/kv/a/https%3A%2F%2Fx" });
+    await ask("PUT", "/kv/a/c", { "ayder-path": "/kv/a/a%5Cb%2F..%2Fc" });
+    await ask("PUT", "/kv/a/b/c", { "ayder-path": "/kv/a/b%2Fc", authorization: "Bearer wrong" });
+    expect((await node.line("login_failed")).address).toBe("127.0.0.1");
     await ask("PUT", "/y", { "ayder-path": "/kv/a/..%2F..%2Fy" });
     expect((await ask("PUT", "/kv/a/b", { "ayder-path": "/kv/a/c" })).status).toBe(400);
 
@@ -105,6 +108,7 @@ test.each(["0", "2"])(
     const { keys } = await (await ask("GET", "/kv/a?values=1&encoding=text")).json();
     expect(keys.map(({ key, value, ttl_ms }) => [key, value, ttl_ms > 0])).toEqual([
       ["../../y", "v", false],
+      ["a\\b/../c", "v", false],
       ["https://x", "v", true],
     ]);
   },

@@ -13,7 +13,7 @@ import { Lane, READ_COST, type Task } from "../upkeep/lane.ts";
 import { NoRoom } from "../upkeep/space.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import type { LogParts, Purpose, Rewriter } from "./rewriter.ts";
+import { type LogParts, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogParts {
@@ -41,6 +41,8 @@ export class Reclaimer {
   readonly lane: Lane;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
+  /** The live bytes of a file when reclaiming last enlarged it. */
+  readonly #triedBytes = new WeakMap<LiveSegment, number>();
   /** A pass of compaction by key. It takes turns with other tasks, file by file. */
   #pass: KeySteps | undefined;
   #passMs = Number.NEGATIVE_INFINITY;
@@ -80,10 +82,17 @@ export class Reclaimer {
     return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
   }
 
-  /** Whether at most half of a file is live. */
+  /** Whether at most half of a file is live, and a rewrite may be tried. */
   isSparse(file: LiveSegment): boolean {
     const { keptBytes } = this.#shares.of(file);
-    return 2 * keptBytes <= file.position;
+    return 2 * keptBytes <= file.position && this.#mayTry(file, keptBytes);
+  }
+
+  /** Below feature level 8, a file that has grown is tried again only after a further deletion. */
+  #mayTry(file: LiveSegment, keptBytes?: number): boolean {
+    if (!this.#options.rewriter.wouldGrow(file)) return true;
+    const kept = keptBytes ?? this.#shares.of(file).keptBytes;
+    return kept === 0 || kept < (this.#triedBytes.get(file) ?? Infinity);
   }
 
   /** A file's expected sizes after reclaiming with these start offsets, if nothing retains it. */
@@ -95,6 +104,7 @@ export class Reclaimer {
 
   #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
+    if (!this.#mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
     // On a full disk, assume the best case: the deleted records are the ones that did not compress.
     const shareAtMost = space.isFull ? new DiskBytes(deadBytes).shareOf(diskBytesOf(file)) : 0;
@@ -198,7 +208,8 @@ export class Reclaimer {
         shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
-    const mayRewrite = (file: LiveSegment): boolean => rewriter.mayRewrite(file, this.#nowMs);
+    const mayRewrite = (file: LiveSegment): boolean =>
+      rewriter.mayRewrite(file, this.#nowMs) && this.#mayTry(file);
     const ready = waiting.filter(mayRewrite);
     let olds: readonly LiveSegment[] | undefined;
     if (space.isShort) {
@@ -233,7 +244,8 @@ export class Reclaimer {
         keptBytes += this.#shares.of(file).keptBytes;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
         const fits = run.length < countMax && keptBytes <= segmentBytes;
-        if (file !== first && !(file === all[at + run.length] && isAlike && fits)) break;
+        const mayJoin = !rewriter.wouldGrow(first) && !rewriter.wouldGrow(file);
+        if (file !== first && !(file === all[at + run.length] && isAlike && fits && mayJoin)) break;
         run.push(file);
       }
       yield run;
@@ -248,12 +260,15 @@ export class Reclaimer {
   *#rewrite(olds: readonly LiveSegment[], { floorOf }: Floors, purpose: Purpose): Task {
     const { rewriter } = this.#options;
     const onPurged = this.purge.noting();
+    const [only] = olds.length === 1 && purpose === "reclaim" ? olds : [];
+    const keptBytes = only ? this.#shares.of(only).keptBytes : 0;
     try {
       const archive = yield* rewriter.keepLive(olds, floorOf, purpose);
       this.lane.allowance -= (archive?.position ?? 0) * READ_COST;
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
+      if (only && error instanceof Outgrown) this.#triedBytes.set(only, keptBytes);
       rewriter.failed(error, olds, this.#nowMs);
     }
   }

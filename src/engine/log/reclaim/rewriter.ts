@@ -68,7 +68,7 @@ interface Choice {
 }
 
 /** Ordered by partition, records take clearly more disk space than before. */
-class Outgrown extends NoRoom {}
+export class Outgrown extends NoRoom {}
 
 /** Rewrites the files of one log. */
 export class Rewriter {
@@ -134,7 +134,7 @@ export class Rewriter {
     return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
   }
 
-  /** Whether sorting must leave a file until the feature level rises. */
+  /** Whether a rewrite has enlarged a file, and the feature level allows no other order. */
   wouldGrow(file: LiveSegment): boolean {
     return !this.mayKeepTime && this.#grown.has(file);
   }

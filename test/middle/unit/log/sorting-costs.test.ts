@@ -89,12 +89,15 @@ function mixed(limits: typeof PLAIN, lineBytes: number, featureLevelMax?: number
 const compressedBytes = ({ disk: { files } }: SimNode): number =>
   files.list().reduce((sum, name) => sum + (name.endsWith(".zst") ? files.size(name)! : 0), 0);
 
-test("deleting the topic that made a sort too large frees its space", () => {
-  const node = mixed(SORTING, 10_000);
-  const before = compressedBytes(node);
-  node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
-  expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
-});
+test.each([7, 8])(
+  "deleting the topic that made a sort too large frees its space, at level %d",
+  (level) => {
+    const node = mixed(SORTING, 10_000, level);
+    const before = compressedBytes(node);
+    node.good(node.broker.deleteTopic(node.broker.topic("inbox")!));
+    expect(compressedBytes(pass(node))).toBeWithin(1, before / 4);
+  },
+);
 
 test("below level 8, reclaiming does not enlarge a file and tries once, but a purge rewrites it", () => {
   const node = mixed(COMPRESSING, 25_000, 7);

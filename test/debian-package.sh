@@ -112,7 +112,7 @@ holds first second
 echo "removed and installed again: the records are still there"
 
 # As after an install of a release that generated no token.
-inside sed -i /^generate_token/d /etc/ayder/ayder.toml
+inside rm /etc/default/ayder
 install /next.deb
 AYDER_TOKEN=dev holds first second
 echo "upgraded an install with the token dev: it still works"

@@ -8,6 +8,7 @@ import { decodePathText } from "./schemas/parameters.ts";
 import { pathOf, targetOf } from "./target.ts";
 
 const HEADER = "ayder-path";
+const ORIGIN = "http://localhost";
 const originals = new WeakMap<Request, Request>();
 
 /**
@@ -21,7 +22,9 @@ export function withExactPath(request: Request): Result<Request, Refusal> | unde
     return request.url.startsWith("/") ? succeed(withUrl(request, request.url)) : undefined;
   const received = pathOf(request.url);
   if (exact === received && !request.url.startsWith("/")) return undefined;
-  if (!/^\/[^?#]*$/.test(exact) || normalised(exact) !== normalised(received))
+  // Compare the path that would be served: a URL resolves dots and backslashes by its own rules.
+  const served = /^\/[^?#]*$/.test(exact) ? new URL(ORIGIN + exact).pathname : undefined;
+  if (served === undefined || normalised(served) !== normalised(received))
     return fail(
       invalidParameter(
         "Ayder-Path",
@@ -29,7 +32,7 @@ export function withExactPath(request: Request): Result<Request, Refusal> | unde
         "must be the path of the request: a proxy may have changed that",
       ),
     );
-  return succeed(withUrl(request, exact + targetOf(request.url).slice(received.length)));
+  return succeed(withUrl(request, served + targetOf(request.url).slice(received.length)));
 }
 
 /** The request that Bun's server knows: only that one has a connection. */
@@ -39,7 +42,7 @@ function withUrl(request: Request, target: string): Request {
   const { method, body, signal } = request;
   const headers = new Headers(request.headers);
   headers.delete(HEADER);
-  const exact = new Request(`http://localhost${target}`, { method, headers, body, signal });
+  const exact = new Request(ORIGIN + target, { method, headers, body, signal });
   originals.set(exact, request);
   return exact;
 }

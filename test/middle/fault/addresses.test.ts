@@ -100,7 +100,8 @@ test.each(["0", "2"])(
     await ask("PUT", "/kv/a/b/c", { "ayder-path": "/kv/a/b%2Fc", authorization: "Bearer wrong" });
     expect((await node.line("login_failed")).address).toBe("127.0.0.1");
     await ask("PUT", "/y", { "ayder-path": "/kv/a/..%2F..%2Fy" });
-    expect((await ask("PUT", "/kv/a/b", { "ayder-path": "/kv/a/c" })).status).toBe(400);
+    for (const other of ["/kv/a/c", "/kv/a/..\\x\\z/../b", "/kv/x/..%2Fa%2Fz/../b"])
+      expect((await ask("PUT", "/kv/a/b", { "ayder-path": other })).status).toBe(400);
 
     await Bun.$`curl -s --noproxy '*' -0 -H Host: -H 'Authorization: Bearer dev' -d v ${node.url}/kv/abcd/broker/txn`.quiet();
     expect((await ask("GET", "/kv/abcd/broker/txn")).status).toBe(200);

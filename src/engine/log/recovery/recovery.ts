@@ -338,13 +338,12 @@ class Recovery {
     const live = openSealed(files, segment, before);
     const isFolded = segment.lastIndex <= baseIndex;
     const deltaName = fileName(sequence, "delta");
-    const hasTables =
-      segment.isDerived && (isFolded || (this.#isFolding && isWhole(files, deltaName)));
+    const hasDelta = segment.isDerived && (isFolded || isWhole(files, deltaName));
+    const hasTables = hasDelta && (isFolded || this.#isFolding);
     if (segment.isDerived && !isFolded) live.deltaBytes = files.size(deltaName) ?? 0;
-    const hasDelta = isFolded || files.size(deltaName) !== undefined;
     // This segment's file of state changes is unusable, so recovery replays log entries from here on. That file and the
     // segment's index are rebuilt in the background.
-    if (segment.isDerived && !hasTables && (this.#isFolding || !hasDelta)) live.isDerived = false;
+    if (!hasDelta) live.isDerived = false;
     if (segment.isDerived && !hasTables && this.#isFolding) {
       if (!this.#isBaseLost) report("delta_rebuilt", { segment: sequence });
       this.#isFolding = false;

@@ -161,8 +161,8 @@ export function adminTests(client: () => ContractClient): void {
 
       expect(sources.length).toBeGreaterThan(1);
       for (const source of sources) {
-        expect(source).toStartWith("/");
-        expect((await client().get(source, { token: null })).status).toBe(200);
+        expect(source).toStartWith("./");
+        expect((await client().get(source.slice(1), { token: null })).status).toBe(200);
       }
     });
 

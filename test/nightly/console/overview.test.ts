@@ -101,7 +101,9 @@ describe.if(hasTools("chromium"))("the overview, in Chromium", () => {
       const row = problem(page, "Queue send of emails has 3 dead jobs");
       const linkOf = (name: string) => row.getByRole("link", { name }).getAttribute("href");
       expect(await linkOf("Show dead jobs")).toBe("#/queues/emails/send?state=dead");
-      expect(await linkOf("What to do")).toBe("/docs/concepts/queues#dead-jobs");
+      expect(await linkOf("What to do")).toBe(
+        new URL("/docs/concepts/queues#dead-jobs", page.url()).href,
+      );
       await row.getByRole("link", { name: "Show dead jobs" }).click();
       await page.getByRole("button", { name: "Retry", exact: true }).first().click();
       await page.getByText("1 job is back in the queue").waitFor();

@@ -40,7 +40,7 @@ export function preparePods(parts: readonly Part[], hosts: readonly string[]): P
   const pods = podsOf(set, ({ name, key }) => secretIn(parts, name, key));
   return pods.map(({ env: given }, i) => {
     const [root, host] = [testDirectory(), hosts[i] ?? ""];
-    const places = new Map([["0.0.0.0", host]]);
+    const places = new Map<string, string>();
     for (const [j, pod] of pods.entries()) places.set(`${pod.host}.shop.svc`, hosts[j] ?? "");
     for (const [j, { containerPort }] of ports.entries())
       places.set(`${containerPort}`, `${free[j]}`);
@@ -62,7 +62,7 @@ export function preparePods(parts: readonly Part[], hosts: readonly string[]): P
         name,
         name.startsWith("RF_BUCKET")
           ? value
-          : value.replace(anyPlace, (place) => places.get(place) ?? place),
+          : value.replace(anyPlace, (place) => places.get(place) ?? place).replace("[::]", host),
       ]),
     );
     const port = (name: string): number => free[ports.findIndex((it) => it.name === name)] ?? 0;

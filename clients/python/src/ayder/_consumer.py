@@ -23,6 +23,7 @@ from ._runtime import unless_set, wait_for
 from ._service import Attempt, Handler, Service, fatal_of
 from ._tracing import Tracing
 from ._transaction import Transaction, check_names
+from ._waiting import Event
 
 WAIT_SECONDS = 20
 SEEK_WAIT_SECONDS = 0.1
@@ -205,7 +206,7 @@ class Consuming(Service):
                 return
         if not page["messages"] and self._setbacks == 0:
             self._failures = 0
-        lost = threading.Event()
+        lost = Event()
         keeping = asyncio.create_task(self._member.keep(lost))
         try:
             for whole in self._split(Part(page["messages"], page["commit"])):

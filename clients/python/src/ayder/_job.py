@@ -12,6 +12,7 @@ from ._errors import failure_of
 from ._queues import QueueSettings
 from ._records import Duration, Message, Wire, given, ms_of
 from ._service import Attempt
+from ._waiting import Event
 
 DELAY_MS_MAX = 2_592_000_000
 TOPICS_MAX = 100
@@ -36,7 +37,7 @@ class Job(Message):
         self.has_expired: bool = wire.get("expired", False)
         """Whether its last attempt ended by expiry, as in a crash."""
         self.is_redriven: bool = wire.get("redriven", False)
-        self.aborted = threading.Event()
+        self.aborted = Event()
         """Set when it is cancelled, its lease is lost or its time is over."""
         self.is_cancelled = False
         self._verdict: Verdict | None = None

@@ -5,10 +5,11 @@ from __future__ import annotations
 import atexit
 import logging
 import os
-import queue
-import threading
 from collections.abc import Callable
 from contextlib import suppress
+
+from ._green import start_thread, system_lock
+from ._waiting import Event, Queue
 
 # Beyond this, a log handler is too slow, and messages are dropped.
 WAITING_MAX = 10_000
@@ -24,11 +25,9 @@ class Log:
         self._reset()
 
     def _reset(self) -> None:
-        self._waiting: queue.SimpleQueue[logging.LogRecord | Callable[[], object]] = (
-            queue.SimpleQueue()
-        )
+        self._waiting: Queue[logging.LogRecord | Callable[[], object]] = Queue()
         self._served = self._dropped = 0
-        self._unstarted = threading.Lock()
+        self._unstarted = system_lock()
         self._pid = os.getpid()
 
     def warning(self, text: str, *args: object) -> None:
@@ -54,7 +53,7 @@ class Log:
         # No thread starts while the interpreter ends.
         with suppress(RuntimeError):
             if self._unstarted.acquire(blocking=False):
-                threading.Thread(target=self._serve, name="ayder-log", daemon=True).start()
+                start_thread(self._serve, "ayder-log")
 
     def _serve(self) -> None:
         waiting = self._waiting
@@ -72,7 +71,7 @@ class Log:
     def flush(self) -> None:
         """Waits for the messages so far, unless a log handler is stuck. An exit would lose them."""
         if self._unstarted.locked() and self._pid == os.getpid():
-            self._waiting.put((reached := threading.Event()).set)
+            self._waiting.put((reached := Event()).set)
             served = -1
             while served != self._served:
                 served = self._served

@@ -1,7 +1,7 @@
 """The threads of the package.
 
 All requests of a process run on one private event loop. So the rules are written once, as
-coroutines, and leases are extended whatever the application's own threads or loop do.
+coroutines, and leases are extended whatever the application's threads, greenlets or loop do.
 """
 
 from __future__ import annotations
@@ -11,13 +11,23 @@ import concurrent.futures
 import os
 import queue
 import threading
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any, TypeVar
 
 from ._errors import AyderError, with_outcome
+from ._green import (
+    courier_of_threads,
+    new_loop,
+    own_courier,
+    start_system_thread,
+    start_thread,
+    system_ident,
+    system_lock,
+)
+from ._waiting import Event, Future, Queue
 
 T = TypeVar("T")
 
@@ -49,107 +59,17 @@ class _Pulse:
             raise with_outcome(error, True)
 
 
-class Runtime:
-    """The loop and the threads of one process."""
+class _Threads:
+    """Run the application's code. An executor's threads would hold up the exit."""
 
     def __init__(self) -> None:
-        self.pid = os.getpid()
-        self.loop = asyncio.new_event_loop()
-        self.loop.set_default_executor(_Resolver())
-        self.kept: set[object] = set()
-        """What has sockets. A child must not free it: it shares the parent's epoll."""
-        self._tasks: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
+        self._tasks: Queue[Callable[[], None]] = Queue()
         # A mark for each idle thread. Threads would queue up at a semaphore's lock.
         self._idle: deque[None] = deque()
-        self._posted: deque[Callable[[], object]] = deque()
-        self._is_woken = False
-        self._thread = threading.Thread(target=self.loop.run_forever, name="ayder", daemon=True)
-        self._thread.start()
 
-    @property
-    def is_current(self) -> bool:
-        """False in a child. Only the pid tells of a fork that runs no hooks, as uWSGI's."""
-        return self is _current and self.pid == os.getpid()
-
-    def park(self, unparked: threading.Event) -> None:
-        """Holds the loop between two steps. A child must not inherit half an import, or a lock."""
-        parked, pid = threading.Event(), os.getpid()
-
-        def wait() -> None:
-            parked.set()
-            unparked.wait(PARK_SECONDS)
-            # Under gevent this is a greenlet, which a child inherits.
-            if os.getpid() != pid:
-                threading.Event().wait()
-
-        self.loop.call_soon_threadsafe(wait)
-        parked.wait(PARK_SECONDS)
-
-    def post(self, callback: Callable[[], object]) -> None:
-        """Calls back on the loop. Posts share a wake-up, since each costs a switch of threads."""
-        self._posted.append(callback)
-        if not self._is_woken:
-            self._is_woken = True
-            try:
-                self.loop.call_soon_threadsafe(self._take_posted)
-            except BaseException:
-                self._is_woken = False  # Such as a KeyboardInterrupt.
-                raise
-
-    def _take_posted(self) -> None:
-        self._is_woken = False
-        while self._posted:
-            self.loop.call_soon(self._posted.popleft())
-
-    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
-        return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
-
-    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        """Starts a task, on the loop, and keeps it from the garbage collector."""
-        task = self.loop.create_task(coroutine)
-        self.kept.add(task)
-        task.add_done_callback(self.kept.discard)
-        return task
-
-    def block(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
-        """Runs a coroutine on the loop. Raises if the loop takes no step for `timeout`."""
-        if threading.current_thread() is self._thread:
-            coroutine.close()
-            raise RuntimeError("A log handler must not call Ayder for the messages of asyncio")
-        # A bare lock: a concurrent future would add a condition and a chain of callbacks.
-        ended, pulse = threading.Lock(), _Pulse(self.loop, timeout)
-        ended.acquire()
-        begun: list[asyncio.Task[T]] = []
-
-        def begin() -> None:
-            begun.append(self.loop.create_task(coroutine))
-            begun[0].add_done_callback(lambda _: ended.release())
-
-        self.loop.call_soon_threadsafe(begin)
-        try:
-            while not ended.acquire(timeout=PULSE_SECONDS):
-                pulse.check()
-        except BaseException:
-            self.loop.call_soon_threadsafe(lambda: begun[0].cancel())
-            raise
-        if begun[0].cancelled():
-            raise concurrent.futures.CancelledError
-        return begun[0].result()
-
-    async def defer(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
-        """Like `block`, for another event loop."""
-        future, pulse = asyncio.wrap_future(self.submit(coroutine)), _Pulse(self.loop, timeout)
-        try:
-            while not (await ends_within(future, PULSE_SECONDS)):
-                pulse.check()
-            return future.result()
-        finally:
-            future.cancel()
-
-    def offload(self, task: Callable[[], None]) -> None:
-        """Runs a task that may never end. An executor's threads would hold up the exit."""
+    def run(self, task: Callable[[], None]) -> None:
         if not self._claim_idle():
-            threading.Thread(target=self._serve, name="ayder-handler", daemon=True).start()
+            start_thread(self._serve, "ayder-handler")
         self._tasks.put(task)
 
     def _claim_idle(self) -> bool:
@@ -169,9 +89,113 @@ class Runtime:
                     return
 
 
+class Runtime:
+    """The loop and the threads of one process."""
+
+    def __init__(self) -> None:
+        self.pid = os.getpid()
+        self.loop = new_loop()
+        self.loop.set_default_executor(_Resolver())
+        self.kept: set[object] = set()
+        """What has sockets. A child must not free it: it shares the parent's epoll."""
+        # After a late patch, handlers must be greenlets, although older threads are idle.
+        self._threads: dict[object, _Threads] = defaultdict(_Threads)
+        self._posted: deque[Callable[[], object]] = deque()
+        self._is_woken = False
+        start_system_thread(self.loop.run_forever, "ayder")
+
+    @property
+    def is_current(self) -> bool:
+        """False in a child. Only the pid tells of a fork that runs no hooks, as uWSGI's."""
+        return self is _current and self.pid == os.getpid()
+
+    def park(self) -> Callable[[], None]:
+        """Holds the loop between two steps, until the result is called.
+
+        A child must not inherit half an import, or a lock. No other greenlet runs meanwhile.
+        """
+        parked, unparked = system_lock(), system_lock()
+        parked.acquire()
+        unparked.acquire()
+
+        def wait() -> None:
+            parked.release()
+            unparked.acquire(timeout=PARK_SECONDS)
+
+        self.loop.call_soon_threadsafe(wait)
+        parked.acquire(timeout=PARK_SECONDS)
+        return unparked.release
+
+    def post(self, callback: Callable[[], object]) -> None:
+        """Calls back on the loop. Posts share a wake-up, since each costs a switch of threads."""
+        self._posted.append(callback)
+        if not self._is_woken:
+            self._is_woken = True
+            try:
+                self.loop.call_soon_threadsafe(self._take_posted)
+            except BaseException:
+                self._is_woken = False  # Such as a KeyboardInterrupt.
+                raise
+
+    def _take_posted(self) -> None:
+        self._is_woken = False
+        while self._posted:
+            self.loop.call_soon(self._posted.popleft())
+
+    def submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        own_courier()  # The coroutine may start handlers.
+        return submit_to(self.loop, coroutine)
+
+    def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Starts a task, on the loop, and keeps it from the garbage collector."""
+        task = self.loop.create_task(coroutine)
+        self.kept.add(task)
+        task.add_done_callback(self.kept.discard)
+        return task
+
+    def block(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
+        """Runs a coroutine on the loop. Raises if the loop takes no step for `timeout`."""
+        if asyncio._get_running_loop() is self.loop:
+            coroutine.close()
+            raise RuntimeError("A log handler must not call Ayder for the messages of asyncio")
+        own_courier()  # The coroutine may call the token function.
+        # A bare event: a concurrent future would add a condition and a chain of callbacks.
+        ended, pulse = Event(), _Pulse(self.loop, timeout)
+        begun: list[asyncio.Task[T]] = []
+
+        def begin() -> None:
+            begun.append(self.loop.create_task(coroutine))
+            begun[0].add_done_callback(lambda _: ended.set())
+
+        self.loop.call_soon_threadsafe(begin)
+        try:
+            while not ended.wait(PULSE_SECONDS):
+                pulse.check()
+        except BaseException:
+            self.loop.call_soon_threadsafe(lambda: begun[0].cancel())
+            raise
+        if begun[0].cancelled():
+            raise concurrent.futures.CancelledError
+        return begun[0].result()
+
+    async def defer(self, coroutine: Coroutine[Any, Any, T], timeout: float) -> T:
+        """Like `block`, for another event loop."""
+        future, pulse = asyncio.wrap_future(self.submit(coroutine)), _Pulse(self.loop, timeout)
+        try:
+            while not (await ends_within(future, PULSE_SECONDS)):
+                pulse.check()
+            return future.result()
+        finally:
+            future.cancel()
+
+    def offload(self, task: Callable[[], None]) -> None:
+        """Runs a task that may block, or never end."""
+        self._threads[courier_of_threads()].run(task)
+
+
 # By pid: a child may inherit a lock that is held.
 _locks: dict[int, threading.Lock] = {}
-_forks: dict[int, threading.Event] = {}
+_forks: dict[int, Callable[[], None]] = {}
 _current: Runtime | None = None
 _inherited: list[Runtime | None] = []
 
@@ -181,7 +205,7 @@ def runtime() -> Runtime:
     global _current
     if (known := _current) is not None and known.is_current:
         return known
-    with _locks.setdefault(os.getpid(), threading.Lock()):
+    with _locks.setdefault(os.getpid(), system_lock()):
         if _current is None or not _current.is_current:
             _inherited.append(_current)
             _current = Runtime()
@@ -190,12 +214,12 @@ def runtime() -> Runtime:
 
 def _before_fork() -> None:
     if _current is not None and _current.is_current:
-        _current.park(_forks.setdefault(threading.get_ident(), threading.Event()))
+        _forks[system_ident()] = _current.park()
 
 
 def _after_fork_in_parent() -> None:
-    if (unparked := _forks.pop(threading.get_ident(), None)) is not None:
-        unparked.set()
+    if (unpark := _forks.pop(system_ident(), None)) is not None:
+        unpark()
 
 
 def _after_fork() -> None:
@@ -210,6 +234,32 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(
         before=_before_fork, after_in_parent=_after_fork_in_parent, after_in_child=_after_fork
     )
+
+
+def submit_to(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+    """`asyncio.run_coroutine_threadsafe`, with a future that greenlets can share."""
+    future: Future[T] = Future()
+
+    def end(task: asyncio.Task[T]) -> None:
+        if task.cancelled():
+            future.cancel()
+        elif future.set_running_or_notify_cancel():
+            if (error := task.exception()) is None:
+                future.set_result(task.result())
+            else:
+                future.set_exception(error)
+
+    def begin() -> None:
+        def cancel(_: object) -> None:
+            if future.cancelled() and not loop.is_closed():
+                loop.call_soon_threadsafe(task.cancel)
+
+        task = loop.create_task(coroutine)
+        task.add_done_callback(end)
+        future.add_done_callback(cancel)
+
+    loop.call_soon_threadsafe(begin)
+    return future
 
 
 async def in_thread(function: Callable[[], T]) -> T:

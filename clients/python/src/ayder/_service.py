@@ -7,7 +7,6 @@ import contextvars
 import inspect
 import threading
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
@@ -15,7 +14,8 @@ from . import _django
 from ._cluster import Cluster
 from ._log import log
 from ._records import Duration, seconds_of
-from ._runtime import runtime
+from ._runtime import runtime, submit_to
+from ._waiting import Event, Future
 
 in_handler = contextvars.ContextVar("ayder_in_handler", default=False)
 # When the time of a stop is over, the last requests get this long.
@@ -125,9 +125,7 @@ class Handler:
         if self._home is not None and self._home.is_closed():
             attempt.end(_unusable(RuntimeError("The event loop of the handler is closed")))
         elif self._home is not None and self._is_async:
-            attempt.task = self._context.copy().run(
-                asyncio.run_coroutine_threadsafe, await_it(), self._home
-            )
+            attempt.task = self._context.copy().run(submit_to, self._home, await_it())
         else:
             attempt.has_begun = True
             (self._offload or owner.offload)(lambda: self._context.copy().run(call))
@@ -140,7 +138,7 @@ class Handler:
                 async with _django.around_coroutine():
                     await result
 
-            attempt.task = asyncio.run_coroutine_threadsafe(await_it(), self._home)
+            attempt.task = submit_to(self._home, await_it())
             attempt.task.result()
         elif inspect.isawaitable(result):
             if inspect.iscoroutine(result):
@@ -169,7 +167,7 @@ class Service:
     def __init__(self, name: str, cluster: Cluster, stop_timeout: Duration | None) -> None:
         self._name, self._cluster, self.timeout = name, cluster, cluster.timeout
         self._stop_seconds = None if stop_timeout is None else seconds_of(stop_timeout)
-        self._told = threading.Event()
+        self._told = Event()
         """`_stopping` for the handlers."""
         self.is_unattended = False
         """Whether it is a worker that the program has neither waited for nor stopped."""

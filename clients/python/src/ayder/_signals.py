@@ -6,13 +6,13 @@ import os
 import signal
 import threading
 from collections.abc import Iterator
-from concurrent.futures import Future
 from contextlib import contextmanager
 from time import monotonic
 from types import FrameType
 from typing import Any
 
 from ._service import running
+from ._waiting import Future
 
 Ends = list[Future[BaseException | None]]
 

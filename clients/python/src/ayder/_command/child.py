@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import queue
 import signal
 import socket
 import sys
@@ -20,6 +19,7 @@ from .._service import Attempt, fatal_of
 from .._tasks.call import Call, handlers_of
 from .._tasks.definition import GROUP, Definition, arguments_of
 from .._transaction import Transaction
+from .._waiting import Event, Queue
 from .application import Application, flush_output, limit_exit
 from .channel import VARIABLE, Channel
 
@@ -66,7 +66,7 @@ class Parent:
         self._socket = socket.socket(fileno=int(descriptor))
         self._socket.set_inheritable(False)
         # For the main thread: a handler to call, or an exit code.
-        self._orders: queue.SimpleQueue[Callable[[], None] | int] = queue.SimpleQueue()
+        self._orders: Queue[Callable[[], None] | int] = Queue()
         _ignore_signals()
         _spare_forks()
 
@@ -96,7 +96,7 @@ class Parent:
         while (message := await self._channel.receive()) and message["kind"] != "exit":
             if message["kind"] == "run":
                 job = Job(message["topic"], message["job"])
-                job.stopping, attempt = threading.Event(), Attempt(job.aborted)
+                job.stopping, attempt = Event(), Attempt(job.aborted)
                 runtime().spawn(self._answer(job, attempt, message["weigh"]))
                 continue
             was_cancelled = job.is_cancelled

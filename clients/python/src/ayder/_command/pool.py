@@ -79,7 +79,8 @@ class Pool:
             self._fail(error)
 
     async def _live(self) -> tuple[bool, int]:
-        process = Process(self._launch, self._tasks)
+        # Under gevent, only the main thread can start a process.
+        process = await in_thread(lambda: Process(self._launch, self._tasks))
         child = _Child(process, await Channel.open(process.socket))
         self._children.add(child)
         if self._stopping.is_set():

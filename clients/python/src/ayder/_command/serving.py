@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from concurrent.futures import FIRST_COMPLETED, wait
 from contextlib import ExitStack, suppress
 from datetime import datetime, timezone
-from threading import Event
 from typing import TextIO
 
 from .._job import Job
@@ -16,6 +14,7 @@ from .._records import given
 from .._signals import Ends, stopping_on_signals
 from .._tasks.definition import id_of
 from .._tasks.worker import Crew, TaskWorkOptions
+from .._waiting import Event
 from .application import Application
 from .health import health_check
 from .options import Options
@@ -74,14 +73,22 @@ def _crew_of(
 
 
 def _run(crews: list[Crew], signalled: Ends) -> None:
+    left = {crew.ended for crew in crews}
+    changed = Event()
+
+    def ended() -> Ends:
+        changed.wait(WAKE_SECONDS)
+        changed.clear()
+        left.difference_update(done := [end for end in left if end.done()])
+        return done
+
     for crew in crews:
+        crew.ended.add_done_callback(lambda _: changed.set())
         crew.start()
     try:
-        left = {crew.ended for crew in crews}
         while left and not signalled:
-            ended, left = wait(left, WAKE_SECONDS, FIRST_COMPLETED)
             # A process that has lost one set must end, so that its supervisor notices.
-            if any(end.result() for end in ended):
+            if any(end.result() for end in ended()):
                 break
     except SystemExit as end:
         # The application's own handler of the signal has asked for this end.
@@ -90,8 +97,8 @@ def _run(crews: list[Crew], signalled: Ends) -> None:
     finally:
         for crew in crews:
             crew.stop(None)
-        while wait([crew.ended for crew in crews], WAKE_SECONDS).not_done:
-            pass
+        while left:
+            ended()
         log.flush()
     for crew in crews:
         if (failure := crew.ended.result()) is not None:

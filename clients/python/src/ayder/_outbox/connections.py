@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import queue
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from .._runtime import runtime
+from .._runtime import runtime, submit_to
 from .._tracing import untraced
+from .._waiting import Future, Queue
 from .adapters import Rows, Values, execute, execute_async
 
 
@@ -32,11 +31,11 @@ class Threaded:
 
     def __init__(self, connect: Callable[[], object]) -> None:
         self._connect = _checked_connect(connect)
-        self._calls: queue.SimpleQueue[tuple[str, Values, Future[Rows]]] | None = None
+        self._calls: Queue[tuple[str, Values, Future[Rows]]] | None = None
 
     def query(self, text: str, values: Values) -> Future[Rows]:
         if self._calls is None:
-            self._calls = queue.SimpleQueue()
+            self._calls = Queue()
             runtime().offload(partial(self._serve, self._calls))
         future: Future[Rows] = Future()
         future.set_running_or_notify_cancel()
@@ -47,7 +46,7 @@ class Threaded:
         closed, self._calls = self.query("", ()), None
         return closed
 
-    def _serve(self, calls: queue.SimpleQueue[tuple[str, Values, Future[Rows]]]) -> None:
+    def _serve(self, calls: Queue[tuple[str, Values, Future[Rows]]]) -> None:
         db: Any = None
         while (call := calls.get())[0]:
             text, values, future = call
@@ -72,10 +71,10 @@ class Awaited:
         self._db: Any = None
 
     def query(self, text: str, values: Values) -> Future[Rows]:
-        return asyncio.run_coroutine_threadsafe(self._query(text, values), self._home)
+        return submit_to(self._home, self._query(text, values))
 
     def close(self) -> Future[Rows]:
-        return asyncio.run_coroutine_threadsafe(self._close(), self._home)
+        return submit_to(self._home, self._close())
 
     async def _query(self, text: str, values: Values) -> Rows:
         with untraced():

@@ -7,11 +7,9 @@ import inspect
 import json
 from base64 import b64encode
 from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from threading import Event
 from time import time
 from typing import Any
 
@@ -23,6 +21,7 @@ from .._log import log
 from .._records import Wire
 from .._runtime import runtime, wait_for
 from .._transaction import Transaction
+from .._waiting import Event, Future
 from .definition import ATTEMPTS_MAX, DAY, DeadTask, Definition, Place, Prepared, error_outcome
 from .hooks import RunInfo
 from .outcomes import TaskStatus, status_of

@@ -15,6 +15,7 @@ from kombu.utils.functional import LRUCache
 from .. import _jobs, _keys
 from .._cluster import new_key
 from .._errors import unless
+from .._green import system_rlock
 from .._records import Wire
 from .._runtime import runtime
 from ._bus import Mailbox, events_of, lane_of
@@ -59,7 +60,9 @@ class Broker:
         self.site, self.routes = site, Routes(site)
         self.tops: dict[str, int | None] = {}
         """The lasting queues that were declared, with their top priority."""
-        self.mailboxes: dict[str, Mailbox] = LRUCache(MAILBOXES_MAX)
+        recent = LRUCache(MAILBOXES_MAX)
+        recent.mutex = system_rlock()  # Greenlets share it with the private loop.
+        self.mailboxes: dict[str, Mailbox] = recent
 
     async def declare(self, queue: str, arguments: Wire) -> int:
         _check_name(queue)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from concurrent.futures import Future
 from queue import Empty
 from typing import Any
 from uuid import uuid4
@@ -14,6 +13,7 @@ from kombu.utils.functional import maybe_list
 
 from .._records import Wire
 from .._runtime import Runtime, runtime
+from .._waiting import Future
 from ._broker import Broker, refusal
 from ._bus import Mailbox, lane_of
 from ._intake import Intake

@@ -23,6 +23,7 @@ from .._errors import is_transient, unless
 from .._records import Wire, bytes_of, ms_of
 from .._runtime import runtime
 from .._streams import follow
+from .._waiting import Queue
 from ._address import address_of
 from ._site import Step, T, site_of
 
@@ -154,7 +155,7 @@ class Results(KeyValueStoreBackend):
         # A watch may not even begin within a short wait.
         if key in self._unstored or (timeout is not None and timeout < LOOK_SECONDS):
             yield self.get(key)
-        arrived: queue.Queue[bytes] = queue.Queue()
+        arrived: Queue[bytes] = Queue()
         watch = runtime().submit(self._watch(key, arrived.put))
         try:
             while (left := end - monotonic()) > 0:

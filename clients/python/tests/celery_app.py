@@ -12,7 +12,6 @@ from celery.exceptions import Reject
 def create(settings):
     made = Celery("shop")
     made.conf.update(
-        broker_transport="ayder.celery:Transport",
         task_acks_late=True,
         task_reject_on_worker_lost=True,
         worker_lost_wait=0.1,
@@ -56,3 +55,18 @@ def large(is_error=False):
     if is_error:
         raise ValueError("x" * 2_000_000)
     return "x" * 2_000_000
+
+
+@app.task(name="requeue")
+def requeue(value, until):
+    if not os.path.exists(until):
+        note("requeue")
+        raise Reject("Later", requeue=True)
+    note(value, 60)
+
+
+@app.task(name="parent", bind=True)
+def parent(self, count):
+    self.request.children.extend(app.AsyncResult(f"{n:036}") for n in range(count))
+    self.update_state(state="PROGRESS")
+    return count

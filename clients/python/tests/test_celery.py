@@ -10,6 +10,8 @@ import sys
 import time
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
+from fnmatch import fnmatch
+from importlib.util import find_spec
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -21,8 +23,14 @@ from celery_app import create
 from kombu import Exchange, Queue
 from kombu.exceptions import EncodeError, OperationalError
 
+from ayder._cluster import Cluster
+from ayder._log import log as client_log
+from ayder.celery import _settings
 from ayder.celery._address import Address, address_of
+from ayder.celery._leases import Held, Leases
+from ayder.celery._pieces import Joiner
 from ayder.celery._routes import Binding
+from ayder.celery._turns import Turns
 from ayder.testing import start_node
 
 HERE = Path(__file__).parent
@@ -37,7 +45,7 @@ def shop(node, name, tmp_path):
         url = f"ayder://:{on.token}@127.0.0.2,{on.url.removeprefix('http://')}/{name}?{query}"
         settings = {"broker_url": url, "result_backend": url, **more}
 
-        def work(*options):
+        def work(*options, mingles=False):
             command = [
                 sys.executable,
                 "-m",
@@ -51,7 +59,7 @@ def shop(node, name, tmp_path):
             env = os.environ | {"SETTINGS": json.dumps(settings), "NOTES": str(notes)}
             with log.open("a") as out:
                 place = {"cwd": HERE, "env": env, "stdout": out, "stderr": out}
-                command += ["--without-mingle", *options]
+                command += [*["--without-mingle"] * (not mingles), *options]
                 workers.append(subprocess.Popen(command, start_new_session=True, **place))
             return workers[-1]
 
@@ -81,7 +89,7 @@ def drained(app, queue="celery"):
         return [message.payload[0][0] for message in iter(take, None)]
 
 
-@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent"])
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo", "gevent", "eventlet"])
 def test_a_pool_runs_workflows_and_leaves_nothing(pool, shop, ayder, name, until):
     it = shop()
     worker, task = it.work("-P", pool, "-E"), it.task
@@ -97,8 +105,8 @@ def test_a_pool_runs_workflows_and_leaves_nothing(pool, shop, ayder, name, until
 
     assert worker.wait(30) == 0
     assert long.get(5) == "long"
-    # At its end, the gevent worker of Celery 5.4 never passes its last acks to the transport.
-    left = int(pool == "gevent" and VERSION < (5, 5))
+    # At its end, a green worker of Celery 5.4 never passes its last acks to the transport.
+    left = int(pool in ("gevent", "eventlet") and VERSION < (5, 5))
     assert (it.queue().ready, it.queue().leased, it.notes().count("long")) == (left, 0, 1)
     assert list(ayder.keys.list(f"{name}.chords")) == []
 
@@ -125,9 +133,9 @@ def test_bad_tasks_fail_or_become_dead_letters(shop, ayder, name, until):
 
     failing = chord([it.task("note", 1), it.task("large")], it.task("note"))
     for sent in (it.task("large"), it.task("large", True), failing):
-        with pytest.raises(EncodeError, match="Too large"):
+        with pytest.raises(EncodeError, match=r"Too large.*RF_RECORD_BYTES_MAX"):
             sent.delay().get(60)
-    with pytest.raises(EncodeError, match="Too large"):
+    with pytest.raises(EncodeError, match=r"Too large.*RF_RECORD_BYTES_MAX"):
         it.task("note", "x" * 2_000_000).delay()
     until(lambda: it.queue().dead == 3)
     assert it.notes().count("crash") == 2
@@ -172,7 +180,7 @@ def test_a_result_waits_for_room(shop, until):
         own.client.keys.put("other/key", 1)
         result = it.task("note", 1).delay()
         it.work("-P", "solo")
-        until(lambda: "RF_SHARED_ENTRIES" in it.log())
+        until(lambda: re.search("RF_SHARED_ENTRIES.*result_expires.*task_ignore_result", it.log()))
 
         own.client.keys.delete("other/key")
 
@@ -287,14 +295,210 @@ def test_a_revoke_lasts_until_its_task_is_due(serializer, shop, ayder, name, mon
     assert ayder.request("GET", f"/kv/{name}.revoked/task-{far.id}/meta")["ttl_ms"] > 400 * 864e5
 
 
-def test_a_reply_that_is_too_large_says_so(shop, until):
-    it = shop()
-    for _ in range(2):
-        it.task("note", "x" * 600_000, 60).delay()
-    it.work("-P", "threads")
-    inspect = it.app.control.inspect(limit=1, timeout=2)
+@pytest.mark.parametrize("protocol", [1, 2])
+def test_a_revoke_holds_for_a_backlog(protocol, shop):
+    it = shop(task_protocol=protocol, worker_enable_remote_control=False)
+    early = it.task("note", "early").delay()
+    it.app.control.revoke(early.id)
+    it.work("-P", "solo")
+    assert [it.task("note", n).delay().get(60) for n in range(3)] == [0, 1, 2]
+    it.app.control.revoke(f"late-{protocol}")
+    late = it.task("note", "late").apply_async(task_id=f"late-{protocol}")
 
-    until(lambda: "Too large" in str(inspect.active()))
+    for result in (early, late):
+        with pytest.raises(TaskRevokedError, match="revoked"):
+            result.get(30)
+    assert it.notes() == [0, 1, 2]
+
+
+def consumed(app, queues, count, prefetch=4):
+    """The queues of the first tasks that a worker would get."""
+    got = []
+
+    def take(_, message):
+        got.append(message.delivery_info["routing_key"])
+        message.ack()
+
+    declared = [app.amqp.queues[it] for it in queues]
+    with (
+        app.connection() as connection,
+        connection.Consumer(declared, callbacks=[take], prefetch_count=prefetch),
+    ):
+        while len(got) < count:
+            connection.drain_events(timeout=30)
+    return got
+
+
+def test_revokes_cost_no_request_per_task(shop, monkeypatch):
+    it, paths, send = shop(), [], Cluster.send
+    it.app.control.revoke("another")
+    for n in range(200):
+        it.task("note", n).delay()
+    monkeypatch.setattr(Cluster, "send", lambda *args: paths.append(args[1].path) or send(*args))
+
+    consumed(it.app, ["celery"], 200, prefetch=1)
+
+    assert 1 <= sum(".revoked" in path for path in paths) < 50
+
+
+@pytest.mark.parametrize("count", [20, 40])
+def test_queues_get_equal_turns(count, shop):
+    it, queues = shop(), [f"q{n}" for n in range(count)]
+    full = [queues[0], queues[1], queues[-1]]
+    for queue in full * 60:
+        it.task("note", 1).apply_async(queue=queue, priority=9)
+
+    got = consumed(it.app, queues, 120)
+
+    assert all(36 <= got.count(queue) <= 44 for queue in full), got
+
+
+def test_turns_are_equal_whatever_the_size_of_the_leases():
+    turns, served = Turns(["empty", "a", "b"], "round_robin"), []
+    for size in [4, 1] * 100:
+        lease = [next(it for it in turns.order() if it != "empty")] * size
+        turns.count(lease)
+        served += lease
+
+    assert abs(served.count("a") - served.count("b")) <= 4
+    turns.count(["empty"] * 5)
+    assert turns.order()[0] != "empty"
+
+
+def test_commands_and_replies_have_any_size(shop, until, tmp_path):
+    it, ids = shop(result_backend=None), [f"{n:036}" for n in range(30_000)]
+    options = ("-P", "solo", "-lERROR", "--statedb", f"{tmp_path}/state")
+
+    def revoked():
+        replies = it.app.control.inspect(limit=1, timeout=3).revoked() or {}
+        return [sorted(it) for it in replies.values()]
+
+    worker = it.work(*options)
+    until(revoked)
+    it.app.control.revoke(ids)
+    until(lambda: revoked() == [ids])
+    worker.terminate()
+    worker.wait(30)
+
+    it.work(*options, mingles=True)
+    until(lambda: revoked() == [ids])
+
+
+def test_pieces_of_several_senders_by_chance():
+    draw = random.Random(1)
+    for _ in range(500):
+        texts = {name: name * draw.randint(2, 5) for name in "abc"}
+        order = draw.sample(letters := "".join(texts.values()), len(letters))
+        joiner, start, joined = Joiner(), draw.randrange(3), set()
+        for at, name in list(enumerate(order))[start:]:
+            headers = {"piece": f"{name}/{order[:at].count(name)}/{len(texts[name])}"}
+            if whole := joiner.add({"timestamp_ms": 0, "value": name, "headers": headers}):
+                joined.add(whole["value"])
+        assert joined == {text for name, text in texts.items() if name not in order[:start]}
+
+
+def test_children_and_groups_have_any_size(shop, ayder, name):
+    it = shop()
+    it.work("-P", "solo")
+    result = it.task("parent", 22_000).delay()
+
+    assert result.get(60) == len(result.children) == 22_000
+    (saved := it.app.GroupResult("g", result.children)).save()
+    assert it.app.GroupResult.restore("g", app=it.app) == saved
+    result.forget(), saved.delete()
+    assert list(ayder.keys.list(f"{name}.results")) == []
+    assert chord([it.task("parent", 22_000)] * 2)(it.task("note")).get(60) == [22_000] * 2
+
+
+def test_a_large_workflow_fits_into_its_first_task(shop):
+    it = shop()
+    callbacks = [it.task("note", n) for n in range(12_000)]
+
+    it.task("note", "first").apply_async(link=callbacks)
+
+    assert drained(it.app) == ["first"]
+
+
+def test_requeues_back_off_and_then_run_side_by_side(shop, until, tmp_path):
+    it = shop()
+    for n in range(2):
+        it.task("requeue", n, f"{tmp_path}/database").delay()
+    it.work()
+    until(lambda: it.notes().count("requeue") >= 12 and it.queue().delayed == 2)
+
+    (tmp_path / "database").touch()
+
+    until(lambda: {0, 1} <= set(it.notes()))
+
+
+def test_twenty_attempts_take_an_hour_unless_the_queue_has_a_backoff(shop, ayder, name):
+    site, topic = shop().app.backend._site, f"{name}.q1.celery"
+    leases = Leases(site)
+    leases.held = {attempt: Held(topic, "", attempt) for attempt in range(1, 20)}
+    delays = [leases.backoff_of(tag).get("delay_ms", 0) for tag in leases.held]
+    assert sum(delays[:4]) < 1000 and sum(delays) > 3_600_000
+
+    ayder.queues.put(topic, "celery", backoff=[5])
+    site.run(lambda: site.set_up(topic))
+    assert leases.backoff_of(19) == {}
+
+
+@pytest.mark.parametrize(
+    ("options", "send", "is_fast"),
+    [
+        ({"socket_timeout": 0.5}, {"retry": False}, True),
+        ({"socket_timeout": 0.5}, {"retry": False, "queue": "new"}, True),
+        ({"socket_connect_timeout": 0.5}, {"retry_policy": {"max_retries": 0}}, True),
+        ({"socket_timeout": 0.5}, {}, False),
+        ({}, {"retry": False}, False),
+    ],
+)
+def test_a_send_fails_fast_only_if_it_is_told_to(options, send, is_fast, shop):
+    with start_node() as own:
+        it = shop(own, f"timeout={60 if is_fast else 4}", broker_transport_options=options)
+        it.task("note", 1).delay()
+    began = time.monotonic()
+
+    with pytest.raises(OperationalError):
+        it.task("note", 1).apply_async(**send)
+
+    seconds = time.monotonic() - began
+    assert seconds < 20 if is_fast else seconds > 3
+
+
+def test_ignored_settings_warn_once(shop, caplog):
+    options = {"global_keyprefix": "a", "visibility_timeout": 1, "priority_steps": range(5)}
+    it = shop(broker_transport_options=options, broker_vhost="v", redis_socket_timeout=1)
+    for priority in (4, 2, 0):
+        it.task("note", priority).apply_async(priority=priority)
+
+    assert drained(it.app) == [0, 2, 4]
+    client_log.flush()
+    assert len([line for line in caplog.messages if line.startswith("Ayder ")]) == 4
+    for named in ("global_keyprefix", "broker_vhost", "redis_socket_timeout", "[1, 2] and [3, 4]"):
+        assert named in caplog.text
+
+
+def test_the_reference_names_every_setting():
+    from celery.app.defaults import DEFAULTS
+
+    page = (HERE / "../../../docs/reference/celery-rules.md").read_text()
+    named = re.findall(r"`([\w*]+)`", page[page.index("## Settings") :])
+    settings = {it for it in DEFAULTS if it.startswith(("broker_", "result_", "redis_"))}
+    redis = Path(find_spec("kombu.transport.redis").origin).read_text()
+    options = "".join(re.findall(r"from_transport_options = [^)]*", redis))
+    assert "visibility_timeout" in options
+    settings |= {*re.findall(r"'(\w+)'", options), *_settings.MEANINGLESS}
+
+    assert [it for it in settings if not any(fnmatch(it, pattern) for pattern in named)] == []
+
+
+def test_another_broker_loads_nothing_of_the_client():
+    program = """import sys, celery
+celery.Celery(broker="memory://").send_task("a")
+print(*(it for it in sys.modules if "ayder" in it))"""
+
+    assert subprocess.check_output([sys.executable, "-c", program]) == b"_ayder_kombu\n"
 
 
 def test_the_first_queue_brings_all_shared_topics(shop, ayder, name):

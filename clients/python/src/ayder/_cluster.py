@@ -24,7 +24,7 @@ from dataclasses import dataclass, field
 from functools import wraps
 from itertools import count
 from time import monotonic, time_ns
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 from urllib.parse import quote, urlsplit
 
 from ._connections import ConnectError, Connections, request_of
@@ -64,6 +64,15 @@ class Call:
     """Takes over each request that is given up without a reply, which then stays open."""
 
 
+class Haste(NamedTuple):
+    """Time limits for each request, which hold if they are shorter than the client's."""
+
+    seconds: float
+    unsent_seconds: float
+    """While no attempt can have been stored."""
+
+
+haste: ContextVar[Haste | None] = ContextVar("haste", default=None)
 _is_optional = ContextVar("is_optional", default=False)
 
 
@@ -196,6 +205,9 @@ class Cluster:
 
     async def _repeat(self, call: Call, is_stream: bool) -> tuple[str, Response]:
         end = (self.deadline() if call.timeout is None else monotonic() + call.timeout) + call.wait
+        if limits := haste.get():
+            end = min(end, monotonic() + limits.seconds)
+            call.unsent_until = min(call.unsent_until, monotonic() + limits.unsent_seconds)
         was_refused, untrusted, failures, fresh_end = False, 0, 0, math.inf
         while True:
             node = self._node

@@ -13,7 +13,7 @@ from celery.utils.log import get_logger
 
 from .._cluster import new_key
 from .._errors import unless
-from .._records import Wire
+from .._records import Wire, bytes_of
 from .._transaction import Transaction
 from ._broker import withholding
 from ._chords import Ended, Part, Tally
@@ -41,7 +41,7 @@ class Backend(Results):
         # A lazy header is a subclass of list, and must not be unrolled here.
         if type(members) in (list, tuple) and any(isinstance(it, GroupResult) for it in members):
             shape = self.app.GroupResult(group, members).as_tuple()
-            self._tally(group).note(shape=self.encode(shape))
+            self._tally(group).note_shape(bytes_of(self.encode(shape)))
 
     def mark_as_done(
         self,
@@ -72,7 +72,7 @@ class Backend(Results):
 
         encoded = self.encode_result(result, state)
         meta = self._get_result_meta(encoded, state, None, request if is_result else None)
-        if ended := self._fitted(count, request.id, meta):
+        if ended := self._fitted(count, request.id, meta, request):
             self._end_chord(request, ended)
             self._site.run(tally.clear, is_patient=True)
 

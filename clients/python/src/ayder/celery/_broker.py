@@ -20,6 +20,7 @@ from .._records import Wire
 from .._runtime import runtime
 from ._bus import Mailbox, events_of, lane_of
 from ._messages import TIMERS, band_of, is_task, parts_of, record_of
+from ._pieces import produce
 from ._routes import Binding, Routes
 from ._site import GROUP, Site
 
@@ -130,19 +131,21 @@ class Broker:
                     "DELETE", f"/broker/topics/{topic}", repeatable=True
                 )
 
-    def publish(self, message: Wire, exchange: str, key: str) -> None:
+    def publish(self, message: Wire, exchange: str, key: str, steps: list[int]) -> None:
         site, lane, once = self.site, lane_of(exchange), new_key()
         if lane == "events":
             events_of(site, runtime()).add(record_of(message, f"{site.prefix}.{lane}"))
             return
         bindings = self._targets(message, exchange, key)
         queues = {it.queue: it.top for it in bindings if it.queue}
-        topics = [site.topics(queue)[band_of(message, top)] for queue, top in queues.items()]
+        topics = [site.topics(queue)[band_of(message, top, steps)] for queue, top in queues.items()]
         parts = parts_of(message, topics)
         if not all(it.queue for it in bindings):
             parts.setdefault("produce", []).append(record_of(message, f"{site.prefix}.{lane}"))
         if (withheld := _withheld.get()) is not None and is_task(message):
             withheld.append((site, parts))
+        elif bindings and not queues and lane != "broadcast":
+            site.run(lambda: produce(site, parts["produce"], once))
         elif bindings:
             site.run(lambda: site.commit(parts, once))
 

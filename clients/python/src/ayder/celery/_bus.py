@@ -12,12 +12,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cache
 
-from .._cluster import Call, new_key, query_of
+from .._cluster import Call, haste, new_key, query_of
 from .._errors import AyderError
 from .._log import log
 from .._records import Wire
 from .._runtime import Runtime
 from ._messages import message_of
+from ._pieces import Joiner, produce
 from ._routes import Binding
 from ._site import GROUP, Site, surviving
 
@@ -41,6 +42,7 @@ class Mailbox:
         self._site, self.own = site, Binding("", "direct", name)
         self.bindings: set[Binding] = set()
         self._offsets: dict[str, int] = {}
+        self._joiner = Joiner()
         self.unread: deque[Wire] = deque()
         self.ring: Callable[[], None] = lambda: None
 
@@ -75,7 +77,8 @@ class Mailbox:
         self._offsets[lane] = page["next_offset"]
         for record in page["messages"]:
             with suppress(ValueError, KeyError):
-                if (message := message_of(record)) and self._wants(message):
+                whole = self._joiner.add(record)
+                if whole and (message := message_of(whole)) and self._wants(message):
                     message["properties"]["mailbox"] = self.own.pattern
                     self.unread.append(message)
         if not page["messages"] and await self._end_of(lane) < offset:
@@ -120,10 +123,11 @@ class Events:
         return self._sending
 
     async def _send(self) -> None:
+        haste.set(None)  # It has inherited that of one event's sender.
         while self._unsent:
             records = [self._unsent.popleft() for _ in range(min(100, len(self._unsent)))]
             try:
-                await self._site.commit({"produce": records}, new_key())
+                await produce(self._site, records, new_key())
             except AyderError as error:
                 log.warning("%d of Celery's events are lost: %s", len(records), error)
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import sys
+from contextlib import suppress
 from queue import Empty
 from typing import Any
 from uuid import uuid4
 
-from kombu.exceptions import ChannelError, EncodeError
+from kombu.compression import compress
+from kombu.exceptions import ChannelError
 from kombu.serialization import registry
 from kombu.transport import base, virtual
 from kombu.utils.functional import maybe_list
@@ -17,9 +20,25 @@ from .._waiting import Future
 from ._broker import Broker, refusal
 from ._bus import Mailbox, lane_of
 from ._intake import Intake
+from ._messages import is_task
 from ._revokes import remember
 from ._routes import Binding
-from ._site import Site
+from ._settings import haste_of, steps_of
+from ._site import Site, Step, T, hurrying
+
+# Half of the default size limit.
+PLAIN_BYTES_MAX = 512 << 10
+
+
+def _worker_state() -> Any:
+    """None outside a worker, where importing it would be slow."""
+    return sys.modules.get("celery.worker.state")
+
+
+def _is_stopping() -> bool:
+    flags = (getattr(_worker_state(), name, None) for name in ("should_stop", "should_terminate"))
+    # Each is an exit code, so 0 counts.
+    return any(flag is not None and flag is not False for flag in flags)
 
 
 class Channel(virtual.Channel):
@@ -30,6 +49,8 @@ class Channel(virtual.Channel):
         super().__init__(connection, **options)
         self._broker: Broker = connection.broker
         self._site: Site = self._broker.site
+        self._client = connection.client
+        self._steps = steps_of(self._client)
         self._known_intake: Intake | None = None
         # The lasting queues that are consumed, with their `no_ack`.
         self._lasting: dict[str, bool] = {}
@@ -45,13 +66,18 @@ class Channel(virtual.Channel):
     def _intake(self) -> Intake:
         if own := self._own_intake:
             return own
-        order = self.connection.client.transport_options.get("queue_order_strategy", "round_robin")
+        order = self._client.transport_options.get("queue_order_strategy", "round_robin")
         self._known_intake = Intake(self._broker, self.qos, order, self.connection.bell.ring)
         return self._known_intake
 
     @property
     def is_full(self) -> bool:
         return bool(self._lasting) and self._intake.room <= 0
+
+    def _run(self, step: Step[T]) -> T:
+        """A send may first declare its queue, and is in the same haste then."""
+        with hurrying(haste_of(self._client)):
+            return self._site.run(step)
 
     def exchange_declare(
         self, exchange: str = "", type: str = "", *more: Any, **options: Any
@@ -62,7 +88,7 @@ class Channel(virtual.Channel):
 
     def exchange_delete(self, exchange: str, if_unused: bool = False, **_: Any) -> None:
         if not if_unused:
-            self._site.run(lambda: self._broker.routes.unbind(lambda it: it.exchange == exchange))
+            self._run(lambda: self._broker.routes.unbind(lambda it: it.exchange == exchange))
             self.state.exchanges.pop(exchange, None)
 
     def prepare_queue_arguments(self, arguments: Wire, **options: Any) -> Any:
@@ -71,13 +97,11 @@ class Channel(virtual.Channel):
     def queue_declare(self, queue: str = "", passive: bool = False, **options: Any) -> Any:
         queue = queue or f"amq.gen-{uuid4()}"
         if passive:
-            count = self._site.run(lambda: self._broker.count(queue))
+            count = self._run(lambda: self._broker.count(queue))
         elif options.get("auto_delete") or options.get("exclusive"):
-            count = self._site.run(lambda: self._broker.declare_temporary(queue))
+            count = self._run(lambda: self._broker.declare_temporary(queue))
         else:
-            count = self._site.run(
-                lambda: self._broker.declare(queue, options.get("arguments") or {})
-            )
+            count = self._run(lambda: self._broker.declare(queue, options.get("arguments") or {}))
         if count is None:
             raise ChannelError(f"NOT_FOUND - no queue {queue!r}", reply_code=404)
         return virtual.base.queue_declare_ok_t(queue, count, 0)
@@ -85,7 +109,7 @@ class Channel(virtual.Channel):
     def queue_bind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         binding = Binding(exchange, self.typeof(exchange).type, routing_key or "", queue)
         if exchange:
-            self._site.run(lambda: self._broker.bind(binding))
+            self._run(lambda: self._broker.bind(binding))
 
     def queue_unbind(self, queue: str, exchange: str = "", routing_key: str = "", **_: Any) -> None:
         def is_meant(it: Binding) -> bool:
@@ -94,7 +118,7 @@ class Channel(virtual.Channel):
         if mailbox := self._broker.mailboxes.get(queue):
             mailbox.bindings = {it for it in mailbox.bindings if not is_meant(it)}
         else:
-            self._site.run(lambda: self._broker.routes.unbind(is_meant))
+            self._run(lambda: self._broker.routes.unbind(is_meant))
 
     def queue_delete(
         self, queue: str, if_unused: bool = False, if_empty: bool = False, **_: Any
@@ -102,13 +126,13 @@ class Channel(virtual.Channel):
         # Timers and idle consumers are not counted, so neither condition can be promised.
         if (if_unused or if_empty) and queue not in self._broker.mailboxes:
             raise refusal("if_unused and if_empty")
-        self._site.run(lambda: self._broker.delete(queue))
+        self._run(lambda: self._broker.delete(queue))
 
     def _purge(self, queue: str) -> int:
-        return self._site.run(lambda: self._broker.purge(queue))
+        return self._run(lambda: self._broker.purge(queue))
 
     def _size(self, queue: str) -> int:
-        return self._site.run(lambda: self._broker.count(queue)) or 0
+        return self._run(lambda: self._broker.count(queue)) or 0
 
     def encode_body(self, body: str | bytes, encoding: str | None = None) -> Any:
         """Text stays readable, for the console and for SQL."""
@@ -116,28 +140,31 @@ class Channel(virtual.Channel):
 
     def basic_publish(self, message: Wire, exchange: str, routing_key: str, **_: Any) -> None:
         exchange, key = exchange or "", routing_key or ""
+        if len(message["body"]) > PLAIN_BYTES_MAX and self._has_workflow(message):
+            message["body"], method = compress(message["body"], "zlib")
+            message["headers"] = message["headers"] | {"compression": method}
+        command = self._decoded(message) if lane_of(exchange) == "control" else {}
         self._inplace_augment_message(message, exchange, key)
-        if exchange.endswith(".pidbox"):
-            self._publish_control(message, exchange, key)
-        else:
-            self._broker.publish(message, exchange, key)
+        with hurrying(haste_of(self._client)):
+            self._broker.publish(message, exchange, key, self._steps)
+        self._remember_revokes(command)
 
-    def _publish_control(self, message: Wire, exchange: str, key: str) -> None:
-        kind, is_reply = message["content-type"], lane_of(exchange) == "replies"
-        sent = self.Message(message, channel=self, accept={kind})
-        try:
-            self._broker.publish(message, exchange, key)
-        except EncodeError as error:
-            if not is_reply:
-                raise
-            # A silent worker would pass for one that is gone.
-            short = {worker: {"error": str(error)} for worker in sent.decode()}
-            body, _ = self.encode_body(registry.dumps(short, registry.type_to_name[kind])[2])
-            self._broker.publish(message | {"body": body}, exchange, key)
-        command = {} if is_reply else sent.decode()
+    def _decoded(self, message: Wire) -> Any:
+        kind = message["content-type"]
+        return registry.loads(message["body"], kind, message["content-encoding"], accept={kind})
+
+    def _has_workflow(self, message: Wire) -> bool:
+        """Whether a plain task carries other tasks or their ids, as the rest of a chain."""
+        if is_task(message) and "compression" not in message["headers"]:
+            with suppress(Exception):
+                _args, _kwargs, workflow = self._decoded(message)
+                return any(workflow.values()) or message["headers"]["task"].startswith("celery.")
+        return False
+
+    def _remember_revokes(self, command: Wire) -> None:
         if command.get("method") in ("revoke", "terminate"):
             ids = list(maybe_list(command["arguments"].get("task_id")) or ())
-            self._site.run(lambda: remember(self._site, ids))
+            self._run(lambda: remember(self._site, ids))
 
     def basic_consume(self, queue: str, no_ack: bool, *more: Any, **options: Any) -> None:
         super().basic_consume(queue, no_ack, *more, **options)
@@ -191,14 +218,14 @@ class Channel(virtual.Channel):
             return False
         if self._lasting[queue]:
             self._end(tag, "ack")
+        if (revoked := message.pop("revoked", None)) and (state := _worker_state()):
+            state.revoked.add(revoked)
         self.connection._deliver(message, queue)
         return True
 
     def _get(self, queue: str, timeout: float | None = None) -> Wire:
         mailbox = self._broker.mailboxes.get(queue)
-        if message := self._site.run(
-            lambda: mailbox.take() if mailbox else self._intake.take(queue)
-        ):
+        if message := self._run(lambda: mailbox.take() if mailbox else self._intake.take(queue)):
             return message
         raise Empty
 
@@ -223,7 +250,10 @@ class Channel(virtual.Channel):
                 mailbox.unread.append(message._raw)
                 mailbox.ring()
         elif requeue:
-            self._end(delivery_tag, "retry", reason="Celery has requeued it, or lost its process")
+            intake = self._own_intake
+            delay = {} if _is_stopping() or not intake else intake.leases.backoff_of(delivery_tag)
+            reason = "Celery has requeued it, or lost its process"
+            self._end(delivery_tag, "retry", reason=reason, **delay)
         else:
             self._end(delivery_tag, "reject", reason="Celery has rejected it")
 

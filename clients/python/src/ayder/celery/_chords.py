@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from kombu.exceptions import EncodeError
+
 from .. import _keys
 from .._cluster import new_key
 from .._errors import unless
 from .._transaction import Transaction, store
+from ._pieces import pieces_of
 from ._room import PART, delete_all
 from ._site import Site, plain
 
@@ -27,7 +30,7 @@ class Part(NamedTuple):
 class Ended(NamedTuple):
     run: str
     """Differs if the same chord is sent again."""
-    shape: bytes | None
+    shape: bytes
     parts: list[Part]
     is_whole: bool
 
@@ -43,6 +46,13 @@ class Tally:
         for name, value in values.items():
             txn.put(self._folder + name, value, ttl=self._ttl)
         self._site.run(lambda: store(self._site.cluster, txn))
+
+    def note_shape(self, shape: bytes) -> None:
+        try:
+            self.note(shape=shape)
+        except EncodeError as refusal:
+            for index, piece in enumerate(pieces_of(shape, refusal)):
+                self.note(**{f"shape-{index:06}" if index else "shape": piece})
 
     def grow(self) -> None:
         txn, once = self._adding(added=1), new_key()
@@ -68,7 +78,8 @@ class Tally:
         if "run" not in found:
             return None  # Another member has ended the chord meanwhile.
         parts = [Part(int(position), flag == b"1", outcome) for position, flag, outcome in fields]
-        return Ended(found["run"].decode(), found.get("shape"), sorted(parts), len(parts) >= count)
+        shape = b"".join(found[name] for name in sorted(found) if name.startswith("shape"))
+        return Ended(found["run"].decode(), shape, sorted(parts), len(parts) >= count)
 
     async def clear(self) -> None:
         # `run` goes first and is listed after the parts, so no reader takes them for lost.

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .._records import Wire
 from .._runtime import ends_within, runtime
 from ._broker import Broker
 from ._leases import JOBS_MAX, Leases
-from ._site import BANDS, surviving
+from ._site import surviving
+from ._turns import Turns
 
-QUEUES_PER_LEASE = 100 // BANDS
+TOPICS_PER_LEASE = 100
+# A lease empties its first queue before the next, so a large one would make a long turn.
+TASKS_PER_TURN = 16
 # Short, since a request is never cut off: the tasks in its reply would wait for a whole lease.
 POLL_SECONDS = 1
 FULL_SECONDS = 0.05
@@ -27,7 +30,7 @@ class Intake:
         self.owner, self.leases = runtime(), Leases(broker.site)
         self.arrived: deque[tuple[str, Wire]] = deque()
         self.is_delivering = False
-        self._queues: list[str] = []
+        self._turns = Turns([], order)
         self._fetches: set[asyncio.Task[None]] = set()
         self._changed = self.owner.loop.create_future()
 
@@ -41,36 +44,61 @@ class Intake:
 
     def consume(self, queues: list[str]) -> None:
         """Replaces the queues. Requests for the earlier ones run out beside the new ones."""
-        self._queues = sorted(queues) if self._order == "sorted" else queues
-        for at in range(0, len(queues), QUEUES_PER_LEASE):
-            fetch = self.owner.spawn(self._fetch(self._queues, at))
-            self._fetches.add(fetch)
-            fetch.add_done_callback(self._fetches.discard)
+        self._turns = Turns(queues, self._order)
+        if queues:
+            self._spawn(self._fetch(self._turns))
+
+    def _spawn(self, fetching: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        self._fetches.add(task := self.owner.spawn(fetching))
+        task.add_done_callback(self._fetches.discard)
+        return task
 
     def end(self, tag: str, verb: str, **more: object) -> None:
         self.leases.end(tag, verb, **more)
         if not self._changed.done():
             self._changed.set_result(None)
 
-    async def _fetch(self, queues: list[str], at: int) -> None:
-        own = deque(queues[at : at + QUEUES_PER_LEASE])
+    async def _fetch(self, turns: Turns) -> None:
         # Celery adds its queues one by one.
         await asyncio.sleep(0.01)
-        while self._queues is queues:
+        parts = self._parts(turns)
+        polls: dict[int, asyncio.Task[None]] = {}
+        while self._turns is turns:
             if (room := self.room) <= 0:
                 await self._pause()
                 continue
-            async with surviving("Leasing tasks"):
-                names = self._topics(own)
-                for topic, message in await self.leases.take(list(names), room, POLL_SECONDS):
-                    if names[topic] in self._queues:
-                        self.arrived.append((names[topic], message))
-                    else:
-                        self.end(message["properties"]["delivery_tag"], "release")
-            if self.arrived:
-                self._ring()
-            if self._order == "round_robin":
-                own.rotate(-1)
+            limit = min(room, TASKS_PER_TURN) if turns.take_turns else room
+            if len(parts) == 1:
+                await self._lease(self._parts(turns)[0], limit, POLL_SECONDS)
+                continue
+            # One request cannot name all topics. So it asks in their order, and then waits on all.
+            for part in self._parts(turns):
+                if await self._lease(part, limit, 0):
+                    break
+            else:
+                for index, part in enumerate(parts):
+                    if index not in polls or polls[index].done():
+                        polls[index] = self._spawn(self._wait_for_one(turns, part))
+                await asyncio.wait(polls.values(), return_when=asyncio.FIRST_COMPLETED)
+
+    async def _wait_for_one(self, turns: Turns, part: dict[str, str]) -> None:
+        while self._turns is turns and self.room > 0:
+            if await self._lease(part, 1, POLL_SECONDS):
+                return
+
+    async def _lease(self, queues: dict[str, str], limit: int, wait: int) -> bool:
+        served: list[str] = []
+        async with surviving("Leasing tasks"):
+            for topic, message in await self.leases.take(list(queues), limit, wait):
+                if queues[topic] in self._turns:
+                    served.append(queues[topic])
+                    self.arrived.append((queues[topic], message))
+                else:
+                    self.end(message["properties"]["delivery_tag"], "release")
+        self._turns.count(served)
+        if self.arrived:
+            self._ring()
+        return bool(served)
 
     async def _pause(self) -> None:
         if self._changed.done():
@@ -79,14 +107,19 @@ class Intake:
             # Some pools acknowledge only when Celery's loop takes a turn.
             self._ring()
 
-    def _topics(self, queues: deque[str]) -> dict[str, str]:
-        """The queue of each topic, by urgency. Only Redis's priorities count across queues."""
+    def _parts(self, turns: Turns) -> list[dict[str, str]]:
+        """The queue of each topic, by urgency, cut to the size of a lease."""
+        # Only Redis's priorities count across queues.
         ranked = [
             (0 if self._broker.tops.get(queue) else band, topic, queue)
-            for queue in queues
+            for queue in turns.order()
             for band, topic in enumerate(self._broker.site.topics(queue))
         ]
-        return {topic: queue for _, topic, queue in sorted(ranked, key=lambda it: it[0])}
+        ranked.sort(key=lambda it: it[0])
+        return [
+            {topic: queue for _, topic, queue in ranked[at : at + TOPICS_PER_LEASE]}
+            for at in range(0, len(ranked), TOPICS_PER_LEASE)
+        ]
 
     async def take(self, queue: str) -> Wire | None:
         while True:

@@ -15,7 +15,7 @@ from .._log import log
 from .._records import Wire, dumps
 from .._runtime import runtime, wait_for
 from ._messages import message_of
-from ._revokes import recall
+from ._revokes import Revokes
 from ._site import GROUP, Site, surviving
 
 JOBS_MAX = 1000
@@ -24,6 +24,11 @@ GATHER_SECONDS = 0.01
 # A crash of the worker costs all its tasks an attempt. Beyond this many, it holds one such task
 # at a time, so the guilty one dies alone.
 SHARED_ATTEMPTS = 3
+# Requeues use attempts too. So that holds only for a while after the sign of such a crash.
+WARY_SECONDS = 600
+# The pauses between twenty attempts add up to 64 minutes.
+BACKOFF_MS_MIN = 100
+BACKOFF_MS_MAX = 600_000
 
 
 @dataclass
@@ -44,6 +49,8 @@ class Leases:
         self._ends: list[tuple[str, str, object]] = []
         self._ended, self._settling = asyncio.Event(), asyncio.Lock()
         self._late = LateLeases(self._release)
+        self._revokes = Revokes(site)
+        self._wary_until = 0.0
         self._keeping: asyncio.Task[None] | None = None
 
     @property
@@ -64,21 +71,33 @@ class Leases:
             for topic in topics:
                 await self._site.set_up(topic)
             return []
-        await recall(self._site, jobs)
-        jobs.sort(key=lambda job: job["attempt"] <= SHARED_ATTEMPTS)
+        await self._revokes.mark(jobs)
+        if any(job.get("expired") and job["attempt"] > SHARED_ATTEMPTS for job in jobs):
+            self._wary_until = monotonic() + WARY_SECONDS
+        jobs.sort(key=lambda job: not self._is_suspect(job["attempt"]))
         taken = [(job["topic"], message) for job in jobs if (message := self._admit(job))]
-        if jobs and jobs[0]["attempt"] > SHARED_ATTEMPTS:
+        if jobs and self._is_suspect(jobs[0]["attempt"]):
             # The others must be given back before this one can kill the process.
             async with surviving("Settling tasks"):
                 await self.flush()
         return taken
 
+    def _is_suspect(self, attempt: int) -> bool:
+        return attempt > SHARED_ATTEMPTS and monotonic() < self._wary_until
+
+    def backoff_of(self, tag: str) -> Wire:
+        """The field that delays a requeue, unless the queue has its own. Any thread may ask."""
+        held = self.held.get(tag)
+        if held is None or held.attempt == 1 or self._site.has_backoff.get(held.topic):
+            return {}
+        return {"delay_ms": min(BACKOFF_MS_MIN << (held.attempt - 2), BACKOFF_MS_MAX)}
+
     def _admit(self, job: Wire) -> Wire | None:
         self._keeping = self._keeping or runtime().spawn(self._keep())
         tag = "{topic}/{partition}/{offset}/{timestamp_ms}".format_map(job)
         is_known = tag in self.held
-        must_wait = job["attempt"] > SHARED_ATTEMPTS and any(
-            it.attempt > SHARED_ATTEMPTS for it in self.held.values()
+        must_wait = self._is_suspect(job["attempt"]) and any(
+            self._is_suspect(it.attempt) for it in self.held.values()
         )
         self.held[tag] = Held(job["topic"], job["lease"], job["attempt"])
         if is_known:
@@ -154,6 +173,7 @@ class Leases:
         for tag in list(self.held):
             self.end(tag, "release")
         self._late.close()
+        self._revokes.close()
         try:
             await self.flush()
         except AyderError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import time
+from bisect import bisect
 from contextlib import suppress
 from datetime import datetime, timezone
 
@@ -15,6 +16,8 @@ from ._site import BANDS, plain
 # A delay holds back its topic's retention. A timer does not, but takes memory.
 DELAY_MS_MAX = 86_400_000
 ARGS_BYTES = 200
+STEPS_OF_REDIS = [0, 3, 6, 9]
+PRIORITY_MAX = 9
 TIMERS = "celery-"
 
 
@@ -27,12 +30,20 @@ def timers_of(task: object) -> str:
     return f"{TIMERS}{plain(str(task))}:"
 
 
-def band_of(message: Wire, top: int | None) -> int:
+def band_of(message: Wire, top: int | None, steps: list[int]) -> int:
     """With a top priority the highest comes first, as on RabbitMQ; else the lowest, as on Redis."""
     priority = max(0, int(message["properties"].get("priority") or 0))
     if top:
         return BANDS - 1 - min(priority, top) * BANDS // (top + 1)
-    return min(priority // 3, BANDS - 1)
+    steps = steps or STEPS_OF_REDIS
+    # As on Redis, a priority below the first step wraps around to the last.
+    index = (bisect(steps, min(priority, PRIORITY_MAX)) - 1) % len(steps)
+    return band_of_step(index, len(steps))
+
+
+def band_of_step(index: int, count: int) -> int:
+    """Spreads `count` steps evenly. The least urgent ones are the first to share a band."""
+    return min(index, ((index + 1) * BANDS - 1) // count)
 
 
 def record_of(message: Wire, topic: str) -> Wire:
@@ -76,9 +87,8 @@ def message_of(record: Wire) -> Wire | None:
         message: Wire = json.loads(record["value"])
         properties = message["properties"]
         properties["delivery_info"]["redelivered"] = record.get("attempt", 1) > 1
-        if record.get("is_revoked"):
-            # Celery revokes a task that has expired.
-            message["headers"]["expires"] = "2000-01-01T00:00:00+00:00"
+        if revoked := record.get("revoked"):
+            message["revoked"] = revoked
         # A worker must see an expired task, to mark it as revoked.
         life = math.inf if is_task(message) else float(properties.get("expiration") or math.inf)
     except Exception as cause:

@@ -25,11 +25,16 @@ from .._runtime import runtime
 from .._streams import follow
 from .._waiting import Queue
 from ._address import address_of
+from ._pieces import Overflow
+from ._settings import result_warnings
 from ._site import Step, T, site_of
 
 # What one read returns, whatever size the node allows for a value.
 READABLE_BYTES = 16 << 20
 LOOK_SECONDS = 0.5
+# The fields of a result that stay in its own key, however large the others are.
+ESSENTIALS = ("status", "result", "traceback", "date_done", "task_id")
+OVERFLOW = "ayder_overflow"
 
 
 class Results(KeyValueStoreBackend):
@@ -43,6 +48,9 @@ class Results(KeyValueStoreBackend):
         self._namespace = f"{self._site.prefix}.results"
         self._unstored: dict[str, bytes | None] = {}
         """The result of the member that is ending a chord, for errbacks that run inside it."""
+        self._overflow = Overflow(self._site, self._namespace)
+        for warning in result_warnings(self):
+            self._site.cluster.warn(warning)
 
     def __reduce__(self, args: tuple[Any, ...] = (), kwargs: Wire | None = None) -> Any:
         return super().__reduce__(
@@ -67,6 +75,27 @@ class Results(KeyValueStoreBackend):
 
     def delete(self, key: str) -> None:
         self._site.run(lambda: _keys.delete(self._site.cluster, f"{self._namespace}/{key}"))
+        self._site.run(lambda: self._overflow.delete(key))
+
+    def decode(self, payload: Any) -> Any:
+        data = super().decode(payload)
+        if isinstance(data, dict) and (names := data.pop(OVERFLOW, None)):
+            data |= super().decode(self._site.run(lambda: self._overflow.read(names))) or {}
+        return data
+
+    def _spilled(self, key: str, data: Wire, refusal: Exception, request: Any = None) -> Wire:
+        """Stores fields apart, and returns the one by which `decode` finds them."""
+        whole = bytes_of(self.encode(data))
+        step = partial(self._overflow.store, key, whole, refusal, self.expires)
+        return {OVERFLOW: self._run_for(request, step)}
+
+    def _save_group(self, group_id: str, result: Any) -> Any:
+        key, data = self.get_key_for_group(group_id), {"result": result.as_tuple()}
+        try:
+            self.set(key, self.encode(data))
+        except EncodeError as refusal:
+            self.set(key, self.encode(self._spilled(key, data, refusal)))
+        return result
 
     async def _read(self, keys: Sequence[str]) -> list[_keys.Entry | None]:
         with unless(*["limit_exceeded"] * (len(keys) > 1)):
@@ -95,22 +124,36 @@ class Results(KeyValueStoreBackend):
         def store(outcome: bytes) -> None:
             self._replace(task_id, outcome, request)
 
-        self._fitted(store, task_id, self._get_result_meta(result, state, traceback, request))
+        meta = self._get_result_meta(result, state, traceback, request)
+        self._fitted(store, task_id, meta, request)
         return result
 
-    def _fitted(self, store: Callable[[bytes], Any], task_id: str, meta: Wire) -> Any:
-        """Shortens an error that is too large. For a value it raises, and Celery fails the task."""
-        try:
-            outcome = bytes_of(self.encode(meta | {"task_id": str(task_id)}))
+    def _fitted(self, store: Callable[[bytes], T], task_id: str, meta: Wire, request: Any) -> T:
+        """Stores an outcome. Raises only for a value that is too large by itself."""
+
+        def attempt(fields: Wire) -> T:
+            outcome = bytes_of(self.encode(fields | {"task_id": str(task_id)}))
             if len(outcome) > READABLE_BYTES:
                 raise EncodeError(f"Too large for Ayder: a result of {len(outcome)} bytes")
             return store(outcome)
+
+        state = meta["status"]
+        try:
+            return attempt(meta)
+        except EncodeError as refusal:
+            rest = {name: value for name, value in meta.items() if name not in ESSENTIALS}
+            meta = {name: meta[name] for name in meta.keys() - rest.keys()} | {"children": []}
+            # Each report of progress would leave pieces behind.
+            if state in states.READY_STATES and any(rest.values()):
+                with suppress(EncodeError):
+                    meta |= self._spilled(self.get_key_for_task(task_id), rest, refusal, request)
+        try:
+            return attempt(meta)
         except EncodeError as error:
-            if (state := meta["status"]) not in states.EXCEPTION_STATES:
+            if state not in states.EXCEPTION_STATES:
                 raise
             short = self.encode_result(EncodeError(f"{error}: {meta['result']!r:.500}"), state)
-        meta = self._get_result_meta(short, state, None, None)
-        return store(bytes_of(self.encode(meta | {"task_id": str(task_id), "children": []})))
+        return attempt(meta | {"result": short, "traceback": None})
 
     def _run_for(self, request: Any, step: Step[T]) -> T:
         """Only a worker has a request, and it waits for as long as it takes."""

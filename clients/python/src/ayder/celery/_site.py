@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import re
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from functools import cache
 from hashlib import sha256
 from typing import Any, TypeVar
@@ -15,7 +15,7 @@ from celery import current_task
 from kombu.exceptions import EncodeError, OperationalError
 
 from .._client import Client
-from .._cluster import group_path, is_keys_full, optional_keys
+from .._cluster import Haste, group_path, haste, is_keys_full, optional_keys
 from .._errors import AyderError, is_transient, unless
 from .._log import log
 from .._records import Wire
@@ -32,6 +32,8 @@ LANES = ("control", "replies", "events", "broadcast")
 ATTEMPTS = 20
 AN_HOUR = {"ttl_ms": 3_600_000}
 FOR_EVER = {"ttl_ms": 2**53 - 1, "max_bytes": 2**53 - 1}
+NO_BACKOFF = [0]
+FEWER_RESULTS = ". To store fewer results, shorten result_expires or set task_ignore_result"
 
 
 class Site:
@@ -46,6 +48,8 @@ class Site:
             verify=address.options.get("ca", True),
         )._core
         self.prefix, self.lease = address.prefix, address.seconds("lease")
+        self.has_backoff: dict[str, bool] = {}
+        """By topic: whether an operator had given its queue a backoff when it was declared."""
 
     def run(self, call: Step[T], is_patient: bool = False) -> T:
         """Raises Kombu's errors. A task outwaits trouble, which would else break its workflow."""
@@ -56,12 +60,13 @@ class Site:
                     return runtime().block(call(), self.cluster.timeout)
             except AyderError as error:
                 if error.status == 413:
-                    raise EncodeError(f"Too large for Ayder: {error}") from error
+                    raise EncodeError(f"Too large for Ayder: {error}. {_cure_of(error)}") from error
                 # Room for a timer can be weeks away.
                 may_pass = is_transient(error) and error.reply.get("setting") != "RF_SCHEDULE_BYTES"
                 if not (may_pass and (is_patient or is_in_task())):
                     raise OperationalError(str(error)) from error
-                log.warning("A request to Ayder has failed, and is tried again: %s", error)
+                hint = FEWER_RESULTS if is_keys_full(error) else ""
+                log.warning("A request to Ayder has failed, and is tried again: %s%s", error, hint)
                 refusals += is_keys_full(error)
                 if is_keys_full(error) and refusals > self.cluster.timeout:
                     runtime().block(room.make(error), self.cluster.timeout)
@@ -99,6 +104,7 @@ class Site:
         if status is None or status.get("mode") != "queue":
             await self._create(topic)
             return 0
+        self.has_backoff[topic] = status["backoff_ms"] != NO_BACKOFF
         return int(status["ready"])
 
     async def _create(self, topic: str) -> None:
@@ -109,7 +115,7 @@ class Site:
                 await self._create_topic(f"{self.prefix}.{lane}", AN_HOUR)
             await self._create_topic(dead := f"{self.prefix}.dead", FOR_EVER)
             queue: Wire = {"mode": "queue", "from": "earliest", "retain": True, "dead_letter": dead}
-            queue |= {"max_attempts": ATTEMPTS, "backoff_ms": [0]}
+            queue |= {"max_attempts": ATTEMPTS, "backoff_ms": NO_BACKOFF}
             await self.cluster.request("PUT", group_path(topic, GROUP), queue, repeatable=True)
 
     async def _create_topic(self, name: str, retention: Wire) -> None:
@@ -123,6 +129,24 @@ class Site:
 
 
 site_of = cache(Site)
+
+
+def _cure_of(refusal: AyderError) -> str:
+    if refusal.message.startswith("Cannot store"):
+        return "No setting raises this limit: keep the value elsewhere, and pass its name"
+    if refusal.message.startswith("Request body"):
+        return "RF_RECORD_BYTES_MAX and RF_BODY_BYTES_MAX on the nodes raise the limit"
+    return "RF_RECORD_BYTES_MAX on the nodes raises the limit"
+
+
+@contextmanager
+def hurrying(limits: Haste | None) -> Iterator[None]:
+    """Shortens the requests of this block, unless a task makes them."""
+    token = haste.set(limits if limits and not is_in_task() else None)
+    try:
+        yield
+    finally:
+        haste.reset(token)
 
 
 def is_in_task() -> bool:

@@ -18,7 +18,8 @@ from .._cluster import Call
 from ._address import address_of
 from ._broker import Broker, broker_of, refusal
 from ._channel import Channel
-from ._site import is_in_task, site_of
+from ._settings import broker_warnings, haste_of
+from ._site import hurrying, is_in_task, site_of
 
 
 class Bell:
@@ -43,7 +44,7 @@ class Bell:
 
 
 class Transport(virtual.Transport):
-    """For `broker_transport = "ayder.celery:Transport"`."""
+    """For `broker_url = "ayder://…"`."""
 
     Channel = Channel
     can_parse_url = True
@@ -84,13 +85,14 @@ class Transport(virtual.Transport):
         return version("ayder")
 
     def establish_connection(self) -> Any:
-        site, call = (
-            self.broker.site,
-            Call("GET", "/auth/token", timeout=self.client.connect_timeout),
-        )
+        site = self.broker.site
+        for warning in broker_warnings(self.client):
+            site.cluster.warn(warning)
+        call = Call("GET", "/auth/token", timeout=self.client.connect_timeout)
         try:
             if not is_in_task():
-                site.run(lambda: site.cluster.send(call))
+                with hurrying(haste_of(self.client)):
+                    site.run(lambda: site.cluster.send(call))
         except OperationalError as error:
             raise ConnectionError(str(error)) from error
         return super().establish_connection()

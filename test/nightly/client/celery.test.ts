@@ -4,9 +4,14 @@ import { expect, test } from "bun:test";
 import { openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { $ } from "bun";
-import { celeryPackages, OLDEST, PACKAGE, pathWithWheel } from "../../support/celery/install.ts";
+import {
+  celeryPackages,
+  oldestPackages,
+  PACKAGE,
+  pathWithWheel,
+} from "../../support/celery/install.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
-import { fromPip, python } from "../../support/packages.ts";
+import { python } from "../../support/packages.ts";
 import { startCluster } from "../../support/process/cluster.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { program, startNode, waitUntil } from "../../support/process/node.ts";
@@ -127,7 +132,7 @@ test.if(packages !== "")(
 test.if(packages !== "")(
   "the client's tests pass with the oldest Celery",
   async () => {
-    const PYTHONPATH = await pathWithWheel(testDirectory(), await fromPip("old-celery", OLDEST));
+    const PYTHONPATH = await pathWithWheel(testDirectory(), await oldestPackages());
     const { stdout, exitCode } =
       await $`${python} -m pytest -q --tb=short ${PACKAGE}/tests/test_celery.py`
         .env({ ...process.env, PYTHONPATH, AYDER_BIN: program[0] })

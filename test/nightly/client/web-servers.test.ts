@@ -3,8 +3,9 @@
 import { expect, setDefaultTimeout, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
+import { serverPackages } from "../../support/celery/install.ts";
 import { testDirectory } from "../../support/disk/test-directory.ts";
-import { fromNpm, fromPip, python } from "../../support/packages.ts";
+import { fromNpm, python } from "../../support/packages.ts";
 import { freePorts } from "../../support/process/network.ts";
 import { startNode, waitUntil } from "../../support/process/node.ts";
 import { ON_NODE } from "../../support/workers/clients.ts";
@@ -14,7 +15,7 @@ const ROOT = join(import.meta.dir, "../../..");
 const [next14, next16, site] = await Promise.all([
   fromNpm("next-14", "next@14.2.35 react@18.3.1 react-dom@18.3.1"),
   fromNpm("next-16", "next@16.5.3 react@19.3.1 react-dom@19.3.1"),
-  fromPip("servers", "gunicorn==27.0.1 gevent==26.9.0 pyuwsgi==2.0.31"),
+  serverPackages(),
 ]);
 const firstReply = (url: string) =>
   waitUntil(

@@ -12,7 +12,6 @@ INSTALLED_APPS = ["django_celery_results", "django_celery_beat"]
 DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "shop.sqlite"}}
 # A transaction that reads first fails at once if another process writes.
 DATABASES["default"]["OPTIONS"] = {"transaction_mode": "IMMEDIATE", "timeout": 60}
-CELERY_BROKER_TRANSPORT = "ayder.celery:Transport"
 CELERY_BROKER_URL = os.environ["URL"]
 CELERY_RESULT_BACKEND = os.environ.get("RESULTS", CELERY_BROKER_URL)
 CELERY_TASK_ACKS_LATE = CELERY_TASK_REJECT_ON_WORKER_LOST = True

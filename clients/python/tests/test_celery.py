@@ -453,7 +453,7 @@ def test_twenty_attempts_take_an_hour_unless_the_queue_has_a_backoff(shop, ayder
         ({}, {"retry": False}, False),
     ],
 )
-def test_a_send_fails_fast_only_if_it_is_told_to(options, send, is_fast, shop):
+def test_a_send_fails_fast_only_if_it_is_told_to(options, send, is_fast, shop, caplog):
     with start_node() as own:
         it = shop(own, f"timeout={60 if is_fast else 4}", broker_transport_options=options)
         it.task("note", 1).delay()
@@ -464,6 +464,8 @@ def test_a_send_fails_fast_only_if_it_is_told_to(options, send, is_fast, shop):
 
     seconds = time.monotonic() - began
     assert seconds < 20 if is_fast else seconds > 3
+    client_log.flush()
+    assert caplog.text.count("timeout for sends with retries") == len(options)
 
 
 def test_ignored_settings_warn_once(shop, caplog):

@@ -54,6 +54,14 @@ with ayder.work(name, "q", handler, concurrency=20):
     until(lambda: len(seen) == 20)
 assert set(seen) == {(None, has_green_threads)}, seen
 
+# A new connection needs no greenlet, or a task that never yields would lose its lease.
+import ctypes
+from ayder._runtime import runtime
+reply = runtime().submit(Ayder(url, token)._core.get("/health"))
+while not reply.done():
+    ctypes.CDLL(None).usleep(10_000)
+reply.result()
+
 # A wake-up that is lost costs half a second, so these would take minutes.
 for _ in range(300):
     ayder.keys.get("a/b")

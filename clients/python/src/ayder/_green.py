@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import selectors
+import socket
 import sys
 import threading
 from collections import deque
@@ -69,6 +70,12 @@ def start_thread(function: Callable[[], object], name: str) -> None:
         courier.call(lambda: threading.Thread(target=function, name=name, daemon=True).start())
     else:
         start_system_thread(function, name)
+
+
+def unpatched(lookup: Callable[..., Any]) -> Callable[..., Any]:
+    """The system's `getaddrinfo` in place of a patched one."""
+    is_patched = _patcher() is not None and lookup is socket.getaddrinfo
+    return _original("socket", "getaddrinfo") if is_patched else lookup
 
 
 def new_loop() -> asyncio.AbstractEventLoop:

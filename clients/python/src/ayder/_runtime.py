@@ -15,6 +15,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from typing import Any, TypeVar
 
 from ._errors import AyderError, with_outcome
@@ -26,6 +27,7 @@ from ._green import (
     start_thread,
     system_ident,
     system_lock,
+    unpatched,
 )
 from ._waiting import Event, Future, Queue
 
@@ -40,7 +42,9 @@ class _Resolver(ThreadPoolExecutor):
     """Looks up names for the loop. Python's executor ends with the main thread, before `atexit`."""
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
-        return _offloaded(lambda: function(*args, **kwargs))
+        # Not in a greenlet: leases need new connections while a handler does not yield.
+        start = partial(start_system_thread, name="ayder-lookup")
+        return _offloaded(partial(unpatched(function), *args, **kwargs), start)
 
 
 class _Pulse:
@@ -264,10 +268,10 @@ def submit_to(loop: asyncio.AbstractEventLoop, coroutine: Coroutine[Any, Any, T]
 
 async def in_thread(function: Callable[[], T]) -> T:
     """Calls a function of the application, which may block."""
-    return await asyncio.wrap_future(_offloaded(function))
+    return await asyncio.wrap_future(_offloaded(function, runtime().offload))
 
 
-def _offloaded(function: Callable[[], T]) -> Future[T]:
+def _offloaded(function: Callable[[], T], start: Callable[[Callable[[], None]], None]) -> Future[T]:
     future: Future[T] = Future()
 
     def call() -> None:
@@ -278,7 +282,7 @@ def _offloaded(function: Callable[[], T]) -> Future[T]:
                 future.set_exception(error)
 
     try:
-        runtime().offload(call)
+        start(call)
     except RuntimeError:
         call()  # Some versions of Python start no thread after the main one has ended.
     return future

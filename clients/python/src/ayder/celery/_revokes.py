@@ -31,16 +31,18 @@ REFUSED_SECONDS = 30
 
 
 async def remember(site: Site, ids: list[str]) -> None:
-    async def due_times(prefix: str) -> list[float]:
-        page = await site.cluster.get("/broker/schedules", prefix=prefix)
-        return [it["at_ms"] / 1000 for it in page["schedules"] if it.get("at_ms")]
+    async def timers(prefix: str) -> Wire:
+        return dict(await site.cluster.get("/broker/schedules", prefix=prefix, limit=200))
 
     try:
-        has_timers = bool(await due_times(TIMERS))
+        first = await timers(TIMERS)
         for at in range(0, len(ids), BATCH):
             txn, now = Transaction(), time.time()
             for task in ids[at : at + BATCH]:
-                due = max([now, *await due_times(timers_of(task))]) if has_timers else now
+                prefix = timers_of(task)
+                page = await timers(prefix) if first["next_after"] else first
+                own = [it for it in page["schedules"] if it["name"].startswith(prefix)]
+                due = max([now, *(it.get("at_ms", 0) / 1000 for it in own)])
                 txn.put(_key_of(site, task), int(now), ttl=due - now + KEPT_SECONDS)
             await store(site.cluster, txn)
     except AyderError as error:

@@ -105,9 +105,12 @@ def haste_of(connection: Any) -> Haste | None:
     """The time limits of the caller's send, if it has explicit timeouts and no retries."""
     if (send := _arguments_of_send()) is None:
         return None
-    if send.get("retry") and (send.get("retry_policy") or {}).get("max_retries") != 0:
-        return None
     options = connection.transport_options
+    if send.get("retry") and (send.get("retry_policy") or {}).get("max_retries") != 0:
+        for name in options.keys() & {"socket_timeout", "socket_connect_timeout"}:
+            warning = _ignored(f"{name} for sends with retries", OWN_TIMEOUT)
+            connection.transport.broker.site.cluster.warn(warning)
+        return None
     whole = send.get("timeout") or options.get("socket_timeout")
     connect = options.get("socket_connect_timeout")
     if not connect and connection.connect_timeout not in DEFAULT_CONNECT_SECONDS:

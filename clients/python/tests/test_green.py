@@ -24,7 +24,7 @@ ORDERS = {
 }
 
 CHECKS = """
-import asyncio, os, threading, time
+import asyncio, os, signal, threading, time
 
 def until(condition):
     while not condition():
@@ -43,8 +43,8 @@ for _ in range(20):
 until(lambda: ayder.queues.get(name, "idle").waiting_workers == 20)
 ayder.produce_many(name, range(20))
 until(lambda: leased == [1] * 20)
-green.spawn(worker.stop)
-worker.wait()
+green.spawn(os.kill, os.getpid(), signal.SIGTERM)
+assert worker.wait()
 
 seen = []
 def handler(job, txn):

@@ -56,6 +56,18 @@ def _are_threads_green() -> bool:
     return threading.get_ident() != system_ident()
 
 
+def _is_main_thread() -> bool:
+    """By the system's id, which no patch changes. After a fork, `main_thread` has the parent's."""
+    return threading.get_native_id() in (os.getpid(), threading.main_thread().native_id)
+
+
+def is_main_program() -> bool:
+    """Whether the caller may take signals. After eventlet's patch, `main_thread` does not tell."""
+    if _patcher() is None:
+        return threading.current_thread() is threading.main_thread()
+    return _is_main_thread() and sys.modules["greenlet"].getcurrent().parent is None
+
+
 def start_system_thread(function: Callable[[], object], name: str) -> None:
     if _are_threads_green():
         _start_new_thread(function, ())
@@ -139,8 +151,7 @@ def own_courier() -> Courier | None:
     global _main
     if (library := _patcher()) is None:
         return None
-    # After a fork, `main_thread` can have the parent's id.
-    is_main = threading.get_native_id() in (os.getpid(), threading.main_thread().native_id)
+    is_main = _is_main_thread()
     if not is_main and sys.modules["greenlet"].getcurrent().parent is None:
         return None
     hub = sys.modules["gevent" if library == "gevent" else "eventlet.hubs"].get_hub()

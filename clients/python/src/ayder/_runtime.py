@@ -2,6 +2,7 @@
 
 All requests of a process run on one private event loop. So the rules are written once, as
 coroutines, and leases are extended whatever the application's threads, greenlets or loop do.
+Only a token function can hold it up, since all the application's code runs on its own side.
 """
 
 from __future__ import annotations

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import os
 import signal
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from time import monotonic
 from types import FrameType
 from typing import Any
 
+from ._green import is_main_program
 from ._service import running
 from ._waiting import Future
 
@@ -35,7 +35,7 @@ def stopping_on_signals(second_hurries: bool = False) -> Iterator[Ends]:
     """
     wait = object()
     ends: Ends = []
-    if threading.current_thread() is not threading.main_thread():
+    if not is_main_program():
         yield ends
         return
     if _pid != os.getpid():

@@ -46,8 +46,8 @@ export interface Policy {
   isLast?(job: Job): boolean | undefined;
   /** Gets each verdict `retry`. */
   afterFailure?(job: Job, verdict: Verdict): Verdict;
-  /** Runs before a rejection is sent, while the worker still has the job. */
-  beforeReject?(job: Job, verdict: Verdict): Promise<void>;
+  /** Runs after each attempt whose lease has held, and before its verdict is sent, unless a transaction has done that. */
+  beforeSettle?(job: Job, verdict: Verdict): Promise<void> | undefined;
   store?(job: Job, txn: Transaction, store: Store): ReturnType<Store>;
 }
 

@@ -432,8 +432,8 @@ export class Worker {
     }
     if (hold.verdict?.kind === "retry")
       hold.verdict = this.#policy?.afterFailure?.(job, hold.verdict) ?? hold.verdict;
-    if (hold.verdict?.kind === "reject" && !hold.isOver)
-      await this.#policy?.beforeReject?.(job, hold.verdict);
+    const noting = hold.isOver ? undefined : this.#policy?.beforeSettle?.(job, hold.verdict ?? ACK);
+    if (noting !== undefined) await noting;
     // The release frees the key of a cancelled job, so it waits for the end of the handler.
     if (hold.isCancelled && !isStored) hold.verdict = { kind: "release" };
     if (isStored) this.#last.ended(hold);

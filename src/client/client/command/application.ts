@@ -5,7 +5,7 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { inspect } from "node:util";
 import { FOR_COMMAND } from "../tasks/elsewhere.ts";
-import type { CommandPort } from "../tasks/tasks.ts";
+import type { CommandPort } from "../tasks/serving.ts";
 import { pause } from "../waiting.ts";
 
 /** How long the module's `shutdown` may take. */

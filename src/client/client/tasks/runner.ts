@@ -18,9 +18,13 @@ const POSTPONED_MS_MIN = 1000;
 const POSTPONED_MS_MAX = 60_000;
 const PROGRESS_MS = 1000;
 
-interface Parts extends Shared {
+/** A set with what its program has defined. */
+export interface DefinedSet extends Shared {
   readonly definitions: ReadonlyMap<string, Definition>;
   readonly hooks: readonly TaskHook<TaskRun>[];
+}
+
+interface Parts extends DefinedSet {
   /** Has another process call `run`. */
   readonly elsewhere?: JobHandler | undefined;
   readonly unknownMs: number;
@@ -130,8 +134,12 @@ export class Runner implements Omit<Policy, "prepare"> {
     return store();
   }
 
+  beforeSettle(job: Job, verdict: Verdict): Promise<void> | undefined {
+    return verdict.kind === "reject" ? this.#storeError(job, verdict) : undefined;
+  }
+
   /** Stores the error first, so that a handle never finds a dead task without one. */
-  async beforeReject(job: Job, { trace, reason = "" }: Verdict): Promise<void> {
+  async #storeError(job: Job, { trace, reason = "" }: Verdict): Promise<void> {
     const task = taskIn(job);
     if (typeof task === "string" || this.#isLetter(job)) return;
     const error = { code: "task_failed", message: trace ?? reason } as const;

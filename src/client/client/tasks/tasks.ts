@@ -2,10 +2,8 @@
 
 import type { Limits } from "../cluster.ts";
 import { unless } from "../errors.ts";
-import { holdOf, type Job } from "../job.ts";
 import { checkMs, optionCheck, refuse } from "../options.ts";
 import type { OutboxConnection } from "../outbox.ts";
-import { QueueSet } from "../queue-set.ts";
 import type { Tracing } from "../tracing.ts";
 import {
   type ScheduleSettings,
@@ -14,17 +12,8 @@ import {
   WRITE_OPTIONS,
   type WriteOptions,
 } from "../transaction.ts";
-import type { WorkOptions } from "../work-options.ts";
-import { Worker } from "../worker.ts";
 import { type Definition, definitionOf, type TaskHandler, type TaskOptions } from "./definition.ts";
-import {
-  type Begun,
-  begin,
-  delegating,
-  type Elsewhere,
-  FOR_COMMAND,
-  type Order,
-} from "./elsewhere.ts";
+import { FOR_COMMAND } from "./elsewhere.ts";
 import { Handle, type TaskHandle } from "./handle.ts";
 import { around, type TaskHook, type TaskRun, type TaskSend } from "./hooks.ts";
 import { runInline } from "./inline.ts";
@@ -33,7 +22,6 @@ import {
   checkName,
   GROUP,
   idOf,
-  PRIORITIES,
   type Priority,
   placeIn,
   recordOf,
@@ -44,7 +32,7 @@ import {
   timersOf,
 } from "./record.ts";
 import { Results } from "./results.ts";
-import { Runner } from "./runner.ts";
+import { type CommandPort, portOf, type TaskWorker, type TaskWorkOptions } from "./serving.ts";
 import { setUp, setUpOnce } from "./setup.ts";
 import {
   cancelId,
@@ -85,14 +73,8 @@ interface Within {
   readonly outbox: OutboxConnection;
 }
 
-/** How `tasks.work` works. */
-export interface TaskWorkOptions extends Omit<WorkOptions, "queue"> {
-  /** For how long it postpones a task that it does not know, before that is dead. Default: an hour. */
-  readonly unknownMs?: number | undefined;
-}
-
-/** A running worker of tasks. */
-export type TaskWorker = Pick<Worker, "done" | "isAlive" | "stop" | "rest" | "concurrency">;
+// The declarations of users' libraries name these types by this file.
+export type { TaskWorker, TaskWorkOptions };
 
 // biome-ignore lint/suspicious/noExplicitAny: a handler without annotations may take any argument apart.
 type Untyped = Record<string, any>;
@@ -121,21 +103,9 @@ export interface Task<Args = object, Result = unknown> {
   unschedule(id: TaskId, options?: Prioritized): Promise<boolean>;
 }
 
-/** What `ayder-worker` uses of a set. */
-export interface CommandPort {
-  readonly set: string;
-  work(options: TaskWorkOptions, elsewhere?: Elsewhere): TaskWorker;
-  /** Returns what runs the orders of another process's worker. */
-  serve(report: (error: unknown) => void): (order: Order) => Begun;
-  /** The time since a job has begun. */
-  elapsedMs(job: Job): number;
-  isWriting(): boolean;
-}
-
 type TaskRecord = ReturnType<typeof recordOf>;
 type Sending = Omit<TaskSend, "headers" | "args"> & { readonly args: object | undefined };
 
-const UNKNOWN_MS = 3_600_000;
 const NO_TASKS: TaskCounts = { waiting: 0, running: 0, scheduled: 0, dead: 0, isPaused: false };
 
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
@@ -160,6 +130,7 @@ export class Tasks {
   /** In inline mode, the handles by their strings. */
   readonly #inline: Map<string, TaskHandle> | undefined;
   readonly #prepared: ReturnType<typeof setUpOnce>;
+  readonly #port: CommandPort;
   #sent = 0;
 
   constructor(
@@ -176,17 +147,14 @@ export class Tasks {
     this.#checkDelay = delayCheck(ayder.cluster);
     this.#inline = options.inline === true ? new Map() : undefined;
     this.#prepared = this.#inline ? () => Promise.resolve() : setUpOnce(ayder, set);
-    const port: CommandPort = {
-      set,
-      work: (given, elsewhere) => this.#work(given, elsewhere),
-      serve: (report) => {
-        const { run } = new Runner({ ...this.#runnerParts, unknownMs: UNKNOWN_MS, report });
-        return (order) => begin(order, run, tracing, ayder.cluster.warn);
-      },
-      isWriting: () => this.#shared.results.progressing > 0,
-      elapsedMs: (job) => performance.now() - (holdOf(job).beganMs ?? 0),
-    };
-    Object.defineProperty(this, FOR_COMMAND, { value: port });
+    this.#port = portOf({
+      ...this.#shared,
+      definitions: this.#definitions,
+      hooks: this.#runHooks,
+      tracing,
+      isInline: this.#inline !== undefined,
+    });
+    Object.defineProperty(this, FOR_COMMAND, { value: this.#port });
   }
 
   /** Adds a hook around each send, throttle and debounce. */
@@ -431,40 +399,7 @@ export class Tasks {
 
   /** Runs the tasks that are defined, the highest priority first, and handles the dead ones. */
   work(options: TaskWorkOptions = {}): TaskWorker {
-    return this.#work(options);
-  }
-
-  get #runnerParts() {
-    return { ...this.#shared, definitions: this.#definitions, hooks: this.#runHooks };
-  }
-
-  #work({ unknownMs = UNKNOWN_MS, ...options }: TaskWorkOptions, elsewhere?: Elsewhere): Worker {
-    checkMs("unknownMs", unknownMs);
-    if (this.#inline)
-      throw new TypeError("Inline tasks run when they are sent, and have no worker");
-    const { set } = this.#shared;
-    const report = (error: unknown, job?: Job): void => worker.report(error, job);
-    const runner = new Runner({
-      ...this.#runnerParts,
-      elsewhere: elsewhere && delegating(elsewhere, this.#tracing),
-      unknownMs,
-      report,
-    });
-    const topics = ["dead", ...PRIORITIES].map((part) => `${set}.${part}`);
-    const onSettled: WorkOptions["onSettled"] = (job, ...more) =>
-      job.topic === topics[0] ? undefined : options.onSettled?.(job, ...more);
-    const policy = Object.assign(runner, { prepare: () => this.setup() });
-    const queues = new QueueSet(this.#shared.ayder.cluster, topics, GROUP);
-    // A span belongs to the process of its handler.
-    const tracing = elsewhere ? undefined : this.#tracing;
-    const worker = new Worker(
-      queues,
-      tracing,
-      runner.run,
-      { ...options, onSettled, queue: false },
-      policy,
-    );
-    return worker;
+    return this.#port.work(options);
   }
 }
 

@@ -12,8 +12,9 @@ from .._job import Job
 from .._log import log
 from .._records import given
 from .._signals import Ends, stopping_on_signals
+from .._tasks.crew import Crew
 from .._tasks.definition import id_of
-from .._tasks.worker import Crew, TaskWorkOptions
+from .._tasks.worker import TaskWorkOptions
 from .._waiting import Event
 from .application import Application
 from .health import health_check

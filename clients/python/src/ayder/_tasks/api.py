@@ -33,6 +33,7 @@ from .._runtime import runtime
 from .._transaction import Transaction, check_names, store
 from . import verbs
 from .cautions import check_integers
+from .crew import Crew
 from .definition import (
     Definition,
     Id,
@@ -53,7 +54,7 @@ from .outcomes import State, TaskStatus
 from .run import Caller, Inline, TaskRun, current, finish, run_inline
 from .space import Space
 from .verbs import TaskCounts
-from .worker import Crew, TaskWorkOptions
+from .worker import TaskWorkOptions
 
 if TYPE_CHECKING:
     from typing_extensions import Self, Unpack

@@ -30,6 +30,7 @@ ENCODED_CHARS_MAX = 960
 NAME_CHARS_MAX = 200
 ID_BYTES_MAX = 256
 ATTEMPTS_MAX = 998
+ATTEMPTS_HEADER = "task-attempts"
 HOUR = 3600
 DAY = 24 * HOUR
 
@@ -56,6 +57,8 @@ class TaskOptions(TypedDict, total=False):
     """So long after the task was first due, it is dead instead of being begun."""
     result_ttl: Duration | None
     """How long the result is kept. Without it, none is stored."""
+    progress_ttl: Duration | None
+    """How long its progress is kept after each report. Default: a day."""
     on_dead: Callable[[dict[str, Any], DeadTask, Transaction], object] | None
 
 
@@ -68,13 +71,17 @@ class SendOptions(TypedDict, total=False):
     delay: Duration | None
     at: datetime | None
     idempotency_key: str | None
+    attempts: int | None
+    """In place of those of the task's definition."""
 
 
 class Definition:
     """A task that this process can run."""
 
     def __init__(self, function: Callable[..., object], options: TaskOptions) -> None:
-        def seconds(name: Literal["timeout", "expiry", "result_ttl"]) -> float | None:
+        def seconds(
+            name: Literal["timeout", "expiry", "result_ttl", "progress_ttl"],
+        ) -> float | None:
             duration = options.get(name)
             if duration is not None and seconds_of(duration) == 0:
                 raise ValueError(f"{name} must be longer than 0, or None")
@@ -88,12 +95,11 @@ class Definition:
             raise TypeError("A task must not be a generator")
         self.name = checked_name(options.get("name", getattr(function, "__name__", "")))
         self.is_async = inspect.iscoroutinefunction(function)
-        self.attempts = options.get("attempts", 5)
-        if type(self.attempts) is not int or not 1 <= self.attempts <= ATTEMPTS_MAX:
-            raise ValueError(f"attempts must be a whole number from 1 to {ATTEMPTS_MAX}")
+        self.attempts = checked_attempts(options.get("attempts", 5))
         self.backoff = seconds_of(options.get("backoff", 1))
         self.timeout, self.expiry = seconds("timeout"), seconds("expiry")
         self.result_ttl = seconds("result_ttl")
+        self.progress_ttl = seconds("progress_ttl")
         self._signature = inspect.signature(function)
         for one in self._signature.parameters.values():
             if one.kind in (one.POSITIONAL_ONLY, one.VAR_POSITIONAL):
@@ -104,9 +110,19 @@ class Definition:
         self._signature.bind(*args, **kwargs)
         return dict(zip(self._signature.parameters, args, strict=False)) | kwargs
 
+    def attempts_of(self, job: Message) -> int:
+        """Those that its sender has chosen, or else the task's."""
+        return min(number_of(job, ATTEMPTS_HEADER) or self.attempts, ATTEMPTS_MAX)
+
     def pause_after(self, attempt: int) -> float:
         doubled = math.ldexp(self.backoff, min(attempt - 1, 64))
         return min(doubled, max(self.backoff, HOUR)) * random.uniform(0.5, 1)
+
+
+def checked_attempts(attempts: object) -> int:
+    if type(attempts) is not int or not 1 <= attempts <= ATTEMPTS_MAX:
+        raise ValueError(f"attempts must be a whole number from 1 to {ATTEMPTS_MAX}")
+    return attempts
 
 
 def is_name(name: str) -> bool:
@@ -152,6 +168,8 @@ class Prepared(Generic[R_co]):
         self.key = None if self.id is None else f"{name}/{self.id}"
         self.value = encoder(dict(args)).decode()
         self.headers = {"task": name}
+        if (attempts := options.get("attempts")) is not None:
+            self.headers[ATTEMPTS_HEADER] = str(checked_attempts(attempts))
         self._at_ms = at = time_ms(options.get("at"))
         if at is not None:
             self.headers["not-before-ms"] = str(max(0, at))
@@ -255,4 +273,4 @@ def id_of(message: Message, name: str) -> str | None:
 
 def number_of(message: Message, header: str) -> int | None:
     text = message.headers.get(header, "")
-    return int(text) if re.fullmatch("[0-9]{1,16}", text) else None
+    return int(text) if text and re.fullmatch("[0-9]{1,16}", text) else None

@@ -41,6 +41,8 @@ class TaskRun:
         """Is stored exactly once, together with the result."""
         self.id = place.id
         self._cluster, self._place, self._is_inline = space.cluster, place, is_inline
+        task = space.definitions.get(place.name)
+        self._ttl = (task and task.progress_ttl) or DAY
         self._progress: bytes | None = None
         self._writing: tuple[Future[None], asyncio.Event] | None = None
         self._has_ended = False
@@ -67,7 +69,7 @@ class TaskRun:
             try:
                 if value != written:
                     with optional_keys():
-                        await _keys.put(self._cluster, self._place.key("p"), value, ttl=DAY)
+                        await _keys.put(self._cluster, self._place.key("p"), value, ttl=self._ttl)
                     written = value
             except AyderError as error:
                 self._cluster.warn(f"The progress of {self._place.name} is not stored: {error}")
@@ -131,7 +133,7 @@ async def run_inline(space: Space, send: Prepared[Any], offset: int, call: Calle
             value = unkept if task.result_ttl is None else encode_result(space, result)
             outcome = json.loads(value) if isinstance(value, bytes) else unavailable(value)
             return Inline(place, status_of(outcome, attempt), progress, _changed(run.txn))
-        if kind == "reject" or (kind == "retry" and attempt == task.attempts):
+        if kind == "reject" or (kind == "retry" and attempt == task.attempts_of(run.job)):
             reason = fields.get("stack_trace") or fields["reason"]
             break
         attempt += kind == "retry"

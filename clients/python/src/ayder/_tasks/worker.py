@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import random
 from collections.abc import Callable
 from time import monotonic, time
-from typing import Any, Protocol, TypedDict
+from typing import Any, TypedDict
 
 from .._cluster import optional_keys
-from .._errors import AyderError, is_transient
+from .._errors import AyderError
 from .._job import RELEASE, Hold, Job, Verdict, delay_ms_of
 from .._log import log
 from .._records import Duration, seconds_of
-from .._runtime import in_thread, unless_set, wait_for
-from .._service import Workforce
-from .._transaction import Transaction, check_names, store
-from .._worker import PAUSE_SECONDS, Ending, Working
+from .._runtime import in_thread, unless_set
+from .._transaction import Transaction, store
+from .._worker import Ending, Working
 from .call import Call, handlers_of
+from .children import Children
 from .definition import (
     DAY,
     GROUP,
@@ -60,24 +59,6 @@ class TaskWorkOptions(TypedDict, total=False):
     """Returns the task for a name that is not defined, or None. It may block, as by an import."""
     unknown_timeout: Duration
     """How long a task with an unknown name is postponed before it is dead. Default: an hour."""
-
-
-class Children(Protocol):
-    """Processes that make a worker's calls in its place."""
-
-    @property
-    def size(self) -> int:
-        """How many have loaded the application, busy ones included."""
-
-    async def open(
-        self, stopping: asyncio.Event, wake: Callable[[], None], fail: Callable[[Exception], None]
-    ) -> None:
-        """Waits until all are ready. Until `stopping`, it replaces those that end."""
-
-    async def run(self, hold: Hold, call: Call, seconds: float) -> BaseException | None:
-        """Leaves the job and the call as a run in this process would. Returns the failure."""
-
-    async def close(self) -> None: ...
 
 
 class _Serving(Working):
@@ -136,7 +117,7 @@ class _Serving(Working):
             log.error("%r: %s", job, error, exc_info=trace)
 
 
-class _Tasks(_Serving):
+class TaskWorking(_Serving):
     """The worker of a set of tasks."""
 
     def __init__(
@@ -162,7 +143,9 @@ class _Tasks(_Serving):
             return super()._is_suspect(job)
         task = self._space.definitions.get(job.headers.get("task", ""))
         # After a crash, the new process has not resolved any name yet.
-        return self._resolve is not None if task is None else job.attempt == task.attempts + 1
+        return (
+            self._resolve is not None if task is None else job.attempt == task.attempts_of(job) + 1
+        )
 
     async def _make(self, hold: Hold, task: Definition, call: Call) -> BaseException | None:
         seconds = task.timeout or self._timeout
@@ -225,7 +208,7 @@ class _Tasks(_Serving):
             verdict = self._postpone(job)
             return (verdict, False) if verdict else self._reject(job, f"Unknown task {name}")
         # The crash may have been another job's, so the task gets an extra attempt.
-        if job.attempt > task.attempts + 1:
+        if job.attempt > task.attempts_of(job) + 1:
             return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
         if task.expiry and not job.is_redriven and time() - _due_of(job) >= task.expiry:
             return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")
@@ -243,7 +226,7 @@ class _Tasks(_Serving):
         verdict, is_stored = await self._judge(hold, txn, failure)
         self._outcomes.pop(hold, None)
         if verdict is not None and verdict[0] == "retry":
-            if job.attempt >= task.attempts:
+            if job.attempt >= task.attempts_of(job):
                 verdict[1].pop("delay_ms", None)
                 return ("reject", verdict[1]), False
             verdict[1].setdefault("delay_ms", delay_ms_of(task.pause_after(job.attempt)))
@@ -315,80 +298,3 @@ class _Tasks(_Serving):
 def _due_of(job: Job) -> float:
     delayed = job._wire["timestamp_ms"] + (number_of(job, "delay-ms") or 0)
     return float(max(delayed, number_of(job, "not-before-ms") or 0) / 1000)
-
-
-class Crew(Workforce):
-    """Sets the tasks up, and then runs their worker."""
-
-    def __init__(
-        self,
-        space: Space,
-        home: asyncio.AbstractEventLoop | None,
-        options: TaskWorkOptions,
-        children: Children | None = None,
-        on_ready: Callable[[], None] = lambda: None,
-    ) -> None:
-        check_names("work", options, TaskWorkOptions)
-        super().__init__(f"The worker of the tasks {space.name}", space.cluster, None)
-        told = options.get("on_settled")
-        # What is no plain function goes on as it is, for the worker to refuse.
-        if callable(told) and not inspect.iscoroutinefunction(told):
-            dead = f"{space.name}.dead"
-            options = options | {"on_settled": lambda job, end: job.topic == dead or told(job, end)}
-        self._space, self._tasks = space, _Tasks(space, home, options, children)
-        self._children, self._on_ready = children, on_ready
-        self._has_started = False
-
-    @property
-    def concurrency(self) -> int:
-        return self._tasks.concurrency
-
-    def resize(self, concurrency: int) -> None:
-        self._tasks.resize(concurrency)
-
-    async def _set_up(self) -> None:
-        while True:
-            try:
-                return await self._space.set_up()
-            except AyderError as error:
-                if error.code == "forbidden":
-                    need = f"The set-up of the tasks {self._space.name} needs admin once"
-                    raise AyderError(error.code, f"{need}: {error.message}", 403) from error
-                if not is_transient(error):
-                    raise
-                if not self._tasks._call(self._tasks._on_error, error, None):
-                    log.warning("%s keeps trying: %s", self._name, error)
-                await wait_for(self._stopping, PAUSE_SECONDS)
-
-    async def _run(self) -> None:
-        if self._children is None:
-            return await self._work()
-        try:
-            opening = self._children.open(self._stopping, self._tasks._wake, self._fail)
-            await unless_set(self._stopping, opening)
-            await self._work()
-        finally:
-            super()._stop(None)
-            await self._children.close()
-
-    async def _work(self) -> None:
-        await unless_set(self._stopping, self._set_up())
-        if self._stopping.is_set():
-            return
-        self._has_started = True
-        self._on_ready()
-        self._tasks.start()
-        guard = asyncio.create_task(self._stop_with_worker())
-        await self._tasks.join()
-        guard.cancel()
-        self._failure = self._failure or self._tasks._failure
-
-    async def _stop_with_worker(self) -> None:
-        await self._tasks._stopping.wait()
-        if not self._stopping.is_set():
-            self._stop(None)
-
-    def _stop(self, seconds: float | None) -> None:
-        super()._stop(None)
-        if self._has_started:
-            self._tasks._stop(seconds)

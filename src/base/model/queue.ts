@@ -161,6 +161,8 @@ export interface LeasedMessage {
   /** Whether its last attempt has ended by expiry. */
   readonly hasExpired?: boolean;
   readonly isRedriven?: boolean;
+  /** Whether this lease has merged a job that had used an attempt. */
+  readonly replacesFailed?: boolean | undefined;
 }
 
 /** What a worker asks the queue to do with a leased job. */

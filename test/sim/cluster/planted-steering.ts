@@ -51,7 +51,7 @@ export const STEERING_BUGS = {
       replace(Merging.prototype, {
         choose(queue, topic, first, turn) {
           for (const { offset } of queue.tracked.ofKey(first.partition, first.keyHash, 1000))
-            turn.keys.set(`${first.partition} ${offset}`, "=");
+            turn.keys.set(`${first.partition} ${offset}`, { text: "", isFiring: false });
           return choose.call(this, queue, topic, first, turn);
         },
       }),

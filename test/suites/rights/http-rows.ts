@@ -233,6 +233,9 @@ const QUEUES = [
     ...given({ state: "dead", key: "1" }),
   }),
   row(`POST ${GROUP}/redrive`, named(WRITE), { ...ofQueue, ...given({ key: "none" }) }),
+  row("POST /broker/discard-dead", named(WRITE), {
+    body: ({ letters }) => ({ from: letters, key: "none" }),
+  }),
   row("POST /broker/redrive", named(WRITE), {
     body: ({ letters }) => ({ from: letters, key: "2" }),
     shows: () => '"redriven":1',

@@ -11,6 +11,7 @@ import {
   HELD,
   MESSAGE_HELD_BYTES,
   QUEUE_ADVANCED_BYTES,
+  SETTLED,
 } from "../../../base/model/queue-codec.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
@@ -58,6 +59,8 @@ export class LeaseEntry {
   readonly trackedAhead = new Set<number>();
   readonly #jobs: JobChange[] = [];
   readonly #settled: { readonly job: TrackedJob; readonly how: number }[] = [];
+  /** The keys of the merged jobs that had used an attempt. */
+  #failedKeys: Set<number> | undefined;
   readonly #replica: Replica;
   readonly #changes: QueueChanges;
 
@@ -98,6 +101,8 @@ export class LeaseEntry {
   /** @param how One of `SETTLED`. */
   settle(job: TrackedJob, how: number): void {
     this.#settled.push({ job, how });
+    if (how === SETTLED.merged && job.attempts > 0)
+      this.#failedKeys = (this.#failedKeys ?? new Set()).add(job.keyHash);
   }
 
   /** Adds the commands to the log. Returns the leases, which hold once their entry is committed. */
@@ -150,6 +155,17 @@ export class LeaseEntry {
     changes.track(queue, leased, how);
     const { partition, offset, isRedriven } = job;
     const lease = leaseText(leased);
-    return { partition, offset, attempt, lease, leasedUntilMs, timeoutMs, hasExpired, isRedriven };
+    const replacesFailed = this.#failedKeys?.has(job.keyHash);
+    return {
+      partition,
+      offset,
+      attempt,
+      lease,
+      leasedUntilMs,
+      timeoutMs,
+      hasExpired,
+      isRedriven,
+      replacesFailed,
+    };
   }
 }

@@ -7,6 +7,7 @@ import { headerTexts, packedHeadersOf } from "../../../base/model/packed-headers
 import type { TrackedJob } from "../../../base/model/queue.ts";
 import { MESSAGE_HELD_BYTES } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
+import { SCHEDULE_HEADER } from "../../../base/model/schedule.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
@@ -19,8 +20,8 @@ import { type ReadRecords, rangeOf } from "./record-range.ts";
 export interface MergeSearch {
   /** The ends of the partitions when it began. Later jobs are not waited for, or a busy topic would never get a lease. */
   readonly ends: number[];
-  /** By partition and offset, the key of each job that was read; empty if the job must not be merged. */
-  readonly keys: Map<string, string>;
+  /** By partition and offset, the key of each job that was read; undefined if the job must not be merged. */
+  readonly keys: Map<string, { readonly text: string; readonly isFiring: boolean } | undefined>;
 }
 
 /** The job that runs and those that it replaces, or what must happen before that is known. */
@@ -50,6 +51,11 @@ function fitsHeader({ settings }: Queue, cursor: RecordCursor, key: Uint8Array):
   const [kind] = headerTexts(packedHeadersOf(cursor), [settings.coalesceHeader]);
   return kind !== undefined && !kind.includes("/") && decodeText(key).startsWith(`${kind}/`);
 }
+
+/** Whether a job is a firing of a task's schedule, which has the name of its key. */
+const isFiring = ({ settings }: Queue, cursor: RecordCursor, key: Uint8Array): boolean =>
+  settings.coalesceHeader !== undefined &&
+  headerTexts(packedHeadersOf(cursor), [SCHEDULE_HEADER])[0] === decodeText(key);
 
 /** Merges the waiting jobs of a key. */
 export class Merging {
@@ -93,11 +99,16 @@ export class Merging {
     );
     if (due.length < 2) return alone;
     const keyOf = (one: TrackedJob) => search.keys.get(nameOf(partition, one.offset));
-    const unknown = due.filter((one) => keyOf(one) === undefined).map((one) => one.offset);
+    const unknown = due
+      .map((one) => one.offset)
+      .filter((at) => !search.keys.has(nameOf(partition, at)));
     if (unknown.length > 0) return { reading: this.#readKeys(queue, partition, unknown, search) };
-    const same = keyOf(first) ? due.filter((one) => keyOf(one) === keyOf(first)) : [];
+    const same = keyOf(first) ? due.filter((one) => keyOf(one)?.text === keyOf(first)?.text) : [];
     const [survivor = first, ...merged] = same.sort((one, other) => other.offset - one.offset);
-    return { survivor, merged };
+    if (!keyOf(survivor)?.isFiring) return { survivor, merged };
+    // A firing continues the attempts of earlier ones, or a schedule that always fails would never die.
+    const attempts = Math.max(...same.map((one) => (keyOf(one)?.isFiring ? one.attempts : 0)));
+    return { survivor: { ...survivor, attempts }, merged };
   }
 
   /** Reads the first of some offsets, and the near ones of all jobs that share a hash. A job that cannot be read is not merged. */
@@ -116,7 +127,8 @@ export class Merging {
       const key = bytes.subarray(keyStart, keyEnd);
       const mayMerge =
         groupOfCopy(cursor, queue, partition, at) === undefined && fitsHeader(queue, cursor, key);
-      search.keys.set(nameOf(partition, at), mayMerge ? `=${decodeLatin1(key)}` : "");
+      const read = { text: decodeLatin1(key), isFiring: isFiring(queue, cursor, key) };
+      search.keys.set(nameOf(partition, at), mayMerge ? read : undefined);
     };
     const request = { topicId: queue.topicId, partition, offset, maxRecords, maxBytes };
     const batch = this.#parts.read(request);
@@ -125,6 +137,6 @@ export class Merging {
     } catch (error) {
       if (!(error instanceof DamagedRecords) || error.isRepairing) throw error;
     }
-    search.keys.getOrInsert(nameOf(partition, offset), "");
+    search.keys.getOrInsert(nameOf(partition, offset), undefined);
   }
 }

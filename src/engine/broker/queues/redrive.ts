@@ -68,7 +68,7 @@ export interface RedriveRequest {
   readonly max: number;
   readonly only?: LetterFilter;
   /** If set, the letters count as sent, and their jobs do not come back. */
-  readonly isDiscarding?: true;
+  readonly isDiscarding?: boolean;
   /** Whether the client that requests the redrive may write to a topic. */
   readonly mayWrite: (queue: { readonly topic: string; readonly group: string }) => boolean;
 }
@@ -262,6 +262,7 @@ export class Redrive {
       const progress = { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
       if (run.request.isDiscarding) {
         this.#revival.discard(queue, origin, progress);
+        this.#parts.changes.totals.of(queue).discarded += 1;
         this.#count(run, "discarded");
         continue;
       }

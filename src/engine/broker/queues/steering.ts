@@ -126,7 +126,7 @@ export class Steering {
 
   /** Takes the dead jobs that a queue keeps, and then its dead letters. It has both if its settings have changed. */
   #takeDead(queue: Queue, request: JobsRequest, isReviving: boolean): Outcome<Redriven> {
-    const { kept, redrive, changes } = this.#parts;
+    const { kept, redrive } = this.#parts;
     const { topic, group, key, place, max } = request;
     const { deadLetter } = queue.settings;
     const refusal = deadLetter === "" ? undefined : request.refusalOf(deadLetter);
@@ -137,10 +137,9 @@ export class Steering {
       if (deadLetter === "" || more)
         return succeed({ redriven: count, copied: 0, skipped: 0, more });
       const letters = { topic: deadLetter, max: max - count, only: { topic, group, key, place } };
-      const how = { mayWrite: () => true, ...(!isReviving && { isDiscarding: true as const }) };
+      const how = { mayWrite: () => true, isDiscarding: !isReviving };
       return redrive.run({ ...letters, ...how }).then((done) => {
         if (!done.ok) return done;
-        if (!isReviving) changes.totals.of(queue).discarded += done.value.redriven;
         return succeed({ ...done.value, redriven: count + done.value.redriven });
       });
     });

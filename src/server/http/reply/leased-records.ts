@@ -55,6 +55,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
       timeoutMs,
       hasExpired,
       isRedriven,
+      replacesFailed,
     }: LeasedMessage,
     cursor: RecordCursor,
     queue: QueueName,
@@ -65,6 +66,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     writer.member(`"attempt":${attempt},"lease":"${lease}","leased_until_ms":${leasedUntilMs}`);
     if (timeoutMs !== undefined) writer.member(`"timeout_ms":${timeoutMs}`);
     if (hasExpired) writer.member('"expired":true');
+    if (replacesFailed) writer.member('"replaces_failed":true');
     if (isRedriven) writer.member('"redriven":true');
     if (this.#names) writer.member(this.#names.getOrInsertComputed(queue, membersOf));
     this.#count += 1;

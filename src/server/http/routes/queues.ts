@@ -16,6 +16,7 @@ import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
+  DiscardDeadReply,
   LeasesQuery,
   LeasesReply,
   QueueBody,
@@ -70,6 +71,17 @@ const REDRIVE: RouteDoc = {
   reply: RedriveReply,
 };
 
+// Not a field of a redrive, which an older node would ignore.
+const DISCARD_DEAD: RouteDoc = {
+  ...REDRIVE,
+  path: "/broker/discard-dead",
+  id: "discardDead",
+  summary: "Discard dead letters",
+  description:
+    "Chooses dead letters as a redrive does. Their jobs no longer count as dead, and no redrive brings them back. The records stay in their topic.",
+  reply: DiscardDeadReply,
+};
+
 /** Creates the HTTP routes of work queues. */
 export const queueRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, SET, (call) =>
@@ -78,8 +90,12 @@ export const queueRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, LIST, (call) => list(services, call)),
   operationRoute(services, LEASE_OPERATION),
   operationRoute(services, SETTLE_OPERATION),
-  guarded(services, REDRIVE, (call) =>
-    withJson(services, call, RedriveBody, (body) => redrive(services, call, body)),
+  ...[REDRIVE, DISCARD_DEAD].map((doc) =>
+    guarded(services, doc, (call) =>
+      withJson(services, call, RedriveBody, (body) =>
+        takeLetters(services, call, body, doc === DISCARD_DEAD),
+      ),
+    ),
   ),
 ];
 
@@ -95,10 +111,11 @@ export function keyIn(body: {
     : fail(invalidParameter("key_b64", base64, "excludes key"));
 }
 
-async function redrive(
+async function takeLetters(
   services: HttpServices,
   call: Call,
   body: InferOutput<typeof RedriveBody>,
+  isDiscarding: boolean,
 ): Promise<Outcome> {
   const { from, limit = 1000, topic, group, partition, offset } = body;
   const refusal = topicRefusal(call.grant, "write", from);
@@ -117,9 +134,13 @@ async function redrive(
     groupRefusal(call.grant, queue, "write") === undefined;
   const only = { topic, group, key: key.value, partition, offset, lastOffset, header, cause };
   const sent = await services.deadlines.bound(
-    services.broker.queues.resend({ topic: from, max: limit, only, mayWrite }),
+    services.broker.queues.resend({ topic: from, max: limit, only, mayWrite, isDiscarding }),
   );
-  return sent.ok ? succeed(jsonReply({ ok: true, ...sent.value })) : sent;
+  if (!sent.ok) return sent;
+  const { redriven: discarded, skipped, more } = sent.value;
+  return succeed(
+    jsonReply({ ok: true, ...(isDiscarding ? { discarded, skipped, more } : sent.value) }),
+  );
 }
 
 async function set(

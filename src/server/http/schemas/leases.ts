@@ -175,6 +175,12 @@ export const LeaseReply = v.strictObject({
       attempt: v.pipe(count, v.description("How often the message was handed out, now included.")),
       lease: v.pipe(v.string(), v.description("Names the message when it is settled.")),
       leased_until_ms: count,
+      replaces_failed: v.optional(
+        v.pipe(
+          v.literal(true),
+          v.description("Set if this lease has merged a job that had used an attempt."),
+        ),
+      ),
       redriven: v.optional(
         v.pipe(yes, v.description("It was dead, and has come back at its own offset.")),
       ),

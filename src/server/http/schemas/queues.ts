@@ -500,6 +500,14 @@ export const LeasesReply = v.strictObject({
   ),
 });
 
+/** Reply to a request that discards dead letters. */
+export const DiscardDeadReply = v.strictObject({
+  ok: yes,
+  discarded: count,
+  skipped: v.pipe(count, v.description("As in a redrive.")),
+  more: v.pipe(v.boolean(), v.description("Whether `limit` was reached before the last letter.")),
+});
+
 /** Reply to a redrive, which gives dead letters back to their queues. */
 export const RedriveReply = v.strictObject({
   ok: yes,

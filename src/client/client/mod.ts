@@ -2,6 +2,16 @@
 // imports nothing of the server but types. Only `deliver` needs sockets, which it asks the runtime for when it is called.
 
 export { Ayder, type AyderOptions } from "./ayder.ts";
+export type {
+  TaskAddress,
+  TaskChoice,
+  TaskInfo,
+  TaskListOptions,
+  TaskPage,
+  TaskRetryOptions,
+  TaskSummary,
+  TasksRetried,
+} from "./board/api.ts";
 export { type Call, type CallOptions, Cluster, type ClusterOptions } from "./cluster.ts";
 export type { BadRecord, ConsumeOptions, Consumer, PageHandler } from "./consumer.ts";
 export { AyderError, type AyderErrorCode } from "./errors.ts";

@@ -7,6 +7,8 @@ import { type Found, stepsOf, type TaskFilter } from "./search.ts";
 /** Dead tasks that a search has counted. What is left out matches all. */
 export interface Counted {
   readonly name?: string | undefined;
+  /** Only together with `name`. */
+  readonly id?: string | undefined;
   readonly cause?: string | undefined;
   readonly priority?: Priority | undefined;
   readonly count: number;
@@ -49,9 +51,9 @@ function added<T extends Counted>(
 export async function* searchCauses(
   ayder: Client,
   set: string,
-  filter: Omit<TaskFilter, "id" | "after">,
+  filter: Omit<TaskFilter, "after">,
 ): AsyncGenerator<Causes, void> {
-  const none: Counted = { priority: filter.priority, count: 0, letters: new Map() };
+  const none: Counted = { priority: filter.priority, id: filter.id, count: 0, letters: new Map() };
   const causes = new Map<string, Cause>();
   let all: Counted = { ...none, name: filter.name, cause: filter.cause };
   for await (const step of stepsOf<WireCause>(ayder, set, "dead", filter, () => ({

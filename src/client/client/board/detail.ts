@@ -13,12 +13,16 @@ import {
   refText,
   type TaskRef,
   type WireJob,
+  withErrors,
 } from "./listed.ts";
 import { type Progress, stepsOf, type TaskFilter } from "./search.ts";
 
 /** A task with its whole arguments. */
 export interface TaskDetail extends ListedTask {
   readonly sentMs: number | undefined;
+  /** Of its last attempt, while its outcome is stored. */
+  readonly startedMs: number | undefined;
+  readonly endedMs: number | undefined;
   /** Those that its sender has added. */
   readonly headers: Readonly<Record<string, string>>;
   readonly traceId: string | undefined;
@@ -143,23 +147,27 @@ export async function readTask(
       await ayder.keys.get(`${set}.results/${keyOf(kind, task)}`).catch(unlessHidden)
     )?.text();
   };
-  const [progress, text] = await Promise.all([
+  const [progress, text, [retrying]] = await Promise.all([
     stored("p"),
-    isSettled && !dead ? stored("r") : undefined,
+    isSettled ? stored("r") : undefined,
+    withErrors(ayder, set, [task], options.signal),
   ]);
   const outcome = text === undefined ? undefined : (JSON.parse(text) as Outcome);
-  const state = outcome ? stateOf(outcome) : task.state;
+  const state = outcome && !dead ? stateOf(outcome) : task.state;
   const later =
     state === "ended" ? await laterOf(ayder, set, task, job).catch(unlessHidden) : undefined;
   return {
     ...task,
     state,
+    attempts: task.attempts ?? outcome?.attempts,
+    startedMs: outcome?.started_ms,
+    endedMs: outcome?.ended_ms,
     sentMs: record.timestamp_ms || undefined,
     headers: Object.fromEntries(Object.entries(headers).filter(([name]) => !OF_SEND.test(name))),
     traceId: /^\w\w-(\w{32})-/.exec(headers["traceparent"] ?? "")?.[1],
     progress,
-    result: /^\{"result": ?(.*)\}$/s.exec(text ?? "")?.[1],
-    error: dead ? (dead.stack_trace ?? dead.reason) : outcome?.error?.message,
+    result: /^\{(?:"\w+":\d+,)*"result": ?(.*)\}$/s.exec(text ?? "")?.[1],
+    error: dead ? (dead.stack_trace ?? dead.reason) : (outcome?.error?.message ?? retrying?.error),
     later,
     isPartial,
   };

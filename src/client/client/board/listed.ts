@@ -5,6 +5,7 @@ import { Content } from "../messages.ts";
 import { segmentOf } from "../paths.ts";
 import {
   type Client,
+  errorKeyOf,
   keyOf,
   type Outcome,
   type Place,
@@ -59,6 +60,8 @@ export interface ListedTask extends Place {
   /** Why it is dead, or why it is scheduled: `delay`, `backoff` or `key`. */
   readonly reason: string | undefined;
   readonly cause: string | undefined;
+  /** Of an unfinished task: why its last attempt has failed. */
+  readonly error?: string | undefined;
   readonly dueMs: number | undefined;
   readonly letter: Letter | undefined;
 }
@@ -73,6 +76,9 @@ const STATES = {
 } as const;
 /** The keys of one request must fit into its address. */
 const QUERY_CHARS_MAX = 4000;
+const KEYS_MAX = 100;
+const OUTCOME_START_BYTES = 64;
+const ERROR_BYTES = 4000;
 /** No outcome has a longer key. */
 const KEY_CHARS_MAX = 1000;
 
@@ -119,26 +125,67 @@ export function listedOf(state: keyof typeof STATES, job: WireJob): ListedTask {
 export const mayHaveOutcome = (task: Place): boolean =>
   task.name !== "" && keyOf("r", task).length <= KEY_CHARS_MAX;
 
-/** Gives finished tasks the states of their own stored outcomes. It reads only the beginning of each. */
-export async function withOutcomes(
+/** The beginnings of some keys of a set; none if the token may not read them. */
+async function startsOf(
   { cluster }: Client,
   set: string,
-  tasks: readonly ListedTask[],
-  signal?: AbortSignal,
-): Promise<ListedTask[]> {
-  const states = new Map<string, ListedTask["state"]>();
-  const left = tasks.filter(mayHaveOutcome).map((task) => keyOf("r", task));
+  keys: readonly string[],
+  bytes: number,
+  signal: AbortSignal | undefined,
+): Promise<Map<string, string>> {
+  const starts = new Map<string, string>();
+  const left = [...new Set(keys)];
   while (left.length > 0) {
-    let path = `/kv/${segmentOf(`${set}.results`)}?values=1&value_bytes=64`;
-    while (left.length > 0 && path.length < QUERY_CHARS_MAX)
+    let path = `/kv/${segmentOf(`${set}.results`)}?values=1&value_bytes=${bytes}`;
+    for (
+      let count = 0;
+      count < KEYS_MAX && left.length > 0 && path.length < QUERY_CHARS_MAX;
+      count++
+    )
       path += `&key=${encodeURIComponent(left.pop() ?? "")}`;
     const page = await cluster
       .json<{ keys: { key: string; value: string }[] }>({ path, signal })
       .catch(unless("forbidden"));
-    for (const { key, value } of page?.keys ?? []) {
-      const [, code] = /^\{"error": ?\{"code": ?"(\w+)"/.exec(new Content(value).text()) ?? [];
-      states.set(key, stateOf({ error: code && { code } } as Outcome));
-    }
+    for (const { key, value } of page?.keys ?? []) starts.set(key, new Content(value).text());
   }
-  return tasks.map((task) => ({ ...task, state: states.get(keyOf("r", task)) ?? task.state }));
+  return starts;
+}
+
+/** Gives finished tasks the states of their own stored outcomes. */
+export async function withOutcomes(
+  ayder: Client,
+  set: string,
+  tasks: readonly ListedTask[],
+  signal?: AbortSignal,
+): Promise<ListedTask[]> {
+  const keys = tasks.filter(mayHaveOutcome).map((task) => keyOf("r", task));
+  const starts = await startsOf(ayder, set, keys, OUTCOME_START_BYTES, signal);
+  return tasks.map((task) => {
+    const start = starts.get(keyOf("r", task));
+    if (start === undefined) return task;
+    const [, code] = /^\{"error": ?\{"code": ?"(\w+)"/.exec(start) ?? [];
+    return { ...task, state: stateOf({ error: code && { code } } as Outcome) };
+  });
+}
+
+function isRetrying(task: ListedTask): boolean {
+  const { state, attempts = 0 } = task;
+  const failures = state === "running" ? attempts - 1 : attempts;
+  return (
+    failures > 0 && ["waiting", "scheduled", "running"].includes(state) && mayHaveOutcome(task)
+  );
+}
+
+/** Gives unfinished tasks the errors of their last attempts. */
+export async function withErrors(
+  ayder: Client,
+  set: string,
+  tasks: readonly ListedTask[],
+  signal?: AbortSignal,
+): Promise<ListedTask[]> {
+  const keys = tasks.filter(isRetrying).map(errorKeyOf);
+  const errors = await startsOf(ayder, set, keys, ERROR_BYTES, signal);
+  return tasks.map((task) =>
+    isRetrying(task) ? { ...task, error: errors.get(errorKeyOf(task)) } : task,
+  );
 }

@@ -4,7 +4,7 @@ import { AyderError, unless } from "../errors.ts";
 import { groupPathOf, queryOf } from "../paths.ts";
 import { type Client, GROUP, type Priority } from "../tasks/record.ts";
 import { pause } from "../waiting.ts";
-import { type ListedTask, listedOf, type WireJob, withOutcomes } from "./listed.ts";
+import { type ListedTask, listedOf, type WireJob, withErrors, withOutcomes } from "./listed.ts";
 
 /** The lists of a set, with the state of their jobs. */
 export const TABS = {
@@ -132,7 +132,8 @@ export async function* searchTasks(
     const tasks = step.items
       .map((job) => listedOf(TABS[tab], job))
       .filter(({ id }) => (filter.id ?? id) === id);
-    const items = tab === "finished" ? await withOutcomes(ayder, set, tasks, filter.signal) : tasks;
+    const complete = tab === "finished" ? withOutcomes : withErrors;
+    const items = await complete(ayder, set, tasks, filter.signal);
     yield { ...step, items };
     room -= items.length;
     if (room === 0) return;

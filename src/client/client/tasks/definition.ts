@@ -4,6 +4,7 @@ import type { Job, Verdict } from "../job.ts";
 import { contentOf } from "../messages.ts";
 import { checkMs, optionCheck, refuse } from "../options.ts";
 import type { Transaction } from "../transaction.ts";
+import type { LastAttempt } from "./record.ts";
 
 /** The job of a task. */
 export type TaskJob = Job & {
@@ -39,6 +40,8 @@ export interface TaskOptions<Args = never> {
   readonly expiresMs?: number | undefined;
   /** For how long the result is stored. Default: it is not. */
   readonly resultTtlMs?: number | undefined;
+  /** For how long its progress is kept after each report. Default: a day. */
+  readonly progressTtlMs?: number | undefined;
   /** Runs when the task is dead, also after crashes. It is tried five times. */
   readonly onDead?: ((args: Args, death: Death, txn: Transaction) => unknown) | undefined;
 }
@@ -51,6 +54,7 @@ export interface Definition extends TaskOptions<object> {
 
 /** The queue allows 1,000, and a crash may add one. */
 const ATTEMPTS_MAX = 998;
+const ATTEMPTS_HEADER = "task-attempts";
 const HOUR_MS = 3_600_000;
 
 const checkTask = optionCheck<TaskOptions>("tasks.define", {
@@ -59,6 +63,7 @@ const checkTask = optionCheck<TaskOptions>("tasks.define", {
   timeoutMs: 1,
   expiresMs: 1,
   resultTtlMs: 1,
+  progressTtlMs: 1,
   onDead: 1,
 });
 
@@ -68,27 +73,46 @@ export function definitionOf(
   options: TaskOptions,
 ): Definition {
   checkTask(options, refuse);
-  const { attempts = 5, resultTtlMs } = options;
+  const { attempts = 5 } = options;
   if (typeof handler !== "function")
     throw new TypeError("The handler of a task must be a function");
+  checkAttempts(attempts);
+  for (const name of ["backoffMs", "timeoutMs", "expiresMs"] as const) checkMs(name, options[name]);
+  for (const name of ["resultTtlMs", "progressTtlMs"] as const) {
+    const ms = options[name];
+    if (ms !== undefined && !(Number.isSafeInteger(ms) && ms > 0))
+      throw new TypeError(`${name} must be a whole number of milliseconds, at least 1`);
+  }
+  return { ...options, handler, attempts } as Definition;
+}
+
+function checkAttempts(attempts: number): void {
   if (!Number.isInteger(attempts) || attempts < 1 || attempts > ATTEMPTS_MAX)
     throw new TypeError(`attempts must be a whole number from 1 to ${ATTEMPTS_MAX}`);
-  for (const name of ["backoffMs", "timeoutMs", "expiresMs"] as const) checkMs(name, options[name]);
-  if (resultTtlMs !== undefined && !(Number.isSafeInteger(resultTtlMs) && resultTtlMs > 0))
-    throw new TypeError("resultTtlMs must be a whole number of milliseconds, at least 1");
-  return { ...options, handler, attempts } as Definition;
+}
+
+/** The header by which a send chooses its attempts. */
+export function attemptsHeader(attempts: number): Record<string, string> {
+  checkAttempts(attempts);
+  return { [ATTEMPTS_HEADER]: `${attempts}` };
+}
+
+/** Those that its sender has chosen, or else the task's. */
+export function attemptsOf({ attempts }: Definition, { headers }: Job): number {
+  const chosen = headers[ATTEMPTS_HEADER];
+  if (chosen === undefined || !/^\d{1,16}$/.test(chosen)) return attempts;
+  return Math.min(Number(chosen) || attempts, ATTEMPTS_MAX);
 }
 
 /** Spreads the jobs that have failed together. */
 export const jittered = (ms: number): number => Math.ceil(ms * (1 - Math.random() / 2));
 
 /** What becomes of a failed attempt: the next after the task's own pause, or its death. */
-export function afterFailure(
-  { attempts, backoffMs = 1000 }: Definition,
-  { attempt }: Job,
-  verdict: Verdict,
-): Verdict {
-  if (attempt >= attempts) return { ...verdict, kind: "reject", delayMs: undefined };
+export function afterFailure(definition: Definition, job: Job, verdict: Verdict): Verdict {
+  const { backoffMs = 1000 } = definition;
+  const { attempt } = job;
+  if (attempt >= attemptsOf(definition, job))
+    return { ...verdict, kind: "reject", delayMs: undefined };
   const pauseMs = Math.min(
     backoffMs * 2 ** (attempt - 1),
     Math.max(backoffMs, HOUR_MS),
@@ -98,9 +122,10 @@ export function afterFailure(
 }
 
 /** Why a task is dead before its handler runs; undefined if it is not. */
-export function refusalOf({ attempts, expiresMs }: Definition, job: Job): string | undefined {
+export function refusalOf(definition: Definition, job: Job): string | undefined {
+  const { expiresMs } = definition;
   // The crash may have been another job's, so the task gets one more attempt.
-  if (job.attempt > attempts + 1)
+  if (job.attempt > attemptsOf(definition, job) + 1)
     return `Its worker crashed or lost it in ${job.attempt - 1} attempts`;
   if (expiresMs === undefined || job.isRedriven) return undefined;
   const { "delay-ms": delayMs, "not-before-ms": atMs } = job.headers;
@@ -113,8 +138,9 @@ export function refusalOf({ attempts, expiresMs }: Definition, job: Job): string
 }
 
 /** The stored form of a result. Throws `TypeError` if JSON cannot hold it. */
-export function outcomeText(result: unknown): string {
+export function outcomeText(result: unknown, attempt?: LastAttempt): string {
   if (typeof result === "function" || (typeof result === "number" && !Number.isFinite(result)))
     throw new TypeError(`JSON cannot hold ${typeof result === "number" ? result : "a function"}`);
-  return contentOf({ result: result ?? null }) as string;
+  // The result comes last, so that its exact text can be cut out.
+  return contentOf({ ...attempt, result: result ?? null }) as string;
 }

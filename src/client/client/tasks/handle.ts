@@ -1,5 +1,6 @@
 // What the sender of a task can learn of it, and do to it.
 
+import { cancelAt } from "../board/cancel.ts";
 import type { CallOptions } from "../cluster.ts";
 import { AyderError, isTransient } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
@@ -16,7 +17,7 @@ import {
   stemOf,
   type TaskState,
 } from "./record.ts";
-import { cancelAt, type Shared } from "./steering.ts";
+import type { Shared } from "./steering.ts";
 
 // The declarations of users' libraries name this type by this file.
 export type { TaskState };

@@ -46,17 +46,26 @@ export interface Place {
 }
 
 /** How a task has ended. */
-export type Outcome =
-  | { readonly result: unknown; readonly error?: undefined }
-  | {
-      readonly error: {
-        readonly code: "task_failed" | "cancelled" | "result_unavailable";
-        readonly message: string;
-      };
-      /** The lowest offset that a cancellation has taken, and whether that send had begun. */
-      readonly from?: number;
-      readonly begun?: boolean;
-    };
+export type Outcome = Partial<LastAttempt> &
+  (
+    | { readonly result: unknown; readonly error?: undefined }
+    | {
+        readonly error: {
+          readonly code: "task_failed" | "cancelled" | "result_unavailable";
+          readonly message: string;
+        };
+        /** The lowest offset that a cancellation has taken, and whether that send had begun. */
+        readonly from?: number;
+        readonly begun?: boolean;
+      }
+  );
+
+/** What an outcome says of the attempt that has led to it. Workers before 0.8.0 store none of it. */
+export interface LastAttempt {
+  readonly started_ms: number;
+  readonly ended_ms: number;
+  readonly attempts: number;
+}
 
 /** `ended`: it is over, and no outcome is stored. */
 export type TaskState = "waiting" | "running" | "done" | "failed" | "cancelled" | "ended";
@@ -148,6 +157,10 @@ export const stemOf = ({ priority, partition, name, id = "" }: Place): string =>
 /** The key of an outcome (`r`) or a progress (`p`) within its namespace. Keys of one stem sort by offset. */
 export const keyOf = (kind: "r" | "p", place: Place): string =>
   `${kind}/${stemOf(place)}${`${place.offset}`.padStart(OFFSET_DIGITS, "0")}`;
+
+/** The key of the last error of an unfinished task. Sends of one id share it, since one can replace the other. */
+export const errorKeyOf = (place: Place): string =>
+  `e/${stemOf(place)}${place.id === undefined ? place.offset : ""}`;
 
 /** The reverse of `${set}/${stemOf(place)}${place.offset}`. */
 export function placeIn(set: string, text: string): Place {

@@ -1,12 +1,27 @@
 // Runs tasks, and the `onDead` of their dead letters, as the jobs of one worker.
 
 import { AyderError, isKeysFull } from "../errors.ts";
-import { type Job, reasonOf, type Verdict } from "../job.ts";
+import { holdOf, type Job, reasonOf, type Verdict } from "../job.ts";
 import type { Transaction } from "../transaction.ts";
 import type { JobHandler, Policy, Store } from "../work-options.ts";
-import { afterFailure, type Definition, jittered, outcomeText, refusalOf } from "./definition.ts";
+import {
+  afterFailure,
+  attemptsOf,
+  type Definition,
+  jittered,
+  outcomeText,
+  refusalOf,
+} from "./definition.ts";
 import { around, type TaskHook, type TaskRun } from "./hooks.ts";
-import { DAY_MS, keyOf, NO_TASK, type Place, type Priority, taskIn } from "./record.ts";
+import {
+  DAY_MS,
+  keyOf,
+  type LastAttempt,
+  NO_TASK,
+  type Place,
+  type Priority,
+  taskIn,
+} from "./record.ts";
 import type { Shared } from "./steering.ts";
 import { warnOfRounding } from "./warnings.ts";
 
@@ -75,7 +90,9 @@ export class Runner implements Omit<Policy, "prepare"> {
 
   isLast(job: Job): boolean | undefined {
     if (this.isIsolated) return false;
-    return this.#isLetter(job) ? undefined : job.attempt - 1 === this.#definitionOf(job)?.attempts;
+    if (this.#isLetter(job)) return undefined;
+    const definition = this.#definitionOf(job);
+    return definition !== undefined && job.attempt - 1 === attemptsOf(definition, job);
   }
 
   afterFailure(job: Job, verdict: Verdict): Verdict {
@@ -102,11 +119,11 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (elsewhere !== undefined) return void (await elsewhere(job, txn));
     warnOfRounding(name, task.json, ayder.cluster.warn);
     // An earlier attempt may have stored an error, which no longer holds.
-    if (job.isRedriven || job.hasExpired || job.attempt > definition.attempts)
+    if (job.isRedriven || job.hasExpired || job.attempt > attemptsOf(definition, job))
       await ayder.keys
         .delete(this.#outcomeKey(place))
         .catch((error: unknown) => this.#parts.report(error, job));
-    const progress = this.#progressOf(job, place);
+    const progress = this.#progressOf(job, place, definition.progressTtlMs);
     const handle = () => definition.handler(args, taskJob, txn);
     const taskJob = Object.assign(job, { id, progress });
     const result = await (hooks.length === 0
@@ -115,10 +132,10 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (kept === undefined || job.isDecided) return;
     const { key } = kept;
     try {
-      txn.put(key, outcomeText(result), { ttlMs });
+      txn.put(key, outcomeText(result, attemptOf(job)), { ttlMs });
     } catch (error) {
       this.#parts.report(error, job);
-      txn.put(key, unavailable(error), { ttlMs });
+      txn.put(key, unavailable(job, error), { ttlMs });
     }
   };
 
@@ -128,24 +145,35 @@ export class Runner implements Omit<Policy, "prepare"> {
     const refusal = result && (await refusalBy(store));
     if (result === undefined || refusal === undefined) return result ? undefined : store();
     this.#parts.report(refusal, job);
-    txn.put(result.key, unavailable(refusal), { ttlMs: result.ttlMs });
+    txn.put(result.key, unavailable(job, refusal), { ttlMs: result.ttlMs });
     if (!isKeysFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
     txn.forget(result.key);
     return store();
   }
 
   beforeSettle(job: Job, verdict: Verdict): Promise<void> | undefined {
-    return verdict.kind === "reject" ? this.#storeError(job, verdict) : undefined;
+    const { kind } = verdict;
+    if (kind === "release" || (kind === "ack" && !followsFailure(job))) return undefined;
+    const task = taskIn(job);
+    if (typeof task === "string" || this.#isLetter(job)) return undefined;
+    return this.#record(job, this.#placeOf(job, task), verdict);
   }
 
-  /** Stores the error first, so that a handle never finds a dead task without one. */
-  async #storeError(job: Job, { trace, reason = "" }: Verdict): Promise<void> {
-    const task = taskIn(job);
-    if (typeof task === "string" || this.#isLetter(job)) return;
-    const error = { code: "task_failed", message: trace ?? reason } as const;
+  /** Keeps the error of an attempt until the task ends. */
+  async #record(job: Job, place: Place, verdict: Verdict): Promise<void> {
+    const { results } = this.#parts;
+    const { kind, reason = "", trace = reason, delayMs = 0 } = verdict;
+    if (kind === "retry") return results.noteError(place, trace, delayMs + DAY_MS);
+    if (kind === "reject") await this.#storeDeath(job, place, trace);
+    if (followsFailure(job)) await results.forgetError(place);
+  }
+
+  /** Precedes the rejection, so that a handle never finds a dead task without its error. */
+  async #storeDeath(job: Job, place: Place, message: string): Promise<void> {
+    const error = { code: "task_failed", message } as const;
     const ttlMs = Math.max(DAY_MS, this.#definitionOf(job)?.resultTtlMs ?? 0);
     await this.#parts.results
-      .put("r", this.#placeOf(job, task), { error }, ttlMs, false)
+      .put("r", place, { error, ...attemptOf(job) }, ttlMs, false)
       .catch((refusal: unknown) => this.#parts.report(refusal, job));
   }
 
@@ -188,7 +216,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     return true;
   }
 
-  #progressOf(job: Job, place: Place): (value: unknown) => void {
+  #progressOf(job: Job, place: Place, ttlMs = DAY_MS): (value: unknown) => void {
     const { results, report } = this.#parts;
     let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
     const write = (): void => {
@@ -196,7 +224,7 @@ export class Runner implements Omit<Policy, "prepare"> {
       isBusy = next !== undefined;
       if (next === undefined) return;
       void results
-        .put("p", place, next, DAY_MS, true)
+        .put("p", place, next, ttlMs, true)
         .catch((error: unknown) => report(error, job))
         .finally(() => setTimeout(write, PROGRESS_MS));
       next = undefined;
@@ -208,11 +236,23 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 }
 
-const unavailable = (error: unknown): object => ({
+/** Whether an earlier attempt, or a send that it has replaced, may have stored its error. */
+const followsFailure = (job: Job): boolean =>
+  job.attempt > 1 || "replaces_failed" in holdOf(job).wire;
+
+function attemptOf(job: Job): LastAttempt {
+  const { arrivedMs, beganMs = arrivedMs } = holdOf(job);
+  const endedMs = Date.now();
+  const startedMs = endedMs - Math.round(performance.now() - beganMs);
+  return { started_ms: startedMs, ended_ms: endedMs, attempts: job.attempt };
+}
+
+const unavailable = (job: Job, error: unknown): object => ({
   error: {
     code: "result_unavailable",
     message: `The result could not be stored: ${reasonOf(error)}`,
   },
+  ...attemptOf(job),
 });
 
 /** Resolves to a refusal that the result may have caused. Rejects for any other. */

@@ -1,5 +1,9 @@
 // Named tasks on three work queues, one for each priority. The node knows nothing of them.
 
+import * as board from "../board/api.ts";
+import { cancelId } from "../board/cancel.ts";
+import { emptySet } from "../board/empty.ts";
+import type { Tab } from "../board/search.ts";
 import type { Limits } from "../cluster.ts";
 import { unless } from "../errors.ts";
 import { checkMs, optionCheck, refuse } from "../options.ts";
@@ -12,7 +16,13 @@ import {
   WRITE_OPTIONS,
   type WriteOptions,
 } from "../transaction.ts";
-import { type Definition, definitionOf, type TaskHandler, type TaskOptions } from "./definition.ts";
+import {
+  attemptsHeader,
+  type Definition,
+  definitionOf,
+  type TaskHandler,
+  type TaskOptions,
+} from "./definition.ts";
 import { FOR_COMMAND } from "./elsewhere.ts";
 import { Handle, type TaskHandle } from "./handle.ts";
 import { around, type TaskHook, type TaskRun, type TaskSend } from "./hooks.ts";
@@ -22,6 +32,7 @@ import {
   checkName,
   GROUP,
   idOf,
+  PRIORITIES,
   type Priority,
   placeIn,
   recordOf,
@@ -34,16 +45,7 @@ import {
 import { Results } from "./results.ts";
 import { type CommandPort, portOf, type TaskWorker, type TaskWorkOptions } from "./serving.ts";
 import { setUp, setUpOnce } from "./setup.ts";
-import {
-  cancelId,
-  countsOf,
-  eachTopic,
-  emptySet,
-  retryDead,
-  type Shared,
-  stateOfId,
-  type TaskCounts,
-} from "./steering.ts";
+import { countsOf, eachTopic, type Shared, stateOfId, type TaskCounts } from "./steering.ts";
 import { delayCheck, warnOfNonFinite } from "./warnings.ts";
 
 /** How a set of tasks works. */
@@ -58,6 +60,8 @@ export interface SendOptions extends WriteOptions {
   readonly id?: TaskId | undefined;
   /** Default: `normal`. */
   readonly priority?: Priority | undefined;
+  /** In place of those of the task's definition. */
+  readonly attempts?: number | undefined;
   readonly delayMs?: number | undefined;
   /** It does not run before this time. A number is in milliseconds since 1970. */
   readonly at?: Date | number | undefined;
@@ -79,7 +83,7 @@ export type { TaskWorker, TaskWorkOptions };
 // biome-ignore lint/suspicious/noExplicitAny: a handler without annotations may take any argument apart.
 type Untyped = Record<string, any>;
 type Recurrence = Pick<ScheduleSettings, "cron" | "timeZone" | "everyMs" | "until" | "missed">;
-type Prioritized = Pick<SendOptions, "priority">;
+type Prioritized = Pick<SendOptions, "priority" | "attempts">;
 /** A task without arguments needs none. */
 type Given<Args, Options> = [object] extends [Args]
   ? [args?: Args, options?: Options]
@@ -99,20 +103,25 @@ export interface Task<Args = object, Result = unknown> {
   state(id: TaskId): Promise<TaskState>;
   /** Sends the task again and again, with this id. The same call again changes nothing. */
   schedule(id: TaskId, when: Recurrence, ...given: Given<Args, Prioritized>): Promise<void>;
-  /** Ends a schedule or a debounce. Resolves to whether there was one. */
-  unschedule(id: TaskId, options?: Prioritized): Promise<boolean>;
+  /** Ends a schedule or a debounce, by default in all priorities. Resolves to whether there was one. */
+  unschedule(id: TaskId, options?: Pick<SendOptions, "priority">): Promise<boolean>;
 }
 
 type TaskRecord = ReturnType<typeof recordOf>;
-type Sending = Omit<TaskSend, "headers" | "args"> & { readonly args: object | undefined };
+type Sending = Omit<TaskSend, "headers" | "args"> &
+  Pick<SendOptions, "attempts"> & { readonly args: object | undefined };
 
 const NO_TASKS: TaskCounts = { waiting: 0, running: 0, scheduled: 0, dead: 0, isPaused: false };
+
+/** A token may cover only one priority, and the topic of another may be deleted. */
+const unlessOutOfReach = unless("forbidden", "topic_not_found");
 
 const checkTasks = optionCheck<TasksOptions>("tasks", { inline: 1 });
 const checkSend = optionCheck<SendOptions & Within>("send", {
   ...WRITE_OPTIONS,
   id: 1,
   priority: 1,
+  attempts: 1,
   delayMs: 1,
   at: 1,
   txn: 1,
@@ -185,8 +194,8 @@ export class Tasks {
     const sending = (
       id: TaskId,
       args?: object,
-      { priority = "normal" }: Prioritized = {},
-    ): Sending => ({ name, id: idOf<never>(id ?? ""), args, priority });
+      { priority = "normal", attempts }: Prioritized = {},
+    ): Sending => ({ name, id: idOf<never>(id ?? ""), args, priority, attempts });
     const task = {
       name,
       send: (args?: object, more?: SendOptions) => this.send(name, args, more),
@@ -204,9 +213,14 @@ export class Tasks {
         const send = sending(id, args, more);
         await this.#schedule("schedule", send, { ...when, ...this.#recordOf(send) });
       },
-      unschedule: async (id: TaskId, { priority = "normal" }: Prioritized = {}) => {
+      unschedule: async (id: TaskId, { priority }: Prioritized = {}) => {
         const timers = this.#inline ? [] : Object.values(timersOf(name, `${id}`));
-        const ending = timers.map((timer) => ayder.schedules.delete(`${set}.${priority}`, timer));
+        const ending = (priority === undefined ? PRIORITIES : [priority]).flatMap((one) =>
+          timers.map((timer) => {
+            const deleting = ayder.schedules.delete(`${set}.${one}`, timer);
+            return one === (priority ?? "normal") ? deleting : deleting.catch(unlessOutOfReach);
+          }),
+        );
         return (await Promise.all(ending)).includes(true);
       },
       cancel: (id: TaskId) => this.cancel(name, id),
@@ -215,9 +229,10 @@ export class Tasks {
     return task as unknown as Task<Args, Awaited<Result>>;
   }
 
-  #recordOf({ name, args, id, priority }: Sending): TaskRecord {
+  #recordOf({ name, args, id, priority, attempts }: Sending): TaskRecord {
     const record = recordOf(name, args, id, priority);
     warnOfNonFinite(name, args, record.value, this.#shared.ayder.cluster.warn);
+    if (attempts !== undefined) Object.assign(record.headers, attemptsHeader(attempts));
     return record;
   }
 
@@ -225,7 +240,8 @@ export class Tasks {
   #hooked<T>(given: Sending, write: (record: TaskRecord) => Promise<T>): Promise<T> {
     const record = this.#recordOf(given);
     if (this.#sendHooks.length === 0) return write(record);
-    const send = { ...given, args: given.args ?? {}, headers: {} };
+    const { name, id, args = {}, priority } = given;
+    const send = { name, id, args, priority, headers: {} };
     return around(this.#sendHooks, send, () =>
       write({ ...record, headers: { ...send.headers, ...record.headers } }),
     );
@@ -240,7 +256,14 @@ export class Tasks {
     if (this.#inline) return;
     const limits = ayder.cluster.limits();
     await this.#prepared(limits);
-    await ayder.schedules.put(`${set}.${priority}`, timersOf(name, id)[kind], settings, limits);
+    const timer = timersOf(name, id)[kind];
+    if (kind === "schedule") {
+      const txn = new Transaction(ayder.cluster.warn);
+      for (const other of PRIORITIES) txn.unschedule(`${set}.${other}`, timer);
+      txn.schedule(`${set}.${priority}`, timer, settings);
+      if (await store(ayder.cluster, txn, limits).catch(unlessOutOfReach)) return;
+    }
+    await ayder.schedules.put(`${set}.${priority}`, timer, settings, limits);
   }
 
   async #throttle(send: Sending, ms: number): Promise<boolean> {
@@ -252,7 +275,8 @@ export class Tasks {
         set,
       },
     ] = [send, this.#shared];
-    if (this.#inline) return Boolean(await this.send(name, args, { id, priority }));
+    if (this.#inline)
+      return Boolean(await this.send(name, args, { id, priority, attempts: send.attempts }));
     const [topic, delayMs] = [`${set}.${priority}`, Math.max(1, Math.ceil(ms))];
     return this.#hooked(send, async ({ value, ...record }) => {
       const key = throttleKeyOf(set, name, id);
@@ -283,7 +307,16 @@ export class Tasks {
   ): Promise<TaskHandle | undefined> {
     checkSend(options, refuse);
     const { ayder, set } = this.#shared;
-    const { id: givenId, priority = "normal", delayMs, at, txn, outbox, ...write } = options;
+    const {
+      id: givenId,
+      priority = "normal",
+      attempts,
+      delayMs,
+      at,
+      txn,
+      outbox,
+      ...write
+    } = options;
     const id = idOf<undefined>(givenId);
     // A missing connection must not send the task outside its transaction.
     if ((txn ?? outbox) === undefined && ("txn" in options || "outbox" in options))
@@ -292,7 +325,7 @@ export class Tasks {
       throw new TypeError("A send with txn or outbox takes no idempotencyKey, signal or timeoutMs");
     const [topic, time] = [`${set}.${priority}`, timeHeader(at, delayMs)];
     const limits = ayder.cluster.limits(write);
-    const handle = await this.#hooked({ name, id, args, priority }, async (record) => {
+    const handle = await this.#hooked({ name, id, args, priority, attempts }, async (record) => {
       const { value, key } = record;
       const parts = { key, headers: { ...record.headers, ...time }, delayMs };
       // It must be in the transaction when this call returns, awaited or not.
@@ -376,12 +409,44 @@ export class Tasks {
 
   /** Drops the waiting, delayed and debounced tasks, and resolves to their number. Schedules stay. */
   empty(): Promise<number> {
-    return this.#steer(0, emptySet);
+    return this.#steer(0, ({ ayder, set }) => emptySet(ayder, set));
   }
 
-  /** Runs the dead tasks again, and resolves to their number. */
-  retryDead(): Promise<number> {
-    return this.#steer(0, retryDead);
+  /** All that is known of a task; undefined if retention has deleted it. */
+  get(address: board.TaskAddress): Promise<board.TaskInfo | undefined> {
+    return this.#steer(undefined, (shared) => board.get(shared, address));
+  }
+
+  /** A page of the tasks in one state: dead and finished ones newest first, the others oldest first. */
+  list(state: Tab, options: board.TaskListOptions = {}): Promise<board.TaskPage> {
+    return this.#steer<board.TaskPage>({ tasks: [], after: undefined }, (shared) =>
+      board.list(shared, state, options),
+    );
+  }
+
+  /** How many tasks `list` has. Unlike `counts`, it reads them all. */
+  count(state: Tab, choice: board.TaskChoice = {}): Promise<number> {
+    return this.#steer(0, (shared) => board.count(shared, state, choice));
+  }
+
+  /** Runs one dead task again, or many; `{}` chooses all. Of many, those whose id has a later send stay dead. */
+  retry(which: board.TaskAddress | board.TaskRetryOptions): Promise<board.TasksRetried> {
+    return this.#steer({ retried: 0, superseded: 0 }, (shared) => board.retry(shared, which));
+  }
+
+  /** Like `retry({})`, but resolves to the number of tasks that run again, and warns of the others. */
+  async retryDead(): Promise<number> {
+    const { retried, superseded } = await this.retry({});
+    if (superseded > 0)
+      this.#shared.ayder.cluster.warn(
+        `${superseded} tasks of ${this.#shared.set} stay dead, because a later send of the same id may have replaced them: retry({ includeSuperseded: true }) runs them`,
+      );
+    return retried;
+  }
+
+  /** Discards one dead task for good, or many; `{}` chooses all. Resolves to their number. */
+  discardDead(which: board.TaskAddress | board.TaskChoice): Promise<number> {
+    return this.#steer(0, (shared) => board.discard(shared, which));
   }
 
   /** @param inline The answer in inline mode, where no task ever waits. */

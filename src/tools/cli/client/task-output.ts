@@ -70,7 +70,7 @@ export const printTasks = (session: Session, tasks: readonly ListedTask[]): void
       ATTEMPTS: (one) => one.attempts,
       TIME: (one) => whenOf(one.dueMs ?? one.timeMs),
       ARGUMENTS: (one) => start(one.args),
-      REASON: (one) => one.reason?.replace(/\r?\n.*/s, " …"),
+      REASON: (one) => (one.error ?? one.reason)?.replace(/\r?\n.*/s, " …"),
     },
   );
 
@@ -115,6 +115,8 @@ export function printDetail({ voice, isJson }: Session, task: TaskDetail): void 
     "Later send": later,
     Attempts: task.attempts,
     Sent: whenOf(task.sentMs),
+    Started: whenOf(task.startedMs),
+    Ended: whenOf(task.endedMs),
     Due: whenOf(task.dueMs),
     "Trace id": task.traceId,
     Arguments: task.args,

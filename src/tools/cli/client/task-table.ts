@@ -11,10 +11,10 @@ export const TASK_COMMAND = {
     "show prints the counts of a set. For one task it prints the arguments, the progress, and the result or the stack trace.",
     "jobs lists the tasks in one state. A finished task without a stored outcome is ended. With --causes it groups the dead ones by name and error.",
     "send takes the task's name and one JSON object, or - for standard input. It creates a set that is missing. With --wait it prints the result, and exits with 1 if there is none.",
-    "retry runs dead tasks again: one, those that the options choose, or all. Tasks that die meanwhile stay dead.",
+    "retry runs dead tasks again: one, those that the options choose, or all. Tasks that die meanwhile stay dead. Of many, so do those whose id has a later send.",
     "cancel takes one task. With --name and --id it takes all sends, debounces and schedules of that id.",
     "empty drops the waiting, delayed and debounced tasks. On a terminal it asks first. Later sends and recurring schedules stay.",
-    "--curl prints the requests to the queues, and none for timers and stored outcomes.",
+    "--curl prints the requests to the queues, and none for timers and stored outcomes. Its retry includes superseded tasks.",
   ].join("\n\n"),
   arguments: [
     {
@@ -83,6 +83,10 @@ export const TASK_COMMAND = {
       actions: ["send"],
       value: "TIME",
       needs: "wait",
+    },
+    "include-superseded": {
+      summary: "Also run dead tasks whose id has a later send, whose work they may undo.",
+      actions: ["retry"],
     },
     yes: { summary: "Do not ask.", actions: ["empty"] },
     ...CLIENT_OPTIONS,

@@ -18,7 +18,7 @@ import {
   refText,
   retriedText,
   retryCauses,
-  retryTasks,
+  retryTask,
   searchCauses,
   searchPath,
   searchTasks,
@@ -152,11 +152,7 @@ const show = (set: string, ref: TaskRef): Step => [
 
 async function causesOf(session: Session, set: string, filter: TaskFilter): Promise<Causes> {
   let last: Causes | undefined;
-  for await (last of searchCauses(session.connection.ayder, set, {
-    ...filter,
-    id: undefined,
-  } as TaskFilter))
-    tell(session, last);
+  for await (last of searchCauses(session.connection.ayder, set, filter)) tell(session, last);
   return last as Causes;
 }
 
@@ -196,7 +192,7 @@ function jobs(set: string, values: Values): Step {
   const run: Step[1] = async (session, filter) => {
     const { ayder } = session.connection;
     if (causes) {
-      const { items, all } = await causesOf(session, set, filter);
+      const { items, all } = await causesOf(session, set, { ...filter, id: undefined });
       const others = items.slice(0, limit).reduce((left, one) => left - one.count, all.count);
       printCauses(session, items.slice(0, limit));
       if (others > 0)
@@ -229,15 +225,16 @@ function printRetried(session: Session, retried: Retried): void {
 function retryMany(set: string, values: Values): Step {
   const run: Step[1] = async (session, filter) => {
     const [{ ayder }, { voice }] = [session.connection, session];
-    if (filter.id === undefined) {
-      const { all } = await causesOf(session, set, filter);
-      const onCount = (count: number): void => voice.progress(`${count} of ${all.count} sent back`);
-      return printRetried(session, await retryCauses(ayder, set, all, onCount));
-    }
-    const steps = await Array.fromAsync(searchTasks(ayder, set, "dead", filter, Infinity));
-    const letters = steps.flatMap(({ items }) => items.flatMap((one) => one.letter ?? []));
-    // Sends of one id run in their order.
-    printRetried(session, await retryTasks(ayder, set, letters.reverse()));
+    const { all } = await causesOf(session, set, filter);
+    const retried = await retryCauses(ayder, set, all, {
+      includeSuperseded: values["include-superseded"],
+      onCount: (count) => voice.progress(`${count} of ${all.count} sent back`),
+    });
+    printRetried(session, retried);
+    if (retried.superseded > 0)
+      voice.complain(
+        `To run the ${tasksText(retried.superseded)} left dead too, add --include-superseded`,
+      );
   };
   const { name, id, cause, priority } = values;
   if (id !== undefined && name === undefined) throw usage("--id needs --name");
@@ -274,7 +271,7 @@ function steerOne(action: string, set: string, ref: TaskRef): Step {
           ? `This token sees no dead task ${refText(ref)}: give it write on ${set}.*`
           : `The task ${refText(ref)} is not dead: its state is ${found.state}`,
       );
-    printRetried(session, await retryTasks(ayder, set, [found.letter]));
+    printRetried(session, await retryTask(ayder, set, found.letter));
   };
   return [{ method: "POST", path: `${queuePath(set, priority)}/${verb}`, body }, run];
 }

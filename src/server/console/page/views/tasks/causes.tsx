@@ -17,7 +17,7 @@ import { timeOf } from "../queues/jobs.tsx";
 import { nameOf, taskHref } from "./cells.tsx";
 import type { ListProps } from "./lists.tsx";
 import { reachOf, useSearch } from "./searching.ts";
-import { RetryMany } from "./verbs.tsx";
+import { Discard, RetryMany } from "./verbs.tsx";
 
 const FIRST_ROWS = 8;
 
@@ -47,7 +47,12 @@ const columnsOf = (set: string): Column<Cause>[] => [
   {
     label: "Actions",
     kind: "actions",
-    cell: (one) => <RetryMany set={set} tasks={one} label="Run again" />,
+    cell: (one) => (
+      <span class="verbs">
+        <RetryMany set={set} tasks={one} label="Run again" />
+        <Discard set={set} tasks={one} priority={one.priority} label="Discard" />
+      </span>
+    ),
   },
 ];
 
@@ -76,7 +81,10 @@ export function CauseList({ facts, filter }: ListProps): VNode | null {
         </button>
       )}
       {isWhole && data.items.length > 1 && (
-        <RetryMany set={set} tasks={data.all} label="Run all again" />
+        <>
+          <RetryMany set={set} tasks={data.all} label="Run all again" />
+          <Discard set={set} tasks={data.all} priority={data.all.priority} label="Discard all" />
+        </>
       )}
     </>
   );

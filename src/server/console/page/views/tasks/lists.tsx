@@ -104,19 +104,34 @@ function Paged<T>({
   );
 }
 
-const cut = (text: string | undefined, more = ""): VNode => (
-  <span class={`key ${more}`} title={text}>
+const cut = (text: string | undefined): VNode => (
+  <span class="key" title={text}>
     {text}
   </span>
 );
 
-const sendColumns = (isIdMinor: boolean): Column<ListedTask | ListedTimer>[] => [
-  { label: "Id", isMinor: isIdMinor, cell: ({ id }) => cut(id) },
+/** Below the arguments, so that both have the width of the table. */
+function Why({ task: { state, error, reason = "" } }: { readonly task: ListedTask }): VNode | null {
+  const text = state === "dead" ? reason : (error?.split("\n")[0] ?? WAITS[reason]);
+  return text ? (
+    <div class="why quiet" title={text}>
+      {text.slice(0, 300)}
+    </div>
+  ) : null;
+}
+
+const sendColumns = (isDead: boolean): Column<ListedTask | ListedTimer>[] => [
+  { label: "Id", isMinor: isDead, cell: ({ id }) => cut(id) },
   {
-    label: "Arguments",
+    label: isDead ? "Arguments and error" : "Arguments",
     kind: "wide",
-    isMinor: true,
-    cell: ({ args }) => <Preview bytes={encoded(args)} />,
+    isMinor: !isDead,
+    cell: (task) => (
+      <>
+        <Preview bytes={encoded(task.args)} />
+        {"state" in task && <Why task={task} />}
+      </>
+    ),
   },
   { label: "Priority", isMinor: true, cell: ({ priority }) => priority },
 ];
@@ -133,11 +148,6 @@ function columnsOf(set: string, tab: Tab): Column<ListedTask>[] {
       ),
     },
     ...sendColumns(isDead),
-    isDead && {
-      label: "Error",
-      cell: ({ reason }) => cut(reason?.slice(0, 300), "reason"),
-    },
-    isDelayed && { label: "Reason", isMinor: true, cell: ({ reason = "" }) => WAITS[reason] },
     tab !== "finished" &&
       !isDead && {
         label: "Attempts",

@@ -20,7 +20,7 @@ import { Card, Page, Shown } from "../../parts/layout.tsx";
 import { ValueView } from "../../parts/value.tsx";
 import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
 import { reachOf, useSearch } from "./searching.ts";
-import { Steer } from "./verbs.tsx";
+import { Discard, Steer } from "./verbs.tsx";
 
 interface Props {
   readonly set: string;
@@ -78,8 +78,12 @@ function Facts({ set, task }: Props): VNode {
   const facts: [string, ComponentChildren][] = Object.entries({
     Id: id,
     Priority: priority,
-    Attempts: task.attempts?.toString() ?? <span class="quiet">not kept after the end</span>,
+    Attempts: task.attempts?.toString() ?? (
+      <span class="quiet">kept only with a stored outcome</span>
+    ),
     Sent: when(task.sentMs),
+    Started: when(task.startedMs),
+    Ended: state !== "dead" && when(task.endedMs),
     Died: state === "dead" && when(task.timeMs),
     Waits: state === "scheduled" && WAITS[task.reason ?? ""],
     Due: when(task.dueMs),
@@ -108,6 +112,11 @@ function Facts({ set, task }: Props): VNode {
       </div>
     </Card>
   );
+}
+
+function errorTitleOf({ state }: TaskDetail): string {
+  if (state === "dead" || state === "failed") return "Stack trace";
+  return FINISHED.includes(state) ? "Outcome" : "Last error";
 }
 
 function noteOf({ state, isPartial }: TaskDetail): string | false {
@@ -146,6 +155,9 @@ export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }
         task && (
           <>
             <Steer set={set} task={task} />
+            {task.letter && (
+              <Discard set={set} tasks={task.letter} priority={task.priority} label="Discard" />
+            )}
             {task.name && <Copy set={set} task={task} />}
           </>
         )
@@ -158,11 +170,7 @@ export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }
           ) : (
             <>
               {task.error && (
-                <Card
-                  title={
-                    task.state === "dead" || task.state === "failed" ? "Stack trace" : "Outcome"
-                  }
-                >
+                <Card title={errorTitleOf(task)}>
                   <div class="value">
                     <pre class="wrapped">{task.error}</pre>
                   </div>

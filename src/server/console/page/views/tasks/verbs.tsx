@@ -5,14 +5,16 @@ import { useContext, useRef, useState } from "preact/hooks";
 import {
   type Causes,
   cancelTask,
+  discardDead,
   GROUP,
   type ListedTask,
   PRIORITIES,
+  type Priority,
   planEmptying,
   refText,
   retriedText,
   retryCauses,
-  retryTasks,
+  retryTask,
   type SetFacts,
 } from "../../../../../client/client/board/mod.ts";
 import { counted, whole } from "../../format.ts";
@@ -99,7 +101,7 @@ export function Steer({
 }): VNode | null {
   const { letter, priority, state } = task;
   if (letter !== undefined) {
-    const run = () => retryTasks(ayder, set, [letter]).then(retriedText);
+    const run = () => retryTask(ayder, set, letter).then(retriedText);
     return <Verb label="Run again" set={set} parts={[priority, "dead"]} plan={() => ({ run })} />;
   }
   if (!["waiting", "running", "scheduled"].includes(state)) return null;
@@ -124,6 +126,41 @@ export function Steer({
   );
 }
 
+const deadText = ({ name, cause, count }: Causes["all"]): string =>
+  `${counted(count, "dead task")}${name ? ` named ${named(name)}` : ""}${cause ? ` with the cause ${named(cause)}` : ""}`;
+
+interface DiscardProps {
+  readonly set: string;
+  readonly tasks: Causes["all"] | NonNullable<ListedTask["letter"]>;
+  readonly priority: Priority | undefined;
+  readonly label: string;
+}
+
+/** Discards one dead task, or those that a search has counted. */
+export function Discard({ set, tasks, priority, label }: DiscardProps): VNode {
+  const onCount = (done: number): void =>
+    tell(`${whole(done)} are discarded so far. Keep this page open.`);
+  const plan = (): Planned => ({
+    warning:
+      "count" in tasks
+        ? `This discards ${deadText(tasks)} for good. Tasks that have died since this count stay.`
+        : "This discards 1 dead task for good.",
+    run: async () =>
+      `${counted(await discardDead(ayder, set, tasks, onCount), "task is", "tasks are")} discarded`,
+  });
+  const parts = [...(priority ? [priority] : PRIORITIES), "dead"];
+  return (
+    <Verb
+      label={label}
+      confirmation="Discard for good"
+      look="danger"
+      set={set}
+      parts={parts}
+      plan={plan}
+    />
+  );
+}
+
 /** Runs the dead tasks again that a search has counted. */
 export function RetryMany({
   set,
@@ -134,13 +171,12 @@ export function RetryMany({
   readonly tasks: Causes["all"];
   readonly label: string;
 }): VNode {
-  const { name, cause, count, priority } = tasks;
-  const which = `${name ? ` named ${named(name)}` : ""}${cause ? ` with the cause ${named(cause)}` : ""}`;
+  const { count, priority } = tasks;
   const onCount = (done: number): void =>
     tell(`${whole(done)} of ${whole(count)} are back so far. Keep this page open.`);
   const plan = (): Planned => ({
-    warning: `This runs ${counted(count, "dead task")}${which} again, from the first attempt. Tasks that have died since this count stay dead.`,
-    run: () => retryCauses(ayder, set, tasks, onCount).then(retriedText),
+    warning: `This runs ${deadText(tasks)} again, from the first attempt. Tasks that have died since this count stay dead. So do those whose id has a later send: run them one by one.`,
+    run: () => retryCauses(ayder, set, tasks, { onCount }).then(retriedText),
   });
   const parts = [...(priority ? [priority] : PRIORITIES), "dead"];
   return (

@@ -1,0 +1,162 @@
+// Runs dead tasks again, or discards them. Each action takes only what was shown: one letter, or those up to the last one counted.
+
+import { needing } from "../errors.ts";
+import { type Client, GROUP } from "../tasks/record.ts";
+import type { Counted } from "./causes.ts";
+import { DeadSends } from "./dead-sends.ts";
+import type { Letter } from "./listed.ts";
+
+/** The most letters of one request. */
+const STEP = 1000;
+
+/** Gets the number of tasks that an action has taken so far. */
+export type OnCount = (count: number) => void;
+
+/** What retries have done. */
+export interface Retried {
+  redriven: number;
+  /** Tasks that have a new address, because their records were deleted. */
+  copied: number;
+  /** Letters that are damaged, or whose queue the token may not change. */
+  skipped: number;
+  /** Tasks that stay dead, because their id has a later send, or may have had one. */
+  superseded: number;
+  /** False after a lost reply, whose tasks are back too but not counted. */
+  exact: boolean;
+}
+
+/** How many tasks are run again. */
+export interface RetryOptions {
+  /** Also runs tasks whose id has a later send, and so may undo its work. */
+  readonly includeSuperseded?: boolean | undefined;
+  readonly onCount?: OnCount;
+}
+
+/** Some letters in a row. */
+interface Range {
+  readonly partition: number;
+  readonly first: number;
+  readonly last: number;
+}
+
+const noRetries = (): Retried => ({
+  redriven: 0,
+  copied: 0,
+  skipped: 0,
+  superseded: 0,
+  exact: true,
+});
+
+const callOf = (verb: "redrive" | "discard-dead", set: string, which: object) => ({
+  path: `/broker/${verb}`,
+  body: { from: `${set}.dead`, group: GROUP, limit: STEP, ...which },
+  headers: { "ayder-forward": "1" },
+  isRepeatable: true,
+});
+
+function* rangesOf({ letters }: Counted): Generator<Range> {
+  for (const [partition, [oldest, newest]] of letters)
+    for (let first = oldest; first <= newest; first += STEP)
+      yield { partition, first, last: Math.min(newest, first + STEP - 1) };
+}
+
+/** The fields of a request that choose the counted tasks within a range. */
+function chosenIn(set: string, counted: Counted, { partition, first, last }: Range): object {
+  const { name, id, cause, priority, letters } = counted;
+  return {
+    ...(name !== undefined && { header: "task", header_value: name }),
+    key: id && `${name}/${id}`,
+    cause,
+    topic: priority && `${set}.${priority}`,
+    partition,
+    // The first request begins at the oldest letter, so that the node can free its marks of earlier redrives.
+    offset: first === letters.get(partition)?.[0] ? undefined : first,
+    last_offset: last,
+  };
+}
+
+/** Adds one redrive to `sum`. */
+async function redrive(
+  { cluster }: Client,
+  set: string,
+  which: object,
+  sum: Retried,
+): Promise<Retried> {
+  const call = callOf("redrive", set, which);
+  // Even a refusal can follow some of the work, if the leader has changed in its middle.
+  const reply = await cluster.json<Retried>({ ...call, attemptsMax: 1 }).catch(() => {
+    sum.exact = false;
+    return cluster.json<Retried>(call);
+  });
+  for (const name of ["redriven", "copied", "skipped"] as const) sum[name] += reply[name];
+  return sum;
+}
+
+/** What a person is told of retries. */
+export function retriedText({ redriven, copied, skipped, superseded, exact }: Retried): string {
+  if (exact && redriven + skipped + superseded === 0) return "Nothing was left to run again";
+  const tasks = `${redriven.toLocaleString("en-US")} ${redriven === 1 ? "task is" : "tasks are"}`;
+  return [
+    `${exact ? "" : "A request was repeated, so at least "}${tasks} back in the queue`,
+    ...(copied > 0 ? [`${copied} under a new address`] : []),
+    ...(skipped > 0 ? [`${skipped} skipped`] : []),
+    ...(superseded > 0
+      ? [`${superseded} left dead, because a later send of the same id may have replaced them`]
+      : []),
+  ].join("; ");
+}
+
+/** Runs the task of one letter again. */
+export const retryTask = (ayder: Client, set: string, letter: Letter): Promise<Retried> =>
+  redrive(ayder, set, letter, noRetries());
+
+/** Runs the tasks again that a search has counted. One that dies again has a later letter, and stays dead. */
+export async function retryCauses(
+  ayder: Client,
+  set: string,
+  counted: Counted,
+  { includeSuperseded, onCount }: RetryOptions = {},
+): Promise<Retried> {
+  const sum = noRetries();
+  const sends = includeSuperseded ? undefined : await DeadSends.read(ayder, set, counted);
+  for (const { partition, first, last } of rangesOf(counted)) {
+    const isLeft = (offset: number): boolean => sends?.isSuperseded({ partition, offset }) === true;
+    for (let next = first; next <= last; ) {
+      await sends?.catchUp();
+      for (; next <= last && isLeft(next); next++) sum.superseded += 1;
+      const from = next;
+      while (next <= last && !isLeft(next)) next++;
+      if (next === from) break;
+      await redrive(
+        ayder,
+        set,
+        chosenIn(set, counted, { partition, first: from, last: next - 1 }),
+        sum,
+      );
+      onCount?.(sum.redriven);
+    }
+  }
+  return sum;
+}
+
+/** Discards one dead task, or those that a search has counted. Resolves to their number. */
+export async function discardDead(
+  { cluster }: Client,
+  set: string,
+  tasks: Letter | Counted,
+  onCount?: OnCount,
+): Promise<number> {
+  const requests =
+    "letters" in tasks
+      ? Array.from(rangesOf(tasks), (range) => chosenIn(set, tasks, range))
+      : [tasks];
+  let count = 0;
+  for (const which of requests) {
+    const reply = await cluster
+      .json<{ discarded: number }>(callOf("discard-dead", set, which))
+      .catch(needing("discarding dead tasks"));
+    count += reply.discarded;
+    onCount?.(count);
+  }
+  return count;
+}

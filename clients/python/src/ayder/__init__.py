@@ -13,6 +13,8 @@ from ._records import Content, Message, Produced, Record
 from ._running import AsyncWorker, Worker
 from ._schedules import Schedule
 from ._tasks.api import AsyncTask, AsyncTasks, Task, Tasks
+from ._tasks.board import TaskInfo, TaskPage
+from ._tasks.dead import TasksRetried
 from ._tasks.definition import DeadTask, Prepared
 from ._tasks.handle import AsyncHandle, Handle
 from ._tasks.hooks import RunInfo, SendInfo
@@ -58,9 +60,12 @@ __all__ = [
     "Stream",
     "Task",
     "TaskCounts",
+    "TaskInfo",
+    "TaskPage",
     "TaskRun",
     "TaskStatus",
     "Tasks",
+    "TasksRetried",
     "Topic",
     "Transaction",
     "TransactionResult",

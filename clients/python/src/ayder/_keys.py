@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
-from collections.abc import AsyncGenerator, Iterable
+from collections.abc import AsyncGenerator, Iterable, Iterator
 from contextlib import aclosing
 from dataclasses import dataclass
 from itertools import groupby
@@ -51,6 +51,18 @@ def _place_of(name: str) -> tuple[str, str, str]:
     return namespace, f"/kv/{segment_of(unquote(namespace))}", rest
 
 
+def queries_of(keys: Iterable[str]) -> Iterator[str]:
+    """The parts of as many URLs as it takes to name some keys of one namespace."""
+    left = [f"&key={quote(key, safe='')}" for key in keys]
+    if "&key=" in left:
+        raise AyderError("invalid_parameter", "A key must be written as namespace/key")
+    while left:
+        query = ""
+        for _ in range(READ_KEYS_MAX):
+            query += left.pop() if left and len(query) < READ_CHARS_MAX else ""
+        yield query
+
+
 @one_call
 async def get_many(cluster: Cluster, keys: Iterable[str]) -> list[Entry | None]:
     """Reads keys, in their order. Many keys, or several namespaces, take several requests."""
@@ -60,13 +72,7 @@ async def get_many(cluster: Cluster, keys: Iterable[str]) -> list[Entry | None]:
     found: dict[str, Entry] = {}
     places = sorted(_place_of(key) for key in set(keys))
     for (namespace, path), same in groupby(places, lambda place: place[:2]):
-        left = [f"&key={quote(rest, safe='')}" for _, _, rest in same]
-        if "&key=" in left:
-            raise AyderError("invalid_parameter", "A key must be written as namespace/key")
-        while left:
-            query = ""
-            for _ in range(READ_KEYS_MAX):
-                query += left.pop() if left and len(query) < READ_CHARS_MAX else ""
+        for query in queries_of(rest for _, _, rest in same):
             page = await cluster.get(f"{path}?values=1{query}")
             found |= {(entry := Entry(namespace, wire)).key: entry for wire in page["keys"]}
     return [found.get(key) for key in keys]

@@ -32,6 +32,7 @@ from .._running import AsyncWorker, Worker
 from .._runtime import runtime
 from .._transaction import Transaction, check_names, store
 from . import verbs
+from .board_api import AsyncBoard, Board, Verb
 from .cautions import check_integers
 from .crew import Crew
 from .definition import (
@@ -177,7 +178,7 @@ class _Task(Generic[P, R_co, N_co]):
         return self._set(self._prepare(args, kwargs, id=checked_id(id)), dict(when))
 
     def unschedule(self, id: Id) -> N_co:
-        """Removes what `debounce` or `schedule` has set with this id and priority."""
+        """Removes the schedule and the debounce of an id, by default in all priorities."""
         return self._set(self._tasks.prepare(self.name, **(self._options | {"id": checked_id(id)})))
 
     def _set(self, send: Prepared[Any], timing: Wire | None = None) -> N_co:
@@ -195,20 +196,29 @@ class _Task(Generic[P, R_co, N_co]):
             raise TypeError("A timer or a schedule cannot go through the outbox")
         cluster, topic = tasks._space.cluster, tasks._space.topic_of(send)
         record: Wire = {"value": send.value, "key": send.key, "headers": send.headers}
-        if txn is not None and timing is None:
-            txn.unschedule(topic, names[0]).unschedule(topic, names[1])
-        elif txn is not None and timing is not None:
-            txn.schedule(topic, name, **timing, **record)
+        is_everywhere = "priority" not in self._options if timing is None else "at" not in timing
+        changes = Transaction(encoder=cluster.encoder) if txn is None else txn
+        for other in tasks._space.topics if is_everywhere else [topic]:
+            for one in names if timing is None else [name]:
+                changes.unschedule(other, one)
+        if timing is not None:
+            changes.schedule(topic, name, **timing, **record)
 
         async def put() -> None:
             with cluster.one_deadline():
                 await tasks._set_up_to_send()
-                if txn is None and tasks._inline is None:
-                    if timing is None:
-                        for one in names:
-                            await _schedules.cancel(cluster, topic, one)
-                    else:
-                        await _schedules.put(cluster, topic, name, **timing, **record)
+                if txn is not None or tasks._inline is not None:
+                    return
+                if is_everywhere:
+                    # A token may cover only one priority, and the topic of another may be deleted.
+                    with unless("forbidden", "topic_not_found"):
+                        await store(cluster, changes)
+                        return
+                if timing is None:
+                    for one in names:
+                        await _schedules.cancel(cluster, topic, one)
+                else:
+                    await _schedules.put(cluster, topic, name, **timing, **record)
 
         return put()
 
@@ -415,7 +425,7 @@ class AsyncDecorator(Protocol):
     def __call__(self, function: Callable[P, T], /) -> AsyncTask[P, T]: ...
 
 
-class Tasks(_Tasks[Worker]):
+class Tasks(_Tasks[Worker], Board):
     """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
 
     def _do(self, coroutine: Later[T]) -> T:
@@ -518,9 +528,8 @@ class Tasks(_Tasks[Worker]):
         """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""
         return self._do(self._apply(verbs.empty, 0))
 
-    def retry_dead(self) -> int:
-        """Runs the dead tasks again, and counts them."""
-        return self._do(self._apply(verbs.retry_dead, 0))
+    def _ask(self, verb: Verb[T], if_inline: T) -> T:
+        return self._do(self._apply(verb, if_inline))
 
     def work(self, **options: Unpack[TaskWorkOptions]) -> Worker:
         """Starts a worker for all tasks that are defined, now or later."""
@@ -540,7 +549,7 @@ def _at_once(coroutine: Later[T]) -> T:
     raise AssertionError("The coroutine has waited")
 
 
-class AsyncTasks(_Tasks[AsyncWorker]):
+class AsyncTasks(_Tasks[AsyncWorker], AsyncBoard):
     """Named tasks on the topics `NAME.high`, `NAME.normal`, `NAME.low` and `NAME.dead`."""
 
     async def _do(self, coroutine: Later[T]) -> T:
@@ -647,9 +656,8 @@ class AsyncTasks(_Tasks[AsyncWorker]):
         """Drops waiting and delayed tasks and debounces, and counts them. Schedules stay."""
         return await self._do(self._apply(verbs.empty, 0))
 
-    async def retry_dead(self) -> int:
-        """Runs the dead tasks again, and counts them."""
-        return await self._do(self._apply(verbs.retry_dead, 0))
+    async def _ask(self, verb: Verb[T], if_inline: T) -> T:
+        return await self._do(self._apply(verb, if_inline))
 
     def work(self, **options: Unpack[TaskWorkOptions]) -> AsyncWorker:
         """Starts a worker. Coroutines run on this event loop, and functions in threads."""

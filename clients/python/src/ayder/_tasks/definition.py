@@ -210,6 +210,23 @@ class Place(NamedTuple):
             space, priority, int(partition), unquote(name), unquote(id) or None, int(offset)
         )
 
+    @staticmethod
+    def locate(space: str, text: str) -> Place:
+        """Also takes an address, which tells no name."""
+        if found := re.fullmatch(r"(high|normal|low):(?:([0-9]{1,3}):)?([0-9]{1,15})", text):
+            return Place(space, found[1], int(found[2] or 0), "", None, int(found[3]))
+        return Place.parse(space, text)
+
+    @property
+    def address(self) -> str:
+        partition = f"{self.partition}:" if self.partition else ""
+        return f"{self.priority}:{partition}{self.offset}"
+
+    @property
+    def error_key(self) -> str:
+        """Sends of one id share the key of their last error, since one can replace the other."""
+        return f"{self.space}.results/e/{self.stem}{self.offset if self.id is None else ''}"
+
     @property
     def topic(self) -> str:
         return f"{self.space}.{self.priority}"

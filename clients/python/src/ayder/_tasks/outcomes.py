@@ -6,10 +6,11 @@ import asyncio
 from base64 import b64decode
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
+from time import time
 from typing import Any, Generic, Literal, NamedTuple
 
 from .. import _jobs, _keys, _topics
-from .._cluster import Cluster, group_path, one_call, optional_keys
+from .._cluster import Call, Cluster, group_path, one_call, optional_keys, query_of, segment_of
 from .._errors import AyderError, is_transient, unless
 from .._records import Content, Wire
 from .._runtime import runtime
@@ -26,6 +27,9 @@ SHORT_WAIT_SECONDS = 1
 LOOK_SECONDS_MAX = 10
 LINGER_SECONDS = 1
 NOTES_MAX = 1000
+# The last error of a task is only for people, so it is short, and no task waits long for it.
+ERROR_CHARS_MAX = 1000
+ERROR_WAIT_SECONDS = 2
 
 
 @dataclass(frozen=True)
@@ -131,6 +135,30 @@ async def put_error(
         await _keys.put(cluster, place.key("r"), outcome, cas=cas, ttl=ttl)
 
 
+async def note_error(cluster: Cluster, place: Place, text: str, ttl_ms: int) -> None:
+    """Stores the error of an attempt that gets another. It never raises."""
+    if len(text) > ERROR_CHARS_MAX:
+        # The message comes first, and the innermost frame last.
+        text = f"{text[: ERROR_CHARS_MAX // 2 - 1]}…{text[-ERROR_CHARS_MAX // 2 :]}"
+    await _change_error(cluster, place, "PUT", query_of(ttl_ms=ttl_ms), text.encode())
+
+
+async def forget_error(cluster: Cluster, place: Place) -> None:
+    await _change_error(cluster, place, "DELETE", "", b"")
+
+
+async def _change_error(
+    cluster: Cluster, place: Place, method: str, query: str, body: bytes
+) -> None:
+    namespace, _, key = place.error_key.partition("/")
+    path = f"/kv/{namespace}/{segment_of(key)}{query}"
+    try:
+        with optional_keys():
+            await cluster.send(Call(method, path, body, True, timeout=ERROR_WAIT_SECONDS))
+    except AyderError as error:
+        cluster.warn(f"The last errors in {namespace} are not up to date: {error.code}")
+
+
 async def first_jobs(cluster: Cluster, topic: str, key: str) -> list[_jobs.JobInfo]:
     """A key's first job in each state. They are read in the order in which a job passes them."""
     found = []
@@ -182,12 +210,15 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
     if taken:
         at = place._replace(offset=last)
         outcome = error_outcome("cancelled", "The task was cancelled")
+        outcome["ended_ms"] = int(time() * 1000)
         if oldest is not None:
             lowest = oldest.offset if oldest.merged_from is None else oldest.merged_from
             outcome |= {"from": lowest} | ({"begun": True} if oldest.attempts else {})
         # Without room for its outcome, the task is `ended`.
         with unless("overloaded"):
             await put_error(cluster, at, outcome, DAY, not place.id)
+        if oldest is None or oldest.attempts:
+            await forget_error(cluster, place)
     return taken > 0
 
 

@@ -10,8 +10,6 @@ from .definition import GROUP, PRIORITIES, Place, encoded, timers_of
 from .outcomes import State
 from .space import Space
 
-REDRIVE_MAX = 1000
-
 
 @dataclass(frozen=True)
 class TaskCounts:
@@ -104,17 +102,7 @@ async def empty(space: Space) -> int:
                 if timer.next_times:
                     count += await _schedules.cancel(cluster, topic, timer.name) == "cancelled"
         count += (await _jobs.empty(cluster, topic, GROUP)).count
-    await space.delete_keys("t/")
-    return count
-
-
-async def retry_dead(space: Space) -> int:
-    cluster, count = space.cluster, 0
-    # They are counted first, or tasks that die again at once would keep this going.
-    dead = {topic: (await _queues.get(cluster, topic, GROUP)).dead for topic in space.topics}
-    for topic, left in dead.items():
-        while left > 0:
-            moved = await _jobs.redrive(cluster, topic, GROUP, limit=min(left, REDRIVE_MAX))
-            count += moved.count
-            left = left - max(1, moved.count + moved.skipped) if moved.more else 0
+    # Throttles, and the errors of tasks that waited for a retry.
+    for prefix in ("t/", "e/"):
+        await space.delete_keys(prefix)
     return count

@@ -12,7 +12,7 @@ from .._cluster import optional_keys
 from .._errors import AyderError
 from .._job import RELEASE, Hold, Job, Verdict, delay_ms_of
 from .._log import log
-from .._records import Duration, seconds_of
+from .._records import Duration, Wire, dumps, seconds_of
 from .._runtime import in_thread, unless_set
 from .._transaction import Transaction, store
 from .._worker import Ending, Working
@@ -31,7 +31,7 @@ from .definition import (
     is_name,
     number_of,
 )
-from .outcomes import put_error
+from .outcomes import forget_error, note_error, put_error
 from .run import unavailable
 from .space import Resolve, Space
 
@@ -129,7 +129,7 @@ class TaskWorking(_Serving):
     ) -> None:
         super().__init__(space, ("dead", *PRIORITIES), home, options)
         self._children = children
-        self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None]] = {}
+        self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None, Wire]] = {}
         self._sharing: dict[Hold, asyncio.Future[bool]] = {}
         self._is_sharing = False
 
@@ -159,24 +159,36 @@ class TaskWorking(_Serving):
     async def _try(self, hold: Hold, txn: Transaction) -> Ending:
         if hold.rank == 0:
             return await self._run_hook(hold, txn)
+        began = time()
         verdict, is_stored = await self._run_task(hold, txn)
-        if verdict is not None and verdict[0] == "reject":
-            await self._store_error(hold, verdict[1].get("stack_trace") or verdict[1]["reason"])
+        kind, fields = verdict or ("ack", {})
+        if kind != "release" and (kind != "ack" or _follows_failure(hold.job)):
+            await self._record(hold, kind, fields, began)
         return verdict, is_stored
 
-    async def _store_error(self, hold: Hold, reason: str) -> None:
-        """It precedes the rejection, so that a handle never finds a dead task without one."""
+    async def _record(self, hold: Hold, kind: str, fields: Wire, began: float) -> None:
+        """Keeps the error of an attempt until the task ends, and that of its death beyond."""
         job, space = hold.job, self._space
         name = job.headers.get("task", "")
         if not is_name(name) or (job.key_bytes is not None and id_of(job, name) is None):
             return
         priority, task = PRIORITIES[hold.rank - 1], space.definitions.get(name)
         place = Place(space.name, priority, job.partition, name, id_of(job, name), job.offset)
-        ttl = max(DAY, (task and task.result_ttl) or 0)
-        try:
-            await put_error(self._cluster, place, error_outcome("task_failed", reason), ttl)
-        except AyderError as error:
-            self._report(error, job)
+        reason = fields.get("stack_trace") or fields.get("reason", "")
+        if kind == "retry":
+            if not hold.is_over:
+                await note_error(self._cluster, place, reason, fields["delay_ms"] + DAY * 1000)
+            return
+        if kind == "reject":
+            # It precedes the rejection, so that a handle never finds a dead task without it.
+            outcome = error_outcome("task_failed", reason) | _attempt_of(job, began)
+            ttl = max(DAY, (task and task.result_ttl) or 0)
+            try:
+                await put_error(self._cluster, place, outcome, ttl)
+            except AyderError as error:
+                self._report(error, job)
+        if _follows_failure(job):
+            await forget_error(self._cluster, place)
 
     async def _run_hook(self, hold: Hold, txn: Transaction) -> Ending:
         job = hold.job
@@ -219,10 +231,14 @@ class TaskWorking(_Serving):
                 await store(self._cluster, Transaction().delete(place.key("r")))
             except AyderError as error:
                 self._report(error, job)
-        call = Call(space, task, job, txn, args)
+        call, began = Call(space, task, job, txn, args), time()
         failure = await self._make(hold, task, call)
-        if call.outcome is not None:
-            self._outcomes[hold] = place.key("r"), call.outcome, task.result_ttl
+        if (outcome := call.outcome) is not None:
+            attempt = _attempt_of(job, began)
+            if isinstance(outcome, bytes):
+                # The result comes last, so that its exact text can be cut out.
+                outcome = dumps(attempt)[:-1] + b"," + outcome[1:]
+            self._outcomes[hold] = place.key("r"), outcome, task.result_ttl, attempt
         verdict, is_stored = await self._judge(hold, txn, failure)
         self._outcomes.pop(hold, None)
         if verdict is not None and verdict[0] == "retry":
@@ -240,7 +256,7 @@ class TaskWorking(_Serving):
         """Stores the result with the rest; or else why that has failed; or else the rest alone."""
         if hold not in self._outcomes:
             return await super()._store(hold, txn)
-        (key, outcome, ttl), is_bare = self._outcomes[hold], not txn._parts()
+        (key, outcome, ttl, attempt), is_bare = self._outcomes[hold], not txn._parts()
         is_small = isinstance(outcome, bytes) and len(outcome) <= SHARED_BYTES_MAX
         if is_bare and is_small and await self._share(hold):
             return True
@@ -249,7 +265,7 @@ class TaskWorking(_Serving):
         while stored is not True:
             is_last = why is not None
             try:
-                txn.put(key, outcome if why is None else unavailable(why), ttl=ttl)
+                txn.put(key, outcome if why is None else unavailable(why) | attempt, ttl=ttl)
                 with optional_keys():
                     stored = await super()._store(hold, txn)
             except AyderError as error:
@@ -281,7 +297,7 @@ class TaskWorking(_Serving):
         while holds := list(self._sharing)[:RESULTS_MAX]:
             txn, leases = Transaction(), dict[str, list[str]]()
             for hold in holds:
-                key, outcome, ttl = self._outcomes[hold]
+                key, outcome, ttl, _ = self._outcomes[hold]
                 txn.put(key, outcome, ttl=ttl)
                 leases.setdefault(hold.job.topic, []).append(hold.lease)
             settle = [{"topic": it, "group": GROUP, "ack": ack} for it, ack in leases.items()]
@@ -293,6 +309,19 @@ class TaskWorking(_Serving):
             for hold in holds:
                 self._sharing.pop(hold).set_result(is_stored)
         self._is_sharing = False
+
+
+def _follows_failure(job: Job) -> bool:
+    """Whether an earlier attempt, or a send that it has replaced, may have stored its error."""
+    return job.attempt > 1 or "replaces_failed" in job._wire
+
+
+def _attempt_of(job: Job, began: float) -> Wire:
+    return {
+        "started_ms": int(began * 1000),
+        "ended_ms": int(time() * 1000),
+        "attempts": job.attempt,
+    }
 
 
 def _due_of(job: Job) -> float:

@@ -87,7 +87,7 @@ describe.if(hasTools("chromium"))("tasks at a follower", () => {
     ]) {
       const look = async (page) => {
         await see(page, text);
-        const name = /again|Cancel|Pause|Empty|Send/;
+        const name = /again|Discard|Cancel|Pause|Empty|Send/;
         expect(await page.getByRole("button", { name }).count()).toBe(0);
       };
       await open(`tasks/${place}`, look, READER);
@@ -118,10 +118,15 @@ describe.if(hasTools("chromium"))("tasks at a follower", () => {
       await it.ayder.tasks("mail").send("late");
       await press(page, "Empty set");
       await see(page, "1,221 tasks are dropped");
+
+      await page.goto(`${it.url}/#/tasks/mail?tab=dead`);
+      await press(page, "Discard");
+      await press(page, "Discard for good");
+      await see(page, "40 tasks are discarded");
     });
     expect(await it.ayder.tasks("mail").counts()).toMatchObject({
       waiting: 1,
-      dead: 43,
+      dead: 3,
       isPaused: true,
     });
   });

@@ -111,6 +111,7 @@ describe("every write route", () => {
       "POST /broker/lease",
       "POST /broker/query",
       "POST /broker/redrive",
+      "POST /broker/discard-dead",
       "POST /broker/retention",
       "POST /broker/settle",
       "POST /broker/sql",

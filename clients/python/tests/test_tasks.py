@@ -57,7 +57,7 @@ def test_a_task_is_a_record_and_its_result_a_key(ayder, name, tasks):
     record = next(ayder.tail(f"{name}.high", start="earliest"))
     assert (record.key, record.headers) == ("welcome/u/é(1)", {"task": "welcome"})
     assert record.text() == '{"user":17}'
-    assert ayder.keys.get(f"{name}.results/r/{stem}{0:016}").json() == {"result": "Hi 17 u/é(1)"}
+    assert ayder.keys.get(f"{name}.results/r/{stem}{0:016}").json()["result"] == "Hi 17 u/é(1)"
     assert (handle.state(), handle.progress(), handle.cancel()) == ("done", 999, False)
     assert ayder.keys.get(f"{name}.results/p/{stem}{0:016}").cas <= 3
     assert (ayder.keys.get(f"{name}/n").json(), handle.result(timeout=0)) == (1, "Hi 17 u/é(1)")

@@ -36,6 +36,8 @@ export class Produce {
   readonly delayMs: number;
   /** Set if the records belong to a transaction of Kafka's. */
   transaction: { readonly number: number } | undefined;
+  /** Set if its records are tasks: plain sends, or firings of a schedule. */
+  task: "send" | "firing" | undefined;
   /** The `CODEC` that its records name. */
   codec = 0;
   /** The event time of each record, if they have any. */
@@ -82,6 +84,7 @@ export class Produce {
   }
 
   get key(): Uint8Array | undefined {
+    if (this.hasKey && this.task) return encodeText(`t/${this.id % 4}`);
     return this.hasKey ? encodeText(COLLIDING[this.id % 4] ?? `k${this.id}`) : undefined;
   }
 
@@ -118,6 +121,10 @@ export class Produce {
   /** Builds the `ProduceRequest` for the broker. */
   request(): ProduceRequest {
     const { asked, expectedOffset, ack, topicId, sizes } = this;
+    const headers: [string, string][] =
+      this.delayMs === 0 ? [] : [[DELAY_HEADER, `${this.delayMs}`]];
+    if (this.task) headers.push(["task", "t"]);
+    if (this.task === "firing") headers.push(["ayder-schedule", `t/${this.id % 4}`]);
     const head = {
       topicId,
       partition: asked,
@@ -126,7 +133,7 @@ export class Produce {
         this.idempotencyKey === undefined ? undefined : encodeText(this.idempotencyKey),
       expectedOffset,
       ack,
-      headers: this.delayMs === 0 ? undefined : encodeHeaders([[DELAY_HEADER, `${this.delayMs}`]]),
+      headers: headers.length === 0 ? undefined : encodeHeaders(headers),
       count: sizes.length,
     };
     if (sizes.length === 1) return { ...head, body: this.value(0), ranges: undefined };

@@ -275,7 +275,8 @@ export class QueueLedger {
     if (after.leasedUntilMs > 0 && !isHolder) {
       claim(!isLive, `${what} is leased at ${index}, and another worker has it`);
       claim((before?.readyMs ?? 0) <= timestampMs, `${what} is handed out before its time`);
-      claim(after.attempts === (before?.attempts ?? 0) + 1, `${what} skips an attempt`);
+      const used = Math.max(before?.attempts ?? 0, this.verbs.inheritedBy(queue, after));
+      claim(after.attempts === used + 1, `${what} skips an attempt`);
       const isAllowed = queue.settings.some(({ attemptsMax }) => after.attempts <= attemptsMax);
       claim(isAllowed, `${what} is handed out too often`);
       this.#checkDelay(queue, what, after, timestampMs);

@@ -91,6 +91,16 @@ export class VerbLedger {
     this.counts.merged += 1;
   }
 
+  /** The attempts that a schedule's firing takes over from those that this entry merges into it. */
+  inheritedBy(queue: LedgerQueue, survivor: TrackedJob): number {
+    const isFiring = (job: TrackedJob): boolean =>
+      job.partition === survivor.partition &&
+      queue.topic.partitions[job.partition]?.records[job.offset]?.produce.task === "firing" &&
+      keyOf(queue, job) === keyOf(queue, survivor);
+    const merged = this.#merged.filter((one) => one.queue === queue && isFiring(one.job));
+    return isFiring(survivor) ? Math.max(0, ...merged.map(({ job }) => job.attempts)) : 0;
+  }
+
   /** Checks the new state of a job, which its queue has already. */
   held(queue: LedgerQueue, before: TrackedJob | undefined, after: TrackedJob, nowMs: number): void {
     const what = `Job ${queue.id} ${after.partition}/${after.offset}`;

@@ -28,6 +28,7 @@ export const FAIRNESS_FEATURES = {
   cancels: 0.5,
   crashes: 0.5,
   peers: 0.3,
+  firings: 0.4,
 };
 type Feature = keyof typeof FAIRNESS_FEATURES;
 
@@ -110,9 +111,14 @@ class World {
       backoffMs: pick(prng, [[0], [5, 50]]),
       isOrderedByKey: keys + coalescing > 0,
       isCoalescing: coalescing > 0 || undefined,
+      coalesceHeader: this.#hasFirings ? "task" : undefined,
     };
     cluster.good(cluster.leader().broker.queues.set({ ...QUEUE, settings, from: "earliest" }));
     return this.#ledger.queues.byName(topicId, QUEUE.group)!;
+  }
+
+  get #hasFirings(): boolean {
+    return this.#features.coalescing > 0 && this.#features.firings > 0;
   }
 
   #pass(): void {
@@ -145,6 +151,7 @@ class World {
       delayMs: this.#features.delays && prng.chance(0.2) ? 1 + prng.below(300) : 0,
       ...{ idempotencyKey: undefined, rival: undefined, expectedOffset: -1, ack: "configured" },
     });
+    if (this.#hasFirings) produce.task = prng.chance(0.7) ? "firing" : "send";
     this.produces.push(produce);
     const { broker } = this.#cluster.leader();
     if (broker.writeGate() === undefined) broker.produce(produce.id, produce.request());

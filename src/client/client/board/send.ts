@@ -1,3 +1,5 @@
+// Sends a task whose arguments a person has typed.
+
 import { type Client, type Place, recordOf, stemOf } from "../tasks/record.ts";
 
 /** A task whose arguments are JSON text, which is stored as it is. */

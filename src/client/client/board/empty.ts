@@ -72,7 +72,8 @@ export async function planEmptying(ayder: Client, set: string): Promise<Emptying
         path: `/broker/topics/${topic}?consistency=linearizable`,
       });
       const { ready, delayed } = await ayder.queues.get(topic, GROUP);
-      const timers = new Map(await Array.fromAsync(debouncesOf(ayder, topic)));
+      const timers = new Map<string, number | undefined>();
+      for await (const [name, atMs] of debouncesOf(ayder, topic)) timers.set(name, atMs);
       return {
         topic,
         ends: partitions.map((one) => one.next_offset),

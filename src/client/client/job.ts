@@ -51,6 +51,8 @@ export class Hold {
   beganMs: number | undefined;
   /** Ends the wait for the handler. Set while that runs. */
   cut: ((error: unknown) => void) | undefined;
+  /** The end of a handler in another process. That is sure to come, so the lease is kept for it even after a cut. */
+  isolated: unknown;
   /** Whether the worker has ended the attempt. What the handler decides afterwards does not count. */
   isCut = false;
   /** When the lease began or was last extended. */

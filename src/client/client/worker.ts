@@ -130,16 +130,20 @@ export class Worker {
   /** Finishes and settles the jobs that have begun, and gives the others back. A handler must not await it. */
   stop(options?: StopOptions): Promise<void> {
     checkMs("timeoutMs", options?.timeoutMs);
-    afterUnless(this.done, options?.timeoutMs, () => {
-      for (const hold of this.#running) hold.abort("release", stopped());
-      afterUnless(this.done, GIVE_BACK_MS, () => {
-        this.#leaving.abort();
-        this.#abandoning.abort(unanswered());
-      });
-    });
+    afterUnless(this.done, options?.timeoutMs, () => void this.#abandon());
     this.#stopping.abort();
     this.#stepSoon();
     return this.done;
+  }
+
+  /** Ends the attempts that have outlasted the time of a stop. */
+  async #abandon(): Promise<void> {
+    for (const hold of this.#running) hold.abort("release", stopped());
+    await Promise.allSettled(Array.from(this.#running, (hold) => hold.isolated));
+    afterUnless(this.done, GIVE_BACK_MS, () => {
+      this.#leaving.abort();
+      this.#abandoning.abort(unanswered());
+    });
   }
 
   /** Begins no job for this long, as when a service has asked for a pause. The jobs stay with the queue meanwhile. */
@@ -404,6 +408,7 @@ export class Worker {
       await new Promise((resolve, reject) => {
         hold.cut = reject;
         const handled = span ? span.run(() => this.#handler(job, txn)) : this.#handler(job, txn);
+        if (this.#policy?.isIsolated) hold.isolated = handled;
         Promise.resolve(handled).then(resolve, reject);
       });
       span?.end();
@@ -426,9 +431,11 @@ export class Worker {
       }
     } catch (error) {
       span?.end({ error });
+      hold.cut = undefined;
       if (hold.verdict === undefined) job.retry({ reason: error ?? "Failed" });
       if (!(hold.isCancelled && chainOf(error).includes(job.signal.reason)))
         this.report(error, job);
+      if (hold.isolated !== undefined) await Promise.allSettled([hold.isolated]);
     }
     if (hold.verdict?.kind === "retry")
       hold.verdict = this.#policy?.afterFailure?.(job, hold.verdict) ?? hold.verdict;

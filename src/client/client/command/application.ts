@@ -11,10 +11,13 @@ import { pause } from "../waiting.ts";
 /** How long the module's `shutdown` may take. */
 export const SHUTDOWN_MS = 5000;
 const LOOK_MS = 20;
+const TYPESCRIPT_HINT =
+  "To run TypeScript, compile it first, or install tsx and set NODE_OPTIONS=--import=tsx";
 
-/** A set of tasks, and what its module does at the end. */
-export interface Application extends CommandPort {
-  readonly shutdown: unknown;
+/** The sets of tasks, and what their modules do at the end. */
+export interface Application {
+  readonly ports: readonly CommandPort[];
+  readonly shutdowns: ReadonlySet<unknown>;
 }
 
 /** Writes an error to standard error. */
@@ -34,38 +37,70 @@ function fileOf(module: string): string {
   throw new Error(`Cannot find the module ${module} in ${process.cwd()}`);
 }
 
-/** @param target `MODULE` or `MODULE:NAME`. */
-export async function load(target: string): Promise<Application> {
-  const [, module = "", name = "tasks"] = /^(.*?)(?::([\w$]+))?$/s.exec(target) ?? [];
-  const exported = await import(pathToFileURL(fileOf(module)).href);
+/** Imports a module, and returns what reads its exports. */
+async function importModule(module: string) {
+  const file = fileOf(module);
+  const exported = await import(pathToFileURL(file).href).catch((error: unknown) => {
+    if (/\.[cm]?tsx?$/.test(file) && !process.versions["bun"]) complain(TYPESCRIPT_HINT);
+    throw error;
+  });
   // Node does not see all the names that a CommonJS module exports.
-  const port: CommandPort | undefined =
-    exported[name]?.[FOR_COMMAND] ?? exported.default?.[name]?.[FOR_COMMAND];
-  if (port === undefined)
-    throw new Error(
-      `${module} exports no set of tasks as ${name}, or its client is older than this command. Name the export: MODULE:NAME`,
-    );
-  return { ...port, shutdown: exported.shutdown ?? exported.default?.shutdown };
+  return (name: string) => [exported[name], exported.default?.[name]].filter(Boolean);
 }
 
-/** Replaces the application's handlers of SIGINT and SIGTERM, which would exit in the middle of a task. */
+/** Loads and starts the modules. @param targets Each is `MODULE` or `MODULE:NAME`. */
+export async function load(
+  targets: readonly string[],
+  role: "single" | "parent" | "child",
+): Promise<Application> {
+  // biome-ignore lint/style/noProcessEnv: the module reads it while it loads.
+  process.env["AYDER_WORKER_ROLE"] = role;
+  const ports: CommandPort[] = [];
+  const started = new Set<unknown>();
+  const shutdowns = new Set<unknown>();
+  for (const target of targets) {
+    const [, module = "", name = "tasks"] = /^(.*?)(?::([\w$]+))?$/s.exec(target) ?? [];
+    const exportsNamed = await importModule(module);
+    const [startup] = exportsNamed("startup");
+    if (!started.has(startup)) await (typeof startup === "function" ? startup() : startup);
+    started.add(startup);
+    const set = (await Promise.all(exportsNamed(name))).find((it) => it?.[FOR_COMMAND]);
+    if (set === undefined)
+      throw new Error(
+        `${module} exports no set of tasks as ${name}, or its client is older than this command. Name the export: MODULE:NAME`,
+      );
+    ports.push(set[FOR_COMMAND]);
+    shutdowns.add(exportsNamed("shutdown")[0]);
+  }
+  return { ports, shutdowns };
+}
+
+/** Replaces the application's handlers of SIGINT and SIGTERM, now and later: they would exit in the middle of a task. */
 export function takeSignals(act: (signal: string) => void): void {
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
-    const others = process.listeners(signal);
-    process.on(signal, () => act(signal));
-    for (const listener of others) process.off(signal, listener);
+    const own = (): void => act(signal);
+    const take = (): void => {
+      const listeners = process.listeners(signal);
+      if (!listeners.includes(own)) process.on(signal, own);
+      for (const listener of listeners) if (listener !== own) process.off(signal, listener);
+    };
+    take();
+    // No signal is delivered before the microtasks have run.
+    for (const change of ["newListener", "removeListener"])
+      process.on(change, (event: unknown) => event === signal && queueMicrotask(take));
   }
 }
 
 /** Exits whatever the application has left open, once its output is written. */
 export async function exit(code: number, application?: Application): Promise<never> {
   setTimeout(() => process.exit(code), SHUTDOWN_MS);
-  try {
-    if (typeof application?.shutdown === "function") await application.shutdown();
-    while (application?.isWriting()) await pause(LOOK_MS);
-  } catch (error) {
-    complain(error);
-  }
+  for (const shutdown of application?.shutdowns ?? [])
+    try {
+      if (typeof shutdown === "function") await shutdown();
+    } catch (error) {
+      complain(error);
+    }
+  while (application?.ports.some((port) => port.isWriting())) await pause(LOOK_MS);
   for (const stream of [process.stdout, process.stderr])
     await new Promise((done) => stream.write("", done));
   process.exit(code);

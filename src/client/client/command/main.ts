@@ -2,89 +2,59 @@
 
 import { once } from "node:events";
 import { createServer } from "node:http";
-import type { Job, JobOutcome, TaskWorker } from "../mod.ts";
 import { type Application, complain, exit, load, takeSignals } from "./application.ts";
 import { AS_CHILD, serveParent } from "./child.ts";
+import { Crew } from "./crew.ts";
+import { endOfNpm } from "./npm.ts";
 import { type Options, optionsOf, USAGE } from "./options.ts";
-import { Pool } from "./pool.ts";
 
 /** npm passes on a signal that its whole process group has got. That copy is no second signal. */
 const ECHO_MS = 250;
-
-/** The lines of one reply share a write. */
-function log(text: string): void {
-  process.stdout.cork();
-  process.stdout.write(`${new Date().toISOString()} ${text}\n`);
-  queueMicrotask(() => process.stdout.uncork());
-}
-
-function logTask(job: Job, outcome: JobOutcome, ms: number, reason: string | undefined): void {
-  const task = job.headers["task"] ?? "";
-  const fields = {
-    task,
-    id: job.key?.slice(task.length + 1),
-    attempt: job.attempt,
-    outcome,
-    ms: Math.round(ms),
-    reason,
-  };
-  const shown = (value: string): string =>
-    /^[\w./:-]+$/.test(value) ? value : JSON.stringify(value);
-  log(
-    Object.entries(fields)
-      .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${shown(`${value}`)}`))
-      .join(" "),
-  );
-}
+const NEEDS_INIT =
+  "As PID 1, ayder-worker needs an init, or programs that tasks leave behind stay as zombies: use docker run --init, or tini";
 
 /** Resolves to the exit code. */
-async function serve({ set, work, elapsedMs }: Application, options: Options): Promise<number> {
-  const { processes, concurrency, leaseMs, untilEmpty, health } = options;
-  let [code, isReady] = [0, false];
-  if (health !== undefined) {
-    const server = createServer((_, reply) =>
-      reply.writeHead(isReady && worker.isAlive ? 200 : 503).end(),
-    );
-    await once(server.listen(health), "listening");
+async function serve(
+  { ports }: Application,
+  options: Options,
+  npmEnd: Promise<void>,
+): Promise<number> {
+  let crews: Crew[] = [];
+  let code = 0;
+  let isStopping = false;
+  if (options.health !== undefined) {
+    const isHealthy = () => crews.every((it) => it.wasReady) && crews.some((it) => it.isAlive);
+    const server = createServer((_, reply) => reply.writeHead(isHealthy() ? 200 : 503).end());
+    await once(server.listen(options.health), "listening");
   }
-  const stop = (timeoutMs: number): void => {
-    pool.replaces = false;
-    void worker.stop({ timeoutMs });
+  const stop = (): void => {
+    isStopping = true;
+    for (const crew of crews) crew.stop();
   };
-  const announce = (): void => {
-    if (!isReady) log(`ready set=${set}`);
-    isReady = true;
+  // A process that has lost one set must end, so that its supervisor notices.
+  const fail = (error: unknown): void => {
+    complain(error);
+    code = 1;
+    isStopping = true;
+    for (const crew of crews) crew.drain();
   };
-  const pool = new Pool(options, {
-    onSize: (size) => {
-      worker.concurrency = size;
-      if (size > 0) announce();
-    },
-    onFailure: (message) => {
-      complain(message);
-      code = 1;
-      stop(options.stopMs);
-    },
-  });
-  const onSettled = (job: Job, outcome: JobOutcome, reason?: string) =>
-    logTask(job, outcome, elapsedMs(job), reason);
-  const worker: TaskWorker = work(
-    { concurrency, leaseMs, untilEmpty, onSettled, onError: complain },
-    processes ? pool.run : undefined,
-  );
   let first: { readonly signal: string; readonly atMs: number } | undefined;
   takeSignals((signal) => {
     first ??= { signal, atMs: performance.now() };
-    stop(signal === first.signal && performance.now() - first.atMs < ECHO_MS ? options.stopMs : 0);
+    if (signal === first.signal && performance.now() - first.atMs < ECHO_MS) stop();
+    else for (const crew of crews) crew.drain(0);
   });
-  if (processes) worker.concurrency = 0;
-  else announce();
-  await worker.done.finally(() => pool.close());
+  void npmEnd.then(stop);
+  do {
+    crews = ports.map((port, index) => new Crew(port, index, options, fail));
+    await Promise.all(crews.map(({ done }) => done));
+    // Under --until-empty, a task may have sent another to a set that was already found empty.
+  } while (!isStopping && crews.length > 1 && crews.some((it) => it.hasRunTasks));
   return code;
 }
 
 async function main(args: string[]): Promise<void> {
-  if (args[0] === AS_CHILD) return serveParent(Number(args[1]), args[2] ?? "");
+  if (args[0] === AS_CHILD) return serveParent(Number(args[1]), Number(args[2]), args.slice(3));
   let options: Options | undefined;
   try {
     options = optionsOf(args);
@@ -93,8 +63,10 @@ async function main(args: string[]): Promise<void> {
     return exit(2);
   }
   if (options === undefined) return void process.stdout.write(USAGE);
-  const application = await load(options.target);
-  await exit(await serve(application, options), application);
+  if (process.pid === 1) complain(NEEDS_INIT);
+  const npmEnd = endOfNpm();
+  const application = await load(options.targets, options.processes ? "parent" : "single");
+  await exit(await serve(application, options, npmEnd), application);
 }
 
 // Ctrl-C also ends the reader of a pipe, and the tasks must still finish.

@@ -3,15 +3,16 @@
 import { parseArgs } from "node:util";
 
 /** The text of `--help`. */
-export const USAGE = `Usage: ayder-worker MODULE[:NAME] [options]
+export const USAGE = `Usage: ayder-worker MODULE[:NAME]... [options]
 
 Runs the set of tasks that MODULE exports as NAME (default: tasks).
+With several sets, --concurrency and --processes count for each.
 
   --concurrency N         Tasks at a time, in one process. Default: 1.
   --processes N           Child processes, each with one task at a time.
   --max-tasks N           Replace a child after so many tasks.
   --max-memory SIZE       Replace a child that has more after a task: 512MiB.
-  --grace SECONDS         Kill a child so long after its task is cancelled or lost. Default: 5.
+  --grace SECONDS         Kill a child so long after its task was told to end. Default: 5.
   --stop-timeout SECONDS  After SIGTERM, give running tasks back after this time. Default: 25.
   --lease SECONDS         The length of a lease. Default: that of the queues.
   --health [HOST:]PORT    Answer 200 while the worker takes tasks, and otherwise 503.
@@ -39,8 +40,7 @@ const FLAGS = {
 export function optionsOf(args: string[]) {
   const { values, positionals } = parseArgs({ args, options: FLAGS, allowPositionals: true });
   if (values.help) return undefined;
-  const [target] = positionals;
-  if (target === undefined || positionals.length > 1) throw new TypeError("Name one module");
+  if (positionals.length === 0) throw new TypeError("Name a module");
   const read = (
     name: keyof typeof FLAGS,
     form: RegExp,
@@ -63,7 +63,7 @@ export function optionsOf(args: string[]) {
   const size = read("max-memory", /^(\d+(?:\.\d+)?) ?(?:([kmg])i?b?)?$/i, "a size, such as 512MiB");
   const health = read("health", /^(?:\[?(.*?)\]?:)?(\d{1,5})$/, "a port, or HOST:PORT");
   return {
-    target,
+    targets: positionals,
     processes,
     concurrency: count("concurrency"),
     tasksMax: count("max-tasks") ?? Infinity,

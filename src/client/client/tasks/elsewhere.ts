@@ -23,9 +23,13 @@ export interface Report {
   readonly txn?: object | undefined;
   /** What the handler has thrown, unless that was its abort. */
   readonly error?: string | undefined;
+  /** Whether the process has ended under the handler, which `verdict` and `error` explain. */
+  readonly isLost?: boolean;
+  /** Whether the handler has never begun, so that not even a time limit costs an attempt. */
+  readonly isUnbegun?: boolean;
 }
 
-/** Rejects if the other process is lost. */
+/** Resolves when the handler has ended, or its process is gone. */
 export type Elsewhere = (order: Order, signal: AbortSignal) => Promise<Report>;
 
 /** An order that has begun. */
@@ -41,12 +45,14 @@ export const delegating =
     const hold = holdOf(job);
     const began = new Date();
     const order = { topic: job.topic, wire: hold.wire };
-    const report = await elsewhere(order, job.signal).catch((error) => {
+    const report = await elsewhere(order, job.signal);
+    if (report.isLost) {
       // The span has died with its process.
-      tracing?.working(job, began).end({ error });
-      throw error;
-    });
-    if (report.verdict !== undefined) hold.decide(report.verdict);
+      tracing?.working(job, began).end({ error: job.signal.reason ?? report.error });
+      job.signal.throwIfAborted();
+    }
+    if (report.isUnbegun) hold.verdict = report.verdict;
+    else if (report.verdict !== undefined) hold.decide(report.verdict);
     if (report.txn !== undefined) Transaction.fill(txn, report.txn);
     if (report.error !== undefined) throw report.error;
   };

@@ -20,10 +20,15 @@ export interface TaskWorkOptions extends Omit<WorkOptions, "queue"> {
 /** A running worker of tasks. */
 export type TaskWorker = Pick<Worker, "done" | "isAlive" | "stop" | "rest" | "concurrency">;
 
+interface StartedWorker extends TaskWorker {
+  /** Resolves once a node has answered. */
+  readonly answered: Promise<void>;
+}
+
 /** What `ayder-worker` uses of a set. */
 export interface CommandPort {
   readonly set: string;
-  work(options: TaskWorkOptions, elsewhere?: Elsewhere): TaskWorker;
+  work(options: TaskWorkOptions, elsewhere?: Elsewhere): StartedWorker;
   /** Returns what runs the orders of another process's worker. */
   serve(report: (error: unknown) => void): (order: Order) => Begun;
   /** The time since a job has begun. */
@@ -54,7 +59,7 @@ function work(
   served: Served,
   { unknownMs = UNKNOWN_MS, ...options }: TaskWorkOptions,
   elsewhere?: Elsewhere,
-): Worker {
+): StartedWorker {
   checkMs("unknownMs", unknownMs);
   if (served.isInline)
     throw new TypeError("Inline tasks run when they are sent, and have no worker");
@@ -69,7 +74,11 @@ function work(
   const topics = ["dead", ...PRIORITIES].map((part) => `${set}.${part}`);
   const onSettled: WorkOptions["onSettled"] = (job, ...more) =>
     job.topic === topics[0] ? undefined : options.onSettled?.(job, ...more);
-  const policy = Object.assign(runner, { prepare: () => setUp(ayder, set) });
+  let onAnswer = (): void => undefined;
+  const answered = new Promise<void>((resolve) => {
+    onAnswer = resolve;
+  });
+  const policy = Object.assign(runner, { prepare: () => setUp(ayder, set).then(onAnswer) });
   const queues = new QueueSet(ayder.cluster, topics, GROUP);
   // A span belongs to the process of its handler.
   const tracing = elsewhere ? undefined : served.tracing;
@@ -80,5 +89,5 @@ function work(
     { ...options, onSettled, queue: false },
     policy,
   );
-  return worker;
+  return Object.assign(worker, { answered });
 }

@@ -170,6 +170,17 @@ def test_run_after_defers(shop, backend, reaches, zone):
         assert backend.get_result(far.id).status == "READY"
 
 
+def test_coroutines_share_a_loop_and_end_at_their_time_limit(shop, configure, reaches, until):
+    backend = configure(attempts=1)
+    with backend.work("default", concurrency=2):
+        for result in [shop.linger.enqueue(0.01) for _ in range(4)]:
+            reaches(result, "SUCCESSFUL")
+    with backend.work("default", timeout=2):
+        reaches(shop.linger.enqueue(600), "FAILED")
+        until(lambda: len(shop.loops) == 5)
+    assert len(set(shop.loops)) == 1
+
+
 def test_coroutines_and_signals(shop, backend, reaches):
     signals, seen = import_module(f"{shop.framework.__name__}.signals"), []
 

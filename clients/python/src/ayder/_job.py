@@ -108,6 +108,8 @@ class Hold:
         self.arrived = monotonic()
         self.renewed = renewed
         self.deadline = self.arrived + wire.get("timeout_ms", math.inf) / 1000
+        self.grace_limit = self.deadline
+        """No grace goes beyond this: the queue's limit ends the lease, and a stop its worker."""
         self.attempt: Attempt | None = None
         self.verdict: Verdict | None = None
         """Final. What the handler decides after the worker has ended the attempt does not count."""

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import contextvars
 import inspect
+import math
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
+from time import monotonic
 from typing import Any
 
 from . import _django
@@ -18,6 +20,8 @@ from ._runtime import runtime, submit_to
 from ._waiting import Event, Future
 
 in_handler = contextvars.ContextVar("ayder_in_handler", default=False)
+running_attempt: contextvars.ContextVar[Attempt] = contextvars.ContextVar("ayder_attempt")
+"""That of a handler which is a plain function."""
 # When the time of a stop is over, the last requests get this long.
 GIVE_BACK_SECONDS = 2
 
@@ -99,6 +103,7 @@ class Handler:
 
         def call() -> None:
             in_handler.set(True)
+            running_attempt.set(attempt)
             try:
                 with span, attempt.blamed(), _django.around_function():
                     self._finish(attempt, self._function(*args))
@@ -167,6 +172,9 @@ class Service:
     def __init__(self, name: str, cluster: Cluster, stop_timeout: Duration | None) -> None:
         self._name, self._cluster, self.timeout = name, cluster, cluster.timeout
         self._stop_seconds = None if stop_timeout is None else seconds_of(stop_timeout)
+        self.grace = 0.0
+        """For how long it still waits for handlers that it has given up. Only children have one."""
+        self._stop_deadline = math.inf
         self._told = Event()
         """`_stopping` for the handlers."""
         self.is_unattended = False
@@ -203,11 +211,11 @@ class Service:
             running.discard(self)
             self._ended.set_result(self._failure)
 
-    def _fail(self, error: BaseException) -> None:
+    def _fail(self, error: BaseException, seconds: float | None = None) -> None:
         if self._failure is None:
             self._failure = error
             log.error("%s cannot go on, and stops: %r", self._name, error)
-        self._stop(None)
+        self._stop(seconds)
 
     async def join(self) -> None:
         await asyncio.wrap_future(self._ended)
@@ -215,6 +223,10 @@ class Service:
     @property
     def is_here(self) -> bool:
         return self._runtime.is_current
+
+    @property
+    def has_failed(self) -> bool:
+        return self._failure is not None
 
     @property
     def is_alive(self) -> bool:
@@ -237,11 +249,16 @@ class Service:
         self._stopping.set()
         self._told.set()
         self._wake()
-        if seconds is not None:
-            if seconds <= 0:
-                self._abandon()
-            self._runtime.loop.call_later(seconds, self._abandon)
-            self._runtime.loop.call_later(seconds + GIVE_BACK_SECONDS, self._task.cancel)
+        if seconds is None or seconds == math.inf:
+            return
+        # The grace lies within the time of a stop, unless that has none.
+        notice = seconds - min(self.grace, seconds / 2) if seconds > 0 else 0
+        end = seconds if seconds > 0 else self.grace
+        self._stop_deadline = min(self._stop_deadline, monotonic() + end)
+        if seconds <= 0:
+            self._abandon()
+        self._runtime.loop.call_later(notice, self._abandon)
+        self._runtime.loop.call_later(end + GIVE_BACK_SECONDS, self._task.cancel)
 
 
 class Workforce(Service):

@@ -54,6 +54,16 @@ def stopping_on_signals(second_hurries: bool = False) -> Iterator[Ends]:
             _restore()
 
 
+@contextmanager
+def keeping_handlers() -> Iterator[None]:
+    """Undoes what a framework's start sets: it would close services under running tasks."""
+    before = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+    yield
+    for number, handler in before.items():
+        if handler is not None:
+            signal.signal(number, handler)
+
+
 def _stop(number: int, frame: FrameType | None) -> None:
     if _pid != os.getpid():
         _after_fork()

@@ -177,6 +177,7 @@ class Working(Workforce):
 
     def _abandon(self) -> None:
         for hold in self._running:
+            hold.grace_limit = min(hold.grace_limit, self._stop_deadline)
             hold.cut(RELEASE, AyderError("stopped", "The time of stop() is over"))
 
     async def _tick(self) -> None:

@@ -1,4 +1,4 @@
-"""`ayder-worker MODULE[:NAME]`: loads the application's module, and serves its tasks."""
+"""`ayder-worker MODULE[:NAME]...`: loads the application's modules, and serves their tasks."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ from pathlib import Path
 from types import ModuleType
 
 from .._errors import AyderError
+from .._signals import keeping_handlers
 from .._tasks.api import AsyncTasks, Tasks
-from .application import Application, limit_exit
+from .application import Application, awaited, call_hook, limit_exit
+from .channel import tell_role
 from .child import Parent
 from .options import Options, add_options
 from .process import Launch
@@ -45,24 +47,35 @@ def _fail(why: object) -> int:
     return 1
 
 
-def _run(target: str, options: Options) -> int:
+def _run(targets: list[str], options: Options) -> int:
+    tell_role(options.processes > 0)
     parent, launch = Parent.find(), Launch.again()
-    source, _, name = target.partition(":")
-    try:
-        module = _import(source)
-    except (Exception, SystemExit):
-        traceback.print_exc()
-        return _fail(f"{source} does not load")
-    tasks = getattr(module, name := name or "tasks", None)
-    if not isinstance(tasks, Tasks | AsyncTasks):
-        return _fail(f"{source} has no task set named {name}: name yours as MODULE:NAME")
-    if tasks._inline is not None:
-        return _fail("Inline tasks run when they are sent, and have no worker")
-    application = Application(tasks, shutdown=getattr(module, "shutdown", None))
+    modules: dict[str, ModuleType] = {}
+    started: list[object] = []
+    applications: list[Application] = []
+    for target in targets:
+        source, _, name = target.partition(":")
+        try:
+            module = modules[source] = modules.get(source) or _import(source)
+            if (startup := getattr(module, "startup", None)) not in started:
+                started.append(startup)
+                with keeping_handlers():
+                    call_hook(startup)
+            tasks = awaited(getattr(module, name := name or "tasks", None))
+        except (Exception, SystemExit):
+            traceback.print_exc()
+            return _fail(f"{source} does not load")
+        if not isinstance(tasks, Tasks | AsyncTasks):
+            return _fail(f"{source} has no task set named {name}: name yours as MODULE:NAME")
+        if tasks._inline is not None:
+            return _fail("Inline tasks run when they are sent, and have no worker")
+        if any(it.space.name == tasks._space.name for it in applications):
+            return _fail(f"Two task sets have the name {tasks._space.name}")
+        applications.append(Application(tasks, shutdown=getattr(module, "shutdown", None)))
     if parent is not None:
-        parent.serve([application])
+        parent.serve(applications)
     try:
-        serve([application], options, launch, sys.stdout)
+        serve(applications, options, launch, sys.stdout)
     except (AyderError, OSError) as error:
         return _fail(error)
     except SystemExit as error:
@@ -75,14 +88,15 @@ def main() -> int:
         "ayder-worker", description="Runs tasks until Ctrl-C or SIGTERM.", allow_abbrev=False
     )
     about = "a dotted module or a .py file, and its task set; default NAME: tasks"
-    parser.add_argument("target", metavar="MODULE[:NAME]", help=about)
+    parser.add_argument("targets", nargs="+", metavar="MODULE[:NAME]", help=about)
     add_options(parser, STOP_SECONDS)
-    given = parser.parse_args()
+    parser.epilog = "With several sets, --concurrency and --processes count for each."
+    given = parser.parse_intermixed_args()
     try:
         options = Options.of(vars(given))
     except ValueError as error:
         parser.error(str(error))
-    limit_exit(code := _run(given.target, options))
+    limit_exit(code := _run(given.targets, options))
     return code
 
 

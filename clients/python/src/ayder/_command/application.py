@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import os
 import sys
 import threading
 import traceback
-from collections.abc import Callable
+from collections.abc import Awaitable
 from contextlib import suppress
 
+from .. import _django
+from .._green import own_courier
+from .._runtime import submit_to
 from .._tasks.api import AsyncTask, AsyncTasks, Task, Tasks
+from .._tasks.loop import has_shared_loop, shared_loop
 from .._tasks.run import finish
 from .._tasks.space import Resolve
 
@@ -24,27 +27,44 @@ class Application:
         self, tasks: Tasks | AsyncTasks, resolve: Resolve | None = None, shutdown: object = None
     ) -> None:
         self.space, self.resolve = tasks._space, resolve
-        # A task may well be named shutdown.
-        self._shutdown = None if isinstance(shutdown, Task | AsyncTask) else shutdown
-        self.home = asyncio.new_event_loop() if isinstance(tasks, AsyncTasks) else None
-        if self.home is not None:
-            # In the main thread, a coroutine that spins would hold up the end of a stop.
-            threading.Thread(target=self.home.run_forever, name="ayder-tasks", daemon=True).start()
+        self.shutdown = shutdown
+        self.home = shared_loop() if isinstance(tasks, AsyncTasks) else None
 
-    def shut_down(self) -> None:
-        if callable(self._shutdown):
-            thread = threading.Thread(target=self._call, args=[self._shutdown], daemon=True)
-            thread.start()
-            thread.join(SHUTDOWN_SECONDS)
 
-    def _call(self, function: Callable[[], object]) -> None:
+def awaited(value: object) -> object:
+    """Waits for an awaitable on the loop of the tasks, which may go on using what it opens."""
+
+    async def wait(awaitable: Awaitable[object]) -> object:
         try:
-            if inspect.iscoroutine(result := function()) and self.home is not None:
-                asyncio.run_coroutine_threadsafe(result, self.home).result()
-            else:
-                finish(result)
-        except Exception:
-            traceback.print_exc()
+            async with _django.around_coroutine():
+                return await awaitable
+        except SystemExit as end:
+            # It would end the loop, and nobody would get an answer.
+            raise RuntimeError(f"The application has called sys.exit({end.code!r})") from end
+
+    # Among greenlets, a loop that keeps running would be in the way of every `asyncio.run`.
+    if not inspect.isawaitable(value) or (own_courier() is not None and not has_shared_loop()):
+        return finish(value)
+    return submit_to(shared_loop(), wait(value)).result()
+
+
+def call_hook(hook: object) -> None:
+    """Calls a module's `startup` or `shutdown`. A task may well have such a name."""
+    if callable(hook) and not isinstance(hook, Task | AsyncTask):
+        awaited(hook())
+
+
+def shut_down(applications: list[Application]) -> None:
+    def call_all() -> None:
+        for hook in {id(it.shutdown): it.shutdown for it in applications}.values():
+            try:
+                call_hook(hook)
+            except Exception:
+                traceback.print_exc()
+
+    thread = threading.Thread(target=call_all, daemon=True)
+    thread.start()
+    thread.join(SHUTDOWN_SECONDS)
 
 
 def flush_output() -> None:

@@ -1,13 +1,14 @@
 """The messages between a parent and its child: JSON objects, one per line, each with a `kind`.
 
 To the child: `run`, `notice` (its job is aborted, or the worker stops) and `exit`.
-To the parent: `ready`, `clock` (whether the time limit counts) and `done`.
+To the parent: `ready`, `begun`, `clock` (whether the time limit counts) and `done`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import json
+import os
 import socket
 import sys
 
@@ -15,6 +16,13 @@ from .._records import Wire, dumps
 
 VARIABLE = "AYDER_WORKER_CHILD"
 """Tells a child its socket and its task set, as `FD:SET`."""
+ROLE = "AYDER_WORKER_ROLE"
+"""Tells the application whether it is in a `parent`, a `child` or a `single` process."""
+
+
+def tell_role(has_children: bool) -> None:
+    if VARIABLE not in os.environ:
+        os.environ[ROLE] = "parent" if has_children else "single"
 
 
 class Channel:

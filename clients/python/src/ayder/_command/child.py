@@ -20,14 +20,18 @@ from .._tasks.call import Call, handlers_of
 from .._tasks.definition import GROUP, Definition, arguments_of
 from .._transaction import Transaction
 from .._waiting import Event, Queue
-from .application import Application, flush_output, limit_exit
+from .application import Application, flush_output, limit_exit, shut_down
 from .channel import VARIABLE, Channel
+
+
+def _ignore(*_: object) -> None:
+    pass
 
 
 def _ignore_signals() -> None:
     """With a handler, because the programs of a task would inherit SIG_IGN."""
     for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: None)
+        signal.signal(number, _ignore)
         signal.siginterrupt(number, False)
 
 
@@ -67,6 +71,7 @@ class Parent:
         self._socket.set_inheritable(False)
         # For the main thread: a handler to call, or an exit code.
         self._orders: Queue[Callable[[], None] | int] = Queue()
+        self._is_calling = False
         _ignore_signals()
         _spare_forks()
 
@@ -84,11 +89,21 @@ class Parent:
         self._handlers = handlers_of(application.home, self._orders.put)
         listening = runtime().submit(self._listen())
         listening.add_done_callback(lambda it: self._orders.put(1 if it.exception() else 0))
+        signal.signal(signal.SIGURG, self._interrupt)
         while callable(order := self._orders.get()):
+            self._is_calling = True
             order()
-        application.shut_down()
+            self._is_calling = False
+            if signal.getsignal(signal.SIGTERM) is not _ignore:
+                _ignore_signals()
+        shut_down(applications)
         limit_exit(order)
         sys.exit(order)
+
+    def _interrupt(self, *_: object) -> None:
+        """Lets `finally` run in a plain function that has not heeded its notice."""
+        if self._is_calling:
+            raise SystemExit(1)
 
     async def _listen(self) -> None:
         self._channel = await Channel.open(self._socket)
@@ -97,15 +112,16 @@ class Parent:
             if message["kind"] == "run":
                 job = Job(message["topic"], message["job"])
                 job.stopping, attempt = Event(), Attempt(job.aborted)
+                is_interrupted = False
                 runtime().spawn(self._answer(job, attempt, message["weigh"]))
                 continue
-            was_cancelled = job.is_cancelled
-            is_stopping, is_aborted, job.is_cancelled = message["flags"]
+            is_stopping, is_aborted, job.is_cancelled, is_cut = message["flags"]
             if is_stopping:
                 job.stopping.set()
             if is_aborted:
                 job.aborted.set()
-            if job.is_cancelled and not was_cancelled:
+            if (job.is_cancelled or is_cut) and not is_interrupted:
+                is_interrupted = True
                 attempt.interrupt()
 
     async def _answer(self, job: Job, attempt: Attempt, weighs: bool) -> None:
@@ -139,6 +155,8 @@ class Parent:
         txn = Transaction(space.tracing, space.cluster.encoder)
         call = Call(space, task, job, txn, arguments_of(job) or {})
         span = space.tracing.processing(GROUP, [job], is_job=True)
+        # The channel is empty, so this is written before the handler can block or exit.
+        self._channel.send("begun")
         self._handlers[call.is_async].start(attempt, span, call)
         failure = await attempt.failure
         if call.run is not None:

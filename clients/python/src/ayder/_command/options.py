@@ -73,10 +73,10 @@ def add_options(parser: ArgumentParser, stop_seconds: float | None) -> None:
         ("processes", count, "N", "children, of which each runs one task at a time"),
         ("max-tasks", count, "N", "replace a child after so many tasks"),
         ("max-memory", size, "SIZE", "replace a child above this resident memory: 512MiB, 1GiB"),
-        ("grace", seconds, "SECONDS", "until a cancelled task's child is killed; default: 5"),
+        ("grace", seconds, "SECONDS", "from a task's notice to its child's kill; default: 5"),
         ("stop-timeout", seconds, "SECONDS", stop),
         ("lease", seconds, "SECONDS", "until a lost worker's tasks return; default: the queue's"),
-        ("health", address, "[HOST:]PORT", "answer any GET with 200, or with 503 once stopping"),
+        ("health", address, "[HOST:]PORT", "answer 200 while it takes tasks, and otherwise 503"),
     ):
         parser.add_argument(f"--{name}", type=kind, metavar=value, help=about)
     parser.add_argument("--until-empty", action="store_true", help="end when no task is ready")

@@ -13,7 +13,8 @@ import sys
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from .channel import VARIABLE
+from .channel import ROLE, VARIABLE
+from .npm import launchers
 
 # However the parent ends, the kernel closes this shell's input. A thread in the child would need
 # the GIL, and Linux's signal at a parent's death would spare the child's programs.
@@ -27,6 +28,8 @@ class Launch:
     command: list[str]
     env: dict[str, str] = field(default_factory=lambda: dict(os.environ))
     folder: str = field(default_factory=os.getcwd)
+    npm: list[int] = field(default_factory=launchers)
+    """The processes with whose end the worker stops."""
 
     @staticmethod
     def again(*more: str) -> Launch:
@@ -42,7 +45,7 @@ class Process:
             self._child = subprocess.Popen(
                 launch.command,
                 cwd=launch.folder,
-                env=launch.env | {VARIABLE: f"{theirs.fileno()}:{tasks}"},
+                env=launch.env | {VARIABLE: f"{theirs.fileno()}:{tasks}", ROLE: "child"},
                 stdin=subprocess.DEVNULL,
                 pass_fds=[theirs.fileno()],
                 start_new_session=True,
@@ -58,6 +61,12 @@ class Process:
         except OSError:
             self.kill()
             raise
+
+    def interrupt(self) -> None:
+        """Raises SystemExit in a plain function."""
+        with suppress(ProcessLookupError):
+            if not self._has_ended:
+                os.kill(self._child.pid, signal.SIGURG)
 
     def kill(self) -> None:
         # macOS refuses a group that has only zombies.

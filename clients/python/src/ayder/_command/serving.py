@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+import math
+import os
 import re
+import sys
 from contextlib import ExitStack, suppress
 from datetime import datetime, timezone
 from typing import TextIO
@@ -16,8 +19,9 @@ from .._tasks.crew import Crew
 from .._tasks.definition import id_of
 from .._tasks.worker import TaskWorkOptions
 from .._waiting import Event
-from .application import Application
+from .application import Application, shut_down
 from .health import health_check
+from .npm import is_gone
 from .options import Options
 from .pool import Pool
 from .process import Launch
@@ -25,6 +29,10 @@ from .process import Launch
 _BARE = re.compile(r"[\w./:-]+", re.ASCII)
 # Another thread can get a signal, which the main one notices only when it wakes.
 WAKE_SECONDS = 0.2
+NEEDS_INIT = (
+    "As PID 1, ayder-worker needs an init, or programs that tasks leave behind stay as zombies:"
+    " use docker run --init, or tini"
+)
 
 
 def _say(out: TextIO | None, *words: str, **fields: object) -> None:
@@ -73,7 +81,7 @@ def _crew_of(
     return Crew(space, application.home, settings, pool, ready)
 
 
-def _run(crews: list[Crew], signalled: Ends) -> None:
+def _run(crews: list[Crew], signalled: Ends, launch: Launch) -> None:
     left = {crew.ended for crew in crews}
     changed = Event()
 
@@ -87,10 +95,15 @@ def _run(crews: list[Crew], signalled: Ends) -> None:
         crew.ended.add_done_callback(lambda _: changed.set())
         crew.start()
     try:
-        while left and not signalled:
+        while left and not signalled and not any(map(is_gone, launch.npm)):
             # A process that has lost one set must end, so that its supervisor notices.
-            if any(end.result() for end in ended()):
+            failures = filter(None, (end.result() for end in ended()))
+            if not all(isinstance(it, ChildProcessError) for it in failures):
                 break
+            # After a failure of children, running tasks may take their time, until a signal comes.
+            if any(crew.has_failed for crew in crews):
+                for crew in crews:
+                    crew.stop(math.inf)
     except SystemExit as end:
         # The application's own handler of the signal has asked for this end.
         if end.code or not signalled:
@@ -111,18 +124,21 @@ def serve(
 ) -> None:
     """Raises the error after which a worker could not go on."""
     crews: list[Crew] = []
+
+    def is_healthy() -> bool:
+        return all(it.was_ready for it in crews) and any(it.is_alive for it in crews)
+
+    if os.getpid() == 1:
+        print(NEEDS_INIT, file=sys.stderr)
     with ExitStack() as stack:
         if options.health is not None:
-            stack.enter_context(
-                health_check(options.health, lambda: any(it.is_alive for it in crews))
-            )
+            stack.enter_context(health_check(options.health, is_healthy))
         signalled = stack.enter_context(stopping_on_signals(second_hurries=True))
-        for application in applications:
-            stack.callback(application.shut_down)
+        stack.callback(shut_down, applications)
         while not signalled:
             ran = Event()
             crews = [_crew_of(it, options, launch, out, ran) for it in applications]
-            _run(crews, signalled)
+            _run(crews, signalled, launch)
             # A task may have sent another to a set whose worker had already found it empty.
             if not (options.until_empty and len(crews) > 1 and ran.is_set()):
                 break

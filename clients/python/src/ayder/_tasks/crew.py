@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import math
 from collections.abc import Callable
+from functools import partial
 
 from .._errors import AyderError, is_transient
 from .._log import log
@@ -37,7 +39,9 @@ class Crew(Workforce):
             options = options | {"on_settled": lambda job, end: job.topic == dead or told(job, end)}
         self._space, self._tasks = space, TaskWorking(space, home, options, children)
         self._children, self._on_ready = children, on_ready
-        self._has_started = False
+        self._tasks.grace = 0 if children is None else children.grace
+        self.was_ready = False
+        """Whether a node has answered, and a task could begin. It stays true."""
 
     @property
     def concurrency(self) -> int:
@@ -64,7 +68,9 @@ class Crew(Workforce):
         if self._children is None:
             return await self._work()
         try:
-            opening = self._children.open(self._stopping, self._tasks._wake, self._fail)
+            # Children that fail are no reason to cut the tasks of the others short.
+            fail = partial(self._fail, seconds=math.inf)
+            opening = self._children.open(self._stopping, self._tasks._wake, fail)
             await unless_set(self._stopping, opening)
             await self._work()
         finally:
@@ -75,7 +81,7 @@ class Crew(Workforce):
         await unless_set(self._stopping, self._set_up())
         if self._stopping.is_set():
             return
-        self._has_started = True
+        self.was_ready = True
         self._on_ready()
         self._tasks.start()
         guard = asyncio.create_task(self._stop_with_worker())
@@ -90,5 +96,5 @@ class Crew(Workforce):
 
     def _stop(self, seconds: float | None) -> None:
         super()._stop(None)
-        if self._has_started:
+        if self.was_ready:
             self._tasks._stop(seconds)

@@ -15,6 +15,7 @@ from .._log import log
 from .._records import Wire, dumps
 from .._running import Worker
 from .._tasks.worker import TaskWorkOptions
+from ._coroutines import call_task
 from ._framework import base, normalize_json, signals
 from ._lookup import find_task
 from ._results import Call, History, Place, as_enqueued, result_of
@@ -61,7 +62,7 @@ class Runner:
         is_kept = store.result_seconds is not None
         context = [base.TaskContext(task_result=result)] if task.takes_context else []
         try:
-            value = task.call(*context, *result.args, **result.kwargs)
+            value = call_task(task, *context, *result.args, **result.kwargs)
             has_returned = True
             if (size := len(dumps(value := normalize_json(value)))) > VALUE_BYTES_MAX and is_kept:
                 raise ValueError(f"The result has {size} bytes, more than {VALUE_BYTES_MAX}")

@@ -34,6 +34,17 @@ async def double(n):
     return 2 * n
 
 
+loops = []
+
+
+@task
+async def linger(seconds):
+    try:
+        await asyncio.sleep(seconds)
+    finally:
+        loops.append(asyncio.get_running_loop())
+
+
 @task(takes_context=True)
 def wait(context, first, rest, text=""):
     gate.wait(30)

@@ -13,6 +13,7 @@ from django.db import connections
 
 from ayder import AyderError
 from ayder._command.application import Application, limit_exit
+from ayder._command.channel import tell_role
 from ayder._command.child import Parent
 from ayder._command.options import Options, add_options
 from ayder._command.process import Launch
@@ -32,6 +33,11 @@ class Command(BaseCommand):  # type: ignore[misc]
         add("--queue", action="append", help="may be repeated; default: all of QUEUES")
         add_options(parser, None)
         parser.epilog = "--concurrency and --processes count for each queue."
+
+    def execute(self, *args: object, **options: Any) -> Any:
+        # Before the checks, which import most of the project.
+        tell_role(bool(options["processes"]))
+        return super().execute(*args, **options)
 
     def handle(self, *_: object, **options: Any) -> None:
         if options["processes"]:

@@ -5,17 +5,15 @@ import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "
 import { join } from "node:path";
 import { hasTools, isAvailable } from "../../support/available.ts";
 import { temporaryDirectory } from "../../support/disk/real-disk.ts";
-import { freePorts } from "../../support/process/network.ts";
 import { type RunningNode, startNode } from "../../support/process/node.ts";
 import { type Installation, OLD_COMMIT } from "../../support/workers/clients.ts";
+import { expectGivenBack, PATIENT, startWatched } from "../../support/workers/probes.ts";
 import { LANGUAGES, Scene, signalIfAlive } from "../../support/workers/scene.ts";
 
 setDefaultTimeout(180_000);
 const HOUR_MS = 3_600_000;
 /** Longer than a client waits for a silent node. */
 const STALL_MS = 4000;
-/** Neither a lease nor a deadline ends by itself within a case. */
-const PATIENT = "--lease 600 --stop-timeout 600";
 const hasHistory =
   hasTools("git") &&
   isAvailable(
@@ -32,27 +30,6 @@ afterAll(async () => {
   await node[Symbol.asyncDispose]();
   clean();
 });
-
-/** Starts a worker whose health check tells when it has begun to stop. */
-function startWatched(scene: Scene, options: string) {
-  const address = `127.0.0.1:${freePorts("127.0.0.1", 1)[0]}`;
-  const health = async () => (await fetch(`http://${address}/any`, { keepalive: false })).status;
-  const stopping = () => scene.until("the worker stops", async () => (await health()) === 503);
-  return { ...scene.start(`${options} --health ${address}`), health, stopping };
-}
-
-/** Expects that exactly these tasks can be leased at once, and that none has lost an attempt. */
-async function expectGivenBack({ ayder, set }: Scene, ...tags: string[]): Promise<void> {
-  const { messages } = await ayder.cluster.json<{ messages: { value: string; attempt: number }[] }>(
-    {
-      path: "/broker/lease",
-      body: { topic: `${set}.normal`, group: "tasks", limit: 100 },
-    },
-  );
-  expect(messages.map(({ value, attempt }) => [JSON.parse(value).tag, attempt]).sort()).toEqual(
-    tags.map((tag) => [tag, 1]),
-  );
-}
 
 /** These run in one process, and with one child. */
 const IN_BOTH_MODES: Record<string, (scene: Scene, mode: string) => Promise<void>> = {
@@ -179,7 +156,7 @@ const CASES: Record<string, (scene: Scene) => Promise<void>> = {
 
   async "a time limit kills a spinning child and its program"(scene) {
     await scene.tasks.send("overrun", { tag: "slow", program: true });
-    const worker = scene.start("--processes 1 --grace 600");
+    const worker = scene.start("--processes 1 --grace 0.2");
 
     await scene.gone(await scene.noted("begun", "slow"));
 
@@ -361,27 +338,38 @@ for (const { title, isThere, install } of LANGUAGES)
         );
     for (const [name, run] of Object.entries(CASES)) test(name, inScene(run));
 
-    test.if(hasHistory)("a worker of 0.6.0 shares a set, and takes over at a stop", async () => {
-      await using scene = new Scene(client, [node.url]);
-      const released = await install.old(join(path, `old-${title}`));
-      await using old = new Scene(released, [node.url], { SET: scene.set });
-      await scene.tasks.send("hold", { tag: "old" });
-      old.start();
-      await old.noted("begun", "old");
-      const handle = await scene.tasks.send("hold", { tag: "moved" });
-      const worker = scene.start("--processes 2 --stop-timeout 0.3");
-      await scene.noted("begun", "moved");
-      await scene.sendQuick("shared", 100);
-      old.touch("open-old");
-      await scene.stored("shared", 100);
+    for (const [version, installOld, options] of [
+      ["0.6.0", install.old, ""],
+      ["0.7.0", install.firstCommand, "--processes 1"],
+    ] as const)
+      test.if(hasHistory)(
+        `a worker of ${version} shares a set, and takes over at a stop`,
+        async () => {
+          await using scene = new Scene(client, [node.url]);
+          const released = await installOld(join(path, `${version}-${title}`));
+          await using old = new Scene(released, [node.url], { SET: scene.set });
+          await scene.tasks.send("hold", { tag: "old" });
+          old.start(options);
+          await old.noted("begun", "old");
+          const handle = await scene.tasks.send("hold", { tag: "moved" });
+          const worker = scene.start("--processes 2 --stop-timeout 0.3");
+          await scene.noted("begun", "moved");
+          await scene.sendQuick("shared", 100);
+          old.touch("open-old");
+          await scene.stored("shared", 100);
 
-      expect(await worker.stop()).toBe(0);
+          expect(await worker.stop()).toBe(0);
 
-      old.touch("open-moved");
-      expect(await handle.result()).toEqual({ é: ["moved", null] });
-      await scene.tasks.define("quick", () => undefined).throttle("x", 10, { tag: "throttled" });
-      await old.stored("throttled");
-      expect(old.attempts("moved")).toEqual([1]);
-      expect([...old.attempts("shared"), ...scene.attempts("shared")]).toEqual(Array(100).fill(1));
-    });
+          old.touch("open-moved");
+          expect(await handle.result()).toEqual({ é: ["moved", null] });
+          await scene.tasks
+            .define("quick", () => undefined)
+            .throttle("x", 10, { tag: "throttled" });
+          await old.stored("throttled");
+          expect(old.attempts("moved")).toEqual([1]);
+          expect([...old.attempts("shared"), ...scene.attempts("shared")]).toEqual(
+            Array(100).fill(1),
+          );
+        },
+      );
   });

@@ -9,13 +9,28 @@ import { Ayder } from "ayder-client";
 
 if (existsSync("broken")) throw new Error("The application is broken");
 
-const { NODES, SET, ATTEMPTS = "1" } = process.env;
-export const tasks = new Ayder({ nodes: NODES.split(","), token: "dev" }).tasks(SET);
+const { NODES, SET, ATTEMPTS = "1", CRASH_MS, AYDER_WORKER_ROLE: role } = process.env;
+const ayder = new Ayder({ nodes: NODES.split(","), token: "dev" });
+export const tasks = ayder.tasks(SET);
+const second = ayder.tasks(`${SET}-other`);
+export const other = Promise.resolve(second);
 const context = new AsyncLocalStorage();
 const kept = [];
 
 const note = (event, more) =>
   appendFileSync("notes", `${JSON.stringify({ event, pid: process.pid, ...more })}\n`);
+
+function crash() {
+  throw new Error("The port is taken");
+}
+
+export async function startup() {
+  await sleep(10);
+  note("startup", { tag: role });
+  // As a framework does, some time after its start.
+  setTimeout(() => process.on("SIGTERM", () => process.exit(9)));
+  if (CRASH_MS && role === "child") setTimeout(crash, Number(CRASH_MS));
+}
 
 export const shutdown = () => note("shutdown");
 
@@ -41,6 +56,13 @@ function spin() {
   for (;;);
 }
 
+/** Waits for its notice, and returns normally when the test lets it. */
+async function tidy({ tag }, job) {
+  while (!job.signal.aborted) await sleep(25);
+  note("notice", { tag });
+  while (!existsSync(`open-${tag}`)) await sleep(25);
+}
+
 const quick = define("quick", () => undefined);
 define("hold", async ({ tag, next }, job, txn) => {
   if (next) {
@@ -53,6 +75,15 @@ define("hold", async ({ tag, next }, job, txn) => {
 define("block", ({ ms }) => void block(ms));
 define("spin", spin);
 define("overrun", spin, { timeoutMs: 1500 });
+define("tidy", tidy);
+define("tidy-late", tidy, { timeoutMs: 300, attempts: 2 });
+define(
+  "sleep",
+  ({ tag }, { signal }) => sleep(600_000, 0, { signal }).finally(() => note("notice", { tag })),
+  { timeoutMs: 300 },
+);
+define("uncaught", () => new Promise(() => setTimeout(crash)));
+second.define("relay", ({ tag }) => sleep(500).then(() => quick.send({ tag })));
 define("exit", () => process.exit(3), { attempts: 2 });
 define("kill", () => process.kill(process.pid, "SIGKILL"));
 define("throw", async ({ next }, _, txn) => {

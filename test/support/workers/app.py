@@ -1,5 +1,6 @@
 """The application that the tests of `ayder-worker` serve: `app.mjs` in Python."""
 
+import asyncio
 import ctypes
 import itertools
 import json
@@ -7,6 +8,8 @@ import os
 import resource
 import signal
 import subprocess
+import sys
+import threading
 import time
 from contextvars import ContextVar
 
@@ -16,7 +19,8 @@ if os.path.exists("broken"):
     raise RuntimeError("The application is broken")
 
 SET = os.environ["SET"]
-tasks = Ayder(nodes=os.environ["NODES"].split(","), token="dev").tasks(SET)
+ayder = Ayder(nodes=os.environ["NODES"].split(","), token="dev")
+tasks, second = ayder.tasks(SET), ayder.tasks(f"{SET}-other")
 context = ContextVar("hooks", default=())
 kept = []
 
@@ -24,6 +28,27 @@ kept = []
 def note(event, **more):
     with open("notes", "a") as notes:
         notes.write(json.dumps({"event": event, "pid": os.getpid(), **more}) + "\n")
+
+
+class Later:
+    def __await__(self):
+        return asyncio.sleep(0, second).__await__()
+
+
+other = Later()
+
+
+def crash():
+    print("The port is taken", file=sys.stderr, flush=True)
+    os._exit(1)
+
+
+def startup():
+    note("startup", tag=(role := os.environ["AYDER_WORKER_ROLE"]))
+    # As a framework does.
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(9))
+    if "CRASH_MS" in os.environ and role == "child":
+        threading.Timer(int(os.environ["CRASH_MS"]) / 1000, crash).start()
 
 
 def shutdown():
@@ -57,6 +82,26 @@ def hold(tag, next=None):
     return {"é": [tag, None]}
 
 
+def tidy(tag):
+    """Waits for its notice, and returns normally when the test lets it."""
+    tasks.current.job.aborted.wait()
+    note("notice", tag=tag)
+    hold(tag)
+
+
+def sleep(tag):
+    try:
+        time.sleep(600)
+    finally:
+        note("notice", tag=tag)
+
+
+@second.task(name="relay")
+def relay(tag):
+    time.sleep(0.5)
+    quick.send(tag)
+
+
 def block(_, ms):
     """Sleeps without releasing the GIL."""
     end = time.monotonic() + ms / 1000
@@ -84,6 +129,10 @@ define("hold", hold)
 define("block", block)
 define("spin", spin)
 define("overrun", spin, timeout=1.5)
+define("tidy", tidy)
+define("tidy-late", tidy, timeout=0.3, attempts=2)
+define("sleep", sleep, timeout=0.3)
+define("uncaught", lambda tag: throw(tag, "never"))
 define("exit", lambda _: os._exit(3), attempts=2)
 define("kill", lambda _: os.kill(os.getpid(), signal.SIGKILL))
 define("throw", throw)

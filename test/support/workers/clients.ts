@@ -1,4 +1,4 @@
-// Puts the client of each language into a folder, for the applications below it: from the sources, from release 0.6.0, or
+// Puts the client of each language into a folder, for the applications below it: from the sources, from a release, or
 // installed from its package.
 
 import { mkdirSync } from "node:fs";
@@ -11,6 +11,8 @@ const ROOT = join(import.meta.dir, "../../..");
 const PYTHON_PACKAGE = join(ROOT, "clients/python");
 /** Release 0.6.0, the last one without `ayder-worker`. */
 export const OLD_COMMIT = "adc903096808c690908e5e9b0a371e70edebf3f4";
+/** Release 0.7.0, the first one with it. */
+const FIRST_COMMAND_COMMIT = "e4632feadec203344d2b5169e967f33fd3312367";
 
 /** A client, and the command that serves the tasks of the module `app` with it. */
 export interface Installation {
@@ -21,14 +23,14 @@ export interface Installation {
 
 /** The ways to get the client of one language. The command of `old` takes no options. */
 export type Installers = Record<
-  "sources" | "old" | "packaged",
+  "sources" | "old" | "firstCommand" | "packaged",
   (folder: string) => Promise<Installation>
 >;
 
-async function unpackOld(folder: string, ...paths: string[]): Promise<void> {
+async function unpack(commit: string, folder: string, ...paths: string[]): Promise<void> {
   mkdirSync(folder, { recursive: true });
   const archive = join(folder, "old.tar");
-  await $`git -C ${ROOT} archive -o ${archive} ${OLD_COMMIT} ${paths} && tar -xf ${archive} -C ${folder}`;
+  await $`git -C ${ROOT} archive -o ${archive} ${commit} ${paths} && tar -xf ${archive} -C ${folder}`;
 }
 
 const packageIn = (folder: string): string => join(folder, "node_modules/ayder-client");
@@ -43,12 +45,24 @@ export const ON_NODE: Installers = {
     return { folder, command: ["node", join(packageIn(folder), "worker.js"), "./app.mjs"] };
   },
   async old(folder) {
-    await unpackOld(folder, "src/client", "src/base");
+    await unpack(OLD_COMMIT, folder, "src/client", "src/base");
     const entrypoints = [join(folder, "src/client/client/mod.ts")];
     await Bun.build({ entrypoints, outdir: packageIn(folder), naming: "node.js" });
     await writeManifest(folder);
     const program = 'import("./app.mjs").then(({ tasks }) => tasks.work().done)';
     return { folder, command: ["node", "-e", program] };
+  },
+  async firstCommand(folder) {
+    await unpack(FIRST_COMMAND_COMMIT, folder, "src/client", "src/base");
+    for (const [naming, source] of [
+      ["node.js", "mod.ts"],
+      ["worker.js", "command/main.ts"],
+    ] as const) {
+      const entrypoints = [join(folder, "src/client/client", source)];
+      await Bun.build({ entrypoints, outdir: packageIn(folder), naming, target: "node" });
+    }
+    await writeManifest(folder);
+    return { folder, command: ["node", join(packageIn(folder), "worker.js"), "./app.mjs"] };
   },
   async packaged(folder) {
     await buildClient(join(folder, "built"));
@@ -73,9 +87,14 @@ export const onPython = (python: string): Installers => ({
     return { folder, command: [python, script, "app"], env };
   },
   async old(folder) {
-    await unpackOld(folder, "clients/python/src");
+    await unpack(OLD_COMMIT, folder, "clients/python/src");
     const env = { PYTHONPATH: join(folder, "clients/python/src") };
     return { folder, command: [python, "-c", "import app; app.tasks.work().wait()"], env };
+  },
+  async firstCommand(folder) {
+    await unpack(FIRST_COMMAND_COMMIT, folder, "clients/python/src");
+    const env = { PYTHONPATH: join(folder, "clients/python/src") };
+    return { folder, command: [python, "-m", "ayder._command", "app"], env };
   },
   async packaged(folder) {
     await buildPython(folder);

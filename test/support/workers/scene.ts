@@ -37,7 +37,7 @@ export const LANGUAGES = [
 
 /** A line of the application's file `notes`. */
 export interface Note {
-  readonly event: "begun" | "dead" | "shutdown";
+  readonly event: "begun" | "dead" | "notice" | "startup" | "shutdown";
   readonly pid: number;
   readonly tag: string;
   readonly attempt: number;

@@ -20,6 +20,7 @@ import testing from "../../../docs/concepts/testing.md" with { type: "text" };
 import topics from "../../../docs/concepts/topics.md" with { type: "text" };
 import transactions from "../../../docs/concepts/transactions.md" with { type: "text" };
 import webhooks from "../../../docs/concepts/webhooks.md" with { type: "text" };
+import workers from "../../../docs/concepts/workers.md" with { type: "text" };
 import howTo from "../../../docs/how-to.md" with { type: "text" };
 import model from "../../../docs/model.md" with { type: "text" };
 import backup from "../../../docs/operating/backup.md" with { type: "text" };
@@ -93,6 +94,7 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/durability", "Durability", durability, "topic-rules"),
   entry("concepts/queues", "Work queues", queues, "queue-rules"),
   entry("concepts/tasks", "Tasks", tasks, "queue-rules"),
+  entry("concepts/workers", "Run workers", workers),
   entry("concepts/webhooks", "Schedules and webhooks", webhooks, "webhook-rules"),
   entry("concepts/keys", "Keys and values", keys, "topic-rules"),
   entry("concepts/transactions", "Transactions", transactions, "topic-rules"),

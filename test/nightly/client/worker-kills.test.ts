@@ -68,8 +68,8 @@ for (const { title, isThere, install, heapReason } of LANGUAGES)
       await scene.tasks.send("overrun", { tag: "spinning", program: true });
 
       const first = scene.start(OPTIONS);
-      await load();
       process.kill((await scene.noted("begun", "blocking")).pid, "SIGKILL");
+      await load();
       await blocks(2);
 
       await load();

@@ -15,6 +15,11 @@ const ROOT = join(import.meta.dir, "../../..");
 /** Stand-ins for the types of packages that the project does not install. */
 const FOREIGN = `
 declare module "vitest";
+declare module "@nestjs/core";
+declare module "@nestjs/common" { export type INestApplicationContext = any; }
+declare module "*.module.js";
+declare module "*.service.js";
+declare const jest: { setTimeout(ms: number): void };
 declare function test(name: string, run: () => unknown): void;
 declare function beforeAll(run: () => unknown): void;
 declare function afterAll(run: () => unknown): void;

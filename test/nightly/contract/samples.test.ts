@@ -32,6 +32,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["docs/concepts/javascript.md", "", "test/nightly/client/package.test.ts runs the program"],
   ["docs/concepts/celery.md", "", "clients/python/tests/test_celery.py has these settings"],
   ["docs/reference/celery-rules.md", "", "clients/python/tests/test_celery.py has these settings"],
+  ["docs/concepts/workers.md", "", "the tests of workers in test/nightly/client run such commands"],
   ["docs/concepts/python.md", "", "clients/python/tests/test_manual.py runs the program"],
   ["docs/reference/python-api.md", "import sentry_sdk", "it needs Sentry's SDK"],
   ["docs/concepts/tasks.md", "", "the tests of packages and tasks in test/nightly/client run it"],

@@ -133,8 +133,32 @@ for (const [title, open, isThere] of [
 
       await call("work");
 
-      expect(await call("get", "normal:1")).toMatchObject({ state: "done", attempts: 1 });
+      for (const address of ["normal:0", "normal:1"])
+        expect(await call("get", address)).toMatchObject({ state: "done", attempts: 1, result: 0 });
       expect(await errorsOf(set)).toEqual([]);
+    });
+
+    test("a set that has 1,000 last errors gets no more", async () => {
+      const { set, call, tasks } = scene();
+      await ayder.transact((txn) => {
+        for (let n = 0; n < 998; n++) txn.put(`${set}.results/e/${n}`, "x");
+      });
+      for (let n = 0; n < 5; n++) await tasks.send("job", { pause: 600_000 });
+
+      await call("work");
+
+      expect(await errorsOf(set)).toHaveLength(1000);
+    });
+
+    test("of two priorities in one transaction, neither passes for the newer", async () => {
+      const { call, tasks } = scene();
+      await ayder.transact(async (txn) => {
+        for (const priority of ["low", "high"])
+          await tasks.send("job", { fails: 9 }, { id: 1, priority, txn });
+      });
+      await call("work");
+
+      expect(await call("retry", {})).toEqual({ retried: 0, superseded: 2 });
     });
 
     test("full keys hold no retry up", async () => {
@@ -224,3 +248,11 @@ for (const [title, open, isThere] of [
       expect(await tasks.counts()).toMatchObject({ dead: 0, waiting: 798 });
     });
   });
+
+test("what only looks like a choice of all tasks is refused", async () => {
+  const tasks = ayder.tasks("strict");
+  const sending = tasks.send("a");
+  const handles = [await sending];
+  for (const wrong of [{ name: "a", id: undefined }, sending, handles, new Set(handles)])
+    await expect(tasks.discardDead(wrong)).rejects.toThrow(TypeError);
+});

@@ -2,6 +2,7 @@
 
 import { unless } from "../errors.ts";
 import { optionCheck, refuse } from "../options.ts";
+import { Handle } from "../tasks/handle.ts";
 import { idOf, PRIORITIES, type Priority, stemOf, type TaskId } from "../tasks/record.ts";
 import type { Shared } from "../tasks/steering.ts";
 import { type Counted, searchCauses } from "./causes.ts";
@@ -118,21 +119,38 @@ function summaryOf(set: string, task: ListedTask): TaskSummary {
   };
 }
 
+/** Only a plain object, of any realm. A promise or a set has no fields either, and would choose all tasks. */
 const isChoice = (which: TaskAddress | TaskChoice): which is TaskChoice =>
-  typeof which === "object" && which !== null && !("toJSON" in which) && !Array.isArray(which);
+  typeof which === "object" &&
+  which !== null &&
+  Object.getPrototypeOf(Object.getPrototypeOf(which) ?? which) === null;
 
 async function detailOf(
   { ayder, set }: Shared,
   address: TaskAddress,
 ): Promise<TaskDetail | undefined> {
   const text = String(address);
-  const ref = refIn(set, text);
+  const ref = Array.isArray(address) ? undefined : refIn(set, text);
   if (ref === undefined) throw new TypeError(`${text} is no handle or address of a task of ${set}`);
   const task = await readTask(ayder, set, ref).catch(unless("not_found"));
   // In a topic that was created again, another task has the place of a handle.
   return task && text.includes("/") && !text.startsWith(`${set}/${stemOf(task)}`)
     ? undefined
     : task;
+}
+
+/** A send with an id may have been merged into a later one, or cancelled with it. Its handle knows. */
+async function sharedOutcome(shared: Shared, task: TaskDetail): Promise<Partial<TaskInfo>> {
+  const { state, outcome } =
+    (await new Handle(shared, task).status().catch(unless("forbidden"))) ?? {};
+  return {
+    state: state ?? task.state,
+    result: outcome?.error ? undefined : outcome?.result,
+    error: outcome?.error?.message,
+    attempts: outcome?.attempts,
+    startedMs: outcome?.started_ms,
+    endedMs: outcome?.ended_ms,
+  };
 }
 
 /** For `tasks.get`. */
@@ -148,6 +166,7 @@ export async function get(shared: Shared, address: TaskAddress): Promise<TaskInf
     headers,
     progress: parsed(task.progress),
     result: parsed(task.result),
+    ...(task.state === "ended" && task.id !== undefined && (await sharedOutcome(shared, task))),
   };
 }
 
@@ -158,6 +177,7 @@ export async function list(
   options: TaskListOptions,
 ): Promise<TaskPage> {
   const { limit = 100, after: from, ...choice } = options;
+  if (!(limit >= 1)) throw new TypeError("limit must be at least 1");
   const tasks: TaskSummary[] = [];
   let after: string | undefined;
   for await (const step of searchTasks(
@@ -189,6 +209,9 @@ export async function count(
 }
 
 async function deadOf({ ayder, set }: Shared, choice: TaskChoice): Promise<Counted> {
+  for (const [name, value] of Object.entries(choice))
+    if (value === undefined)
+      throw new TypeError(`${name} is undefined: leave it out to choose all`);
   let counted: Counted = { count: 0, letters: new Map() };
   for await (const { all } of searchCauses(ayder, set, filterOf("dead", choice))) counted = all;
   return counted;

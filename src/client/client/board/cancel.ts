@@ -2,6 +2,7 @@
 
 import { unless } from "../errors.ts";
 import { groupPathOf } from "../paths.ts";
+import { LastErrors } from "../tasks/last-errors.ts";
 import {
   type Client,
   DAY_MS,
@@ -49,7 +50,6 @@ async function cancel(
     more = reply.more;
   }
   if (count === 0 || !mayHaveOutcome(place)) return count > 0;
-  const results = new Results(ayder, set);
   // Only afterwards: a throttle in between would lose its task, and still hold back the next.
   if (id !== undefined && effects.endsThrottle)
     await ayder.keys.delete(throttleKeyOf(set, name, id)).catch(unless("forbidden"));
@@ -57,7 +57,7 @@ async function cancel(
     const { offset: at, ...taken } = effects.outcome;
     const error = { code: "cancelled", message: `The task ${name} was cancelled` };
     // Without room for that, the task is `ended`.
-    await results
+    await new Results(ayder, set)
       .put(
         "r",
         { ...place, offset: at },
@@ -67,7 +67,7 @@ async function cancel(
       )
       .catch(unless("overloaded", "forbidden"));
   }
-  if (effects.mayHaveFailed) await results.forgetError(place);
+  if (effects.mayHaveFailed) await new LastErrors(ayder.cluster, set).forget(place);
   return true;
 }
 

@@ -33,7 +33,10 @@ export class DeadSends {
   readonly #set: string;
   readonly #byLetter = new Map<string, { readonly key: string; readonly address: string }>();
   /** By the key of each of them, its newest send so far. */
-  readonly #newest = new Map<string, { readonly address?: string; readonly sentMs: number }>();
+  readonly #newest = new Map<
+    string,
+    { readonly cursor?: Cursor; readonly address?: string; readonly sentMs: number }
+  >();
   readonly #cursors: Cursor[] = [];
   #sinceMs = Number.POSITIVE_INFINITY;
 
@@ -88,9 +91,16 @@ export class DeadSends {
     const query = queryOf({ ...from, limit: 1000, consistency: "linearizable" });
     const path = `/broker/consume/${this.#set}.${cursor.priority}/${GROUP}/${cursor.partition}${query}`;
     const page = await this.#ayder.cluster.json<Page>({ path });
-    for (const { key = "", offset, timestamp_ms: sentMs } of page.messages)
-      if (sentMs >= (this.#newest.get(key)?.sentMs ?? Infinity))
-        this.#newest.set(key, { address: refText({ ...cursor, offset }), sentMs });
+    for (const { key = "", offset, timestamp_ms: sentMs } of page.messages) {
+      const newest = this.#newest.get(key);
+      if (newest === undefined || sentMs < newest.sentMs) continue;
+      // Nothing orders the sends of two priorities within a millisecond, so neither is the newest.
+      const isTie = sentMs === newest.sentMs && newest.cursor !== cursor;
+      this.#newest.set(
+        key,
+        isTie ? { sentMs } : { sentMs, cursor, address: refText({ ...cursor, offset }) },
+      );
+    }
     cursor.offset = page.next_offset;
     return page.truncated;
   }

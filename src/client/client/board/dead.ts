@@ -118,7 +118,7 @@ export async function retryCauses(
   { includeSuperseded, onCount }: RetryOptions = {},
 ): Promise<Retried> {
   const sum = noRetries();
-  const sends = includeSuperseded ? undefined : await DeadSends.read(ayder, set, counted);
+  const sends = includeSuperseded === true ? undefined : await DeadSends.read(ayder, set, counted);
   for (const { partition, first, last } of rangesOf(counted)) {
     const isLeft = (offset: number): boolean => sends?.isSuperseded({ partition, offset }) === true;
     for (let next = first; next <= last; ) {

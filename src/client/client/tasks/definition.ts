@@ -124,8 +124,10 @@ export function afterFailure(definition: Definition, job: Job, verdict: Verdict)
 /** Why a task is dead before its handler runs; undefined if it is not. */
 export function refusalOf(definition: Definition, job: Job): string | undefined {
   const { expiresMs } = definition;
+  // A firing can take over more attempts than its schedule has by now.
+  const mayHaveCrashed = job.hasExpired || job.headers["ayder-schedule"] === undefined;
   // The crash may have been another job's, so the task gets one more attempt.
-  if (job.attempt > attemptsOf(definition, job) + 1)
+  if (mayHaveCrashed && job.attempt > attemptsOf(definition, job) + 1)
     return `Its worker crashed or lost it in ${job.attempt - 1} attempts`;
   if (expiresMs === undefined || job.isRedriven) return undefined;
   const { "delay-ms": delayMs, "not-before-ms": atMs } = job.headers;

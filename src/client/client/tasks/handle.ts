@@ -73,7 +73,12 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   async state(): Promise<TaskState> {
-    return this.#keep(await this.#look(true)).state;
+    return (await this.status()).state;
+  }
+
+  /** Its state, with its outcome if it has one. */
+  async status(): Promise<Look> {
+    return this.#keep(await this.#look(true));
   }
 
   /** A failure is not kept, since a dead task can be run again. */

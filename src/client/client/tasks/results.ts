@@ -1,19 +1,16 @@
 // The keys in which a set of tasks has its outcomes and its progress, and the one watch that all who wait for them share.
 
-import { type AyderError, unless } from "../errors.ts";
+import { unless } from "../errors.ts";
 import { Entry } from "../keys.ts";
 import type { Value } from "../messages.ts";
 import { queryOf, segmentOf } from "../paths.ts";
 import { store, Transaction } from "../transaction.ts";
-import { type Client, errorKeyOf, keyOf, type Outcome, type Place, stemOf } from "./record.ts";
+import { type Client, keyOf, type Outcome, type Place, stemOf } from "./record.ts";
 
 /** The watch outlasts its last waiter by this long, for the next one. */
 const LINGER_MS = 1000;
 const READS_MAX = 8;
 const SEEN_MAX = 1000;
-/** The last error of a task is only for people, so it is short, and no task waits long for it. */
-const ERROR_CHARS_MAX = 1000;
-const ERROR_WAIT_MS = 2000;
 
 interface Page {
   readonly keys: readonly { readonly key: string; readonly cas: number; readonly value: string }[];
@@ -88,30 +85,6 @@ export class Results {
     const txn = new Transaction(cluster.warn).put(key, value, { ttlMs });
     if (!mayReplace) txn.expect(key, 0);
     await store(cluster, txn, { isOptional: true }).catch(unless("cas_mismatch"));
-  }
-
-  /** Stores the error of an attempt that gets another. It never rejects. */
-  noteError(place: Place, text: string, ttlMs: number): Promise<void> {
-    const body = text.slice(0, ERROR_CHARS_MAX);
-    return this.#changeError(place, { method: "PUT", body }, queryOf({ ttl_ms: ttlMs }));
-  }
-
-  forgetError(place: Place): Promise<void> {
-    return this.#changeError(place, { method: "DELETE" }, "");
-  }
-
-  async #changeError(
-    place: Place,
-    call: { method: string; body?: string },
-    query: string,
-  ): Promise<void> {
-    const { cluster } = this.#ayder;
-    const path = `/kv/${segmentOf(this.namespace)}/${segmentOf(errorKeyOf(place))}${query}`;
-    await cluster
-      .text({ ...call, path, isRepeatable: true, isOptional: true, timeoutMs: ERROR_WAIT_MS })
-      .catch(({ code }: AyderError) =>
-        cluster.warn(`The last errors in ${this.namespace} are not up to date: ${code}`),
-      );
   }
 
   inTurn<T>(read: () => Promise<T>): Promise<T> {

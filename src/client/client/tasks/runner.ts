@@ -13,6 +13,7 @@ import {
   refusalOf,
 } from "./definition.ts";
 import { around, type TaskHook, type TaskRun } from "./hooks.ts";
+import { LastErrors } from "./last-errors.ts";
 import {
   DAY_MS,
   keyOf,
@@ -49,6 +50,7 @@ interface Parts extends DefinedSet {
 /** The handlers of one `tasks.work`. */
 export class Runner implements Omit<Policy, "prepare"> {
   readonly #parts: Parts;
+  readonly #errors: LastErrors;
   /** When this worker first and last met each job whose task it does not know. Its age would not do: it may have waited in a backlog. */
   readonly #strangers = new Map<string, { readonly firstMs: number; lastMs: number }>();
   /** The results that are in a transaction. */
@@ -56,6 +58,7 @@ export class Runner implements Omit<Policy, "prepare"> {
 
   constructor(parts: Parts) {
     this.#parts = parts;
+    this.#errors = new LastErrors(parts.ayder.cluster, parts.set);
   }
 
   #definitionOf(job: Job): Definition | undefined {
@@ -161,11 +164,10 @@ export class Runner implements Omit<Policy, "prepare"> {
 
   /** Keeps the error of an attempt until the task ends. */
   async #record(job: Job, place: Place, verdict: Verdict): Promise<void> {
-    const { results } = this.#parts;
     const { kind, reason = "", trace = reason, delayMs = 0 } = verdict;
-    if (kind === "retry") return results.noteError(place, trace, delayMs + DAY_MS);
+    if (kind === "retry") return this.#errors.note(place, trace, delayMs + DAY_MS);
     if (kind === "reject") await this.#storeDeath(job, place, trace);
-    if (followsFailure(job)) await results.forgetError(place);
+    if (followsFailure(job)) await this.#errors.forget(place);
   }
 
   /** Precedes the rejection, so that a handle never finds a dead task without its error. */

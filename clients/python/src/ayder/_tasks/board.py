@@ -26,7 +26,7 @@ from .definition import (
     checked_id,
     encoded,
 )
-from .outcomes import STATES_OF_ERRORS
+from .outcomes import STATES_OF_ERRORS, look, read
 from .space import Space
 
 Listed = Literal["waiting", "running", "scheduled", "dead", "finished"]
@@ -211,6 +211,8 @@ async def _described(space: Space, jobs: list[Wire], state: str) -> list[TaskInf
 async def page_of(
     space: Space, state: Listed, choice: TaskChoice, limit: int, after: str | None
 ) -> TaskPage:
+    if limit < 1:
+        raise ValueError("limit must be at least 1")
     jobs: list[Wire] = []
     while True:
         page = await _search(
@@ -287,6 +289,13 @@ async def get(space: Space, address: object) -> TaskInfo | None:
         with unless("forbidden"):
             progress, stored = await _keys.get_many(space.cluster, [place.key("p"), place.key("r")])
     outcome: Wire = stored.json() if stored and job["state"] in ("settled", "dead") else {}
+    # A send with an id may have been merged into a later one, or cancelled with it.
+    if task.state == "ended" and place.id is not None:
+        with unless("forbidden"):
+            task = replace(task, state=(await look(space.cluster, place)).state)
+            is_over = task.state in ("done", "failed", "cancelled")
+            if is_over and (found := await read(space.cluster, place, "r")):
+                outcome = found.value
     return replace(
         task,
         attempts=outcome.get("attempts") if task.attempts is None else task.attempts,

@@ -39,8 +39,8 @@ class NewestSends:
         self._space = space
         self._tasks = [it for it in tasks if it.id is not None]
         # By key: its time, and its topic, partition and offset.
-        self._newest: dict[str, tuple[int, object]] = {
-            f"{it.name}/{it.id}": (0, None) for it in self._tasks
+        self._newest: dict[str, tuple[int, tuple[object, ...]]] = {
+            f"{it.name}/{it.id}": (0, ()) for it in self._tasks
         }
         self._cursors: dict[tuple[str, int], Wire] = {}
 
@@ -67,8 +67,12 @@ class NewestSends:
         page = await self._space.cluster.get(path, limit=STEP, consistency="linearizable", **start)
         for record in page["messages"]:
             key, sent_ms = record.get("key"), record["timestamp_ms"]
-            if key in self._newest and sent_ms >= self._newest[key][0]:
-                self._newest[key] = sent_ms, (topic, partition, record["offset"])
+            if key not in self._newest or sent_ms < self._newest[key][0]:
+                continue
+            newest_ms, place = self._newest[key]
+            # Nothing orders the sends of two priorities within a millisecond.
+            is_tie = sent_ms == newest_ms and place[:2] != (topic, partition)
+            self._newest[key] = sent_ms, () if is_tie else (topic, partition, record["offset"])
         self._cursors[topic, partition] = {"offset": page["next_offset"]}
         return bool(page["truncated"])
 

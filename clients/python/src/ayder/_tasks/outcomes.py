@@ -10,11 +10,12 @@ from time import time
 from typing import Any, Generic, Literal, NamedTuple
 
 from .. import _jobs, _keys, _topics
-from .._cluster import Call, Cluster, group_path, one_call, optional_keys, query_of, segment_of
+from .._cluster import Cluster, group_path, one_call, optional_keys
 from .._errors import AyderError, is_transient, unless
 from .._records import Content, Wire
 from .._runtime import runtime
 from .definition import DAY, GROUP, Place, R_co, error_outcome, throttle_key
+from .last_errors import LastErrors
 
 State = Literal["waiting", "running", "done", "failed", "cancelled", "ended"]
 
@@ -27,9 +28,6 @@ SHORT_WAIT_SECONDS = 1
 LOOK_SECONDS_MAX = 10
 LINGER_SECONDS = 1
 NOTES_MAX = 1000
-# The last error of a task is only for people, so it is short, and no task waits long for it.
-ERROR_CHARS_MAX = 1000
-ERROR_WAIT_SECONDS = 2
 
 
 @dataclass(frozen=True)
@@ -135,30 +133,6 @@ async def put_error(
         await _keys.put(cluster, place.key("r"), outcome, cas=cas, ttl=ttl)
 
 
-async def note_error(cluster: Cluster, place: Place, text: str, ttl_ms: int) -> None:
-    """Stores the error of an attempt that gets another. It never raises."""
-    if len(text) > ERROR_CHARS_MAX:
-        # The message comes first, and the innermost frame last.
-        text = f"{text[: ERROR_CHARS_MAX // 2 - 1]}…{text[-ERROR_CHARS_MAX // 2 :]}"
-    await _change_error(cluster, place, "PUT", query_of(ttl_ms=ttl_ms), text.encode())
-
-
-async def forget_error(cluster: Cluster, place: Place) -> None:
-    await _change_error(cluster, place, "DELETE", "", b"")
-
-
-async def _change_error(
-    cluster: Cluster, place: Place, method: str, query: str, body: bytes
-) -> None:
-    namespace, _, key = place.error_key.partition("/")
-    path = f"/kv/{namespace}/{segment_of(key)}{query}"
-    try:
-        with optional_keys():
-            await cluster.send(Call(method, path, body, True, timeout=ERROR_WAIT_SECONDS))
-    except AyderError as error:
-        cluster.warn(f"The last errors in {namespace} are not up to date: {error.code}")
-
-
 async def first_jobs(cluster: Cluster, topic: str, key: str) -> list[_jobs.JobInfo]:
     """A key's first job in each state. They are read in the order in which a job passes them."""
     found = []
@@ -218,7 +192,7 @@ async def take(cluster: Cluster, place: Place, oldest: _jobs.JobInfo | None) -> 
         with unless("overloaded"):
             await put_error(cluster, at, outcome, DAY, not place.id)
         if oldest is None or oldest.attempts:
-            await forget_error(cluster, place)
+            await LastErrors(cluster, place.space).forget(place)
     return taken > 0
 
 

@@ -31,7 +31,8 @@ from .definition import (
     is_name,
     number_of,
 )
-from .outcomes import forget_error, note_error, put_error
+from .last_errors import LastErrors
+from .outcomes import put_error
 from .run import unavailable
 from .space import Resolve, Space
 
@@ -129,6 +130,7 @@ class TaskWorking(_Serving):
     ) -> None:
         super().__init__(space, ("dead", *PRIORITIES), home, options)
         self._children = children
+        self._errors = LastErrors(space.cluster, space.name)
         self._outcomes: dict[Hold, tuple[str, bytes | Exception, float | None, Wire]] = {}
         self._sharing: dict[Hold, asyncio.Future[bool]] = {}
         self._is_sharing = False
@@ -177,7 +179,7 @@ class TaskWorking(_Serving):
         reason = fields.get("stack_trace") or fields.get("reason", "")
         if kind == "retry":
             if not hold.is_over:
-                await note_error(self._cluster, place, reason, fields["delay_ms"] + DAY * 1000)
+                await self._errors.note(place, reason, fields["delay_ms"] + DAY * 1000)
             return
         if kind == "reject":
             # It precedes the rejection, so that a handle never finds a dead task without it.
@@ -188,7 +190,7 @@ class TaskWorking(_Serving):
             except AyderError as error:
                 self._report(error, job)
         if _follows_failure(job):
-            await forget_error(self._cluster, place)
+            await self._errors.forget(place)
 
     async def _run_hook(self, hold: Hold, txn: Transaction) -> Ending:
         job = hold.job
@@ -219,8 +221,10 @@ class TaskWorking(_Serving):
             self._cluster.warn(f"{self._name} does not know the task {name}")
             verdict = self._postpone(job)
             return (verdict, False) if verdict else self._reject(job, f"Unknown task {name}")
+        # A firing can take over more attempts than its schedule has by now.
+        may_have_crashed = job.has_expired or "ayder-schedule" not in job.headers
         # The crash may have been another job's, so the task gets an extra attempt.
-        if job.attempt > task.attempts_of(job) + 1:
+        if may_have_crashed and job.attempt > task.attempts_of(job) + 1:
             return self._reject(job, f"Its worker crashed or lost it in {job.attempt - 1} attempts")
         if task.expiry and not job.is_redriven and time() - _due_of(job) >= task.expiry:
             return self._reject(job, f"Expired: it was due more than {task.expiry:g} s ago")

@@ -173,6 +173,7 @@ def test_run_after_defers(shop, backend, reaches, zone):
 def test_coroutines_share_a_loop_and_end_at_their_time_limit(shop, configure, reaches, until):
     backend = configure(attempts=1)
     with backend.work("default", concurrency=2):
+        reaches(shop.leave.enqueue(), "FAILED")
         for result in [shop.linger.enqueue(0.01) for _ in range(4)]:
             reaches(result, "SUCCESSFUL")
     with backend.work("default", timeout=2):

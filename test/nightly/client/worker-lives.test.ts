@@ -72,13 +72,15 @@ const CASES: Record<string, (scene: Scene, client: Installation) => Promise<void
 
   async "an overdue task keeps its lease in the grace, and has failed although it returns"(scene) {
     await scene.tasks.send("tidy-late", { tag: "late", program: true });
-    scene.start("--processes 2 --lease 3 --grace 600");
-    await scene.noted("notice", "late");
+    scene.start("--processes 2 --lease 3 --grace 600", { SHUTDOWN_MS: "1500" });
+    const { pid } = await scene.noted("notice", "late");
     await scene.call("block", { ms: 4500 });
     expect(scene.attempts("late")).toEqual([1]);
 
     scene.touch("open-late");
 
+    await scene.noted("begun", "late", 1);
+    expect(scene.processes()).not.toContain(pid);
     expect((await scene.noted("dead", "late")).reason).toContain("The handler has not ended");
     expect([scene.attempts("late"), await scene.count("late")]).toEqual([[1, 2], 0]);
     await scene.gone(await scene.noted("begun", "late"));

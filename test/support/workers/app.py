@@ -52,6 +52,7 @@ def startup():
 
 
 def shutdown():
+    time.sleep(int(os.environ.get("SHUTDOWN_MS", "0")) / 1000)
     note("shutdown")
 
 

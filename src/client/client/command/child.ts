@@ -44,6 +44,11 @@ export async function serveParent(parent: number, index: number, targets: string
   takeSignals(() => undefined);
   new Worker(watchdogOf(parent), { eval: true, execArgv: [], env: {} });
   process.on("uncaughtExceptionMonitor", tellUncaught);
+  // Bun tells the monitor of no rejection.
+  if (process.versions["bun"])
+    process.on("unhandledRejection", (error) => {
+      if (process.listenerCount("unhandledRejection") === 1) throw error;
+    });
   const application = await load(targets, "child").catch((error: unknown) => {
     tellUncaught(error);
     throw error;

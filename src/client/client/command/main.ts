@@ -64,7 +64,7 @@ async function main(args: string[]): Promise<void> {
   }
   if (options === undefined) return void process.stdout.write(USAGE);
   if (process.pid === 1) complain(NEEDS_INIT);
-  const npmEnd = endOfNpm();
+  const npmEnd = endOfNpm().then(() => complain("npm has ended, so the worker stops"));
   const application = await load(options.targets, options.processes ? "parent" : "single");
   await exit(await serve(application, options, npmEnd), application);
 }

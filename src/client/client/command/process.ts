@@ -66,7 +66,7 @@ export class Child {
     let grace: ReturnType<typeof setTimeout> | undefined;
     const notify = (): void => {
       const { code, message } = signal.reason;
-      if (this.#task) this.#task.isOverdue = code === "handler_timeout";
+      if (this.#task) this.#task.isOverdue = code === "handler_timeout" || code === "stopped";
       this.#tell({ ayder: "abort", reason: { code, message } });
       const graceMs = Math.min(this.#options.graceMs, leaseEndMs - performance.now());
       grace = setTimeout(() => this.kill(), Math.max(0, graceMs));
@@ -128,9 +128,10 @@ export class Child {
     } else if (message?.ayder === "done" && task) {
       const { tasksMax, bytesMax } = this.#options;
       this.#task = undefined;
-      // What has made a task overdue may still run, and ends with the child.
+      // What has made a task overdue may still run, so the task ends only with the child.
       if (task.isOverdue || this.#tasks >= tasksMax || message.bytes > bytesMax) this.dismiss();
-      task.end(message.report);
+      if (task.isOverdue) void this.gone.then(() => task.end(message.report));
+      else task.end(message.report);
     }
   }
 

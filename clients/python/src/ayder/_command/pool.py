@@ -33,6 +33,8 @@ class _Child:
         self.tasks = 0
         """How many it has begun."""
         self.reply: asyncio.Future[Wire] | None = None
+        self.attempt: Attempt | None = None
+        self.overdue_reply: Wire | None = None
         self.set_clock: Callable[[bool], None] = lambda _: None
 
     def answer(self, reply: Wire) -> None:
@@ -106,13 +108,18 @@ class Pool:
         self._children.discard(child)
         if has_crashed and child.reply is None:
             log.warning("An idle child %s", how)
-        child.answer({"is_lost": True, "failure": {"reason": f"Its process {how}"}})
+        loss = {"is_lost": True, "failure": {"reason": f"Its process {how}"}}
+        child.answer(child.overdue_reply or loss)
         restarts.note(has_crashed, child.tasks, served)
         return how
 
     async def _listen(self, child: _Child, idle: float) -> None:
         while message := await child.channel.receive():
-            if message["kind"] == "done":
+            if message["kind"] == "done" and child.attempt and child.attempt.failure.done():
+                # What has made the task overdue may still run, so it ends only with the child.
+                child.overdue_reply = message
+                self._dismiss(child, is_orderly=True)
+            elif message["kind"] == "done":
                 child.answer(message)
             elif message["kind"] == "clock":
                 child.set_clock(message["runs"])
@@ -152,7 +159,7 @@ class Pool:
         def set_clock(runs: bool) -> None:
             hold.deadline = min(limit, monotonic() + seconds) if runs else limit
 
-        attempt = hold.attempt = Attempt(job.aborted)
+        attempt = hold.attempt = child.attempt = Attempt(job.aborted)
         child.channel.send(
             "run", topic=job.topic, job=job._wire, weigh=options.max_memory < math.inf
         )
@@ -169,8 +176,6 @@ class Pool:
                 return None
             return _traced(call, hold, start_ns, cut or ChildFailure(reply["failure"]))
         if cut is not None:
-            # What has made the task overdue may still run, and ends with the child.
-            self._dismiss(child, is_orderly=True)
             return cut
         if child.tasks >= options.max_tasks or reply.get("memory", 0) > options.max_memory:
             self._dismiss(child, is_orderly=True)

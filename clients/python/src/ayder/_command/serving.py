@@ -95,7 +95,10 @@ def _run(crews: list[Crew], signalled: Ends, launch: Launch) -> None:
         crew.ended.add_done_callback(lambda _: changed.set())
         crew.start()
     try:
-        while left and not signalled and not any(map(is_gone, launch.npm)):
+        while left and not signalled:
+            if any(map(is_gone, launch.npm)):
+                log.warning("npm has ended, so the worker stops")
+                break
             # A process that has lost one set must end, so that its supervisor notices.
             failures = filter(None, (end.result() for end in ended()))
             if not all(isinstance(it, ChildProcessError) for it in failures):

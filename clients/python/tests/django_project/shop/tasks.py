@@ -34,6 +34,14 @@ async def double(n):
     return 2 * n
 
 
+@task
+async def leave():
+    async def inner():
+        raise SystemExit(2)
+
+    await asyncio.gather(inner())
+
+
 loops = []
 
 

@@ -209,11 +209,12 @@ export async function count(
 }
 
 async function deadOf({ ayder, set }: Shared, choice: TaskChoice): Promise<Counted> {
+  const filter = filterOf("dead", choice);
   for (const [name, value] of Object.entries(choice))
     if (value === undefined)
       throw new TypeError(`${name} is undefined: leave it out to choose all`);
   let counted: Counted = { count: 0, letters: new Map() };
-  for await (const { all } of searchCauses(ayder, set, filterOf("dead", choice))) counted = all;
+  for await (const { all } of searchCauses(ayder, set, filter)) counted = all;
   return counted;
 }
 

@@ -102,7 +102,7 @@ class Parent:
 
     def _interrupt(self, *_: object) -> None:
         """Lets `finally` run in a plain function that has not heeded its notice."""
-        if self._is_calling and self._attempt.task is None:
+        if self._is_calling:
             raise SystemExit(1)
 
     async def _listen(self) -> None:
@@ -112,7 +112,7 @@ class Parent:
             if message["kind"] == "run":
                 job = Job(message["topic"], message["job"])
                 job.stopping, attempt = Event(), Attempt(job.aborted)
-                self._attempt, is_interrupted = attempt, False
+                is_interrupted = False
                 runtime().spawn(self._answer(job, attempt, message["weigh"]))
                 continue
             is_stopping, is_aborted, job.is_cancelled, is_cut = message["flags"]

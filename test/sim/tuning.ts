@@ -166,6 +166,8 @@ const BROKER: Choices<BrokerTuning> = {
   queueCountedPerStep: [1, 10],
   queueIndexedMax: [0, 5],
   queueRetryMs: [1, 100],
+  // Every simulated node audits its leases.
+  queueAuditedMax: [],
   queueOutageMs: [200, 1000],
   queueOutagesInRowMax: [1, 3],
   queueMergeWindow: [1, 8],

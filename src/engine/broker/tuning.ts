@@ -145,6 +145,8 @@ export interface BrokerTuning {
   readonly queueIndexedMax: number;
   /** Milliseconds for which a work queue skips a message whose change is not applied yet, or waits for something outside itself. */
   readonly queueRetryMs: number;
+  /** Number of the leases of each request whose costly invariants are checked. Only simulated nodes check any. */
+  readonly queueAuditedMax: number;
   /** Milliseconds without a working write from which leases get that time back. It must span several ticks. */
   readonly queueOutageMs: number;
   /** After so many outages without a break, further ones of a similar length count as a slow machine. At least 1. */
@@ -343,6 +345,7 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   queueCountedPerStep: 4000,
   queueIndexedMax: 1_000_000,
   queueRetryMs: 1000,
+  queueAuditedMax: 0,
   queueOutageMs: 2000,
   queueOutagesInRowMax: 3,
   queueMergeWindow: 50_000,

@@ -69,53 +69,83 @@ export async function leaseMessages<T>(
   const answer = await leasing.leased.finally(permit?.release);
   const settled = [];
   for (const one of settling) settled.push(await deadlines.bound(one));
-  if (!answer.ok) return answer;
-  const portions = [answer.value, ...answer.value.later]
-    .map((portion, i) => ({ ...portion, queue: queues[i] as QueueName }))
-    .filter(({ messages }) => messages.length > 0 || queues.length === 1);
-  const refusal = permit?.refusal ?? settled.find((one) => !one.ok)?.error;
-  const visitor = refusal ? undefined : begin(settled.map((one) => (one.ok ? one.value : [])));
-  const sent = { bytes: 0, count: 0 };
-  const unsent = new Map(portions.map(({ queue, messages }) => [queue, messages]));
+  const unsent: Unsent = new Map();
   try {
-    // Send no leased messages to a queue worker that has disconnected.
-    for (const portion of visitor === undefined || signal.aborted ? [] : portions) {
-      const held = holdTopic(services, portion.queue.topic);
-      // The leases in a deleted topic, or in a replaced log, cannot be given back. The reply has what was read before.
-      unsent.delete(portion.queue);
-      if (held?.id !== portion.topicId) continue;
-      const visited = visit(services, held, portion, visitor as LeaseVisitor<T>, sent);
-      await outcomeOf(visited.then((left) => void unsent.set(portion.queue, left)));
-    }
+    if (!answer.ok) return answer;
+    const refusal = permit?.refusal ?? settled.find((one) => !one.ok)?.error;
+    if (refusal !== undefined) return fail(refusal);
+    const visitor = begin(settled.map((one) => (one.ok ? one.value : [])));
+    const portions = portionsOf(queues, answer);
+    // A worker that has disconnected gets no messages.
+    if (!signal.aborted) await fillReply(services, portions, visitor, unsent);
+    const ratesLeft = portions.flatMap(({ rateLeft }) => rateLeft ?? []);
+    const reply = visitor.finish(ratesLeft.length > 0 ? Math.min(...ratesLeft) : undefined);
+    if (!reply.ok) unsent.clear();
+    return reply;
   } catch (error) {
-    // An outage of the bucket must not use up the attempts of messages.
-    if (error instanceof ColdFailure && error.isRepairing)
-      await Promise.all(portions.map(({ queue, messages }) => release(services, queue, messages)));
+    // A damaged record uses up its attempts, so that it ends as a dead job. An outage of the bucket must not.
+    if (error instanceof ColdFailure && error.isRepairing) unsent.clear();
+    else for (const queue of queues) unsent.set(queue, []);
     throw error;
+  } finally {
+    // A lease can also commit after its deadline, as on a node that was stalled. The refusal does not wait for that.
+    const releasing = leasing.committed.then((leased) =>
+      release(services, portionsOf(queues, leased), unsent),
+    );
+    if (answer.ok) await releasing;
+    else releasing.catch(() => undefined);
   }
-  for (const [queue, left] of unsent) if (left.length > 0) await release(services, queue, left);
-  if (visitor === undefined) return fail(refusal as Refusal);
-  const ratesLeft = portions.flatMap(({ rateLeft }) => rateLeft ?? []);
-  return visitor.finish(ratesLeft.length > 0 ? Math.min(...ratesLeft) : undefined);
 }
 
 type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
+type NamedPortion = Portion & { readonly queue: QueueName };
+/** The messages of each queue that are left over from the reply. Of a queue that is not listed, none was sent. */
+type Unsent = Map<QueueName, readonly LeasedMessage[]>;
+
+function portionsOf(
+  queues: LeaseRequest["queues"],
+  leased: Awaited<Leasing["leased"]>,
+): NamedPortion[] {
+  if (!leased.ok) return [];
+  return [leased.value, ...leased.value.later]
+    .map((portion, i) => ({ ...portion, queue: queues[i] as QueueName }))
+    .filter(({ messages }) => messages.length > 0 || queues.length === 1);
+}
+
+async function fillReply<T>(
+  services: ServingParts,
+  portions: readonly NamedPortion[],
+  visitor: LeaseVisitor<T>,
+  unsent: Unsent,
+): Promise<void> {
+  const sent = { bytes: 0, count: 0 };
+  for (const portion of portions) {
+    const held = holdTopic(services, portion.queue.topic);
+    // The leases in a deleted topic, or in a replaced log, cannot be released. The reply has what was read before.
+    unsent.set(portion.queue, []);
+    if (held?.id !== portion.topicId) continue;
+    const visited = visit(services, held, portion, visitor, sent);
+    await outcomeOf(visited.then((left) => void unsent.set(portion.queue, left)));
+  }
+}
 
 /**
  * Leases the messages that are ready, and waits only if there are none. Without room to wait, a request with acknowledgements gets
  * their outcomes and no message. Any other is refused, because its worker would ask again at once after an empty reply.
+ * `leased` has a deadline, and `committed` is the same without one.
  */
 function leaseOrWait(
   services: ServingParts,
   { queues, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
-): Leasing {
+): Leasing & { readonly committed: Leasing["leased"] } {
   const { lifecycle, longPolls, deadlines, config } = services;
   const waitMs = lifecycle.isStopping ? 0 : Math.min(wantedMs, limits.LONG_POLL_MS_MAX);
   const [{ topic, group }, ...later] = queues;
   const ask = (isWaiting: boolean): Leasing =>
     services.broker.queues.lease({ topic, group, later, limit, leaseMs, isWaiting });
   let leasing = ask(false);
-  let [mayWait, isCounted] = [waitMs > 0, false];
+  let mayWait = waitMs > 0;
+  let isCounted = false;
   const leave = (): void => {
     mayWait = false;
     leasing.leave();
@@ -144,19 +174,7 @@ function leaseOrWait(
     leave();
     if (isCounted) longPolls.countPoll(scope, -1);
   });
-  // A lease that commits after its deadline, as on a node that was stalled, must not cost its jobs an attempt.
-  const giveBack = async ({ ok }: { readonly ok: boolean }): Promise<void> => {
-    const late = ok ? undefined : await leased;
-    for (const [i, { topicId, messages }] of late?.ok
-      ? [late.value, ...late.value.later].entries()
-      : []) {
-      const queue = queues[i] as QueueName;
-      if (holdTopic(services, queue.topic)?.id === topicId)
-        await release(services, queue, messages);
-    }
-  };
-  bounded.then(giveBack).catch(() => undefined);
-  return { leased: bounded, leave };
+  return { leased: bounded, committed: leased, leave };
 }
 
 function hasColdRecords(topic: HeldTopic | undefined): boolean {
@@ -172,13 +190,14 @@ function hasColdRecords(topic: HeldTopic | undefined): boolean {
 async function visit<T>(
   { traffic }: ServingParts,
   topic: HeldTopic,
-  { queue, messages }: Portion & { readonly queue: QueueName },
+  { queue, messages }: NamedPortion,
   visitor: LeaseVisitor<T>,
   sent: { bytes: number; count: number },
 ): Promise<readonly LeasedMessage[]> {
   let left = runsOf(messages);
   let { bytes, count } = sent;
-  let [valueBytes, passedBytes] = [0, 0];
+  let valueBytes = 0;
+  let passedBytes = 0;
   const cold: LeasedMessage[] = [];
   /** Takes the messages off a run that a batch has. */
   const take = (run: Run, { slices }: RecordBatch): void => {
@@ -253,17 +272,17 @@ function ofDifferentPartitions(runs: readonly Run[]): Run[] {
   return runs.slice(0, end < 0 ? runs.length : end);
 }
 
-/** Releases the leases of work queue messages that do not fit into the reply to a lease request. */
+/** Releases the messages that no worker has got, so that they lose no attempt. If that fails, their leases expire. */
 async function release(
-  { broker, deadlines }: ServingParts,
-  { topic, group }: QueueName,
-  messages: readonly LeasedMessage[],
+  services: ServingParts,
+  portions: readonly NamedPortion[],
+  unsent: Unsent,
 ): Promise<void> {
-  if (messages.length === 0) return;
-  const settlements = messages.map(({ lease: name }) => ({
-    kind: "release" as const,
-    lease: name,
-  }));
-  // Ignore the result of releasing the leases: if that fails, the leases expire anyway.
-  await deadlines.bound(broker.queues.settle({ topic, group, settlements }));
+  for (const { queue, topicId, messages } of portions) {
+    const { topic, group } = queue;
+    const left = unsent.get(queue) ?? messages;
+    if (left.length === 0 || holdTopic(services, topic)?.id !== topicId) continue;
+    const settlements = left.map(({ lease }) => ({ kind: "release" as const, lease }));
+    await services.deadlines.bound(services.broker.queues.settle({ topic, group, settlements }));
+  }
 }

@@ -236,7 +236,10 @@ export class SimMember {
       },
       logger: this.logger,
       limits: { ...LIMITS, ...options.limits },
-      tuning: options.nodeTuning ?? {},
+      tuning: {
+        ...options.nodeTuning,
+        broker: { queueAuditedMax: 1000, ...options.nodeTuning?.broker },
+      },
       featureLevelMax: this.#featureLevelMax,
       settings: { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
       brokerLimits: { ...BROKER_LIMITS, shares: this.listeners?.shares },

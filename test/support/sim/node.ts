@@ -131,7 +131,7 @@ export class SimNode {
       settings: options.settings ?? { idempotencyTtlMs: 1e9, idempotencyKeysMax: 1e6 },
       randomId: () => options.randomId ?? "0123456789abcdef".repeat(2),
       randomSalt: () => ++salt,
-      ...(options.tuning && { tuning: options.tuning }),
+      tuning: { ...options.tuning, broker: { queueAuditedMax: 1000, ...options.tuning?.broker } },
       ...(options.keyMemoryBytesMax !== undefined && {
         keyMemoryBytesMax: options.keyMemoryBytesMax,
       }),

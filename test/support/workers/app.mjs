@@ -32,7 +32,8 @@ export async function startup() {
   if (CRASH_MS && role === "child") setTimeout(crash, Number(CRASH_MS));
 }
 
-export const shutdown = () => sleep(Number(process.env.SHUTDOWN_MS ?? 0)).then(() => note("shutdown"));
+export const shutdown = () =>
+  sleep(Number(process.env.SHUTDOWN_MS ?? 0)).then(() => note("shutdown"));
 
 function onDead({ tag }, { reason, attempts }, txn) {
   note("dead", { tag, reason, attempt: attempts, hooks: context.getStore() });

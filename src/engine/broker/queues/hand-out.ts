@@ -3,17 +3,16 @@
 import { isColdWait } from "../../../base/model/cold-reads.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
-import { type ChoiceParts, JobChoice, type Obstacles, type Wanted } from "./job-choice.ts";
+import { type ChoiceParts, JobChoice, type Stop, type Wanted } from "./job-choice.ts";
+import { auditLeases } from "./lease-audit.ts";
 import { LeaseEntry } from "./lease-entry.ts";
 import { Turns } from "./turns.ts";
 import { UnreadScan } from "./unread-scan.ts";
 
 /** What one attempt to lease has done. */
-interface Handed extends Obstacles {
-  readonly messages: readonly LeasedMessage[];
-  /** Whether it has changed the queue, which it can do without leasing a job. */
-  readonly isChanged: boolean;
-}
+export type LeaseAttempt =
+  | { readonly kind: "leased"; readonly messages: readonly LeasedMessage[]; readonly stop: Stop }
+  | Stop;
 
 /** Leases the jobs of all work queues, on the leader. */
 export class HandOut {
@@ -25,10 +24,13 @@ export class HandOut {
   }
 
   /** Leases jobs to a worker in the next log entry. */
-  lease(queue: Queue, topic: Topic, wanted: Wanted, leaseMs: number): Handed {
+  lease(queue: Queue, topic: Topic, wanted: Wanted, leaseMs: number): LeaseAttempt {
     const entry = new LeaseEntry(this.#parts, queue, topic);
-    const obstacles = new JobChoice(this.#parts, entry, this.#turnsOf(queue), wanted).choose();
-    return { ...obstacles, isChanged: !entry.isEmpty, messages: entry.write(leaseMs) };
+    const stop = new JobChoice(this.#parts, entry, this.#turnsOf(queue), wanted).choose();
+    const messages = entry.write(leaseMs);
+    const { queueAuditedMax } = this.#parts.tuning;
+    if (queueAuditedMax > 0) auditLeases(this.#parts, queue, messages.slice(0, queueAuditedMax));
+    return messages.length > 0 ? { kind: "leased", messages, stop } : stop;
   }
 
   /** Tracks some of a partition's unread jobs below an offset. Returns a promise if more must be read first. */

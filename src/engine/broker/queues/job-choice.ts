@@ -1,7 +1,8 @@
 // Chooses the jobs for one lease request, in the order of the queue's turns (`turns.ts`). A partition's fresh jobs go oldest
 // first: those that are tracked, and only then unread ones. So a queue tracks no more of a backlog than it needs to find a job.
 
-import { coldWait } from "../../../base/model/cold-reads.ts";
+import { assert } from "../../../base/lib/assert.ts";
+import { coldWait, isColdWait } from "../../../base/model/cold-reads.ts";
 import { hasEndedByExpiry, type TrackedJob } from "../../../base/model/queue.ts";
 import { SETTLED } from "../../../base/model/queue-codec.ts";
 import type { Queue } from "../../topics/mod.ts";
@@ -25,15 +26,23 @@ export interface Wanted {
   readonly merge: MergeSearch | undefined;
 }
 
-/** Why a choice may have left jobs behind. */
-export interface Obstacles {
-  /** The job whose turn it is needs another step, such as for its merge. No other job may overtake it. */
-  readonly isUnfinished: boolean;
-  /** Unread records remain. */
-  readonly isBehind: boolean;
-  /** Resolves when the records that it needs have been read. */
-  readonly reading: Promise<void> | undefined;
-}
+/** Why a choice has ended. */
+export type Stop =
+  /** The next job needs another step, such as a read for its merge. No other job may overtake it. */
+  | { readonly kind: "preparing"; readonly reading: Promise<void> | undefined }
+  /** The same, but this entry has made progress, and the next step need not wait for it. */
+  | { readonly kind: "tracking" }
+  /** The next records are being read. */
+  | { readonly kind: "reading"; readonly reading: Promise<void> }
+  /** Only records in tiered storage are left, which can take long. */
+  | { readonly kind: "downloading"; readonly reading: Promise<void> }
+  /** This entry changes the queue, and unread records remain. */
+  | { readonly kind: "scanning" }
+  /** This entry changes the queue, which may then have a job. */
+  | { readonly kind: "changed" }
+  /** Unread records remain, and none can be taken now, as at the limit of tracked jobs. */
+  | { readonly kind: "stalled" }
+  | { readonly kind: "empty" };
 
 /** Fills one `LeaseEntry`. */
 export class JobChoice {
@@ -55,7 +64,7 @@ export class JobChoice {
     this.#scan = new UnreadScan(parts, entry);
   }
 
-  choose(): Obstacles {
+  choose(): Stop {
     const { state, writes } = this.#parts.replica;
     const movedMax = Math.max(this.#wanted.limit, state.tuning.queueMovedMax);
     this.#entry.queue.tracked.advance(writes.entryMs, movedMax);
@@ -67,11 +76,26 @@ export class JobChoice {
     const isIdle = this.#entry.isEmpty && this.#skipped.due + this.#skipped.fresh === 0;
     if (isIdle && this.#wantsMore && this.#entry.queue.tracked.nextReadyMs > writes.entryMs)
       this.#scan.leaseArriving();
-    return {
-      isUnfinished: this.#unfinished !== undefined,
-      isBehind: this.#scan.isBehind,
-      reading: this.#unfinished === undefined ? this.#scan.reads.first : this.#unfinished.reading,
-    };
+    assert(this.#entry.leasedCount <= this.#wanted.limit, "A worker gets more jobs than its limit");
+    return this.#stop();
+  }
+
+  #stop(): Stop {
+    const { isEmpty } = this.#entry;
+    if (this.#unfinished !== undefined) {
+      const { reading } = this.#unfinished;
+      return reading === undefined && !isEmpty
+        ? { kind: "tracking" }
+        : { kind: "preparing", reading };
+    }
+    const { isBehind, reads } = this.#scan;
+    const isScanning = isBehind && !isEmpty;
+    const reading = reads.first;
+    if (reading !== undefined)
+      return { kind: isColdWait(reading) && !isScanning ? "downloading" : "reading", reading };
+    if (isScanning) return { kind: "scanning" };
+    if (isBehind) return { kind: "stalled" };
+    return { kind: isEmpty ? "empty" : "changed" };
   }
 
   get #wantsMore(): boolean {
@@ -158,7 +182,10 @@ export class JobChoice {
     const step = this.#parts.merging.choose(queue, topic, first, search);
     if ("survivor" in step) {
       const { survivor, merged } = step;
-      for (const job of merged) this.#entry.settle({ ...job, tag: 0 }, SETTLED.merged);
+      for (const job of merged) {
+        assert(job.offset < survivor.offset, "Job %s is merged into an older one", job.offset);
+        this.#entry.settle({ ...job, tag: 0 }, SETTLED.merged);
+      }
       // What crashes a worker is likely to be the key, not the job.
       return merged.some(hasEndedByExpiry) ? { ...survivor, hasExpired: true } : survivor;
     }

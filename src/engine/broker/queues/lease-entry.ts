@@ -1,5 +1,6 @@
 // Collects what one lease request changes in a work queue, and writes it into one log entry. It chooses nothing.
 
+import { assert } from "../../../base/lib/assert.ts";
 import {
   hasEndedByExpiry,
   type LeasedMessage,
@@ -116,6 +117,8 @@ export class LeaseEntry {
     const leases: LeasedMessage[] = [];
     for (const { job, how } of this.#settled) changes.settle(queue, job, how);
     for (const { job, isNew, isLeased } of this.#jobs) {
+      if (isNew) this.#assertUnread(job);
+      if (isLeased) this.#assertLeasable(job, isNew);
       const how = isNew ? HELD.first : HELD.again;
       if (isLeased) leases.push(this.#writeLease(job, how, leaseMs, tag));
       else changes.track(queue, job, how);
@@ -128,6 +131,31 @@ export class LeaseEntry {
     batcher.close();
     writes.wantSubmit();
     return leases;
+  }
+
+  /** A record becomes a job once: in the entry that moves the queue's position past it. */
+  #assertUnread({ partition, offset }: TrackedJob): void {
+    assert(offset >= this.queue.nextOf(partition), "Job %s is read twice", offset);
+    assert(offset < (this.positions.get(partition) ?? 0), "Job %s stays unread", offset);
+  }
+
+  #assertLeasable(job: TrackedJob, isNew: boolean): void {
+    const { queue } = this;
+    const { partition, offset, keyHash } = job;
+    assert(!job.isCancelled, "Job %s is leased after its cancellation", offset);
+    assert(job.followers === undefined, "Job %s is leased with its key's backlog", offset);
+    if (isNew) {
+      // One running job per key: an unread one runs only if its key has no other.
+      assert(
+        !this.#changes.isKeyTracked(queue, partition, keyHash),
+        "Job %s overtakes one of its key",
+        offset,
+      );
+    } else {
+      // One lease per job: the state that has shown it as free must be its newest.
+      assert(!this.#changes.isBusy(queue, job), "Job %s is leased during a change", offset);
+      assert(job.attempts < queue.settings.attemptsMax, "Job %s has no attempt left", offset);
+    }
   }
 
   #writeLease(job: TrackedJob, how: number, leaseMs: number, tag: number): LeasedMessage {

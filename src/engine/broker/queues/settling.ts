@@ -1,6 +1,7 @@
 // Settles jobs of work queues: a worker acknowledges, retries, releases or rejects a job, or extends its lease. Only the
 // worker that holds the lease can do this. All settlements of one request are written in one log entry.
 
+import { assert } from "../../../base/lib/assert.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Settlement, SettlementOutcome, TrackedJob } from "../../../base/model/queue.ts";
@@ -113,6 +114,8 @@ export class Settling {
   #decide(queue: Queue, { settlement, id }: Read): SettlementOutcome | "later" {
     const job = this.#unchangedJob(queue, id);
     if (job === undefined) return this.#repeated(queue, settlement.kind, id);
+    // A release takes this attempt back.
+    assert(job.attempts > 0, "Job %s has a lease without an attempt", job.offset);
     const { batcher, writes } = this.#replica;
     const { kind } = settlement;
     const { totals } = this.#changes;

@@ -2,13 +2,14 @@
 // A worker that names several queues waits at each.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
-import { ColdFailure, isColdWait } from "../../../base/model/cold-reads.ts";
+import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
+import type { Stop } from "./job-choice.ts";
 import type { LeaseGrace } from "./lease-grace.ts";
 import type { MergeSearch } from "./merging.ts";
 import type { QueueChanges } from "./queue-changes.ts";
@@ -62,6 +63,17 @@ interface Worker {
  * which later queues must not overtake. In the last two cases an event follows.
  */
 type Lack = "empty" | "changing" | "blocking";
+
+const LACKS: Readonly<Record<Stop["kind"], Lack>> = {
+  preparing: "blocking",
+  tracking: "blocking",
+  reading: "blocking",
+  scanning: "blocking",
+  downloading: "changing",
+  changed: "changing",
+  stalled: "empty",
+  empty: "empty",
+};
 
 interface Parts {
   readonly replica: Replica;
@@ -145,7 +157,8 @@ export class WaitingWorkers {
       if (this.#remove(worker)) worker.resolve(fail(refusal));
       return;
     }
-    let [left, isEmpty] = [worker.request.limit, true];
+    let left = worker.request.limit;
+    let isEmpty = true;
     for (const queue of worker.queues) {
       const got = lacks.get(queue) ?? this.#ask(worker, queue, left);
       if (typeof got === "string") lacks.set(queue, got);
@@ -185,24 +198,30 @@ export class WaitingWorkers {
     if (known === undefined && this.#prefetch(queue, topic, worker)) return "blocking";
     const merge =
       queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });
-    const handed = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
-    const { messages, reading, isChanged, isBehind, isUnfinished } = handed;
-    const isReading = reading !== undefined && !isColdWait(reading);
-    const blocksLater =
-      isReading || isUnfinished || (isChanged && isBehind) || this.#changes.isFreeing(queue);
-    if (messages.length > 0) {
-      this.#rates.count(queue, messages.length);
-      return { messages, blocksLater };
+    const attempt = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
+    const { kind } = attempt.kind === "leased" ? attempt.stop : attempt;
+    const lack = this.#changes.isFreeing(queue) ? "blocking" : LACKS[kind];
+    if (attempt.kind === "leased") {
+      this.#rates.count(queue, attempt.messages.length);
+      return { messages: attempt.messages, blocksLater: lack === "blocking" };
     }
-    if (isUnfinished && merge) worker.merge = { queue, search: merge };
-    if (!isUnfinished || reading === undefined)
-      this.#wakeups.wakeAt(queue, queue.tracked.nextReadyMs);
-    // Tracking the jobs ahead need not wait for each entry.
-    if (isUnfinished && isChanged && reading === undefined) this.#wakeups.wake(queue);
-    if (isBehind || isUnfinished) this.#wakeups.retryLater(queue);
+    if (merge && (kind === "preparing" || kind === "tracking"))
+      worker.merge = { queue, search: merge };
+    this.#wakeAfter(attempt, queue, worker);
+    return lack;
+  }
+
+  /** Arranges the event after which a queue that had no job is asked again. An entry of the queue is such an event by itself. */
+  #wakeAfter(stop: Stop, queue: Queue, worker: Worker): void {
+    const wakeups = this.#wakeups;
+    const reading = "reading" in stop ? stop.reading : undefined;
+    // A job that waits for its own read is due already, and would wake the queue without end.
+    if (stop.kind !== "preparing" || reading === undefined)
+      wakeups.wakeAt(queue, queue.tracked.nextReadyMs);
+    if (stop.kind === "empty" || stop.kind === "changed") return;
+    if (stop.kind === "tracking") wakeups.wake(queue);
+    wakeups.retryLater(queue);
     if (reading !== undefined) this.#await(queue, worker, reading);
-    if (blocksLater) return "blocking";
-    return isChanged || reading !== undefined ? "changing" : "empty";
   }
 
   /** Refuses all workers if this node takes no writes now. */

@@ -1,58 +1,73 @@
-// Finds the sections of the documentation that contain certain words.
+// Ranks the sections of the documentation for a query, with SQLite's FTS5.
 
+import { DatabaseSync } from "node:sqlite";
 import { anchor } from "./anchor.ts";
 import { MANUAL } from "./pages.ts";
+import { phraseOf, termsOf } from "./terms.ts";
 
-/** A search result: a section of the documentation that contains all search terms. */
+/** A section that a search has found. */
 export interface Finding {
-  /** The URL at which the node serves the documentation section that was found. */
   readonly link: string;
   readonly page: string;
   readonly heading: string;
-  /** An excerpt of the documentation section around the first search term. */
   readonly excerpt: string;
 }
 
 interface Section extends Omit<Finding, "excerpt"> {
   readonly text: string;
-  /** A documentation section's page title, heading and text in lower case, for searching. */
-  readonly fields: readonly [string, string, string];
 }
 
-const FINDINGS_MAX = 30;
-const WORDS_MAX = 8;
-const EXCERPT_CHARS = 180;
-/** The search score of a match in the page title, in the section heading and in the text. */
-const WEIGHTS = [5, 10, 1] as const;
+const FINDINGS_MAX = 20;
+const EXCERPT_WORDS = 30;
+/** It names every subject, and answers few questions. */
+const HISTORY = "/docs/operating/upgrading#0";
 
-let sections: readonly Section[] | undefined;
+// Headings have a table of their own, because BM25 would rate them by the length of the text below them.
+const SCHEMA = `
+  create virtual table sections using fts5(link unindexed, page, heading, text, tokenize = porter);
+  create virtual table headings using fts5(page, heading, tokenize = porter)`;
 
-/** Returns the sections of the documentation that contain all words of a query, best match first. */
+// A section ranks by its BM25 for each term, times the number of terms that it has.
+const RANKING = `
+  with hits as materialized (
+    select term.key, sections.rowid as id, bm25(sections, 0, 1, 3, 1) as score
+      from json_each(:terms) as term cross join sections(term.value)
+    union all
+    select term.key, headings.rowid, bm25(headings, 0.3, 1)
+      from json_each(:terms) as term cross join headings(term.value)
+  )
+  select id from hits cross join sections on sections.rowid = id
+  group by id
+  order by sum(score) * count(distinct key) * iif(link like '${HISTORY}%', 0.5, 1)
+  limit ${FINDINGS_MAX}`;
+
+const FINDING = `
+  select link, page, heading, snippet(sections, 3, '', '', ' … ', ${EXCERPT_WORDS}) as excerpt
+  from sections(:any) where rowid = cast(:id as integer)`;
+
+/** Built at the first search. It takes a few megabytes. */
+let index: DatabaseSync | undefined;
+
+function buildIndex(): DatabaseSync {
+  const database = new DatabaseSync(":memory:");
+  database.exec(`pragma temp_store = memory; ${SCHEMA}; begin`);
+  const insert = database.prepare("insert into sections values (:link, :page, :heading, :text)");
+  for (const section of MANUAL.flatMap(sectionsOf)) insert.run({ ...section });
+  database.exec(
+    "insert into headings (rowid, page, heading) select rowid, page, heading from sections; commit",
+  );
+  return database;
+}
+
+/** Returns the sections that have words of a query, the best first. */
 export function search(query: string): readonly Finding[] {
-  sections ??= MANUAL.flatMap(sectionsOf);
-  const words = query.toLowerCase().split(/\s+/).filter(Boolean).slice(0, WORDS_MAX);
-  if (words.length === 0) return [];
-  const found = sections.flatMap((section) => {
-    const scores = words.map((word) =>
-      WEIGHTS.reduce((sum, weight, i) => sum + (section.fields[i]?.includes(word) ? weight : 0), 0),
-    );
-    const isFound = scores.every((score) => score > 0);
-    return isFound ? [{ section, score: scores.reduce((sum, score) => sum + score, 0) }] : [];
-  });
-  return found
-    .sort((left, right) => right.score - left.score)
-    .slice(0, FINDINGS_MAX)
-    .map(({ section: { link, page, heading, text, fields } }) => {
-      const places = words.map((word) => fields[2].indexOf(word)).filter((place) => place >= 0);
-      return { link, page, heading, excerpt: excerptOf(text, Math.min(...places, text.length)) };
-    });
-}
-
-/** An excerpt for a search result: the whole words around a position in a text. */
-function excerptOf(text: string, place: number): string {
-  const start = text.lastIndexOf(" ", Math.max(0, place - EXCERPT_CHARS / 3)) + 1;
-  if (text.length - start <= EXCERPT_CHARS) return text.slice(start);
-  return `${text.slice(start, text.lastIndexOf(" ", start + EXCERPT_CHARS))} …`;
+  const terms = termsOf(query);
+  if (terms.length === 0) return [];
+  index ??= buildIndex();
+  const ranked = index.prepare(RANKING).all({ terms: JSON.stringify([...terms, phraseOf(query)]) });
+  const finding = index.prepare(FINDING);
+  const any = terms.join(" OR ");
+  return ranked.flatMap(({ id = null }) => finding.all({ any, id }) as unknown as Finding[]);
 }
 
 function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonly Section[] {
@@ -75,7 +90,6 @@ function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonl
       page: title,
       heading,
       text,
-      fields: [title.toLowerCase(), heading.toLowerCase(), text.toLowerCase()],
     };
   });
 }
@@ -84,6 +98,7 @@ function sectionsOf({ path, title, markdown }: (typeof MANUAL)[number]): readonl
 const plain = (markdown: string): string =>
   markdown
     .replace(/!?\[([^\]]*)\]\([^)]*\)/g, "$1")
+    .replace(/<a id="[^"]*"><\/a>/g, "")
     .replace(/\| --- /g, "")
     .replace(/[`*|]/g, " ")
     .replace(/\s+/g, " ")

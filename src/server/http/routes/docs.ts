@@ -102,7 +102,7 @@ const docsFile = ({ type, text }: { readonly type: string; readonly text: string
     }),
   );
 
-const DocsQuery = v.object({ q: searchWords("Show the sections that contain all these words.") });
+const DocsQuery = v.object({ q: searchWords("Show the sections that match these words best.") });
 
 const PagePath = v.object({
   section: nameInPath("Section of the docs.", "reference"),

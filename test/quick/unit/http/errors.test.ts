@@ -71,12 +71,12 @@ test("pages contain their images, and links to their files", () => {
   expect(page("operating/kubernetes")).toContain('href="/docs/files/kubernetes.yml"');
 });
 
-test("a search returns sections with all words, those with the words in the heading first, and escapes the query", () => {
+test("a search returns sections with the words in the heading first, and escapes the query", () => {
   const firstLink = (query: string) => /<h3><a href="([^"]*)"/.exec(searchPage(query))?.[1];
 
   expect(firstLink("incremental BACKUP")).toStartWith("/docs/operating/backup#");
   expect(firstLink("idempotency_key_reused")).toBe("/docs/reference/errors#idempotency_key_reused");
-  expect(searchPage("nosuchword backup")).toContain("No section contains all these words");
+  expect(searchPage("nosuchword")).toContain("No section contains");
   expect(searchPage("<script>")).not.toContain("<script>");
   const excerpts = [...searchPage("backup").matchAll(/<\/h3><p>(.*?)<\/p>/g)].map(
     ([, text]) => text,

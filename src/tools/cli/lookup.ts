@@ -5,8 +5,24 @@ import { nearOf } from "../../base/lib/nearest.ts";
 import type { CommandFacts, Option } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
-/** Whether a text is the name of a CLI command. */
-export const isCommand = (name: string): name is CommandName => Object.hasOwn(COMMANDS, name);
+const isCommand = (name: string): name is CommandName => Object.hasOwn(COMMANDS, name);
+
+/** The commands that are named after things, in the other of singular and plural. */
+const OTHER_NUMBER: ReadonlyMap<string, CommandName> = new Map([
+  ["topic", "topics"],
+  ["group", "groups"],
+  ["tasks", "task"],
+  ["queues", "queue"],
+  ["schedule", "schedules"],
+  ["transaction", "transactions"],
+  ["cert", "certs"],
+  ["doc", "docs"],
+  ["completions", "completion"],
+]);
+
+/** The CLI command that a word names, if any. */
+export const commandOf = (word: string): CommandName | undefined =>
+  isCommand(word) ? word : OTHER_NUMBER.get(word);
 
 /** CLI commands that are never suggested for a typo, because they start or kill nodes. */
 const NEVER_SUGGESTED: readonly string[] = ["serve", "prove", "sandbox"];

@@ -6,7 +6,7 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { bareValue } from "../../base/lib/user-text.ts";
 import { flagIn, wordIn } from "../../base/lib/words.ts";
 import { usageOf } from "./help.ts";
-import { flagsOf, isCommand, listOf, unknownCommand } from "./lookup.ts";
+import { commandOf, flagsOf, listOf, unknownCommand } from "./lookup.ts";
 import type { CommandFacts, Option, Source, Values } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
@@ -28,8 +28,9 @@ export function parseCommand(argv: readonly string[]): Result<Command, string> {
     const isOverview = first === "--help" || first === "-h";
     return succeed({ name: isOverview ? "help" : "serve", argv, isHelp });
   }
-  if (!isCommand(first)) return fail(unknownCommand(first));
-  return succeed({ name: first, argv: rest, isHelp });
+  const name = commandOf(first);
+  if (name === undefined) return fail(unknownCommand(first));
+  return succeed({ name, argv: rest, isHelp });
 }
 
 /** Whether a command line turns on a switch. The words after `--` are not options. */

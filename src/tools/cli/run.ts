@@ -30,7 +30,7 @@ import { healthcheck } from "./healthcheck.ts";
 import { helpOf, overview } from "./help.ts";
 import { importFiles } from "./import/command.ts";
 import { inspect } from "./inspect.ts";
-import { isCommand, unknownCommand } from "./lookup.ts";
+import { commandOf, unknownCommand } from "./lookup.ts";
 import {
   type Command,
   type Given,
@@ -203,9 +203,10 @@ async function versionCommand(
   return EXIT_CODES.ok;
 }
 
-function help({ values, words: [about] }: Given<"help">, voice: Voice): number {
-  if (about !== undefined && !isCommand(about))
-    throw new FatalError("invalid_arguments", unknownCommand(about));
+function help({ values, words: [word] }: Given<"help">, voice: Voice): number {
+  const about = commandOf(word ?? "");
+  if (word !== undefined && about === undefined)
+    throw new FatalError("invalid_arguments", unknownCommand(word));
   const { style } = voice;
   if (values.json)
     voice.print(JSON.stringify(inSnakeCase(about === undefined ? COMMANDS : COMMANDS[about])));

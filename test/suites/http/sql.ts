@@ -338,6 +338,8 @@ export function sqlTests(client: () => ContractClient): void {
       );
       await client().produce(topic, "no JSON");
       expect(await rows("select value->>'id' from $t")).toContain("A value is not JSON");
+      expect(await rows("select o.price from $t o")).toContain("write o.value->>'price'");
+      expect(await rows('select "unit price" from $t')).toContain("write value->>'unit price'");
     });
 
     test("reads topics that have the names of SQLite's own tables", async () => {

@@ -24,6 +24,14 @@ const SQLITE_AUTH = 23;
 
 const ONLY_READS = "Statement must read and change nothing: one select, with or values";
 
+/** A record's fields are no columns. @param bare Can begin with a table's name. */
+function fieldHint(quoted: string | undefined, bare = ""): string {
+  const table = bare.slice(0, bare.lastIndexOf(".") + 1);
+  const field = (quoted ?? bare.slice(table.length)).replaceAll("'", "''");
+  // SQLite's own hint for a quoted name ends with a question mark.
+  return `${quoted === undefined ? "." : ""} For a field of a JSON value, write ${table}value->>'${field}'`;
+}
+
 /** Converts an error of SQLite into a refusal for the client. */
 export function refusalOf(error: unknown): Refusal {
   const { message, errcode } = error as { readonly message: string; readonly errcode?: number };
@@ -40,6 +48,8 @@ export function refusalOf(error: unknown): Refusal {
     );
   if (/^near "[-.]"/.test(message))
     return refuse("invalid_sql", `${message}. Write a topic name with - or . in double quotes`);
+  const column = /^no such column: (?:"(.+)" - should this be .*|(.+))$/.exec(message);
+  if (column !== null) return refuse("invalid_sql", `${message}${fieldHint(column[1], column[2])}`);
   if (message === "malformed JSON")
     return refuse(
       "invalid_sql",

@@ -23,6 +23,8 @@ describe("parseCommand()", () => {
     ["--port 0", "serve", "--port 0"],
     ["serve --port 0", "serve", "--port 0"],
     ["--version", "version", ""],
+    ["topic list", "topics", "list"],
+    ["queues list", "queue", "list"],
     ["version --verbose", "version", "--verbose"],
   ])("reads %p as %s", (line, name, rest) => {
     const command = parseCommand(line.split(" ").filter((word) => word !== ""));

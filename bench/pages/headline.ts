@@ -2,9 +2,9 @@
 
 import { FIGURES } from "../kafka/loads.ts";
 import { type Compared, KAFKAS, type KafkaName, losses, measuredOf, rounded } from "./kafka.ts";
-import type { Failover, Tasks } from "./parts.ts";
+import type { Tasks } from "./parts.ts";
 import { AYDER, type Peers, REDIS, standingOf } from "./peers.ts";
-import { counted, figure, NOT_MEASURED, type Part, table } from "./summary.ts";
+import { counted, NOT_MEASURED, type Part, type Rows, table } from "./summary.ts";
 import { type Measured, TIE_RULE, verdictOf } from "./verdict.ts";
 
 /** A title, the load and the figure in the full table, and the Kafka to compare with. */
@@ -62,7 +62,12 @@ function taskCells({ rows, resultMs }: Tasks<"bullmq">): string[][] {
   const beside = (title: string, unit: string, own: unknown, other: unknown): string[] =>
     cells(title, unit, { value: Number(own) }, "BullMQ", { value: Number(other) });
   return [
-    beside(`one worker, ${concurrency} at a time`, "tasks/s", ours, theirs),
+    beside(
+      `one worker, ${concurrency} at a time (only Ayder leases ahead)`,
+      "tasks/s",
+      ours,
+      theirs,
+    ),
     beside("a task from send to result", "p50 ms", resultMs.ayder, resultMs.bullmq),
   ];
 }
@@ -70,15 +75,22 @@ function taskCells({ rows, resultMs }: Tasks<"bullmq">): string[][] {
 /** The table of the README, with its circumstances. */
 export const headline: Part = (results) => {
   const [kafka, peers] = [results<Compared>("kafka"), results<Peers>("peers")];
-  const failover = results<Failover>("cluster-failover");
   const tasks = results<Tasks<"bullmq">>("tasks");
-  if (!kafka || !peers || !failover || !tasks) return NOT_MEASURED;
+  const availability = results<Record<"failed" | "pauses", Rows>>("availability");
+  if (!kafka || !peers || !tasks) return NOT_MEASURED;
   return [
     `Ayder ${kafka.version}, writing through ${kafka.backend}: medians of interleaved rounds, on ${counted(kafka.cores, "shared core")} that also ran the load. Ayder, Redis (also under BullMQ) and etcd fsync before they reply; ${kafka.kafka} does so only "with fsync". ${TIE_RULE}`,
     table({
       header: ["one node, unless stated", "Ayder", "compared with", ""],
       rows: [...kafkaCells(kafka), ...peerCells(peers), ...taskCells(tasks)],
     }),
-    `When the leader of three nodes is killed, writes resume after ${figure(failover.nextWrite.median)} ms. In the [full tables](docs/concepts/performance.md), which add the settings, CPU time and bytes, ${losses(kafka.rows)}.`,
+    `In the [full tables](docs/concepts/performance.md), which add the settings, CPU time and bytes, ${losses(kafka.rows)}.`,
+    ...(availability
+      ? [
+          "Three nodes beside etcd, each with its default timeouts, on [modelled disks](docs/concepts/performance.md#slow-disks-and-restarts):",
+          table(availability.failed),
+          table(availability.pauses),
+        ]
+      : []),
   ].join("\n\n");
 };

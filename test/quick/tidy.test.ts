@@ -190,6 +190,8 @@ describe("services", () => {
         /process\.env|Bun\.env/.test(code) &&
         !file.startsWith("base/config/") &&
         file !== "wiring/surroundings.ts" &&
+        // `ayder-worker` tells a module its role, and looks for npm.
+        !file.startsWith("client/client/command/") &&
         // It runs in the user's process, and passes PATH on.
         file !== "client/testing/kept-node.ts"
       ) {

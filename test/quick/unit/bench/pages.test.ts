@@ -55,7 +55,8 @@ test("a difference within the range of the rounds is a tie, in the full table an
     cores: 2,
     rows,
     sections: [],
-    nextWrite: { median: 1 },
+    failed: { header: [], rows: [] },
+    pauses: { header: [], rows: [] },
   };
   const tasks = { rows: [[16, 900, 800]], resultMs: { ayder: 6, bullmq: 2 } };
   const results = ((name) => (name === "tasks" ? tasks : summary)) as Results;

@@ -1,4 +1,4 @@
-// Tasks of release 0.6.0, written and worked by its own clients, across the upgrade of their nodes.
+// Tasks of releases 0.6.0 and 0.7.0, written and worked by their own clients, across the upgrade of their nodes.
 
 import { expect, test } from "bun:test";
 import { join } from "node:path";
@@ -17,10 +17,11 @@ import { metrics, readAll } from "../../support/process/node-client.ts";
 import { RELEASES } from "../../support/process/releases.ts";
 import { ON_NODE, onPython } from "../../support/workers/clients.ts";
 
-const OLD = RELEASES.find(({ version }) => version === "0.6.0");
+const INSTALLERS = { "0.6.0": "old", "0.7.0": "firstCommand" };
+const WITH_TASKS = RELEASES.filter(({ version }) => version in INSTALLERS);
 
-async function oldClient(folder, nodes) {
-  await ON_NODE.old(folder);
+async function oldClient(release, folder, nodes) {
+  await ON_NODE[INSTALLERS[release.version]](folder);
   const { Ayder } = await import(join(folder, "node_modules/ayder-client/node.js"));
   return new Ayder({ nodes });
 }
@@ -45,72 +46,77 @@ async function fillSorted(ayder, url) {
   return count;
 }
 
-test.if(OLD.isBuilt && hasMinio())(
-  "the directory, the backup and the bucket have sorted archives, dead jobs and tasks in every state",
-  async () => {
-    await using minio = await startMinio();
-    using place = bucketPlace(minio, "tasks");
-    const env = {
-      ...place.env,
-      ...SMALL_SEGMENTS,
-      RF_BACKUP_INTERVAL_MS: "100",
-      RF_COMPRESS_AFTER_MS: "0",
-    };
-    await using old = await startNode({ dataDir: `${place.path}/data`, program: OLD.program, env });
-    const before = await oldClient(place.path, [old.url]);
-    const count = await fillSorted(before, old.url);
-    await (await fillTasks(before)).stop({ timeoutMs: 100 }).catch(() => undefined);
-    await before.queues.pause("mail.normal", "tasks");
-    const send = () => before.tasks("mail").send("report", {}, { priority: "low" });
-    const [running, cancelled, waiting] = [await send(), await send(), await send()];
-    await before.cluster.json({
-      path: "/broker/lease",
-      body: { topic: "mail.low", group: "tasks", lease_ms: 600_000 },
-    });
-    await cancelled.cancel();
-    await before.produce("plain", "bad");
-    await before.work("plain", "w", (job) => job.reject("kept"), { untilEmpty: true }).done;
-    expect((await runCommand(["backup", old.url, `${place.path}/backup`], OLD)).code).toBe(0);
-    await place.shipped(old.url);
-    await old.kill("SIGKILL");
-    expect((await place.restore("of-bucket")).code).toBe(0);
-    expect((await place.run("restore", `${place.path}/backup`, `${place.path}/of-file`)).code).toBe(
-      0,
-    );
+for (const release of WITH_TASKS)
+  test.if(release.isBuilt && hasMinio())(
+    `the directory, the backup and the bucket of ${release.version} have sorted archives, dead jobs and tasks in every state`,
+    async () => {
+      await using minio = await startMinio();
+      using place = bucketPlace(minio, "tasks");
+      const env = {
+        ...place.env,
+        ...SMALL_SEGMENTS,
+        RF_BACKUP_INTERVAL_MS: "100",
+        RF_COMPRESS_AFTER_MS: "0",
+      };
+      await using old = await startNode({
+        dataDir: `${place.path}/data`,
+        program: release.program,
+        env,
+      });
+      const before = await oldClient(release, place.path, [old.url]);
+      const count = await fillSorted(before, old.url);
+      await (await fillTasks(before)).stop({ timeoutMs: 100 }).catch(() => undefined);
+      await before.queues.pause("mail.normal", "tasks");
+      const send = () => before.tasks("mail").send("report", {}, { priority: "low" });
+      const [running, cancelled, waiting] = [await send(), await send(), await send()];
+      await before.cluster.json({
+        path: "/broker/lease",
+        body: { topic: "mail.low", group: "tasks", lease_ms: 600_000 },
+      });
+      await cancelled.cancel();
+      await before.produce("plain", "bad");
+      await before.work("plain", "w", (job) => job.reject("kept"), { untilEmpty: true }).done;
+      expect((await runCommand(["backup", old.url, `${place.path}/backup`], release)).code).toBe(0);
+      await place.shipped(old.url);
+      await old.kill("SIGKILL");
+      expect((await place.restore("of-bucket")).code).toBe(0);
+      expect(
+        (await place.run("restore", `${place.path}/backup`, `${place.path}/of-file`)).code,
+      ).toBe(0);
 
-    for (const name of ["data", "of-file", "of-bucket"]) {
-      await using node = await place.start(name, SMALL_SEGMENTS);
-      const ayder = patientClient([node.url]);
-      const tasks = ayder.tasks("mail");
-      const handles = [
-        running,
-        cancelled,
-        waiting,
-        "mail/high/0/welcome//0",
-        "mail/low/0/invoice//0",
-      ];
-      expect(await Promise.all(handles.map((one) => tasks.handle(`${one}`).state()))).toEqual([
-        "running",
-        "cancelled",
-        "waiting",
-        "done",
-        "failed",
-      ]);
-      const counts = await tasks.counts();
-      expect(counts.waiting + counts.running + counts.scheduled).toBe(16 + 6 + 2);
-      expect(await Array.fromAsync(ayder.schedules.list("mail.normal"))).toHaveLength(2);
-      expect(await tasks.retryDead()).toBe(1243);
-      expect(await ayder.queues.redrive("plain", "w")).toMatchObject({ redriven: 1 });
-      for (let partition = 0; partition < 32; partition++)
-        expect(
-          (await readAll(node.url, "wide", partition)).map(({ value }) =>
-            Number.parseInt(value, 10),
-          ),
-        ).toEqual(Array.from({ length: count / 32 }, (_, i) => 32 * i + partition));
-    }
-  },
-  300_000,
-);
+      for (const name of ["data", "of-file", "of-bucket"]) {
+        await using node = await place.start(name, SMALL_SEGMENTS);
+        const ayder = patientClient([node.url]);
+        const tasks = ayder.tasks("mail");
+        const handles = [
+          running,
+          cancelled,
+          waiting,
+          "mail/high/0/welcome//0",
+          "mail/low/0/invoice//0",
+        ];
+        expect(await Promise.all(handles.map((one) => tasks.handle(`${one}`).state()))).toEqual([
+          "running",
+          "cancelled",
+          "waiting",
+          "done",
+          "failed",
+        ]);
+        const counts = await tasks.counts();
+        expect(counts.waiting + counts.running + counts.scheduled).toBe(16 + 6 + 2);
+        expect(await Array.fromAsync(ayder.schedules.list("mail.normal"))).toHaveLength(2);
+        expect(await tasks.retryDead()).toBe(1243);
+        expect(await ayder.queues.redrive("plain", "w")).toMatchObject({ redriven: 1 });
+        for (let partition = 0; partition < 32; partition++)
+          expect(
+            (await readAll(node.url, "wide", partition)).map(({ value }) =>
+              Number.parseInt(value, 10),
+            ),
+          ).toEqual(Array.from({ length: count / 32 }, (_, i) => 32 * i + partition));
+      }
+    },
+    300_000,
+  );
 
 const programsOf = (nodes, name) => ({
   "app.mjs": `import { Ayder } from "ayder-client";
@@ -123,89 +129,94 @@ def book(n):
     tasks.current.txn.produce("booked", f"${name} {n}")`,
 });
 
-test.if(OLD.isBuilt && isAvailable("AYDER_PYTHON", python !== ""))(
-  "three nodes roll while both protocols send tasks to old workers and a new one",
-  async () => {
-    const [folder, brokers] = [
-      testDirectory(),
-      freePorts("127.0.0.1", 3).map((port) => `127.0.0.1:${port}`),
-    ];
-    await using cluster = await makeCluster({
-      envOf: (node) => ({ RF_KAFKA_ADDR: brokers[node] }),
-    });
-    await using stack = new AsyncDisposableStack();
-    for (const node of cluster.nodes) Object.assign(node, { program: OLD.program }).start();
-    await cluster.ready();
-    const urls = cluster.nodes.map(({ url }) => url);
-    const ayder = await oldClient(folder, urls);
-    const tasks = ayder.tasks("pay");
-    await tasks.setup();
-    await ayder.topics.create("booked", { partitions: 1 });
-    const workers = { node: ON_NODE.old, python: onPython(python).old, new: ON_NODE.sources };
-    for (const [name, install] of Object.entries(workers)) {
-      const { folder: cwd, command, env } = await install(join(folder, name));
-      for (const [file, text] of Object.entries(programsOf(JSON.stringify(urls), name)))
-        await Bun.write(join(cwd, file), text);
-      const child = Bun.spawn(command, {
-        cwd,
-        env: { ...process.env, ...env },
-        stdout: "ignore",
-        stderr: "ignore",
+for (const release of WITH_TASKS)
+  test.if(release.isBuilt && isAvailable("AYDER_PYTHON", python !== ""))(
+    `three nodes roll from ${release.version} while both protocols send tasks to old workers and a new one`,
+    async () => {
+      const [folder, brokers] = [
+        testDirectory(),
+        freePorts("127.0.0.1", 3).map((port) => `127.0.0.1:${port}`),
+      ];
+      await using cluster = await makeCluster({
+        envOf: (node) => ({ RF_KAFKA_ADDR: brokers[node] }),
       });
-      stack.defer(() => child.kill("SIGKILL"));
-    }
-    const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).producer({
-      idempotent: true,
-      createPartitioner: Partitioners.DefaultPartitioner,
-      retry: { retries: 100, maxRetryTime: 500 },
-    });
-    await producer.connect();
-    stack.defer(() => producer.disconnect());
-
-    let [sent, isSending] = [0, true];
-    const sending = [
-      (n) => tasks.send("book", { n }, { id: `${n}` }),
-      (n) =>
-        producer.send({
-          topic: "pay.high",
-          messages: [{ headers: { task: "book" }, value: `{"n":${n}}` }],
-        }),
-    ].map(async (send) => {
-      while (isSending) await Promise.all([send(sent++), Bun.sleep(10)]);
-    });
-    const booked = async () =>
-      (await readAll((await cluster.leader()).url, "booked", 0)).map(({ value }) =>
-        value.split(" "),
-      );
-    const allWork = async () => {
-      const { length } = await booked();
-      await cluster.until("each worker goes on", async () => {
-        const later = (await booked()).slice(length);
-        return later.length > 100 && new Set(later.map(([name]) => name)).size === 3;
-      });
-    };
-    for (const node of [await cluster.leader(), ...(await cluster.followers())]) {
-      await allWork();
-      await node.kill("SIGTERM");
-      Object.assign(node, { program: undefined }).start();
+      await using stack = new AsyncDisposableStack();
+      for (const node of cluster.nodes) Object.assign(node, { program: release.program }).start();
       await cluster.ready();
-    }
-    await cluster.until(
-      "the level rises",
-      async () => (await cluster.node(0).featureLevel()) === FEATURE_LEVEL,
-    );
-    await allWork();
-    isSending = false;
-    await Promise.all(sending);
+      const urls = cluster.nodes.map(({ url }) => url);
+      const ayder = await oldClient(release, folder, urls);
+      const tasks = ayder.tasks("pay");
+      await tasks.setup();
+      await ayder.topics.create("booked", { partitions: 1 });
+      const workers = {
+        node: ON_NODE[INSTALLERS[release.version]],
+        python: onPython(python)[INSTALLERS[release.version]],
+        new: ON_NODE.sources,
+      };
+      for (const [name, install] of Object.entries(workers)) {
+        const { folder: cwd, command, env } = await install(join(folder, name));
+        for (const [file, text] of Object.entries(programsOf(JSON.stringify(urls), name)))
+          await Bun.write(join(cwd, file), text);
+        const child = Bun.spawn(command, {
+          cwd,
+          env: { ...process.env, ...env },
+          stdout: "ignore",
+          stderr: "ignore",
+        });
+        stack.defer(() => child.kill("SIGKILL"));
+      }
+      const producer = new Kafka({ brokers, logLevel: logLevel.NOTHING }).producer({
+        idempotent: true,
+        createPartitioner: Partitioners.DefaultPartitioner,
+        retry: { retries: 100, maxRetryTime: 500 },
+      });
+      await producer.connect();
+      stack.defer(() => producer.disconnect());
 
-    const counts = () => patientClient(urls).tasks("pay").counts();
-    await cluster.until(
-      "no task is left",
-      async () => !Object.values(await counts()).some(Boolean),
-    );
-    expect((await booked()).map(([, n]) => Number(n)).sort((a, b) => a - b)).toEqual([
-      ...Array(sent).keys(),
-    ]);
-  },
-  300_000,
-);
+      let [sent, isSending] = [0, true];
+      const sending = [
+        (n) => tasks.send("book", { n }, { id: `${n}` }),
+        (n) =>
+          producer.send({
+            topic: "pay.high",
+            messages: [{ headers: { task: "book" }, value: `{"n":${n}}` }],
+          }),
+      ].map(async (send) => {
+        while (isSending) await Promise.all([send(sent++), Bun.sleep(10)]);
+      });
+      const booked = async () =>
+        (await readAll((await cluster.leader()).url, "booked", 0)).map(({ value }) =>
+          value.split(" "),
+        );
+      const allWork = async () => {
+        const { length } = await booked();
+        await cluster.until("each worker goes on", async () => {
+          const later = (await booked()).slice(length);
+          return later.length > 100 && new Set(later.map(([name]) => name)).size === 3;
+        });
+      };
+      for (const node of [await cluster.leader(), ...(await cluster.followers())]) {
+        await allWork();
+        await node.kill("SIGTERM");
+        Object.assign(node, { program: undefined }).start();
+        await cluster.ready();
+      }
+      await cluster.until(
+        "the level rises",
+        async () => (await cluster.node(0).featureLevel()) === FEATURE_LEVEL,
+      );
+      await allWork();
+      isSending = false;
+      await Promise.all(sending);
+
+      const counts = () => patientClient(urls).tasks("pay").counts();
+      await cluster.until(
+        "no task is left",
+        async () => !Object.values(await counts()).some(Boolean),
+      );
+      expect((await booked()).map(([, n]) => Number(n)).sort((a, b) => a - b)).toEqual([
+        ...Array(sent).keys(),
+      ]);
+    },
+    300_000,
+  );

@@ -2,7 +2,7 @@
 
 import { anchor } from "./anchor.ts";
 import { manualFile } from "./files.ts";
-import { MANUAL, type Page } from "./pages.ts";
+import { MANUAL, MOVED_SECTIONS, type Page } from "./pages.ts";
 import { search } from "./search.ts";
 
 /** Alternative paths of documentation pages. The published example of an error reply links to such a path. */
@@ -99,24 +99,28 @@ function render(at: Page): string {
     });
   const next = MANUAL[MANUAL.indexOf(at) + 1];
   const end = next === undefined ? "" : `<p>Next page: ${linkTo(next)}</p>`;
-  return layout(at.title, content + referenceLinks(at, content) + end, { at, parts });
+  return layout(at.title, content + referenceLinks(at) + end + movedLinks(at), { at, parts });
+}
+
+/** Links to the sections of a guide's reference page. */
+function referenceLinks({ reference }: Page): string {
+  const specified = MANUAL.find(({ path }) => path === reference);
+  if (specified === undefined) return "";
+  const headings = Bun.markdown.html(specified.markdown).matchAll(/<h2>(.*?)<\/h2>/g);
+  const links = [...headings].map(
+    ([, text = ""]) => `<a href="/docs/${specified.path}#${anchor(text)}">${text}</a>`,
+  );
+  return `<p class="reference">${quote(specified.title)}: ${links.join(" ")}</p>`;
 }
 
 /**
- * Links to the sections of a guide's reference page. Each link has the section's anchor if the guide does not, so an
- * address of a section that was once in the guide still finds it.
+ * One link for each former anchor of a page. The server never sees an anchor, so it cannot redirect: the page's script
+ * follows the link, and without scripts the style sheet shows it.
  */
-function referenceLinks({ reference }: Page, guide: string): string {
-  const specified = MANUAL.find(({ path }) => path === reference);
-  if (specified === undefined) return "";
-  const targets = Bun.markdown
-    .html(specified.markdown)
-    .matchAll(/<h([2-6])>(.*?)<\/h\1>|<a id="(.*?)"/g);
-  const links = [...targets].map(([, level, text = "", id = anchor(text)]) => {
-    const name = guide.includes(` id="${id}"`) ? "" : ` id="${id}"`;
-    return `<a${name} href="/docs/${specified.path}#${id}"${level === "2" ? "" : " hidden"}>${text}</a>`;
-  });
-  return `<p class="reference">${quote(specified.title)}: ${links.join(" ")}</p>`;
+function movedLinks({ path }: Page): string {
+  return Object.entries(MOVED_SECTIONS[path] ?? {})
+    .map(([id, to]) => `<a id="${id}" href="/docs/${to}" class="moved">This section has moved.</a>`)
+    .join("");
 }
 
 /** Converts a link between Markdown documents into the URL at which the node serves its target; undefined: the target is not embedded. */

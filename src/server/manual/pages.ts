@@ -65,6 +65,7 @@ import topicRules from "../../../docs/reference/topic-rules.md" with { type: "te
 import webhookRules from "../../../docs/reference/webhook-rules.md" with { type: "text" };
 import start from "../../../docs/start.md" with { type: "text" };
 import upgrading from "../../../UPGRADING.md" with { type: "text" };
+import movedSections from "./moved-sections.json";
 
 /** A documentation page: its path under `/docs`, and its source file in the repository. */
 export interface Page {
@@ -163,6 +164,10 @@ export const MOVED: ReadonlyMap<string, string> = new Map([
   ["operating/secrets", "operating/tls"],
   ["operating/console", "operating/monitoring"],
 ]);
+
+/** For each page, its former anchors and where each section is. Add an entry when you rename or move a heading. */
+export const MOVED_SECTIONS: Readonly<Record<string, Readonly<Record<string, string>>>> =
+  movedSections;
 
 /** The pages by the names that `ayder docs` takes, former names included. */
 export const PAGES_BY_NAME: ReadonlyMap<string, Page> = new Map(

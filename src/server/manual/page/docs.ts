@@ -1,9 +1,14 @@
-// Adds a copy button to each code block of a documentation page, and follows the address of a section to the reference.
+// Adds a copy button to each code block of a documentation page, and follows the former address of a section.
 
 const SHOWN_MS = 1500;
 
-const section = document.getElementById(location.hash.slice(1));
-if (section instanceof HTMLAnchorElement && section.href !== "") location.replace(section.href);
+function followMovedSection(): void {
+  const link = document.getElementById(location.hash.slice(1));
+  if (link instanceof HTMLAnchorElement && link.href !== "") location.replace(link.href);
+}
+
+followMovedSection();
+addEventListener("hashchange", followMovedSection);
 
 for (const block of document.querySelectorAll("pre")) {
   const code = block.querySelector("code");

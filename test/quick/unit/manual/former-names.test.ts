@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { PAGES_BY_NAME, page } from "../../../../src/server/manual/mod.ts";
+import { MOVED_SECTIONS } from "../../../../src/server/manual/pages.ts";
 
 test.each([
   ["client", "docs/concepts/javascript.md"],
@@ -15,29 +16,40 @@ test.each([
   expect(PAGES_BY_NAME.get(name)?.file).toBe(file);
 });
 
-test.each([
-  ["operating/bucket", "backup-and-restore"],
-  ["operating/bucket", "history"],
-  ["operating/bucket", "export-as-parquet"],
-  ["operating/bucket", "when-the-bucket-fails"],
-  ["operating/bucket", "two-clusters-one-bucket"],
-  ["operating/bucket", "what-cannot-be-undone"],
-  ["operating/cluster", "clocks"],
-  ["operating/cluster", "three-nodes-on-one-machine"],
-  ["operating/tls", "renew-certificates"],
-  ["operating/tls", "renew-expired-certificates"],
-  ["operating/tls", "tokens"],
-  ["operating/tls", "create-test-certificates"],
-  ["operating/tls", "configure-the-nodes"],
-  ["operating/deploy", "exit-statuses"],
-  ["operating/deploy", "the-npm-package"],
-  ["operating/space", "sorting"],
-  ["concepts/kafka", "whole-batches"],
-  ["concepts/queues", "redrive"],
-  ["concepts/import", "importing-files"],
-  ["concepts/import", "export-as-parquet"],
-  ["concepts/import", "decoded-records"],
-  ["concepts/performance", "measure-it-yourself"],
-])("%s has the anchor %s", (path, id) => {
-  expect(page(path)).toContain(`id="${id}"`);
+/** Whether a node serves the page of an address like `concepts/queues#redrive`, with that anchor. */
+function isServed(address: string): boolean {
+  const [path = "", id] = address.split("#");
+  return page(path)?.includes(id === undefined ? "<h1" : ` id="${id}"`) ?? false;
+}
+
+test("every published page has its name and all its anchors", async () => {
+  // Each line has the path of a page of 0.7.0, and then its anchors.
+  const published = await Bun.file(`${import.meta.dir}/published-anchors.txt`).text();
+  for (const line of published.trim().split("\n")) {
+    const [path = "", ...ids] = line.split(" ");
+    expect(PAGES_BY_NAME.get(path.split("/")[1] ?? "")?.path).toBe(path);
+    expect(
+      ids.filter((id) => !isServed(`${path}#${id}`)),
+      path,
+    ).toEqual([]);
+  }
+});
+
+test("a former anchor hides no heading, and leads to its section in one step", () => {
+  for (const [path, sections] of Object.entries(MOVED_SECTIONS))
+    for (const [id, target] of Object.entries(sections)) {
+      const [targetPath = "", targetId = ""] = target.split("#");
+      expect(page(path)?.split(` id="${id}"`).length, `${path}#${id}`).toBe(2);
+      expect(isServed(target), target).toBe(true);
+      expect(MOVED_SECTIONS[targetPath]?.[targetId], target).toBeUndefined();
+    }
+});
+
+test("every section that the source or an alert links to is served", async () => {
+  const files = [...new Bun.Glob("src/**/*.{ts,tsx}").scanSync(), "docs/operating/alerts.yml"];
+  const texts = await Promise.all(files.map((file) => Bun.file(file).text()));
+  const links = texts.join("\n").match(/(?:concepts|operating|reference)\/[\w-]+#[\w-]+/g) ?? [];
+
+  expect(links.length).toBeGreaterThan(20);
+  expect(links.filter((link) => !isServed(link))).toEqual([]);
 });

@@ -138,7 +138,7 @@ spec:
             httpGet: { path: /ready, port: http }
             periodSeconds: 2
             timeoutSeconds: 2
-          # The node sizes its memory shares by the limit, and its queries stay within it: see "Memory" in `ayder docs deployment`.
+          # The node sizes its memory shares by the limit, and its queries stay within it: see `ayder docs memory`.
           # Raise the request to what ayder_memory_used_bytes shows, or Kubernetes may evict the pod from a full machine.
           resources:
             requests: { cpu: 250m, memory: 512Mi }

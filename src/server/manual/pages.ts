@@ -11,6 +11,7 @@ import kafka from "../../../docs/concepts/kafka.md" with { type: "text" };
 import keys from "../../../docs/concepts/keys.md" with { type: "text" };
 import moving from "../../../docs/concepts/moving.md" with { type: "text" };
 import otherLanguages from "../../../docs/concepts/other-languages.md" with { type: "text" };
+import outbox from "../../../docs/concepts/outbox.md" with { type: "text" };
 import performance from "../../../docs/concepts/performance.md" with { type: "text" };
 import python from "../../../docs/concepts/python.md" with { type: "text" };
 import queues from "../../../docs/concepts/queues.md" with { type: "text" };
@@ -31,6 +32,7 @@ import kubernetes from "../../../docs/operating/kubernetes.md" with { type: "tex
 import logins from "../../../docs/operating/logins.md" with { type: "text" };
 import memory from "../../../docs/operating/memory.md" with { type: "text" };
 import monitoring from "../../../docs/operating/monitoring.md" with { type: "text" };
+import production from "../../../docs/operating/production.md" with { type: "text" };
 import prove from "../../../docs/operating/prove.md" with { type: "text" };
 import proxy from "../../../docs/operating/proxy.md" with { type: "text" };
 import recovery from "../../../docs/operating/recovery.md" with { type: "text" };
@@ -41,6 +43,7 @@ import tls from "../../../docs/operating/tls.md" with { type: "text" };
 import accessRules from "../../../docs/reference/access-rules.md" with { type: "text" };
 import alerts from "../../../docs/reference/alerts.md" with { type: "text" };
 import celeryRules from "../../../docs/reference/celery-rules.md" with { type: "text" };
+import chart from "../../../docs/reference/chart.md" with { type: "text" };
 import clusterRules from "../../../docs/reference/cluster-rules.md" with { type: "text" };
 import commandLine from "../../../docs/reference/command-line.md" with { type: "text" };
 import configuration from "../../../docs/reference/configuration.md" with { type: "text" };
@@ -55,12 +58,14 @@ import http from "../../../docs/reference/http.md" with { type: "text" };
 import javascriptApi from "../../../docs/reference/javascript-api.md" with { type: "text" };
 import kafkaDifferences from "../../../docs/reference/kafka-differences.md" with { type: "text" };
 import kafkaRequests from "../../../docs/reference/kafka-requests.md" with { type: "text" };
+import limits from "../../../docs/reference/limits.md" with { type: "text" };
 import metrics from "../../../docs/reference/metrics.md" with { type: "text" };
 import pythonApi from "../../../docs/reference/python-api.md" with { type: "text" };
 import queries from "../../../docs/reference/queries.md" with { type: "text" };
 import queueRules from "../../../docs/reference/queue-rules.md" with { type: "text" };
 import sqlDialect from "../../../docs/reference/sql-dialect.md" with { type: "text" };
 import storage from "../../../docs/reference/storage.md" with { type: "text" };
+import taskRules from "../../../docs/reference/task-rules.md" with { type: "text" };
 import topicRules from "../../../docs/reference/topic-rules.md" with { type: "text" };
 import webhookRules from "../../../docs/reference/webhook-rules.md" with { type: "text" };
 import start from "../../../docs/start.md" with { type: "text" };
@@ -94,8 +99,9 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/topics", "Topics and groups", topics, "topic-rules"),
   entry("concepts/durability", "Durability", durability, "topic-rules"),
   entry("concepts/queues", "Work queues", queues, "queue-rules"),
-  entry("concepts/tasks", "Tasks", tasks, "queue-rules"),
+  entry("concepts/tasks", "Tasks", tasks, "task-rules"),
   entry("concepts/workers", "Run workers", workers),
+  entry("concepts/outbox", "Transactional outbox", outbox),
   entry("concepts/webhooks", "Schedules and webhooks", webhooks, "webhook-rules"),
   entry("concepts/keys", "Keys and values", keys, "topic-rules"),
   entry("concepts/transactions", "Transactions", transactions, "topic-rules"),
@@ -112,14 +118,15 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/comparison", "Comparison", comparison),
   entry("concepts/performance", "Benchmarks", performance),
   entry("operating/deploy", "Deployment", deploy, "deployment"),
-  entry("operating/kubernetes", "Kubernetes", kubernetes, "deployment"),
+  entry("operating/production", "Production checklist", production),
+  entry("operating/kubernetes", "Kubernetes", kubernetes, "chart"),
   entry("operating/cluster", "Clusters", cluster, "cluster-rules"),
   entry("operating/tls", "TLS and secrets", tls, "access-rules"),
   entry("operating/proxy", "Reverse proxies", proxy),
   entry("operating/security", "Security", security, "access-rules"),
   entry("operating/logins", "Logins", logins, "access-rules"),
   entry("operating/sizing", "Sizing", sizing, "storage"),
-  entry("operating/memory", "Memory", memory, "alerts"),
+  entry("operating/memory", "Memory", memory),
   entry("operating/space", "Disk usage", space, "storage"),
   entry("operating/monitoring", "Monitoring", monitoring, "alerts"),
   entry("operating/backup", "Backup", backup, "storage"),
@@ -129,10 +136,12 @@ export const MANUAL: readonly Page[] = [
   { ...entry("operating/upgrading", "Upgrading", upgrading), file: "UPGRADING.md" },
   entry("reference/http", "HTTP", http),
   entry("reference/errors", "Errors", errors),
+  entry("reference/limits", "Limits", limits),
   entry("reference/configuration", "Configuration", configuration),
   entry("reference/command-line", "Command line", commandLine),
   entry("reference/topic-rules", "Rules of topics and keys", topicRules),
-  entry("reference/queue-rules", "Rules of queues and tasks", queueRules),
+  entry("reference/queue-rules", "Rules of queues", queueRules),
+  entry("reference/task-rules", "Rules of tasks", taskRules),
   entry("reference/webhook-rules", "Rules of schedules and webhooks", webhookRules),
   entry("reference/sql-dialect", "SQL dialect", sqlDialect),
   { ...entry("concepts/queries", "Queries and joins", queries), file: "docs/reference/queries.md" },
@@ -142,7 +151,8 @@ export const MANUAL: readonly Page[] = [
   entry("reference/celery-rules", "Rules of Celery", celeryRules),
   entry("reference/kafka-differences", "Differences from Kafka", kafkaDifferences),
   entry("reference/kafka-requests", "Kafka requests", kafkaRequests),
-  entry("reference/deployment", "Packages and chart", deployment),
+  entry("reference/deployment", "Packages and images", deployment),
+  entry("reference/chart", "Helm chart", chart),
   entry("reference/cluster-rules", "Rules of clusters", clusterRules),
   entry("reference/access-rules", "Rules of access", accessRules),
   entry("reference/storage", "Storage and memory", storage),

@@ -20,8 +20,7 @@ const JAVASCRIPT = "pg postgres bun prisma drizzle knex kysely sequelize typeorm
 const PYTHON =
   `psycopg psycopg2 django async-psycopg asyncpg sqlalchemy-session-psycopg2 sqlalchemy-connection-psycopg
   sqlalchemy-session-asyncpg sqlalchemy-connection-psycopg_async`.split(/\s+/);
-const guide = await Bun.file(join(ROOT, "docs/concepts/queues.md")).text();
-const reference = await Bun.file(join(ROOT, "docs/reference/queue-rules.md")).text();
+const guide = await Bun.file(join(ROOT, "docs/concepts/outbox.md")).text();
 const env = {
   ...process.env,
   PYTHONPATH: `${join(ROOT, "clients/python/src")}:${site}`,
@@ -44,9 +43,7 @@ describe.if(hasPostgres())("the outbox", () => {
     return out;
   }
   const createByManual = () =>
-    db.sql
-      .unsafe(`DROP TABLE IF EXISTS ayder_outbox; ${/CREATE TABLE[^`]*/.exec(reference)}`)
-      .simple();
+    db.sql.unsafe(`DROP TABLE IF EXISTS ayder_outbox; ${/CREATE TABLE[^`]*/.exec(guide)}`).simple();
 
   beforeAll(async () => {
     cwd = stack.adopt(temporaryDirectory(), ({ clean }) => clean()).path;
@@ -106,7 +103,7 @@ with TestClient(app, raise_server_exceptions=False) as web:
     print([web.post("/users?address=ann").status_code for _ in range(2)])
     while db.scalar(text("SELECT count(*) FROM ayder_outbox")) or any(web.get("/health/outbox").json().values()):
         time.sleep(0.05)
-context = migration.MigrationContext.configure(db, opts=dict(${/include_name=[^`]*/.exec(reference)}))
+context = migration.MigrationContext.configure(db, opts=dict(${/include_name=[^`]*/.exec(guide)}))
 print([it.name for kind, it in autogenerate.compare_metadata(context, sqlalchemy.MetaData()) if kind == "remove_table"])`;
       expect(await run(python, "-c", program)).toBe("[200, 500]\n['users']\n");
       expect((await new Ayder({ nodes: [node.url] }).sql("SELECT key FROM jobs")).rows).toEqual([

@@ -114,7 +114,7 @@ test.if(
       `${readyAs("localhost")}; cat ~/node?/log > ~/first-start`,
       steps.at(-1)?.script ?? "",
       `until ${readyAs("ayder.example")}; do sleep 0.1; done`,
-      ...["Another node", "Move the leadership"]
+      ...["Add a node", "Remove or replace a node", "Transfer the leadership for maintenance"]
         .flatMap((heading) => samplesIn("docs/operating/cluster.md", heading))
         .map(({ script }) => script),
       `ayder cluster --ca certs/ca.pem

@@ -109,7 +109,7 @@ export function Queue({
               <p class="notice warn">
                 {counted(queue.lost, "job was", "jobs were")} deleted from the topic before a worker
                 had finished.{" "}
-                <a href={`${ROOT}/docs/concepts/queues#retention`}>Retention and queues</a>
+                <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>Retention and queues</a>
               </p>
             )}
             <Retained queue={queue} />
@@ -136,7 +136,7 @@ function Retained({ queue }: { readonly queue: QueueFacts }): VNode | null {
       This queue keeps about {size(bytes)} on the disk beyond the retention, {size(job.bytes)} of it
       behind job {job.partition}:{job.offset}, which is {job.state}
       {job.until_ms !== undefined && ` until ${moment(job.until_ms)}`}.{" "}
-      <a href={`${ROOT}/docs/concepts/queues#retention`}>What to do</a>
+      <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>What to do</a>
     </p>
   );
 }

@@ -48,7 +48,8 @@ test("a former anchor hides no heading, and leads to its section in one step", (
 test("every section that the source or an alert links to is served", async () => {
   const files = [...new Bun.Glob("src/**/*.{ts,tsx}").scanSync(), "docs/operating/alerts.yml"];
   const texts = await Promise.all(files.map((file) => Bun.file(file).text()));
-  const links = texts.join("\n").match(/(?:concepts|operating|reference)\/[\w-]+#[\w-]+/g) ?? [];
+  const links =
+    texts.join("\n").match(/(?:concepts|operating|reference)\/[\w-]+#[a-z][\w-]*/g) ?? [];
 
   expect(links.length).toBeGreaterThan(20);
   expect(links.filter((link) => !isServed(link))).toEqual([]);

@@ -63,14 +63,14 @@ export function indexPage(): string {
   return layout("Ayder", `<h1>Ayder</h1><p>${start}</p><ul>${aims.join("")}</ul>`);
 }
 
-/** Renders the search results as HTML: the sections of the documentation that contain all words of a query. */
+/** Renders the search results as HTML: the sections of the manual that match a query best. */
 export function searchPage(query: string): string {
   const findings = search(query).map(
     ({ link, page: title, heading, excerpt }) =>
       `<h3><a href="${link}">${quote(title)}: ${quote(heading)}</a></h3><p>${quote(excerpt)}</p>`,
   );
   const list =
-    findings.length > 0 ? findings.join("") : "<p>No section contains all these words.</p>";
+    findings.length > 0 ? findings.join("") : "<p>No section contains any of these words.</p>";
   return layout("Search", `<h1>Search</h1>${list}`, { query });
 }
 

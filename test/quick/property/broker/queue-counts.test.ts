@@ -57,6 +57,7 @@ test("ready, leased and delayed are exact", () => {
       };
       let node = SimNode.ready(simDisk(), options);
       const topicId = node.topic("jobs", 2);
+      const otherId = node.topic("other", 1);
       const settings = { leaseMs: LEASE_MS, backoffMs: [BACKOFF_MS], attemptsMax: 1000 };
       const set = { ...QUEUE, settings: { ...settings, isOrderedByKey: isKeyed } };
       node.good(node.broker.queues.set({ ...set, from: "earliest" }));
@@ -103,8 +104,11 @@ test("ready, leased and delayed are exact", () => {
             node.replica.turn();
             node.until(() => node.replica.isIdle);
           }
-        } else if (kind === "restart") node = node.restarted(options);
-        else if (job !== undefined) {
+        } else if (kind === "restart") {
+          // A new leader takes the time since the last entry for an outage.
+          node.produce(otherId, "now");
+          node = node.restarted(options);
+        } else if (job !== undefined) {
           const settlements = [{ kind, lease: job.lease, delayMs: 0, reason: "" }];
           node.good(node.broker.queues.settle({ ...QUEUE, settlements }));
           if (kind === "ack") jobs = jobs.filter((other) => other !== job);

@@ -136,7 +136,7 @@ export class Consensus {
     if (ready.truncateFrom !== undefined) this.#effects.truncate(ready.truncateFrom);
     if (ready.hardState !== undefined) {
       this.#hardState = { ...this.#hardState, ...ready.hardState };
-      this.#saveState();
+      this.saveState();
     }
     for (const message of ready.messages)
       this.send(message.to, message.kind, "urgent", [encodeRaft(message, this.clock.wallMs())]);
@@ -197,10 +197,11 @@ export class Consensus {
   /** Saves the cluster membership of an applied log entry to disk. */
   saveMembership(membership: Membership, configurationIndex: number): void {
     this.#hardState = { ...this.#hardState, membership, configurationIndex };
-    this.#saveState();
+    this.saveState();
   }
 
-  #saveState(): void {
+  /** Saves the Raft state with the positions of all members, even if nothing has changed. */
+  saveState(): void {
     const positions = this.positions.save(this.membership);
     this.#hardState = { ...this.#hardState, commitIndex: this.durableCommit, positions };
     this.log.saveState(this.#hardState);
@@ -210,6 +211,6 @@ export class Consensus {
   savePosition(): void {
     const { commitIndex, positions } = this.#hardState;
     const isNews = this.positions.save(this.membership).join() !== positions?.join();
-    if (this.durableCommit > commitIndex || isNews) this.#saveState();
+    if (this.durableCommit > commitIndex || isNews) this.saveState();
   }
 }

@@ -34,6 +34,7 @@ export class Transfers {
   readonly #waiting: ((answer: Result<undefined, Refusal>) => void)[] = [];
   #lastMs = Number.NEGATIVE_INFINITY;
   #hasHandedOver = false;
+  #wasLeaderStalling = false;
 
   constructor({ consensus, diskWatch: disk, gate, time, writes }: Parts, electionMs: number) {
     this.#consensus = consensus;
@@ -67,6 +68,18 @@ export class Transfers {
     const { leaderId } = raft;
     if (!log.isFull || leaderId === undefined || leaderId === raft.nodeId) return;
     this.#consensus.sendControl(leaderId, { kind: "full" });
+  }
+
+  /**
+   * Writes to an idle disk when the leader's begins to stall. Such a leader sends no entries, so this node would not notice that
+   * its own disk stalls too, and would pass for better off.
+   */
+  #probeDisk(): void {
+    const { log, raft } = this.#consensus;
+    const isLeaderStalling = this.peers.isStalling(raft.leaderId ?? "");
+    const isIdle = log.isIdle && !log.savedState.isSaving && !log.isFull;
+    if (isLeaderStalling && !this.#wasLeaderStalling && isIdle) this.#consensus.saveState();
+    this.#wasLeaderStalling = isLeaderStalling;
   }
 
   /** Hands over leadership to a voter of higher priority that has every log entry. */
@@ -125,6 +138,7 @@ export class Transfers {
   tick(): void {
     const { log, raft } = this.#consensus;
     this.#reportDiskFull();
+    this.#probeDisk();
     this.#gate.fullVoters = this.peers.fullQuorum();
     if (raft.transferee !== undefined && !this.#isThere(raft.transferee))
       this.#consensus.drive({ kind: "abortTransfer" });

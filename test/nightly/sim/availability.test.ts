@@ -7,6 +7,8 @@ import { findBug } from "../../sim/search.ts";
 import { seedTests } from "../../sim/seed-tests.ts";
 
 seedTests("availability", 100 * Number(process.env["SEED"] ?? 1), 40);
+// All disks stall when only the leader still writes.
+seedTests("availability", 2_191_823);
 
 test.each(Object.keys(AVAILABILITY_PLANTED))(
   "the planted bug %s is found by its violation",

@@ -53,6 +53,8 @@ const WRITE_MS_MAX = 30_000;
 const SETTLE_MS_MAX = 240_000;
 /** Number of simulation events after which a fault-free cluster that has not settled counts as being in an endless loop. */
 const SETTLE_EVENTS_MAX = 150_000;
+/** With the smallest limits, each job takes a lease and a settlement of its own. */
+const DRAIN_EVENTS_PER_RECORD = 250;
 const CHECKS_DISK_FACTOR = 0.02;
 const ATTENDED_MS = 200;
 const MENDING_MS = 200;
@@ -520,7 +522,8 @@ export class ClusterWorld {
     );
     const isDrained = (): boolean => this.clients.queues.isDrained();
     if (this.pools) this.pools.isDraining = true;
-    this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back");
+    const events = SETTLE_EVENTS_MAX + DRAIN_EVENTS_PER_RECORD * this.ledger.records;
+    this.until(isDrained, SETTLE_MS_MAX, "A work queue keeps a message back", events);
     if (this.pools) this.pools.isDraining = false;
     const hasNoMarks = (): boolean => isDrained() && this.ledger.state.queues.cancelMarkCount === 0;
     this.until(hasNoMarks, SETTLE_MS_MAX, "A drained queue keeps a cancel mark");
@@ -571,9 +574,14 @@ export class ClusterWorld {
   }
 
   /** Runs the simulation without new faults until a condition holds. Fails with `complaint` if that takes too long. */
-  until(isDone: () => boolean, elapsedMs: number, complaint: string | (() => string)): void {
+  until(
+    isDone: () => boolean,
+    elapsedMs: number,
+    complaint: string | (() => string),
+    events = SETTLE_EVENTS_MAX,
+  ): void {
     const untilMs = this.now + elapsedMs;
-    const untilStep = this.trace.step + SETTLE_EVENTS_MAX;
+    const untilStep = this.trace.step + events;
     while (!isDone()) {
       const isLate = this.now > untilMs || this.trace.step > untilStep;
       if (isLate) {

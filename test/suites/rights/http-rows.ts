@@ -234,7 +234,8 @@ const QUEUES = [
   }),
   row(`POST ${GROUP}/redrive`, named(WRITE), { ...ofQueue, ...given({ key: "none" }) }),
   row("POST /broker/discard-dead", named(WRITE), {
-    body: ({ letters }) => ({ from: letters, key: "none" }),
+    body: ({ letters }) => ({ from: letters, key: "3" }),
+    shows: () => '"discarded":1',
   }),
   row("POST /broker/redrive", named(WRITE), {
     body: ({ letters }) => ({ from: letters, key: "2" }),

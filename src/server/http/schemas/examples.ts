@@ -37,6 +37,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   discardJobs: { key: "customer-7" },
   redriveQueue: { key: "customer-7" },
   redrive: { from: "failed" },
+  discardDead: { from: "failed", key: "customer-7" },
   setSchedule: { at_ms: 4_102_444_800_000, partition: 0, value: { ...ORDER, id: 18, price: 2 } },
   deleteBefore: { topic: SCRATCH, partition: 0, before_offset: 1 },
   setRetention: { topic: "orders", ttl_ms: 604_800_000 },

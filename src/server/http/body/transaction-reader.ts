@@ -76,7 +76,8 @@ export function* readTransaction(
       yield;
     }
     // A long string parses fast, and its topic may allow it.
-    const refusal = valueRefusal(cut, bytes[cut.start] === 0x22 ? stringBytesMax : recordBytesMax);
+    const isString = bytes.subarray(cut.start).find((byte) => byte > 0x20) === 0x22;
+    const refusal = valueRefusal(cut, isString ? stringBytesMax : recordBytesMax);
     if (refusal !== undefined)
       return fail({
         ...refusal,

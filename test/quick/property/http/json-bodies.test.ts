@@ -115,3 +115,11 @@ test("splitLines() decodes a line exactly if JSON.parse takes it for a string", 
     expect([seed, line.subarray(start, end).toHex()]).toEqual([seed, expected]);
   }
 });
+
+test.each(["", " ", "\r\n\t"])("a long string after %j has the limit of strings", (gap) => {
+  const body = Buffer.from(`{"produce":[{"topic":"t","value":${gap}"${"x".repeat(3e6)}"}]}`);
+  const reader = readTransaction(body, 1 << 20, [], 16 << 20);
+  let step = reader.next();
+  while (!step.done) step = reader.next();
+  expect(step.value.ok).toBe(true);
+});

@@ -24,13 +24,19 @@ const SQLITE_AUTH = 23;
 
 const ONLY_READS = "Statement must read and change nothing: one select, with or values";
 
-/** A record's fields are no columns. @param bare Can begin with a table's name. */
+/** A record's fields are no columns. */
 function fieldHint(quoted: string | undefined, bare = ""): string {
-  const table = bare.slice(0, bare.lastIndexOf(".") + 1);
-  const field = (quoted ?? bare.slice(table.length)).replaceAll("'", "''");
+  const hint = "For a field of a JSON value, write";
   // SQLite's own hint for a quoted name ends with a question mark.
-  return `${quoted === undefined ? "." : ""} For a field of a JSON value, write ${table}value->>'${field}'`;
+  if (quoted !== undefined) return ` ${hint} ${fieldOf([quoted])}`;
+  const [first = "", ...rest] = bare.replace(/(?<=^|\.)value\./i, "").split(".");
+  // The message does not tell a table's name from that of an outer field.
+  const ofTable = rest.length > 0 ? `, or ${first}.${fieldOf(rest)} if ${first} is a table` : "";
+  return `. ${hint} ${fieldOf([first, ...rest])}${ofTable}`;
 }
+
+const fieldOf = (path: readonly string[]): string =>
+  `value->>'${path.length > 1 ? "$." : ""}${path.join(".").replaceAll("'", "''")}'`;
 
 /** Converts an error of SQLite into a refusal for the client. */
 export function refusalOf(error: unknown): Refusal {

@@ -1,7 +1,7 @@
 // Generates shell completion scripts from the table of CLI commands. This file has no code for any specific command.
 
 import { summaryOf } from "./help.ts";
-import { allOptionsOf, flagsOf } from "./lookup.ts";
+import { allOptionsOf, flagsOf, spellingsOf } from "./lookup.ts";
 import type { Argument, CommandFacts, Option } from "./option.ts";
 import { COMMAND_LIST, type CommandName, SHELLS } from "./table.ts";
 
@@ -40,7 +40,9 @@ function bashScript(): string {
   const values: string[] = [];
   const takers: string[] = [];
   const flags: string[] = [];
+  const spellings: string[] = [];
   for (const [name, facts] of COMMAND_LIST) {
+    for (const other of spellingsOf(name).slice(1)) spellings.push(`${other}) command=${name} ;;`);
     flags.push(`    ${name}) flags="${flagsOf(name).join(" ")}" ;;`);
     for (const [option, of] of valueOptionsOf(name)) {
       takers.push(`"${name} --${option}"`);
@@ -62,7 +64,9 @@ _ayder() {
     if [[ -n $taken ]]; then [[ \${COMP_WORDS[i]} == = ]] || taken=""; continue; fi
     if [[ \${COMP_WORDS[i]} == -* ]]; then
       case "\${command:-serve} \${COMP_WORDS[i]}" in ${takers.join("|")}) taken=1 ;; esac
-    elif [[ -z $command ]]; then command=\${COMP_WORDS[i]}
+    elif [[ -z $command ]]; then
+      command=\${COMP_WORDS[i]}
+      case $command in ${spellings.join(" ")} esac
     else place=$((place + 1)); fi
   done
   case "\${command:-serve} $before" in
@@ -112,7 +116,7 @@ function zshScript(): string {
         `${i + 1}:${argument.name}:${action({ ...argument, ...listed(choicesOf(argument)) })}`,
       ),
     );
-    return `    ${name}) _arguments ${[...options, ...words].join(" ")} ;;`;
+    return `    ${spellingsOf(name).join("|")}) _arguments ${[...options, ...words].join(" ")} ;;`;
   });
   const names = COMMAND_LIST.map(([name, { summary }]) => quoted(`${name}:${plain(summary)}`));
   return `#compdef ayder
@@ -148,7 +152,7 @@ function fishScript(): string {
     const isThis =
       name === "serve"
         ? `'__fish_use_subcommand; or __fish_seen_subcommand_from serve'`
-        : `'__fish_seen_subcommand_from ${name}'`;
+        : `'__fish_seen_subcommand_from ${spellingsOf(name).join(" ")}'`;
     for (const [option, of] of Object.entries(allOptionsOf(name))) {
       // In fish, `-x` completes only the suggested values; `-r` completes file names, too.
       const kind = of.completes === "file" ? "-r" : "-x";

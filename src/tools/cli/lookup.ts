@@ -20,6 +20,12 @@ const OTHER_NUMBER: ReadonlyMap<string, CommandName> = new Map([
   ["completions", "completion"],
 ]);
 
+/** All words that name a CLI command. */
+export const spellingsOf = (name: CommandName): readonly string[] => [
+  name,
+  ...OTHER_NUMBER.keys().filter((word) => OTHER_NUMBER.get(word) === name),
+];
+
 /** The CLI command that a word names, if any. */
 export const commandOf = (word: string): CommandName | undefined =>
   isCommand(word) ? word : OTHER_NUMBER.get(word);

@@ -68,6 +68,7 @@ describe.if(hasTools("bash"))("bash", () => {
 
   test("completes arguments by their position, regardless of options before them", () => {
     expect(bash("ayder", "completion", "")).toEqual([...SHELLS]);
+    expect(bash("ayder", "topic", "l")).toEqual(["list"]);
     expect(bash("ayder", "help", "ins")).toEqual(["inspect"]);
     expect(bash("ayder", "backup", "--token", "x", "http://h", "some")).toEqual(["some.backup"]);
     expect(bash("ayder", "backup", "--token", "=", "x", "http://h", "some")).toEqual([

@@ -59,12 +59,19 @@ function buildIndex(): DatabaseSync {
   return database;
 }
 
-/** Returns the sections that have words of a query, the best first. */
+/** Returns the sections that have words of a query, the best first. If none has, the start of a word will do. */
 export function search(query: string): readonly Finding[] {
   const terms = termsOf(query);
   if (terms.length === 0) return [];
+  const found = rank(terms, phraseOf(query));
+  if (found.length > 0) return found;
+  const beginnings = terms.map((term) => `${term}*`);
+  return rank(beginnings, phraseOf(query));
+}
+
+function rank(terms: readonly string[], phrase: string): readonly Finding[] {
   index ??= buildIndex();
-  const ranked = index.prepare(RANKING).all({ terms: JSON.stringify([...terms, phraseOf(query)]) });
+  const ranked = index.prepare(RANKING).all({ terms: JSON.stringify([...terms, phrase]) });
   const finding = index.prepare(FINDING);
   const any = terms.join(" OR ");
   return ranked.flatMap(({ id = null }) => finding.all({ any, id }) as unknown as Finding[]);

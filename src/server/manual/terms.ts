@@ -33,6 +33,11 @@ const SYNONYMS: readonly (readonly string[])[] = [
   ["kv", "key value"],
   ["az", "availability zone"],
   ["rollback", "downgrade"],
+  ["backup", "back up"],
+  ["kept", "retain", "retention"],
+  ["later", "delay"],
+  ["healthcheck", "health check"],
+  ["performance", "benchmark"],
 ];
 
 /** A name like `RF_KV_BYTES` or `max.message.bytes` stays one word, whose parts FTS5 finds only in a row. */
@@ -41,7 +46,7 @@ const wordsOf = (query: string): string[] =>
 
 /** One term for each word that tells something, with its synonyms. */
 export function termsOf(query: string): string[] {
-  const words = [...new Set(wordsOf(query))];
+  const words = [...new Set(wordsOf(query.replace(/\b(back|roll) (up|back)\b/gi, "$1$2")))];
   const telling = words.filter((word) => !STOP_WORDS.has(word));
   return (telling.length > 0 ? telling : words).slice(0, TERMS_MAX).map((word) => {
     const group = SYNONYMS.find(

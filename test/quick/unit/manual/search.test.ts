@@ -7,12 +7,14 @@ import { runs, seeds } from "../../../support/seeded.ts";
 
 const linksOf = (query: string) => search(query).map(({ link }) => link);
 
-test("a part of a word finds nothing, and another form finds the same", () => {
+test("the middle of a word finds nothing, and another form finds the same", () => {
   expect(linksOf("artitio")).toEqual([]);
   expect(linksOf("restoring backups")).toEqual(linksOf("restore backup"));
 });
 
 test.each([
+  ["kube", "kubernetes"],
+  ["performance", "concepts/performance"],
   ["OOM", "memory#out-of-memory"],
   ["Where is the DLQ?", "dead-letter"],
   ["RF_KV_BYTES", "configuration#rf_kv_bytes"],

@@ -206,7 +206,8 @@ test("an instrumentation of fetch sees no poll and no probe of an idle worker, b
 
 test("a task whose process is lost gets its span from the worker", async () => {
   await ayder.produce("lost", "job", { headers: FOREIGN });
-  const handler = delegating(() => Promise.reject("Its process was killed"), new Tracing(otel));
+  const report = { isLost: true, error: "Its process was killed" };
+  const handler = delegating(() => Promise.resolve(report), new Tracing(otel));
   await new Ayder({ nodes: [node.url] }).work("lost", "w", handler, ONCE).done;
 
   expect(spans("process lost")[0]?.status.message).toBe("Its process was killed");

@@ -34,5 +34,6 @@ test.skipIf(!hasMinio())(
     expect(await place.restore("new")).toMatchObject({ code: 0, json: { state_hash: hash } });
     expect(await Bun.file(`${place.path}/new/meta.json`).text()).toContain('"format":7');
   },
-  120_000,
+  // Longer than any of its waits, so that one in vain names itself.
+  240_000,
 );

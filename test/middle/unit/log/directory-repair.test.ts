@@ -26,7 +26,7 @@ import { runFor } from "../../../support/sim/tiered-node.ts";
 const SMALL = {
   limits: { segmentBytes: 1 << 15, slabBytes: 1 << 13, mergeBytesMin: 1, segmentsKept: 1 },
 };
-const SEEDS = runs(25);
+const SEEDS = runs(100);
 const PARTITIONS = 3;
 /** Id of the topic that is not deleted, whose records the tests read back. */
 const KEPT = 2;

@@ -192,7 +192,9 @@ export function Group(name: GroupName): VNode {
             {pace?.problem && (
               <p class="notice warn">
                 <Words>{sentenceOf(pace.problem)}</Words>{" "}
-                <a href={`${ROOT}/docs/operating/monitoring#consumer-lag-stopped-and-slow-consumers`}>
+                <a
+                  href={`${ROOT}/docs/operating/monitoring#consumer-lag-stopped-and-slow-consumers`}
+                >
                   What to do
                 </a>
               </p>

@@ -109,7 +109,9 @@ export function Queue({
               <p class="notice warn">
                 {counted(queue.lost, "job was", "jobs were")} deleted from the topic before a worker
                 had finished.{" "}
-                <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>Retention and queues</a>
+                <a href={`${ROOT}/docs/concepts/queues#retention-delete-finished-jobs`}>
+                  Retention and queues
+                </a>
               </p>
             )}
             <Retained queue={queue} />

@@ -10,8 +10,8 @@ export class Yielding {
   readonly #consensus: Consensus;
   readonly #own: DiskWatch;
   readonly #peers: PeerDisks;
-  /** Points of the present stall, as `DiskWatch.overdueMs`: since when the others are ahead, and the last offer. */
-  #aheadSinceMs = 0;
+  /** Points of the present stall, as `DiskWatch.overdueMs`: since when the others are better off, and the last offer. */
+  #betterSinceMs = 0;
   #offeredMs = 0;
   /** The last successor of the present stall. Another one gets the next offer. */
   #offeredTo = "";
@@ -31,16 +31,16 @@ export class Yielding {
       this.#offeredTo = "";
     }
     const able = overdueMs > 0 ? this.#able() : [];
-    // They must stay ahead for a while: when a stall of all disks ends, some disk is the first.
-    const isAhead = able.length > 0 && raft.commitIndex > log.syncedIndex;
-    if (!isAhead || overdueMs < this.#aheadSinceMs) this.#aheadSinceMs = overdueMs;
-    const isOutrun =
-      overdueMs >= tuning.yieldMs && overdueMs - this.#aheadSinceMs >= tuning.yieldMs / 2;
-    // Only entries that were submitted to this disk are replicated, so a hung leader may have no such proof.
-    // One that is handing over anyway needs none.
-    const isHung = overdueMs >= (raft.transferee === undefined ? tuning.hungMs : tuning.yieldMs);
+    // The others must be better off for this long: when a stall of all disks ends, some disk is the first.
+    const graceMs = tuning.yieldMs / 2;
+    // Only entries that were submitted to this disk are replicated, so a hung leader may never see the others ahead.
+    // One that is handing over anyway does not wait for that.
+    const needsProof = raft.transferee === undefined && overdueMs < tuning.hungMs - graceMs;
+    const isBetter = able.length > 0 && (!needsProof || raft.commitIndex > log.syncedIndex);
+    if (!isBetter || overdueMs < this.#betterSinceMs) this.#betterSinceMs = overdueMs;
+    const isDue = overdueMs >= Math.max(tuning.yieldMs, this.#betterSinceMs + graceMs);
     const to = able.find((nodeId) => nodeId !== this.#offeredTo) ?? able[0];
-    if (to === undefined || !(isOutrun || isHung)) return undefined;
+    if (to === undefined || !isDue) return undefined;
     const pauseMs = Math.min(this.#offeredMs, 3 * tuning.hungMs);
     if (overdueMs < this.#offeredMs + pauseMs) return undefined;
     this.#offeredMs = overdueMs;

@@ -89,6 +89,21 @@ test("a stall of all disks changes no leader, even if only the followers had syn
   expect(leader.hasSaid("leadership_offered")).toBe(false);
 });
 
+test.each([3000, 9800, 12_000, 40_000])(
+  "a leader stays if its disk is the last to return from a stall of %d ms",
+  (stallMs) => {
+    const { cluster, topic, leader } = pacedCluster();
+    for (const { pace } of cluster.nodes) pace.isStalled = true;
+    const waiter = leader.send(topic, "a");
+    cluster.pass(stallMs);
+    for (const { pace } of cluster.followers()) pace.isStalled = false;
+    cluster.pass(700);
+    leader.pace.isStalled = false;
+    expect(leader.hasSaid("leadership_offered")).toBe(false);
+    expect(leader.stored(waiter).firstOffset).toBe(0);
+  },
+);
+
 test("a paused process does not blame its disk", () => {
   const { cluster, topic, leader } = pacedCluster();
   leader.pace.isStalled = true;

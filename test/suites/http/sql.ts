@@ -338,9 +338,10 @@ export function sqlTests(client: () => ContractClient): void {
       );
       await client().produce(topic, "no JSON");
       expect(await rows("select value->>'id' from $t")).toContain("A value is not JSON");
-      expect(await rows("select o.price from $t o")).toContain("or o.value->>'price' if");
-      expect(await rows("select value.price from $t")).toContain("write value->>'price'");
-      expect(await rows("select user.name from $t")).toContain("write value->>'$.user.name'");
+      for (const name of ["o.price", "value.price", "item.price", "o.item.price"])
+        expect(await rows(`select ${name} from $t o`)).toContain(
+          "write value->>'price', in a join TABLE.value->>'price', or if it is nested value->>'$.OUTER.price'",
+        );
       expect(await rows('select "unit price" from $t')).toContain("write value->>'unit price'");
     });
 

@@ -26,17 +26,14 @@ const ONLY_READS = "Statement must read and change nothing: one select, with or 
 
 /** A record's fields are no columns. */
 function fieldHint(quoted: string | undefined, bare = ""): string {
-  const hint = "For a field of a JSON value, write";
+  const field = (quoted ?? bare.slice(bare.lastIndexOf(".") + 1)).replaceAll("'", "''");
+  const hint = `For a field of a JSON value, write value->>'${field}'`;
   // SQLite's own hint for a quoted name ends with a question mark.
-  if (quoted !== undefined) return ` ${hint} ${fieldOf([quoted])}`;
-  const [first = "", ...rest] = bare.replace(/(?<=^|\.)value\./i, "").split(".");
-  // The message does not tell a table's name from that of an outer field.
-  const ofTable = rest.length > 0 ? `, or ${first}.${fieldOf(rest)} if ${first} is a table` : "";
-  return `. ${hint} ${fieldOf([first, ...rest])}${ofTable}`;
+  if (quoted !== undefined) return ` ${hint}`;
+  if (!bare.includes(".")) return `. ${hint}`;
+  // The message does not tell a table from an outer field, and a wrong path gives null. So this does not guess.
+  return `. ${hint}, in a join TABLE.value->>'${field}', or if it is nested value->>'$.OUTER.${field}'`;
 }
-
-const fieldOf = (path: readonly string[]): string =>
-  `value->>'${path.length > 1 ? "$." : ""}${path.join(".").replaceAll("'", "''")}'`;
 
 /** Converts an error of SQLite into a refusal for the client. */
 export function refusalOf(error: unknown): Refusal {

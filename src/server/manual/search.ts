@@ -3,7 +3,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { anchor } from "./anchor.ts";
 import { MANUAL } from "./pages.ts";
-import { phraseOf, termsOf } from "./terms.ts";
+import { phraseOf, prefixesOf, termsOf } from "./terms.ts";
 
 /** A section that a search has found. */
 export interface Finding {
@@ -64,9 +64,7 @@ export function search(query: string): readonly Finding[] {
   const terms = termsOf(query);
   if (terms.length === 0) return [];
   const found = rank(terms, phraseOf(query));
-  if (found.length > 0) return found;
-  const beginnings = terms.map((term) => `${term}*`);
-  return rank(beginnings, phraseOf(query));
+  return found.length > 0 ? found : rank(prefixesOf(query), phraseOf(query));
 }
 
 function rank(terms: readonly string[], phrase: string): readonly Finding[] {

@@ -2,6 +2,8 @@
 
 const TERMS_MAX = 8;
 const PHRASE_WORDS_MAX = 12;
+/** The index has only stems, such as "retent", which a longer prefix would miss. */
+const BEYOND_PREFIX = /(?<=^[a-z]{6})[a-z]+$/;
 
 const STOP_WORDS = new Set(
   `a about after an and are as at ayder be by can do does for from get happen happens how i if in into is it many me much my need of on
@@ -44,11 +46,19 @@ const SYNONYMS: readonly (readonly string[])[] = [
 const wordsOf = (query: string): string[] =>
   query.toLowerCase().match(/[\p{L}\p{N}]+(?:[_.-][\p{L}\p{N}]+){0,7}/gu) ?? [];
 
-/** One term for each word that tells something, with its synonyms. */
-export function termsOf(query: string): string[] {
+function tellingWordsOf(query: string): string[] {
   const words = [...new Set(wordsOf(query.replace(/\b(back|roll) (up|back)\b/gi, "$1$2")))];
   const telling = words.filter((word) => !STOP_WORDS.has(word));
-  return (telling.length > 0 ? telling : words).slice(0, TERMS_MAX).map((word) => {
+  return (telling.length > 0 ? telling : words).slice(0, TERMS_MAX);
+}
+
+/** One term for the start of each word that tells something. */
+export const prefixesOf = (query: string): string[] =>
+  tellingWordsOf(query).map((word) => `"${word.replace(BEYOND_PREFIX, "")}"*`);
+
+/** One term for each word that tells something, with its synonyms. */
+export function termsOf(query: string): string[] {
+  return tellingWordsOf(query).map((word) => {
     const group = SYNONYMS.find(
       (same) => same.includes(word) || same.includes(word.replace(/s$/, "")),
     );

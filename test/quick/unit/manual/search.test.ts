@@ -14,6 +14,8 @@ test("the middle of a word finds nothing, and another form finds the same", () =
 
 test.each([
   ["kube", "kubernetes"],
+  ["retenti", "retention"],
+  ["monitori", "monitoring"],
   ["performance", "concepts/performance"],
   ["OOM", "memory#out-of-memory"],
   ["Where is the DLQ?", "dead-letter"],

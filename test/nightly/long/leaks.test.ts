@@ -1,7 +1,7 @@
 // One process runs each kind of operation at speed, without a restart, and is judged by the bytes that an operation leaves.
 
 import { afterAll, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { KAFKA_ENV, kafkaPort } from "../../support/kafka.ts";
@@ -17,11 +17,14 @@ const BYTES_MAX = 100;
 const LEVEL_ROUNDS = 3;
 const ROUNDS_MAX = 12;
 
-const dataDir = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
+const directory = mkdtempSync(join(tmpdir(), "ayder-leaks-"));
+const HEAP_FILE = join(directory, "heap");
 const node = await startNode({
-  dataDir,
+  dataDir: join(directory, "data"),
   env: {
     ...KAFKA_ENV,
+    BUN_OPTIONS: `--preload=${join(import.meta.dir, "../../support/leaks/heap-probe.ts")}`,
+    HEAP_FILE,
     RF_MEMORY_BYTES: "512MiB",
     RF_SEGMENT_BYTES: "4MiB",
     RF_BODY_BYTES_MAX: "2MiB",
@@ -31,13 +34,20 @@ const node = await startNode({
 });
 afterAll(async () => {
   await node[Symbol.asyncDispose]();
-  rmSync(dataDir, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 const operations = await operationsOn(node.url, await kafkaPort(node));
 let number = 0;
 
-/** Runs a round, and returns its lowest private bytes, which are those after a collection. */
-async function lowestBytesOfRound(operation) {
+async function liveHeapBytes() {
+  writeFileSync(HEAP_FILE, "");
+  process.kill(node.pid, "SIGUSR2");
+  while (readFileSync(HEAP_FILE).length === 0) await Bun.sleep(10);
+  return Number(readFileSync(HEAP_FILE, "utf8"));
+}
+
+/** Private memory shows native leaks too, but its garbage and free pages can hide a small one. The live heap cannot. */
+async function runRound(operation) {
   const end = number + ROUND_OPERATIONS;
   let mib = Infinity;
   const runLane = async (_, lane) => {
@@ -47,21 +57,27 @@ async function lowestBytesOfRound(operation) {
     }
   };
   await Promise.all(Array.from({ length: LANES }, runLane));
-  return mib * 2 ** 20;
+  return { private: mib * 2 ** 20, heap: await liveHeapBytes() };
+}
+
+function growthOf(sizes) {
+  const before = Math.min(...sizes.slice(-2 * LEVEL_ROUNDS, -LEVEL_ROUNDS));
+  return (Math.min(...sizes.slice(-LEVEL_ROUNDS)) - before) / (LEVEL_ROUNDS * ROUND_OPERATIONS);
 }
 
 async function bytesPerOperation(operation) {
   // The first round also frees what the operation before has left.
-  await lowestBytesOfRound(operation);
-  const lows = [];
-  let bytes = Infinity;
-  while (lows.length < ROUNDS_MAX && bytes > BYTES_MAX) {
-    lows.push(await lowestBytesOfRound(operation));
-    if (lows.length < 2 * LEVEL_ROUNDS) continue;
-    const before = Math.min(...lows.slice(-2 * LEVEL_ROUNDS, -LEVEL_ROUNDS));
-    bytes = (Math.min(...lows.slice(-LEVEL_ROUNDS)) - before) / (LEVEL_ROUNDS * ROUND_OPERATIONS);
+  await runRound(operation);
+  const rounds = [];
+  const least = { private: Infinity, heap: Infinity };
+  const bytes = () => Math.round(Math.max(least.private, least.heap));
+  while (rounds.length < ROUNDS_MAX && bytes() > BYTES_MAX) {
+    rounds.push(await runRound(operation));
+    if (rounds.length < 2 * LEVEL_ROUNDS) continue;
+    for (const kind of Object.keys(least))
+      least[kind] = Math.min(least[kind], growthOf(rounds.map((round) => round[kind])));
   }
-  return Math.round(bytes);
+  return bytes();
 }
 
 test.each(Object.keys(operations))(

@@ -101,7 +101,7 @@ export class Batcher {
   readonly #commands = new ByteWriter(4096);
   #commandCount = 0;
   readonly #header: EntryHeader = newEntryHeader();
-  #scratch = new Uint8Array(0);
+  #scratch: Uint8Array | undefined;
 
   // The change that is being written, between `open` and `close`.
   #isChanging = false;
@@ -493,9 +493,11 @@ export class Batcher {
   /** Reorders the records of the log entry being built, so that those of each partition are contiguous. */
   #gather(slab: Slab, dataStart: number): void {
     const bytes = this.#dataEnd - dataStart;
-    if (this.#scratch.length < bytes)
-      this.#scratch = new Uint8Array(Math.max(bytes, this.#entryDataBytesMax));
-    this.#scratch.set(slab.bytes.subarray(dataStart, this.#dataEnd));
+    const keptBytes = this.#entryDataBytesMax;
+    this.#scratch ??= new Uint8Array(keptBytes);
+    // Nobody counts this memory, so that of a large request must not stay.
+    const scratch = bytes <= keptBytes ? this.#scratch : this.#tail.temporary(bytes);
+    scratch.set(slab.bytes.subarray(dataStart, this.#dataEnd));
     const next: number[] = [];
     let at = dataStart;
     for (const chunk of this.#chunks) {
@@ -507,7 +509,7 @@ export class Batcher {
       const start = (this.#runs[i + 1] as number) - dataStart;
       const end = (this.#runs[i + 2] as number) - dataStart;
       const to = next[chunk] as number;
-      slab.bytes.set(this.#scratch.subarray(start, end), to);
+      slab.bytes.set(scratch.subarray(start, end), to);
       next[chunk] = to + end - start;
     }
   }

@@ -93,6 +93,11 @@ export class TailBuffer {
     return slab;
   }
 
+  /** Returns a buffer that is not kept. Like a slab, it comes from the disk, which first makes room for it. */
+  temporary(bytes: number): Uint8Array {
+    return this.#disk.allocate(bytes);
+  }
+
   /** Frees the oldest unused write buffers while over the memory limit. Returns one for reuse if it is large enough. */
   #evict(wanted: number): Slab | undefined {
     const bytesMax = this.#bytesMax();
@@ -105,7 +110,10 @@ export class TailBuffer {
       if (slab === undefined) return undefined;
       // Writes under way take two buffers anyway.
       const isSurplus = this.#bytes > Math.max(bytesMax, 2 * this.#slabBytes);
-      if (!isSurplus && slab.bytes.length >= wanted && slab.bytes.length === this.#slabBytes) {
+      // A large write takes the buffer of the last one, which would otherwise lie beside its own as garbage.
+      const isWanted =
+        wanted > this.#slabBytes || (!isSurplus && slab.bytes.length === this.#slabBytes);
+      if (isWanted && slab.bytes.length >= wanted) {
         slab.used = 0;
         slab.extents.length = 0;
         this.#slabs.push(slab);

@@ -192,6 +192,8 @@ class BatchReader {
     relieveMemory();
     const isList = this.#json.peek() === OPEN_LIST;
     const text = this.#value();
+    // The record gets an encoded copy, so the next member may overwrite this one.
+    this.#json.length -= text.length;
     const mayFit = isList && text.length <= LIST_JSON_BYTES_MAX;
     const list = mayFit ? parseHeaderList(JSON.parse(decodeText(text))) : undefined;
     return list && isShortList(list) ? list : this.#refuse("header_list", text, LIST_RULE);

@@ -60,6 +60,19 @@ test("a slab for a large write is freed, and not reused for small ones", () => {
   expect(buffer.bytes).toBe(SLAB);
 });
 
+test("a large write reuses a large slab, once that is free", () => {
+  const buffer = tail(2 * SLAB);
+  const large = buffer.slabFor(10 * SLAB);
+  Object.assign(large, { used: 10 * SLAB, pins: 1 });
+  const second = buffer.slabFor(9 * SLAB);
+  Object.assign(second, { used: 9 * SLAB, pins: 1 });
+  expect(second).not.toBe(large);
+
+  large.pins = 0;
+  expect(buffer.slabFor(9 * SLAB)).toBe(large);
+  expect(large.used).toBe(0);
+});
+
 test("a byte is found by its position in a segment, together with the end of its contiguous data", () => {
   const buffer = tail(4 * SLAB);
   const slab = buffer.slabFor(SLAB);

@@ -8,6 +8,7 @@ import { closeSync } from "node:fs";
 import { constants } from "node:os";
 import { assert } from "../../base/lib/assert.ts";
 import { Histogram } from "../../base/lib/histogram.ts";
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import {
   type DiskCompletion,
   type DiskFile,
@@ -198,6 +199,7 @@ export class UringDisk implements WatchingDisk {
   }
 
   allocate(bytes: number): Uint8Array {
+    relieveMemory(bytes);
     const slab = new Uint8Array(new ArrayBuffer(slabBytes(bytes)));
     this.#addresses.set(slab, addressOf(slab));
     return slab;

@@ -4,6 +4,7 @@
 import { read } from "node:fs";
 import { assert } from "../../base/lib/assert.ts";
 import { Histogram } from "../../base/lib/histogram.ts";
+import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import {
   type DiskCompletion,
   type DiskFile,
@@ -71,6 +72,7 @@ export class WorkerDisk implements WatchingDisk {
   }
 
   allocate(bytes: number): Uint8Array {
+    relieveMemory(bytes);
     const slab = new Uint8Array(new SharedArrayBuffer(slabBytes(bytes)));
     this.#slabs.set(slab, 0);
     return slab;

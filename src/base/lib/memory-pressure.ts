@@ -9,6 +9,7 @@ const LIMIT = "memoryLimitBytes";
 /** A collection follows when the process has taken this part of what the last one left free, and at least so many bytes. */
 const GROWTH_PART = 1 / 5;
 const GROWTH_BYTES_MIN = 4 << 20;
+const NEAR_PART = 7 / 8;
 /** How fast garbage is assumed to grow, which sets the time between two looks. */
 const BYTES_PER_MS = 2 << 20;
 
@@ -16,17 +17,18 @@ const BYTES_PER_MS = 2 << 20;
 export function collector(
   limitBytes: number,
   usedBytes: () => number,
-  collect: () => void,
-): (nowMs: number) => void {
+  collect: (isNearLimit: boolean) => void,
+): (nowMs: number, comingBytes?: number) => void {
   let [leastBytes, nextMs] = [Infinity, 0];
-  return (nowMs) => {
-    if (nowMs < nextMs) return;
+  return (nowMs, comingBytes = 0) => {
+    if (nowMs + comingBytes / BYTES_PER_MS < nextMs) return;
     const bytes = usedBytes();
     leastBytes = Math.min(leastBytes, bytes);
     const growth = Math.max(GROWTH_BYTES_MIN, (limitBytes - leastBytes) * GROWTH_PART);
     nextMs = nowMs + (leastBytes + growth - bytes) / BYTES_PER_MS + 1;
-    if (bytes < leastBytes + growth) return;
-    collect();
+    const isTight = comingBytes > Math.max(GROWTH_BYTES_MIN, (limitBytes - bytes) / 2);
+    if (bytes < leastBytes + growth && !isTight) return;
+    collect(isTight || bytes > NEAR_PART * limitBytes);
     leastBytes = Infinity;
   };
 }
@@ -44,8 +46,11 @@ export function privateBytesReader(): () => number {
   }
 }
 
+/** Only `Bun.gc` gives the freed pages back to the kernel at once. */
+const collect = (isNearLimit: boolean) => (isNearLimit ? Bun.gc(true) : fullGC());
+
 const lookerFor = (limitBytes: unknown) =>
-  typeof limitBytes === "number" ? collector(limitBytes, privateBytesReader(), fullGC) : undefined;
+  typeof limitBytes === "number" ? collector(limitBytes, privateBytesReader(), collect) : undefined;
 
 let look = lookerFor(getEnvironmentData(LIMIT));
 
@@ -55,5 +60,8 @@ export function collectWithin(limitBytes: number): void {
   look = lookerFor(limitBytes);
 }
 
-/** Collects this thread's garbage if that is due. */
-export const relieveMemory = (): void => look?.(performance.now());
+/**
+ * Collects this thread's garbage if that is due.
+ * @param comingBytes What the caller is about to allocate at once. It must not come on top of the garbage of its predecessor.
+ */
+export const relieveMemory = (comingBytes = 0): void => look?.(performance.now(), comingBytes);

@@ -85,10 +85,10 @@ export class Admission {
   /** A body that is nearly alone is always taken, so that produces go on in full memory. */
   #crowding(bytes: number, heldBytes: number): Refusal | undefined {
     const [others, room] = [this.bytes - heldBytes, this.#room[0] as number];
-    relieveMemory();
     const isAlone = others <= Math.max(FREE_WORK_BYTES, room * PASSING_SHARE);
-    if (isAlone || this.copiedBytes + BODY_COPIES * bytes <= room) return undefined;
-    return noRoom(BODY_COPIES * others, room, this.#memoryBytes);
+    const fits = isAlone || this.copiedBytes + BODY_COPIES * bytes <= room;
+    relieveMemory(fits ? BODY_COPIES * bytes : 0);
+    return fits ? undefined : noRoom(BODY_COPIES * others, room, this.#memoryBytes);
   }
 
   /** The account for which a scope's requests count. */

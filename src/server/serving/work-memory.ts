@@ -71,6 +71,7 @@ export class WorkMemory {
   keep(bytes: number): Result<Disposable, Refusal> {
     const [others, room] = [this.#keptBytes, Math.floor(this.#roomBytes())];
     if (others > 0 && others + bytes > room) return fail(noRoom(others, room, this.#limitBytes));
+    relieveMemory(bytes);
     this.#keptBytes += bytes;
     return succeed({
       [Symbol.dispose]: () => {
@@ -130,7 +131,7 @@ export class WorkMemory {
     held[claim.state] += claim.bytes;
     this.#line.delete(claim);
     // What earlier requests have given back is free only after a collection.
-    relieveMemory();
+    relieveMemory(claim.bytes);
     return true;
   }
 }

@@ -136,6 +136,26 @@ test.each([
 });
 
 test.each([
+  [470, 48, [true]],
+  [470, 6, []],
+  [200, 48, []],
+  [511, 0.2, []],
+])(
+  "at %d of 512 MiB, a request of %d MiB is preceded by the collections %j",
+  (used, coming, wanted) => {
+    const collections = [];
+    const look = collector(
+      512 * MIB,
+      () => used * MIB,
+      (isNear) => collections.push(isNear),
+    );
+    look(0);
+    look(1, coming * MIB);
+    expect(collections).toEqual(wanted);
+  },
+);
+
+test.each([
   [256, "auto", 0, 128],
   [256, "7", 1, 96],
   [512, "auto", 0, 272],

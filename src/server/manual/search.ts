@@ -3,7 +3,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { anchor } from "./anchor.ts";
 import { MANUAL } from "./pages.ts";
-import { phraseOf, prefixesOf, termsOf } from "./terms.ts";
+import { completionsOf, phraseOf, termsOf, vocabularyOf } from "./terms.ts";
 
 /** A section that a search has found. */
 export interface Finding {
@@ -47,6 +47,7 @@ const FINDING = `
 
 /** Built at the first search. It takes a few megabytes. */
 let index: DatabaseSync | undefined;
+let vocabulary: readonly string[] | undefined;
 
 function buildIndex(): DatabaseSync {
   const database = new DatabaseSync(":memory:");
@@ -64,7 +65,9 @@ export function search(query: string): readonly Finding[] {
   const terms = termsOf(query);
   if (terms.length === 0) return [];
   const found = rank(terms, phraseOf(query));
-  return found.length > 0 ? found : rank(prefixesOf(query), phraseOf(query));
+  if (found.length > 0) return found;
+  vocabulary ??= vocabularyOf(MANUAL.map(({ markdown }) => plain(markdown)).join(" "));
+  return rank(completionsOf(query, vocabulary), phraseOf(query));
 }
 
 function rank(terms: readonly string[], phrase: string): readonly Finding[] {

@@ -2,8 +2,7 @@
 
 const TERMS_MAX = 8;
 const PHRASE_WORDS_MAX = 12;
-/** The index has only stems, such as "retent", which a longer prefix would miss. */
-const BEYOND_PREFIX = /(?<=^[a-z]{6})[a-z]+$/;
+const COMPLETIONS_MAX = 16;
 
 const STOP_WORDS = new Set(
   `a about after an and are as at ayder be by can do does for from get happen happens how i if in into is it many me much my need of on
@@ -52,9 +51,18 @@ function tellingWordsOf(query: string): string[] {
   return (telling.length > 0 ? telling : words).slice(0, TERMS_MAX);
 }
 
-/** One term for the start of each word that tells something. */
-export const prefixesOf = (query: string): string[] =>
-  tellingWordsOf(query).map((word) => `"${word.replace(BEYOND_PREFIX, "")}"*`);
+const anyOf = (words: readonly string[]): string => words.map((word) => `"${word}"`).join(" OR ");
+
+/** The different words of a text, the shortest first. */
+export const vocabularyOf = (text: string): string[] =>
+  [...new Set(wordsOf(text))].sort((one, other) => one.length - other.length);
+
+/** One term for each word that tells something, with the words that it begins. A prefix of FTS5 would see only their stems. */
+export const completionsOf = (query: string, vocabulary: readonly string[]): string[] =>
+  tellingWordsOf(query).map((start) => {
+    const words = vocabulary.filter((word) => word.startsWith(start));
+    return anyOf([start, ...words.slice(0, COMPLETIONS_MAX)]);
+  });
 
 /** One term for each word that tells something, with its synonyms. */
 export function termsOf(query: string): string[] {
@@ -62,7 +70,7 @@ export function termsOf(query: string): string[] {
     const group = SYNONYMS.find(
       (same) => same.includes(word) || same.includes(word.replace(/s$/, "")),
     );
-    return (group ?? [word]).map((one) => `"${one}"`).join(" OR ");
+    return anyOf(group ?? [word]);
   });
 }
 

@@ -9,6 +9,7 @@ const linksOf = (query: string) => search(query).map(({ link }) => link);
 
 test("the middle of a word finds nothing, and another form finds the same", () => {
   expect(linksOf("artitio")).toEqual([]);
+  expect(linksOf("transliterate")).toEqual([]);
   expect(linksOf("restoring backups")).toEqual(linksOf("restore backup"));
 });
 
@@ -16,6 +17,8 @@ test.each([
   ["kube", "kubernetes"],
   ["retenti", "retention"],
   ["monitori", "monitoring"],
+  ["rotati", "rotate"],
+  ["RF_IDEMPOTEN", "configuration#rf_idempotency"],
   ["performance", "concepts/performance"],
   ["OOM", "memory#out-of-memory"],
   ["Where is the DLQ?", "dead-letter"],

@@ -10,8 +10,10 @@ import { commitTo, drawTimeout, isLeaderGone, mayStand, type RaftState } from ".
 
 /** Advances Raft's election and heartbeat timers by one tick. */
 export function tick(state: RaftState, owed: Owed, random: number): void {
-  // A round does not run out while this node's own disk holds it up.
+  // Other disks may be as slow as this one. So a round grows by the time that it takes to save a vote here.
   if (state.isStateSaved || state.leaderId !== undefined) state.electionElapsedTicks += 1;
+  else if (state.electionElapsedTicks > -state.options.electionTicks)
+    state.electionElapsedTicks -= 1;
   if (state.role === "leader") {
     tickLeader(state, owed);
     return;
@@ -107,8 +109,8 @@ export function isLeased(state: RaftState, message: VoteMessage): boolean {
 /** Answers a request for a vote. A learner answers too: the candidate may know already that the learner is a voter now. */
 export function takeVoteRequest(state: RaftState, owed: Owed, message: VoteMessage): void {
   const { from: to, term } = message;
-  // The answer would leave together with the vote that is being saved, and depose whom that elects.
-  if (message.kind === "preVote" && !state.isStateSaved) return;
+  // Votes are still being saved, here or likely elsewhere. A new term would depose whom they elect.
+  if (message.kind === "preVote" && (!state.isStateSaved || state.electionElapsedTicks < 0)) return;
   const isGranted = mayVoteFor(state, message);
   const kind = message.kind === "vote" ? "voteReply" : "preVoteReply";
   if (isGranted && message.kind === "vote") {

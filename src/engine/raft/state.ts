@@ -101,6 +101,7 @@ export class RaftState {
   /** Whether the leader's connection has closed since its last message. A new one may be that of a restarted process. */
   isLeaderCutOff = false;
 
+  /** Below 0 while other nodes get time to save their votes. */
   electionElapsedTicks = 0;
   heartbeatElapsedTicks = 0;
   transferElapsedTicks = 0;

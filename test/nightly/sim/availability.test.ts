@@ -9,6 +9,8 @@ import { seedTests } from "../../sim/seed-tests.ts";
 seedTests("availability", 100 * Number(process.env["SEED"] ?? 1), 40);
 // All disks stall when only the leader still writes.
 seedTests("availability", 2_191_823);
+// Of five nodes, one saves its vote a little later than another.
+seedTests("availability", 1_661_089_527);
 
 test.each(Object.keys(AVAILABILITY_PLANTED))(
   "the planted bug %s is found by its violation",

@@ -25,7 +25,7 @@ export const AVAILABILITY_PLANTED = {
           const { raft } = this;
           raft.options.backoffsMax = 0;
           if (raft.role === "preCandidate") raft.votes.clear();
-          if (input.kind === "tick" && !raft.isStateSaved) raft.electionElapsedTicks += 1;
+          if (input.kind === "tick" && !raft.isStateSaved) raft.electionElapsedTicks += 2;
           return drive.call(this, input);
         },
       }),

@@ -84,6 +84,20 @@ test("a node that saves its vote neither times out nor answers a pre-vote", () =
   expect(messages.map(({ kind }) => kind)).toEqual(["vote", "vote"]);
 });
 
+test.each([
+  [0, 0],
+  [20, 20],
+  [900, 50],
+])("a vote that took %d ticks to save leaves the other voters %d more", (saveTicks, waitTicks) => {
+  const state = nodeOf(TIMEOUTS);
+  receive(state, { ...preVoteOf("b", 5), kind: "vote" });
+  ticksInRole(state, saveTicks);
+  step(state, { kind: "stateSaved", term: 5, vote: "b" });
+  let ticks = 0;
+  while (receive(state, preVoteOf("c", 6)).messages.length === 0) ticks += ticksInRole(state, 1);
+  expect([ticks, ticksInRole(state)]).toEqual([waitTicks, 10]);
+});
+
 test("a vote that comes after the round has run out still elects, unless the term has a leader", () => {
   const roles = [false, true].map((hasLeader) => {
     const state = candidate();

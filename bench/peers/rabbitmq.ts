@@ -11,7 +11,8 @@ import { dialogueSlice } from "./slices.ts";
 
 const PROGRAMS = "/usr/lib/rabbitmq/bin";
 const HOST = "localhost";
-const READY_MS_MAX = 60_000;
+/** On two busy cores, one node alone takes half a minute. */
+const READY_MS_MAX = 180_000;
 
 /**
  * RabbitMQ as a benchmarked system. The client publishes over the stream protocol and waits for confirmations. A batch is one

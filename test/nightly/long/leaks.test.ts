@@ -1,6 +1,6 @@
 // One process runs each kind of operation at speed, without a restart, and is judged by the bytes that an operation leaves.
 
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -79,6 +79,11 @@ async function bytesPerOperation(operation) {
   }
   return bytes();
 }
+
+// A fresh process grows for about ten rounds, which must not count against the first operation.
+beforeAll(async () => {
+  for (let round = 0; round < ROUNDS_MAX; round++) await runRound(operations.produce);
+}, 900_000);
 
 test.each(Object.keys(operations))(
   "%s leaves nothing in memory",

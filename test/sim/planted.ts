@@ -16,23 +16,23 @@ import type { Findable } from "./search.ts";
 
 /** The bugs that can be planted in a simulated single node. */
 export const PLANTED = {
-  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 3 },
+  ack_before_sync: { violation: /The log ends at \d+, but \d+ was acknowledged/, hint: 5 },
   accept_torn_entry: {
     violation:
       /The slice from \d+ has more in it|The record at \d+ is broken|has write \d+ in part/,
     hint: 107,
   },
-  forget_directory_sync: { violation: /Topic \w+ \(\d+\) is gone/, hint: 1 },
+  forget_directory_sync: { violation: /Topic \w+ \(\d+\) is gone/, hint: 745 },
   reuse_slab_early: {
     violation: /A write must hold whole entries|A sealed entry must have a valid header/,
     hint: 63,
   },
-  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 857 },
+  truncation_in_place: { violation: /The bytes at \d+ of \d+\.log are written twice/, hint: 872 },
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
   archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 140 },
   archive_forgets_records: {
     violation: /found nothing before \d+|Reading \S+ ends at \d+ of/,
-    hint: 20,
+    hint: 26,
   },
   reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
   write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },

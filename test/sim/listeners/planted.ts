@@ -26,7 +26,7 @@ export const LISTENER_PLANTED = {
   /** A redrive misses that its topic is deleted, and reads no letters again and again. */
   endless_redrive: {
     violation: /redrive.* gets (nothing but a timeout|no answer)|A loop spins/,
-    hint: 77,
+    hint: 97,
     features: QUEUES,
     plant: plantEndlessRedrive,
   },
@@ -40,7 +40,7 @@ export const LISTENER_PLANTED = {
   /** A group's name means the same group for all teams. */
   teams_share_groups: {
     violation: /Team A cannot join its group|Team B has changed team A's (group|positions)/,
-    hint: 13,
+    hint: 14,
     features: { teams: true, groups: true },
     plant: plantSharedGroups,
   },

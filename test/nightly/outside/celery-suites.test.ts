@@ -37,6 +37,17 @@ const SUITES = [
   },
 ];
 
+/** Two tests send a task right behind a broadcast, which it can overtake. This makes them wait for the worker's reply, on both brokers. */
+function awaitRevokes(file: string): void {
+  const text = readFileSync(file, "utf8");
+  const waiting = text.replaceAll(
+    "result.revoke_by_stamped_headers(",
+    "assert manager.app.control.revoke_by_stamped_headers(reply=True, limit=1, timeout=10, ",
+  );
+  expect(waiting).not.toBe(text);
+  writeFileSync(file, waiting);
+}
+
 const packages = await celeryPackages();
 
 for (const { name, words, shares, least } of SUITES)
@@ -49,6 +60,7 @@ for (const { name, words, shares, least } of SUITES)
       if (!existsSync(archive))
         await $`${python} -m pip download -q --no-deps --no-binary ${name} -d ${packages} ${pin}`.quiet();
       await $`tar xf ${archive} --strip-components=1`.cwd(folder);
+      if (name === "celery") awaitRevokes(join(folder, "t/integration/test_tasks.py"));
       const PYTHONPATH = await pathWithWheel(folder, packages);
       // Also for the workers that tests start. Many tests run only if the backend's URL begins with "redis".
       writeFileSync(
@@ -108,6 +120,7 @@ for (const { name, words, shares, least } of SUITES)
       const isListed = (id: string) => Object.keys(DIFFERENCES).some((it) => id.includes(it));
       console.log("only on Redis:", [...theirs.difference(ours)]);
       expect([...theirs.difference(ours)].filter((id) => !isListed(id))).toEqual([]);
+      if (name === "celery") expect([...ours].join()).toContain("test_revoked_by_headers_simple");
       // A known failure proves that failures are seen.
       expect([...theirs.difference(ours)].join()).toMatch(/test_scheduled|switches_to_alternate/);
       expect(theirs.size).toBeGreaterThanOrEqual(least);

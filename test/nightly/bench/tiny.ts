@@ -11,7 +11,8 @@ const ROOT = join(import.meta.dir, "../../..");
 /** Some benchmarks build the binary unless they are given one, and other tests are running it. */
 const BINARY = `dist/ayder-linux-${process.arch}`;
 const BRIEF = "--rounds 1 --seconds 0.5";
-const RUN_MS_MAX = 480_000;
+/** `memory-load.ts` has no tiny size: it takes six minutes alone, and more beside the other files. */
+const RUN_MS_MAX = 1_200_000;
 
 /** A script of `bench` with its arguments, and a check for what it needs. */
 type Run = readonly [command: string, missing?: () => readonly string[]];

@@ -17,8 +17,10 @@ const SHRINK_PAUSE_MS = 60_000;
 
 /** What the meter needs of the process. */
 interface Metered {
-  /** Its private memory, less that of requests and replies in flight. */
+  /** Its private memory. */
   bytes(): number;
+  /** What requests and replies in flight are charged. They often take far less. */
+  chargedBytes(): number;
   collect(): void;
   /** Collects, and also drops the compiled code, which is about half of a warm process. */
   shrink(): void;
@@ -52,7 +54,10 @@ export class ProcessMeter {
     if (nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + SAMPLE_MS;
     const pool = this.#pool;
-    const bytes = Math.max(0, this.#process.bytes() - pool.usedBytes);
+    const uncountedBytes = Math.max(0, this.#process.bytes() - pool.usedBytes);
+    // Charges can excuse a rise. If they lowered the figure, the next request would get room that does not exist.
+    const excessBytes = Math.max(0, uncountedBytes - pool.measuredBytes);
+    const bytes = uncountedBytes - Math.min(excessBytes, this.#process.chargedBytes());
     pool.measuredBytes = lowestWith(this.#samples, bytes);
     pool.lastingClientBytes = lowestWith(this.#clientSamples, pool.clientBytes);
 
@@ -76,7 +81,8 @@ export class ProcessMeter {
 export function memoryTicker({ admission, replyMemory, shares, workMemory }: Serving): () => void {
   const privateBytes = privateBytesReader();
   const meter = new ProcessMeter(shares.pool, {
-    bytes: () => privateBytes() - admission.bytes - workMemory.bytes - replyMemory.bytes,
+    bytes: privateBytes,
+    chargedBytes: () => admission.bytes + workMemory.bytes + replyMemory.bytes,
     collect: fullGC,
     shrink: () => Bun.shrink(),
   });

@@ -3,7 +3,7 @@
 
 import { fullGC } from "bun:jsc";
 import { openSync, readSync } from "node:fs";
-import { getEnvironmentData, setEnvironmentData } from "node:worker_threads";
+import { getEnvironmentData, isMainThread, setEnvironmentData } from "node:worker_threads";
 
 const LIMIT = "memoryLimitBytes";
 /** A collection follows when the process has taken this part of what the last one left free, and at least so many bytes. */
@@ -12,14 +12,26 @@ const GROWTH_BYTES_MIN = 4 << 20;
 const NEAR_PART = 7 / 8;
 /** How fast garbage is assumed to grow, which sets the time between two looks. */
 const BYTES_PER_MS = 2 << 20;
+/** What a collection must leave free for work that nobody announces: this part of the memory, up to so many bytes. */
+const HEADROOM_PART = 1 / 12;
+const HEADROOM_BYTES_MAX = 64 << 20;
+/** Compiling the code again takes seconds of processor time. */
+const DROP_PAUSE_MS = 10_000;
 
-/** Returns a cheap function to call during work that leaves garbage. */
+/**
+ * Returns a cheap function to call during work that leaves garbage.
+ * @param dropCode The last resort when a collection frees too little. Compiled code is about half of a warm process.
+ */
 export function collector(
   limitBytes: number,
   usedBytes: () => number,
   collect: (isNearLimit: boolean) => void,
+  dropCode?: () => void,
 ): (nowMs: number, comingBytes?: number) => void {
-  let [leastBytes, nextMs] = [Infinity, 0];
+  const headroomBytes = Math.min(HEADROOM_BYTES_MAX, limitBytes * HEADROOM_PART);
+  let leastBytes = Infinity;
+  let nextMs = 0;
+  let nextDropMs = 0;
   return (nowMs, comingBytes = 0) => {
     if (nowMs + comingBytes / BYTES_PER_MS < nextMs) return;
     const bytes = usedBytes();
@@ -30,6 +42,13 @@ export function collector(
     if (bytes < leastBytes + growth && !isTight) return;
     collect(isTight || bytes > NEAR_PART * limitBytes);
     leastBytes = Infinity;
+
+    const freeBytes = limitBytes - usedBytes();
+    // A process that lives beyond its limit is in no danger, and would only be slow for ever.
+    const isInDanger = freeBytes > 0 && freeBytes < headroomBytes + comingBytes;
+    if (!isInDanger || nowMs < nextDropMs) return;
+    nextDropMs = nowMs + DROP_PAUSE_MS;
+    dropCode?.();
   };
 }
 
@@ -49,8 +68,13 @@ export function privateBytesReader(): () => number {
 /** Only `Bun.gc` gives the freed pages back to the kernel at once. */
 const collect = (isNearLimit: boolean) => (isNearLimit ? Bun.gc(true) : fullGC());
 
+/** The other threads run little code. */
+const dropCode = isMainThread ? () => Bun.shrink() : undefined;
+
 const lookerFor = (limitBytes: unknown) =>
-  typeof limitBytes === "number" ? collector(limitBytes, privateBytesReader(), collect) : undefined;
+  typeof limitBytes === "number"
+    ? collector(limitBytes, privateBytesReader(), collect, dropCode)
+    : undefined;
 
 let look = lookerFor(getEnvironmentData(LIMIT));
 

@@ -426,16 +426,19 @@ export class QueryProcesses {
       if ((run.process?.memoryBytes ?? 0) > this.#memoryBytesMax)
         this.#interrupt(run, "memory_bytes");
     }
-    this.#fitBudget();
+    this.giveWay();
     this.#admit();
     this.#watchMemory();
   }
 
   /** Kills processes until the rest fits into the shared memory: first the idle ones, then running ones. */
-  #fitBudget(): void {
+  giveWay(): void {
+    if (this.#size === 0) return;
     const [budget, runs] = [this.#budget(), this.#alive];
     const running = bytesOf(runs);
-    if (sum(running) + this.#spareBytes > budget.bytesFor(runs.length)) this.#killIdle();
+    // An idle process is of use only with room for its next query.
+    const bytesMax = budget.bytesFor(Math.max(1, runs.length));
+    if (sum(running) + this.#spareBytes > bytesMax) this.#killIdle();
     for (let at = budget.victimOf(running); at >= 0; at = budget.victimOf(running)) {
       const [[run], [bytes = 0]] = [runs.splice(at, 1), running.splice(at, 1)];
       assert(run !== undefined, "The victim must be a running query");

@@ -38,6 +38,8 @@ export class WorkMemory {
   readonly #line = new Set<WorkClaim>();
   readonly #held = { inTurn: 0, passing: 0 };
   #keptBytes = 0;
+  /** Takes back the room that query processes have borrowed. A request uses its memory before their timer runs. */
+  makeRoom = (): void => undefined;
 
   /** @param roomBytes What all requests may take now, including the `bodyBytes` in flight. */
   constructor(limitBytes: number, roomBytes: () => number, bodyBytes: () => number) {
@@ -132,6 +134,7 @@ export class WorkMemory {
     this.#line.delete(claim);
     // What earlier requests have given back is free only after a collection.
     relieveMemory(claim.bytes);
+    this.makeRoom();
     return true;
   }
 }

@@ -156,6 +156,29 @@ test.each([
 );
 
 test.each([
+  [450, 0, []],
+  [480, 0, [0, 10, 20]],
+  [450, 48, [0, 10, 20]],
+  [400, 48, []],
+  // The process is alive, so nothing enforces this limit.
+  [600, 48, []],
+])(
+  "with %d of 512 MiB alive and %d coming, compiled code goes in the seconds %j",
+  (alive, coming, wanted) => {
+    const drops = [];
+    let used = alive;
+    let ms = 0;
+    const collect = () => {
+      used = alive;
+    };
+    const dropCode = () => drops.push(Math.floor(ms / 1000));
+    const look = collector(512 * MIB, () => used * MIB, collect, dropCode);
+    for (; ms < 25_000; ms++, used++) look(ms, coming * MIB);
+    expect(drops).toEqual(wanted);
+  },
+);
+
+test.each([
   [256, "auto", 0, 128],
   [256, "7", 1, 96],
   [512, "auto", 0, 272],

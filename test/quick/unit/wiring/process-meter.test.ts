@@ -16,10 +16,11 @@ function metered(parts) {
     readFile: () => undefined,
   }).value;
   const pool = new MemoryPool(poolSizeOf(config));
-  const made = { state: 0, fixed: 100, code: 0, garbage: 0, pauses: 0, ...parts };
+  const made = { state: 0, fixed: 100, code: 0, garbage: 0, charged: 0, pauses: 0, ...parts };
   pool.count({ state: () => made.state * MIB });
   const meter = new ProcessMeter(pool, {
     bytes: () => (made.state + made.fixed + made.code + made.garbage) * MIB,
+    chargedBytes: () => made.charged * MIB,
     collect: () => Object.assign(made, { garbage: 0, pauses: made.pauses + 1 }),
     shrink: () => Object.assign(made, { garbage: 0, code: 0, pauses: made.pauses + 1 }),
   });
@@ -41,6 +42,17 @@ test("a fresh node keeps room for warming up, and a lasting excess shrinks the p
   expect([node.after(14), node.after(2), node.pauses]).toEqual([272, 232, 0]);
   node.fixed = 100;
   expect(node.after(1)).toBe(272);
+});
+
+test("a request that takes less than its charge makes no room, and one that takes it costs none", () => {
+  const node = metered({ fixed: 200 });
+  expect(node.after(20)).toBe(232);
+  node.charged = 30;
+  expect(node.after(1)).toBe(232);
+  node.fixed = 230;
+  expect(node.after(20)).toBe(232);
+  node.fixed = 190;
+  expect(node.after(1)).toBe(242);
 });
 
 test("garbage that the runtime keeps is collected before it counts", () => {

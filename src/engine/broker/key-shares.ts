@@ -85,6 +85,8 @@ export class KeyShares implements KeyGuard {
     const { log, state } = this.#replica;
     const isDue = this.#shares.pool.wantedBytes > 0 && state.keys.size > state.idempotencyKeysMax;
     if (!isDue || this.#renewals.size > 0 || log.isFull) return;
+    // Young keys make room only for new ones.
+    if (this.#youngCount >= state.idempotencyKeysMax) return;
     const key = state.keys.pass({ number: 0, address: 0 }, 1, this.#outcome);
     if (key !== undefined) this.#renew(key);
   }

@@ -232,6 +232,8 @@ test("idempotency keys are evicted through the log, and spare a quiet team", asy
   for (let from = 0; from < 8000; from += 1000) await keyed("b.t", from, 1000);
   node.leave(-MIB);
   await until(() => state.idempotencyKeysMax < 9000);
+  // The ticks after the lower limit must evict no young key either.
+  await Bun.sleep(500);
   expect(state.keysDroppedEarly).toBe(0);
   const bytes = state.keys.usedBytes;
 

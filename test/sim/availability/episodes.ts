@@ -6,6 +6,8 @@ const WRITE_SYNCS = 14;
 const ELECTION_SYNCS = WRITE_SYNCS + 16;
 /** The rounds of an election with a split vote. */
 const ROUNDS_MS = 1800;
+/** What `expectCommit` adds for a capped disk covers the saved votes of one round. A split vote has a second. */
+const CAPPED_ROUND_MS = 2000;
 
 /** Runs a fault that must change no leader, and leave no write with an unknown outcome. */
 function harmless(world, fault) {
@@ -26,7 +28,8 @@ function stall(nodes, meanwhile) {
 function loseLeader(world, leader, isSilent) {
   world.cluster.network.crash(leader.id, isSilent);
   leader.kill();
-  world.expectCommit(ROUNDS_MS + (isSilent ? 1200 : 0), ELECTION_SYNCS);
+  const roundsMs = ROUNDS_MS + (world.features.capped ? CAPPED_ROUND_MS : 0);
+  world.expectCommit(roundsMs + (isSilent ? 1200 : 0), ELECTION_SYNCS);
   leader.start();
 }
 

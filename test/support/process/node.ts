@@ -7,6 +7,8 @@ import { assertMayStartNodes } from "../../tiers.ts";
 import { singleNodeThreads } from "./http-threads.ts";
 
 const ROOT = join(import.meta.dir, "../../..");
+/** Below the time limit of a test, so that a hung command names itself. */
+const COMMAND_MS_MAX = 150_000;
 const START_MS_MAX = 90_000;
 const EXIT_MS_MAX = 30_000;
 /** The pause between two checks of a condition is a tenth of the time waited so far, within these limits. */
@@ -184,14 +186,18 @@ export async function refusedStart(
   return { ...exit, lines: node.lines, fatal: node.lines.find((line) => line.event === "fatal") };
 }
 
-/** Runs an `ayder` command until it exits. With `env`, the command inherits only PATH. `output` is stdout and stderr. */
+/**
+ * Runs an `ayder` command until it exits. With `env`, the command inherits only PATH. `output` is stdout and stderr.
+ * @throws Error with the command and its output, after killing a command that takes longer than `boundMs`.
+ */
 export async function runCommand(
   args: readonly string[],
   {
     env,
     wrapper = [],
     program: chosen = program,
-  }: Pick<NodeOptions, "env" | "wrapper" | "program"> = {},
+    boundMs = COMMAND_MS_MAX,
+  }: Pick<NodeOptions, "env" | "wrapper" | "program"> & { readonly boundMs?: number } = {},
 ): Promise<Readonly<Record<"out" | "err" | "output", string>> & { readonly code: number }> {
   const { PATH = "" } = process.env;
   const child = Bun.spawn([...wrapper, ...chosen, ...args], {
@@ -200,8 +206,16 @@ export async function runCommand(
     stderr: "pipe",
     ...(env !== undefined && { env: { ...env, PATH } }),
   });
-  const [out, err] = await Promise.all([child.stdout.text(), child.stderr.text()]);
-  return { code: await child.exited, out, err, output: out + err };
+  const ended = Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+  try {
+    const [out, err, code] = await within(boundMs, `ayder ${args.join(" ")} exits`, ended);
+    return { code, out, err, output: out + err };
+  } catch (error) {
+    child.kill("SIGKILL");
+    // A child of the command may keep its output open.
+    const [out = "", err = ""] = await Promise.race([ended, Bun.sleep(1000).then(() => [])]);
+    throw new Error(`${(error as Error).message}. Its output ends: ${(out + err).slice(-2000)}`);
+  }
 }
 
 /**

@@ -173,6 +173,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Records on the disk are damaged: see the page on recovery"
+      - alert: AyderRecordsMissing
+        expr: ayder_missing_records > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "No file of the log has some records: see the page on recovery"
       - alert: AyderCertificateEnds
         expr: ayder_certificate_end_seconds - time() < 14 * 86400
         for: 1h

@@ -85,6 +85,8 @@ const REPLICA: Choices<ReplicaTuning> = {
   repairAnswerBytes: [1000],
   repairAnswerMs: [700],
   repairAgainMs: [0, 500],
+  gapRangesPerStepMax: [20],
+  gapOfferWaitMs: [2000],
 };
 
 const BROKER: Choices<BrokerTuning> = {
@@ -283,6 +285,7 @@ const LOG: Choices<LogTuning> = {
   sortKeysAgeMs: [],
   sortGrowthMax: [],
   blockCacheBytes: [0, 5000],
+  indexCacheBytes: [0, 8192],
   keyMapBytes: [],
   keyPieceBytes: [],
   keyLookMs: [],

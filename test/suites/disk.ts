@@ -56,18 +56,6 @@ export function diskSuite(
     };
 
     describe("files", () => {
-      test("map() returns the content of a file, even after its deletion, and undefined without a file", () => {
-        disk.files.create("a");
-        expect(disk.files.map("a")).toBeUndefined();
-        disk.files.write("a", 0, bytesOf("mapped"));
-
-        const mapped = disk.files.map("a");
-        disk.files.remove("a");
-
-        expect(mapped).toEqual(bytesOf("mapped"));
-        expect(disk.files.map("a")).toBeUndefined();
-      });
-
       test("create() creates an empty file and refuses an existing name", () => {
         disk.files.create("a");
         disk.files.write("a", 0, bytesOf("kept"));

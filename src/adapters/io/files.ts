@@ -8,7 +8,6 @@ import {
   lstatSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   readSync,
   renameSync,
   rmSync,
@@ -39,8 +38,6 @@ const ROOM_STEP_BYTES = 8 << 20;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
 const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
-/** Size of each read with which a file is checked for unreadable sectors before it is memory-mapped. */
-const MAP_PIECE_BYTES = 1 << 20;
 const QUARANTINE_NAME = "quarantine";
 
 /** Permissions of new data files: only their owner may read the stored data. */
@@ -113,27 +110,6 @@ export class NodeFiles implements Files {
       return this.#with(name, "r", (descriptor) => readFully(descriptor, into, position));
     } catch (error) {
       throw asReadError(error, `read ${into.length} bytes at ${position} of ${name}`);
-    }
-  }
-
-  map(name: string): Uint8Array | undefined {
-    const size = this.size(name) ?? 0;
-    if (size === 0 || !this.#isReadable(name, size)) return undefined;
-    return attempt(`map ${name}`, () => withDescriptor(() => mapOrRead(this.#path(name))));
-  }
-
-  /**
-   * Reading an unreadable sector through mapped memory kills the process. So the file is read first, which also puts it into
-   * the page cache.
-   */
-  #isReadable(name: string, size: number): boolean {
-    const piece = new Uint8Array(Math.min(size, MAP_PIECE_BYTES));
-    try {
-      for (let at = 0; at < size; at += piece.length) this.read(name, at, piece);
-      return true;
-    } catch (error) {
-      if (error instanceof FileError && error.kind === "damaged") return false;
-      throw error;
     }
   }
 
@@ -389,15 +365,4 @@ function freeName(folder: string, name: string): string {
     "exists",
     `Cannot quarantine ${name}: ${folder} is full of its earlier copies`,
   );
-}
-
-/** `Bun.mmap` opens a file for writing, which a read-only copy of a directory does not allow. */
-function mapOrRead(path: string): Uint8Array {
-  try {
-    return Bun.mmap(path, { shared: true });
-  } catch (error) {
-    const { code = "" } = error as { readonly code?: string };
-    if (!["EACCES", "EPERM", "EROFS"].includes(code)) throw error;
-    return new Uint8Array(readFileSync(path));
-  }
 }

@@ -66,6 +66,20 @@ export class DamagedRecords extends DiskFailure {
   }
 }
 
+/** The error for a read at a gap: no file of the log has the offsets from `offset` up to `nextOffset`. */
+export class MissingOffsets extends DamagedRecords {
+  readonly offset: number;
+
+  constructor(offset: number, nextOffset: number, isRepairing: boolean) {
+    super(
+      `Offsets ${offset} to ${nextOffset - 1} are missing from the log`,
+      isRepairing,
+      nextOffset,
+    );
+    this.offset = offset;
+  }
+}
+
 /** Runs a function that decodes stored records, and returns its `DamagedRecords` instead of throwing them. */
 export function orDamage<T>(decode: () => T): T | DamagedRecords {
   try {

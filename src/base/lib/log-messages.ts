@@ -14,7 +14,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   backup_upload_failed: "Cannot upload the log to the bucket: trying again",
   small_file_mended:
     "A metadata file or its copy was damaged, missing or older: the other one counts",
-  base_rebuilt: "The state snapshot is damaged: rebuilding the state from the log",
+  base_rebuilt: "The state snapshot or its copy is damaged: rebuilding it",
   became_leader: "This node has become the leader",
   body_not_received: "The body of a request did not arrive completely",
   bucket_claimed: "An operator has named this cluster as the owner of a folder in the bucket",
@@ -49,7 +49,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   connections_unbounded: "Cannot enforce the connection limit on this system",
   data_is_old_copy:
     "The data directory is an old copy: it lacks entries that this node has acknowledged",
-  delta_rebuilt: "The saved state changes of a log segment are unusable: replaying the segment",
+  delta_rebuilt: "The saved state changes of a log segment are unusable: rebuilding them",
   descriptors_exhausted:
     "A burst of connections took all file descriptors: closed those that were not accepted yet",
   disconnected_from: "A connection from a peer was closed",
@@ -68,6 +68,7 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   flag_ignored: "A command-line flag has no effect",
   groups_expired: "Deleted the committed offsets of idle consumer groups",
   http_threads_started: "Started the HTTP threads",
+  gap_repaired: "Filled a gap in the log with records from a peer",
   index_rebuilt: "The index of a log file is unusable: rebuilding it",
   invalid_configuration: "A configuration setting has an invalid value",
   joining_cluster: "Joining an existing cluster",
@@ -131,6 +132,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   refused_by_peer: "A peer refused a connection with this node",
   renewal_refused: "A changed certificate or token setting is invalid: keeping the previous one",
   request_failed: "A request failed with an internal error",
+  rebuild_failed: "Cannot rebuild an index or a delta: the node goes on without it",
+  records_missing: "No file of the log has these records",
   segment_repaired: "Repaired a damaged log file with data from a peer",
   slow_turn: "One iteration of the replication loop blocked the main thread for too long",
   started: "The node has started",

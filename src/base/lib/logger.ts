@@ -19,6 +19,8 @@ export const ASKING_EVENTS: ReadonlySet<string> = new Set([
   "other_node_list",
   "peer_lost_data",
   "peer_went_back",
+  "rebuild_failed",
+  "records_missing",
   "renewal_refused",
   "repair_failed",
   "rewrite_failed",

@@ -10,6 +10,7 @@ import {
   bytesOf,
   dataFormat,
   FileError,
+  gapsField,
   ownParts,
   restOn,
   tablesOf,
@@ -94,6 +95,7 @@ export class Backups {
       applied,
       stateHash: null,
       earlier: [],
+      ...gapsField(replica.healing.gaps.ranges()),
     };
     let check: BackupCheck | undefined;
     try {

@@ -110,6 +110,7 @@ export class NodeProbe {
       tail_buffer: log.tail.bytes,
       read_buffers: log.reader.buffers.bytes + log.reader.opened.bytes + disk.memoryBytes,
       key_map: log.keys.mapBytes,
+      indexes: log.indexBytes,
       rewrite: log.rewriter.memoryBytes,
     };
   }
@@ -179,6 +180,8 @@ export class NodeProbe {
       readBytes: log.reader.files.diskBytes,
       /** Number of log files in which damage was found, and that are not repaired yet. */
       damagedSegments: healing.repairs.size,
+      /** Number of offsets in the gaps of the log. */
+      missingRecords: healing.gaps.count,
       lackingBytes: healing.shortage.lacking.count,
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */

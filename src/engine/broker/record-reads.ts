@@ -218,7 +218,9 @@ export class RecordReads {
       const isUnsure = ranges !== undefined && offset < this.localStart(topicId, partition);
       if (found.length > 0 && !isUnsure) return visible(found);
       // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
-      return this.isCold(topicId, partition, offset) ? undefined : visible([]);
+      if (this.isCold(topicId, partition, offset)) return undefined;
+      if (offset < nextOffset) this.#replica.healing.gaps.refuse(place, offset);
+      return visible([]);
     };
     const range = {
       topicId,

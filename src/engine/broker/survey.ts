@@ -260,6 +260,7 @@ export class Survey {
       lackingBytes: healing.shortage.lacking.count,
       quarantinedBytes: healing.shortage.quarantinedBytes,
       damagedFiles: healing.repairs.size,
+      missingRecords: healing.gaps.count,
       hasTooManyKeys: this.broker.keyBudget.isOver,
       latencyMs: writes.latencyMs,
     };

@@ -187,7 +187,8 @@ function plan(files: PlainFiles, options: RepairOptions): RepairPlan {
     ...survey.problems,
   ];
   if (problemsOf().length === 0) survey.problems.push(...startProblems(files));
-  if (problemsOf().length > 0) holes.find(survey.files, survey.end.timestampMs);
+  // Also without damage, because a gap shows only here.
+  holes.find(survey.files, survey.end.timestampMs);
   const { end, isCut } = survey;
   const skippedOffsets = isCut ? (options.skipOffsets ?? SKIP_OFFSETS) : 0;
   const changes = new Changes(state);

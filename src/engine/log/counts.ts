@@ -24,6 +24,7 @@ export function countsOf(segments: SegmentSet, upkeep: Upkeep) {
     freeBytes: upkeep.space.usable.count,
     reserveBytes: upkeep.space.reserve.count,
     merges: upkeep.merges,
+    rebuiltFiles: upkeep.derived.rebuilt,
     scrubbed: upkeep.scrubber.count,
   };
 }

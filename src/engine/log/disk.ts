@@ -49,11 +49,6 @@ export interface Files {
    * file.
    */
   read(name: string, position: number, into: Uint8Array): number;
-  /**
-   * Maps a whole file that never changes into memory; undefined if it does not exist, is empty or cannot be read. The file
-   * may be removed while it is mapped, but never truncated: access to the missing part would kill the process.
-   */
-  map(name: string): Uint8Array | undefined;
   /** Creates an empty file with mode 0600. Throws `exists` if the name is taken, so existing data is never overwritten. */
   create(name: string): void;
   /** Writes all of `bytes` at `position` of an existing file, which grows if necessary. Not durable until `sync`. */

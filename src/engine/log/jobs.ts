@@ -3,6 +3,7 @@
 
 import type { SieveOrder } from "./compaction/sieve-order.ts";
 import type { ArchiveForm } from "./format/chunks.ts";
+import type { IndexSummary } from "./format/offset-index.ts";
 import type { ChainEnd } from "./format/segment.ts";
 
 /** A background job that writes the offset index and the file of state changes (delta) of one sealed segment. */
@@ -24,6 +25,26 @@ export interface DeriveJob {
   readonly isUrgent?: boolean;
 }
 
+/** A job that verifies the derived files of a segment or archive, and writes those anew that cannot be used. */
+export interface RederiveJob extends Omit<DeriveJob, "kind">, Pick<DeriveArchiveJob, "entryBytes"> {
+  readonly kind: "rederive";
+  readonly sourceKind: "log" | "archive";
+  /** The checksum of the index file that the node has in use; undefined if it has none. */
+  readonly checksum: number | undefined;
+  readonly hasDelta: boolean;
+  /** See `isPlaceholder`. Such a source cannot give its derived files. */
+  readonly isPlaceholder: boolean;
+}
+
+/** The result of a `rederive` job. */
+export interface Rederived {
+  readonly unusable: readonly ("index" | "delta")[];
+  /** The intact index that is on the disk now. */
+  readonly index: IndexSummary | undefined;
+  /** Set if the unusable files stay, because their source is damaged too. */
+  readonly sourceDamage?: string;
+}
+
 /** A background job that merges a state snapshot (base) and the state deltas after it into a new snapshot. */
 export interface MergeJob {
   readonly kind: "merge_base";
@@ -32,6 +53,8 @@ export interface MergeJob {
   readonly baseSequence: number | undefined;
   /** Sequence numbers of the segments whose files of state changes are merged into the new snapshot, oldest first. */
   readonly deltaSequences: readonly number[];
+  /** The last index of each of these segments. */
+  readonly deltaEnds?: readonly number[];
   /** How far the log's files are clean, by partition key. The snapshot leaves out the released ranges that they do not need. */
   readonly clean?: Readonly<Record<number, number>> | undefined;
 }
@@ -56,7 +79,7 @@ export type DraftJob =
       readonly form: ArchiveForm | undefined;
       readonly blockBytes?: number;
     }
-  | (Pick<PlanArchiveJob, "source" | "floors"> & {
+  | (Pick<ChunkSelection, "source" | "floors"> & {
       readonly kind: "measure_source";
       /** Whether a batch in which a start offset lies loses its deleted records. Otherwise it is kept whole. */
       readonly isExact: boolean;
@@ -80,9 +103,8 @@ export interface Drafted {
   readonly opensBatch: boolean;
 }
 
-/** A job that lists record batches of a segment or archive, for compaction by key. */
-export interface PlanArchiveJob {
-  readonly kind: "plan_archive";
+/** The live chunks of some partitions in a segment or archive. */
+export interface ChunkSelection {
   readonly source: ArchiveSource;
   /** Pairs of partition key and start offset, for the partitions whose records compaction keeps. Records of all other partitions are dead. */
   readonly floors: Float64Array;
@@ -97,21 +119,10 @@ export interface Stretch {
   readonly toOffset: number;
 }
 
-/** The record batches to keep from one compacted file, sorted by partition and offset: `CHUNK_FIELDS` numbers each. */
-export interface ArchivePlan {
-  readonly chunks: Float64Array;
-}
-
-/** The next plain bytes of a new file: a range of another file, or record batches in the format of an archive. */
+/** The next plain bytes of a new file: a range of another file, or a piece of the plan of compaction by key. */
 export type Content = { readonly bytes: number } & (
   | { readonly name: string; readonly position: number }
-  | {
-      /** A part of the `ArchivePlan` that compaction by key has left of the file. */
-      readonly chunks: Float64Array;
-      readonly source: ArchiveSource;
-      readonly order: SieveOrder;
-      readonly form: ArchiveForm;
-    }
+  | { readonly piece: number }
 );
 
 /** Writes `rest` and `content` at `position` of a file that is not in use yet, and syncs them. The first job creates the file. */
@@ -132,13 +143,59 @@ export interface DeriveArchiveJob {
   readonly entryBytes?: number;
 }
 
-/** A job that notes the keys of chunks in the key map (`map_keys`), or finds out what remains of the chunks (`sift_chunks`). */
-export interface KeyJob {
-  readonly kind: "map_keys" | "sift_chunks";
-  readonly source: ArchiveSource;
-  /** A part of the file's `ArchivePlan`. */
-  readonly chunks: Float64Array;
-  readonly order: SieveOrder;
+/** A job that begins the plan of a file. */
+export interface PlanKeysJob extends ChunkSelection {
+  readonly kind: "plan_keys";
+  /** The bytes of records in a piece. */
+  readonly pieceBytes: number;
+  /** By partition key: chunks that are younger or end later are left out. */
+  readonly limits?: ReadonlyMap<number, { readonly youngMs: number; readonly endOffset: number }>;
+}
+
+/** A job that divides a complete plan into pieces that each take about as long as writing `pieceBytes`. */
+export interface LayOutJob {
+  readonly kind: "lay_out_plan";
+  readonly form: ArchiveForm;
+  readonly pieceBytes: number;
+  readonly sampleBytes: number;
+  /** What a read of the source decompresses, however small its chunk is. */
+  readonly blockBytes: number;
+}
+
+/** A step of compaction by key in one file (`compaction/plan.ts`). */
+export type PlanJob =
+  | PlanKeysJob
+  | {
+      readonly kind: "map_keys" | "sift_chunks";
+      readonly source: ArchiveSource;
+      readonly piece: number;
+      readonly order: SieveOrder;
+    }
+  | (ChunkSelection & { readonly kind: "plan_others"; readonly order: SieveOrder })
+  | LayOutJob
+  | { readonly kind: "drop_plan" };
+
+/** A piece that a `plan_keys` job has made: the keys of its partitions, and about what a job reads for it. */
+export interface KeyPiece {
+  readonly keys: readonly number[];
+  readonly readBytes: number;
+}
+
+/** The result of a `lay_out_plan` job. */
+export interface LaidOut {
+  readonly pieces: readonly Content[];
+  /** Parts by which to judge how well the archive compresses, and how well it would in the order of time. */
+  readonly samples: readonly Content[];
+  readonly timeSamples: readonly Content[];
+  readonly opensBatch: boolean;
+}
+
+/** What sifting leaves of the compacted partitions in a file. */
+export interface Remains {
+  readonly chunks: number;
+  readonly dataBytes: number;
+  /** By how much the whole batches among them are smaller than their records. */
+  readonly savedBytes: number;
 }
 
 /** A job that writes pages of the key map to the temporary file (`spill_keys`), or merges them there (`merge_keys`). */
@@ -170,8 +227,8 @@ export interface MappedKeys {
 
 /** The result of a `sift_chunks` job. */
 export interface SiftedChunks {
-  /** The plan for these chunks. If its last chunk is only a hole (`count` 0), it can be passed to the next job to be joined. */
-  readonly chunks: Float64Array;
+  /** Of this piece and all earlier ones. */
+  readonly remains: Remains;
   readonly removed: number;
   readonly isForced: boolean;
 }
@@ -259,10 +316,10 @@ export type DiskJob =
     }
   | CompressJob
   | DeriveJob
+  | RederiveJob
   | MergeJob
   | DraftJob
-  | PlanArchiveJob
-  | KeyJob
+  | PlanJob
   | SpillJob
   | (Write & { readonly kind: "write_archive" })
   | DeriveArchiveJob;
@@ -278,9 +335,13 @@ export interface JobResult {
   readonly isGone?: boolean;
   /** Result of the `merge_base` job: size and last log index of the new state snapshot. */
   readonly base?: { readonly bytes: number; readonly lastIndex: number };
-  /** Result of the `plan_archive` job: the record batches that compaction keeps. */
-  readonly plan?: ArchivePlan;
+  /** Results of the jobs `plan_keys` and `lay_out_plan`. */
+  readonly planned?: readonly KeyPiece[];
+  readonly laidOut?: LaidOut;
   readonly drafted?: Drafted | undefined;
+  /** Result of the jobs `derive_segment` and `derive_archive`. */
+  readonly index?: IndexSummary;
+  readonly rederived?: Rederived;
   /** Result of the `derive_segment` job: whether the segment changes keys. */
   readonly hasKeys?: boolean;
   /** Results of the jobs `map_keys` and `sift_chunks`. */

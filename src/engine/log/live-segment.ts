@@ -10,6 +10,7 @@ import { GrowingIndex, type SegmentIndex } from "./format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
+  ENTRY_HEADER_BYTES,
   type EntryHeader,
   SEGMENT_DATA_START,
   type SegmentHeader,
@@ -38,6 +39,8 @@ export interface LiveSegment {
   isCompressed?: boolean;
   /** The segment was found damaged and has not been replaced yet. */
   isDamaged: boolean;
+  /** Its delta is unusable and cannot be derived again, because the segment is damaged. No base can pass it. */
+  isDeltaLost?: boolean;
   /** The segment is being repaired: nothing else may replace it meanwhile. */
   isRepairing: boolean;
   /** Size in bytes of the file with this segment's state changes (its delta); 0 if there is none. Used to plan merges. */
@@ -136,6 +139,13 @@ export function tailOf(file: LiveSegment): DiskBytes {
 /** Whether a segment contains entries. It has none if the first write after its creation did not fit. */
 export const hasEntries = ({ firstIndex, chain }: LiveSegment): boolean =>
   chain.index >= firstIndex;
+
+/** Whether a segment is one that the repairs up to 0.5.0 wrote for lost records. Only its index and its delta say which. */
+export const isPlaceholder = ({
+  terms,
+  validBytes,
+}: Pick<SealedSegment, "terms" | "validBytes">): boolean =>
+  terms.length === 0 && validBytes === SEGMENT_DATA_START + ENTRY_HEADER_BYTES;
 
 /** The manifest's description of a sealed segment. */
 export const sealedOf = (segment: LiveSegment): SealedSegment => ({

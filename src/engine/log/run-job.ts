@@ -1,21 +1,20 @@
 // Runs the log's background jobs. Each can be interrupted after any file operation, and run again after a restart.
 
 import { assertNever } from "../../base/lib/assert.ts";
-import { mapKeys, siftChunks } from "./compaction/key-jobs.ts";
 import { KeySpill } from "./compaction/key-spill.ts";
+import { readPiece, runPlan } from "./compaction/plan.ts";
 import { compressBlocks, finishBlocks, sampleBlocks } from "./compression/compress-jobs.ts";
 import { keepSources, sourcesIn } from "./compression/kept-sources.ts";
 import { PlainFiles } from "./compression/plain-files.ts";
-import { FileError, type Files } from "./disk.ts";
+import { damaged, FileError, type Files, type ReadableFiles } from "./disk.ts";
 import { scanArchive } from "./format/archive.ts";
 import { fileName } from "./format/files.ts";
 import { MANIFEST_FILE, META_FILE } from "./format/metadata.ts";
 import { verifySegment } from "./format/segment-scan.ts";
 import { hasSmallFile, replaceFile, writeSlot } from "./format/small-files.ts";
-import type { DiskJob, JobResult } from "./jobs.ts";
-import { deriveArchive, planArchive, readContent } from "./reclaim/archive-jobs.ts";
+import type { Content, DiskJob, JobResult } from "./jobs.ts";
 import { runDraft } from "./reclaim/draft.ts";
-import { deriveSegment } from "./state/derive.ts";
+import { deriveArchive, deriveSegment, rederive } from "./state/derive.ts";
 import { mergeBase } from "./state/merge.ts";
 import { verifyBase } from "./state/state-file.ts";
 
@@ -75,6 +74,8 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return { roomBytes: files.keepRoom(job.roomBytes ?? 0), freeBytes: files.freeBytes() };
     case "derive_segment":
       return deriveSegment(files, job);
+    case "rederive":
+      return { rederived: rederive(files, job) };
     case "merge_base":
       return { base: mergeBase(files, job) };
     case "begin_draft":
@@ -82,21 +83,22 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
     case "close_draft":
     case "fill_window":
       return { drafted: runDraft(directory, files, job) };
-    case "plan_archive":
-      return { plan: planArchive(sources, job) };
+    case "plan_keys":
     case "map_keys":
-      return { mapped: mapKeys(sources, job) };
+    case "sift_chunks":
+    case "plan_others":
+    case "lay_out_plan":
+    case "drop_plan":
+      return runPlan(directory, sources, job);
     case "spill_keys":
       new KeySpill(job.map, job.salt).write(files, job);
       return {};
     case "merge_keys":
       new KeySpill(job.map, job.salt).merge(files, job);
       return {};
-    case "sift_chunks":
-      return { sifted: siftChunks(sources, job) };
     case "write_archive":
       if (job.position === 0) createAnew(files, job.name);
-      files.write(job.name, job.position, readContent(sources, job.content, job.rest));
+      files.write(job.name, job.position, readContent(directory, sources, job.content, job.rest));
       files.sync(job.name);
       return {};
     case "trim_file":
@@ -107,20 +109,35 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       keepSources(directory, job.sources);
       return {};
     case "derive_archive":
-      deriveArchive(files, job);
-      return {};
+      return deriveArchive(files, job);
     case "sample_blocks": {
-      const samples = job.samples.values().map((sample) => readContent(sources, sample));
+      const samples = job.samples.values().map((sample) => readContent(directory, sources, sample));
       return { share: sampleBlocks(samples.map((bytes) => bytes.subarray(0, job.blockBytes))) };
     }
     case "compress_blocks":
-      return compressBlocks(directory, job, readContent(sources, job.content, job.rest));
+      return compressBlocks(directory, job, readContent(directory, sources, job.content, job.rest));
     case "finish_blocks":
       finishBlocks(directory, job);
       return {};
     default:
       return assertNever(job);
   }
+}
+
+/** Returns the plain bytes of a job's content, after `rest`. Throws `FileError` if a source is damaged. */
+function readContent(
+  directory: Files,
+  sources: ReadableFiles,
+  content: Content,
+  rest: Uint8Array = new Uint8Array(0),
+): Uint8Array {
+  const bytes = new Uint8Array(rest.length + content.bytes);
+  bytes.set(rest);
+  const part = bytes.subarray(rest.length);
+  if ("piece" in content) part.set(readPiece(directory, sources, content.piece));
+  else if (sources.read(content.name, content.position, part) < part.length)
+    throw damaged(`Cannot read ${content.name} at ${content.position}: it ends early`);
+  return bytes;
 }
 
 type PrepareJob = Extract<DiskJob, { kind: "prepare_segment" }>;

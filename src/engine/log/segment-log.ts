@@ -11,6 +11,7 @@ import { type Disk, type DiskCompletion, type DiskFile, FileError, isUnreadable 
 import { DiskBytes } from "./disk-bytes.ts";
 import { writeFailed } from "./format/damage.ts";
 import { fileName } from "./format/files.ts";
+import { IndexFile } from "./format/index-file.ts";
 import { encodeChecked, type HardState, META_FILE, type Meta } from "./format/metadata.ts";
 import { GrowingIndex } from "./format/offset-index.ts";
 import {
@@ -24,6 +25,7 @@ import {
   SEGMENT_DATA_START,
   sealedBytes,
 } from "./format/segment.ts";
+import type { Gap } from "./gaps.ts";
 import { ArchiveRepair } from "./healing/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
 import { SegmentRepair } from "./healing/segment-repair.ts";
@@ -66,6 +68,7 @@ export class SegmentLog {
   readonly reclaimer: Upkeep["reclaimer"];
   readonly rewriter: Upkeep["rewriter"];
   readonly savedState: Upkeep["savedState"];
+  readonly indexes: Upkeep["indexes"];
   /** Number of writes that have become durable. */
   syncs = 0;
   /** Counters of the log's disk activity, which the metrics read. */
@@ -131,6 +134,7 @@ export class SegmentLog {
     this.keys = this.#upkeep.keys;
     this.savedState = this.#upkeep.savedState;
     this.holds = this.#upkeep.holds;
+    this.indexes = this.#upkeep.indexes;
     ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#upkeep);
     this.purge = this.reclaimer.purge;
     this.rewriter.syncedIndex = () => this.#syncedIndex;
@@ -225,6 +229,13 @@ export class SegmentLog {
     const newestBytes = this.segments.all().at(-1)?.position ?? 0;
     const baseBytes = this.#upkeep.manifest.current.base?.bytes ?? 0;
     return this.segments.sums.bytes + newestBytes + baseBytes;
+  }
+
+  /** The memory of the indexes of sealed files. */
+  get indexBytes(): number {
+    const sizeOf = ({ index }: LiveSegment): number =>
+      index instanceof IndexFile ? index.memoryBytes : 0;
+    return this.segments.all().reduce((sum, file) => sum + sizeOf(file), this.indexes.memoryBytes);
   }
 
   /** Counts of segments and of background work, for metrics. */
@@ -495,7 +506,7 @@ export class SegmentLog {
    */
   mayKeepRecordsAlone(damaged: LiveSegment): boolean {
     const mayRepair = this.mayRepair(damaged) && !damaged.isRepairing;
-    return mayRepair && damaged.isDerived && damaged.chain.index <= this.#upkeep.baseIndex;
+    return mayRepair && damaged.isDerived && this.rewriter.isCovered(damaged);
   }
 
   /** Gives up on a damaged file that no peer can replace. The node must re-sync from its peers after its next start. */
@@ -503,26 +514,30 @@ export class SegmentLog {
     this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: ${reason}`);
   }
 
-  /** Begins to repair a damaged segment or archive by writing its live records, fetched from peers, to a new archive. */
-  repairRecords(damaged: LiveSegment, floorOf: Floors["floorOf"]): ArchiveRepair {
+  /** Begins to repair a damaged segment or archive by writing its live records, and those of `gaps`, to a new archive. */
+  repairRecords(
+    damaged: LiveSegment,
+    floorOf: Floors["floorOf"],
+    gaps?: readonly Gap[],
+  ): ArchiveRepair {
     this.keys.forget();
     const form = this.rewriter.formFor([damaged]);
-    return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf, form);
+    return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf, form, gaps);
   }
 
   /** Verifies the new archive file that a repair has written, and replaces the damaged file by it. */
   repairedRecords(repair: ArchiveRepair, done: (error: FileError | undefined) => void): void {
-    const take = (archive: LiveSegment | undefined): void =>
-      this.rewriter.replace([repair.damaged], archive, () => {
-        this.keys.forget();
-        done(undefined);
-      });
+    const take = (archive: LiveSegment | undefined): void => {
+      if (!this.rewriter.isCovered(repair.damaged))
+        done(new FileError("not_found", "The base is being rebuilt"));
+      else
+        this.rewriter.replace([repair.damaged], archive, () => {
+          this.keys.forget();
+          done(undefined);
+        });
+    };
     if (repair.isEmpty) take(undefined);
-    else
-      repair.verify(
-        (name) => this.#disk.files.map(name),
-        (found) => (found instanceof FileError ? done(found) : take(found)),
-      );
+    else repair.verify((found) => (found instanceof FileError ? done(found) : take(found)));
   }
 
   /** Replaces a damaged segment by its repaired and verified copy. */

@@ -69,6 +69,8 @@ export interface LogTuning {
   readonly compressShareMax: number;
   /** Memory for the tables and the decompressed blocks that were read last. */
   readonly blockCacheBytes: number;
+  /** Memory for the pages of indexes that were read last. */
+  readonly indexCacheBytes: number;
   /** Most memory of the key map of compaction by key. With more keys than it holds, a pass takes several windows. */
   readonly keyMapBytes: number;
   /** Bytes of records whose keys one job hashes. */
@@ -169,6 +171,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   compressPieceBytes: 1 << 20,
   compressShareMax: 0.8,
   blockCacheBytes: 4 << 20,
+  indexCacheBytes: 8 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
   keyLookMs: 250,
@@ -213,6 +216,9 @@ export function logTuningOf(limits: Partial<LogTuning> & { bufferBytes?(): numbe
     ...tuning,
     get rewriteMemoryBytes() {
       return Math.min(tuning.rewriteMemoryBytes, tuning.bufferBytes());
+    },
+    get indexCacheBytes() {
+      return Math.min(tuning.indexCacheBytes, tuning.bufferBytes());
     },
     get openedBytesMax() {
       return Math.min(tuning.openedBytesMax, tuning.bufferBytes());

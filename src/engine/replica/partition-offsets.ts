@@ -32,6 +32,16 @@ export class PartitionOffsets {
   readonly endOf = (key: number): number =>
     this.#topicOf(key)?.writtenOffset[key % PARTITIONS] ?? -1;
 
+  topicNameOf(key: number): string | undefined {
+    return this.#topicOf(key)?.name;
+  }
+
+  /** The keys of all partitions whose records are in the log. */
+  *durableKeys(): Generator<number> {
+    for (const { id, mode, partitions } of [...this.#state.topics()])
+      for (let at = 0; mode === "sealed" && at < partitions; at++) yield partitionKey(id, at);
+  }
+
   /** A partition's marks of compaction by key. */
   readonly marksOf = (key: number): CompactionMarks =>
     this.#topicOf(key)?.marks.get(key % PARTITIONS) ?? NO_MARKS;

@@ -88,6 +88,15 @@ export type ControlMessage =
       /** See `Cleanness`. Nodes of 0.2.0 send neither. */
       readonly cleanTo: number;
       readonly wantedTo: number;
+      /** Whether the sender understands `lacksRecords`. Versions up to 0.8.0 ignore it. */
+      readonly tellsLack?: true;
+    }
+  /** The reply to `wantRecords` from a node that does not have all of them. */
+  | {
+      readonly kind: "lacksRecords";
+      readonly index: number;
+      readonly key: number;
+      readonly offset: number;
     }
   /** The reply to `wantRecords` from a node that has compacted further than the asking one. From level 3 on. */
   | { readonly kind: "lacksTombstones"; readonly index: number }
@@ -281,6 +290,7 @@ type Said = {
     | "key"
     | "cleanTo"
     | "wantedTo"
+    | "tellsLack"
     | "names"
     | "round"
     | "marks"
@@ -371,13 +381,9 @@ function readControl(said: Said): ControlMessage | undefined {
         ? { kind, index, incarnation }
         : undefined;
     }
-    case "wantRecords": {
-      const { key, offset, endOffset, cleanTo = 0, wantedTo = 0 } = said;
-      const isRange = isCount(key) && isCount(offset) && isCount(endOffset);
-      return isCount(index) && isRange && isCount(cleanTo) && isCount(wantedTo)
-        ? { kind, index, key, offset, endOffset, cleanTo, wantedTo }
-        : undefined;
-    }
+    case "wantRecords":
+    case "lacksRecords":
+      return readOfRecords(kind, said);
     case "topicsWanted": {
       const { names, partitions } = said;
       const areNames = Array.isArray(names) && names.every((name) => typeof name === "string");
@@ -413,6 +419,18 @@ function readControl(said: Said): ControlMessage | undefined {
     default:
       return undefined;
   }
+}
+
+function readOfRecords(
+  kind: "wantRecords" | "lacksRecords",
+  said: Said,
+): ControlMessage | undefined {
+  const { index, key, offset, endOffset, cleanTo = 0, wantedTo = 0, tellsLack } = said;
+  if (!isCount(index) || !isCount(key) || !isCount(offset)) return undefined;
+  if (kind === "lacksRecords") return { kind, index, key, offset };
+  if (!isCount(endOffset) || !isCount(cleanTo) || !isCount(wantedTo)) return undefined;
+  const wanted = { kind, index, key, offset, endOffset, cleanTo, wantedTo };
+  return tellsLack === true ? { ...wanted, tellsLack } : wanted;
 }
 
 const isCount = (value: unknown): value is number =>

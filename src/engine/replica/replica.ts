@@ -460,10 +460,11 @@ export class Replica {
     if (checksRoom) {
       this.log.askRoom();
       this.log.reader.shrink();
+      this.log.indexes.shrink();
       this.disk.shrink();
       this.settings.tellOutlook();
     }
-    this.isResting = this.#times.isResting(now, this.appliedIndex);
+    this.isResting = this.#times.isResting(now, this.appliedIndex, this.healing.gaps.isSearching);
     const keepsFiles = !this.isResting || checksRoom;
     // The timeouts of peers run also while the log rests.
     const keepsCluster = keepsFiles || !this.isReady || !this.consensus.transport.hasNoPeers;

@@ -153,6 +153,10 @@ export interface ReplicaTuning {
   readonly repairAnswerMs: number;
   /** Milliseconds between a failed repair of a damaged file and the next attempt. */
   readonly repairAgainMs: number;
+  /** Pairs of partition and file that one step of the search for gaps looks at. */
+  readonly gapRangesPerStepMax: number;
+  /** Milliseconds for which a leader with a gap withholds a snapshot from a member that does not say whether it has the records. */
+  readonly gapOfferWaitMs: number;
 }
 
 /** The replica's thresholds in production. */
@@ -230,6 +234,8 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   repairAnswerBytes: 512 << 10,
   repairAnswerMs: 3000,
   repairAgainMs: 3000,
+  gapRangesPerStepMax: 10_000,
+  gapOfferWaitMs: 30_000,
 });
 
 /**

@@ -50,10 +50,10 @@ export class UpkeepTimes {
   }
 
   /** Whether the log has had no entry, no job and no unfinished work for `restAfterMs`. Call it in each round. */
-  isResting(nowMs: number, appliedIndex: number): boolean {
+  isResting(nowMs: number, appliedIndex: number, isSearching: boolean): boolean {
     const { log, tuning } = this.#consensus;
     const progress = appliedIndex + log.syncedIndex + log.jobs.begunCount;
-    const hasWork = log.space.isShort || log.reclaimer.hasWork;
+    const hasWork = isSearching || log.space.isShort || log.reclaimer.hasWork;
     if (hasWork || progress !== this.#progress) this.#stirredMs = nowMs;
     this.#progress = progress;
     return nowMs - this.#stirredMs > tuning.restAfterMs;

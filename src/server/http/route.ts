@@ -2,7 +2,7 @@
 
 import type { GenericSchema } from "valibot";
 import { InvariantError } from "../../base/lib/assert.ts";
-import { DamagedRecords, DiskFailure, LogReplaced } from "../../base/lib/fatal.ts";
+import { DamagedRecords, DiskFailure, LogReplaced, MissingOffsets } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
@@ -207,14 +207,22 @@ export function damageRefusal(error: DamagedRecords, partition?: number): Refusa
   if (error instanceof ColdFailure) return error.refusal;
   if (error instanceof LogReplaced) return refuse("not_ready", "The node has just been re-synced");
   const { isRepairing, nextOffset } = error;
+  const where = partition === undefined ? "" : ` of partition ${partition}`;
+  const gap =
+    error instanceof MissingOffsets &&
+    `Offsets ${error.offset} to ${(nextOffset ?? 0) - 1}${where} are missing from the log`;
   if (isRepairing)
     return refuse(
       "not_ready",
-      "The requested records are damaged on this node and are being repaired",
+      gap
+        ? `${gap} of this node, which is asking the other members for them`
+        : "The requested records are damaged on this node and are being repaired",
     );
   if (nextOffset === undefined) return refuse("records_damaged");
-  const where = partition === undefined ? "" : ` of partition ${partition}`;
-  const message = `Records${where} are damaged on the disk: continue reading at offset ${nextOffset}`;
+  const advice = `continue reading at offset ${nextOffset}`;
+  const message = gap
+    ? `${gap}: ${advice}. Restore a backup, or accept the loss with ayder repair --accept-loss (see ayder docs recovery)`
+    : `Records${where} are damaged on the disk: ${advice}`;
   return refuse("records_damaged", message, {
     next_offset: nextOffset,
     ...(partition !== undefined && { partition }),

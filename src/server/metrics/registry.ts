@@ -334,6 +334,16 @@ const logMetrics = ({ node, mapped }: MetricsSources) => [
     "Files of the log with damaged records, which are not repaired yet.",
     () => node().log().damagedSegments,
   ),
+  gauge(
+    "ayder_missing_records",
+    "Offsets of durable topics that are not deleted, and that no file of the log has.",
+    () => node().log().missingRecords,
+  ),
+  counter(
+    "ayder_rebuilt_files_total",
+    "Indexes and deltas that were written anew, because they were damaged or missing.",
+    () => node().log().rebuiltFiles,
+  ),
   counter(
     "ayder_log_read_bytes_total",
     "Bytes that readers of records have read from the log's files.",

@@ -225,6 +225,7 @@ export class Monitor {
           diskWaitMs: survey.own.diskWaitMs,
           quarantinedBytes: survey.own.quarantinedBytes,
           damagedFiles,
+          missingRecords: survey.own.missingRecords,
           hasTooManyKeys,
         }),
         ...problemsOfMemory(

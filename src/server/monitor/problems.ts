@@ -26,6 +26,7 @@ export const KINDS = {
   listener_missing: ["warning", "concepts/kafka#several-listeners"],
   listener_pending: ["warning", "concepts/kafka#several-listeners"],
   records_damaged: ["critical", "operating/recovery#data-corruption-the-log-is-damaged"],
+  records_missing: ["critical", "operating/recovery#records-are-missing-from-the-log"],
   certificate_expired: ["critical", "operating/tls#renew-expired-certificates"],
   certificate_expiring: ["warning", "operating/tls#renew-certificates"],
   renewal_refused: ["warning", "operating/tls#reload-the-configuration-without-a-restart"],
@@ -106,6 +107,7 @@ export interface NodeFacts extends Resources {
   /** Its longest recent wait for an fsync, finished or not. */
   readonly diskWaitMs?: number;
   readonly damagedFiles: number;
+  readonly missingRecords?: number;
   /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
   readonly hasTooManyKeys?: boolean;
 }
@@ -155,6 +157,10 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
   if (facts.damagedFiles > 0) {
     const files = counted(facts.damagedFiles, "file");
     yield problem("records_damaged", { node }, `Node ${node} has damaged records in ${files}.`);
+  }
+  if ((facts.missingRecords ?? 0) > 0) {
+    const records = counted(facts.missingRecords ?? 0, "record");
+    yield problem("records_missing", { node }, `The log of ${node} lacks ${records}.`);
   }
   const days = ((facts.certificateEndsMs ?? Infinity) - facts.wallMs) / DAY_MS;
   if (days <= 0)

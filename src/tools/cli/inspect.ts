@@ -13,7 +13,7 @@ import {
 } from "../../engine/log/mod.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { reportFailure } from "./failure.ts";
-import { packedLines } from "./missing-records.ts";
+import { missingLines, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
 import { type Cell, tableOf, type Voice } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
@@ -66,6 +66,9 @@ export async function inspect(
   } else {
     print(`node ${report.nodeId ?? "unknown"}, cluster ${report.clusterId ?? "unknown"}`);
     for (const problem of report.problems) print(style.red(`! ${problem}`));
+    for (const line of missingLines(report.missing)) print(style.red(`! ${line}`));
+    for (const name of report.unusable)
+      print(`${name} is damaged or missing: the node rebuilds it`);
     for (const line of tableOf(SEGMENT_HEAD, report.segments.map(segmentRow), style)) print(line);
     if (report.archives.length > 0)
       for (const line of tableOf(ARCHIVE_HEAD, report.archives.map(archiveRow), style)) print(line);

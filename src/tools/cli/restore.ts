@@ -42,7 +42,12 @@ const PROGRESS_BYTES = 64 << 20;
 export type StateOf = (
   directory: string,
   nodeId: string,
-) => Promise<{ readonly appliedIndex: number; readonly hash: string; readonly packs: NamedPacks }>;
+) => Promise<{
+  readonly appliedIndex: number;
+  readonly hash: string;
+  readonly packs: NamedPacks;
+  readonly gaps: readonly MissingRecords[];
+}>;
 
 /** What a restore needs besides its command line. */
 interface Surroundings extends Omit<ConfigInput, "argv"> {
@@ -194,7 +199,7 @@ async function restoreInto(
 ): Promise<void> {
   const { "node-id": nodeId, json, borrow } = values;
   const built = await build(site);
-  const { hash, packs } = await checkedState(built, stateOf(site.data, nodeId));
+  const { hash, packs, gaps } = await checkedState(built, stateOf(site.data, nodeId));
   built.fence();
   founder?.addOthers(new NodeFiles(site.data));
   const hasFlag = borrow || replaced !== undefined;
@@ -203,7 +208,9 @@ async function restoreInto(
   // Until the take-over is written, the source may delete packs.
   const missingPacks = await bucket?.checkPacks(packs);
   site.complete();
-  const { applied, missing = [], sourceId } = built;
+  const { applied, sourceId } = built;
+  // The search for damaged records also finds the gaps.
+  const missing = built.missing?.length ? built.missing : gaps;
   const time = new Date(applied.timestampMs).toISOString();
   voice.print(
     json

@@ -12,6 +12,7 @@ import { Restore } from "../../../src/engine/log/backup/restore.ts";
 import { FileError } from "../../../src/engine/log/disk.ts";
 import { scanArchive } from "../../../src/engine/log/format/archive.ts";
 import { parseFileName } from "../../../src/engine/log/format/files.ts";
+import { IndexFile } from "../../../src/engine/log/format/index-file.ts";
 import { readManifest } from "../../../src/engine/log/format/manifest.ts";
 import {
   decodeChecked,
@@ -20,7 +21,6 @@ import {
   readState,
   STATE_FILE,
 } from "../../../src/engine/log/format/metadata.ts";
-import { IndexFile } from "../../../src/engine/log/format/offset-index.ts";
 import {
   CHAIN_START,
   decodeSegmentHeader,

@@ -46,10 +46,6 @@ export class ByteFiles implements Files {
     return piece.length;
   }
 
-  map(name: string): Uint8Array | undefined {
-    return this.#files.get(name);
-  }
-
   create(name: string): void {
     if (this.#files.has(name)) throw new FileError("exists", `Cannot create ${name}`);
     this.#files.set(name, new Uint8Array(0));

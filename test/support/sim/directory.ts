@@ -106,6 +106,20 @@ export class SimDirectory implements Files {
     this.#changes = [];
   }
 
+  /** Lets another program cut a file to `bytes`, or delete it. Both are durable at once. */
+  mutilate(name: string, bytes: number | "deleted"): void {
+    const file = this.file(name);
+    if (bytes === "deleted") {
+      this.#release(file);
+      this.#change([[name, undefined]]);
+      this.#durableNames.delete(name);
+      return;
+    }
+    this.freeBytesLimit += file.size - bytes;
+    file.truncate(bytes);
+    file.sync();
+  }
+
   /** The names in the quarantine folder, to which a node moves corrupt data. */
   quarantined(): string[] {
     const names = [...this.#names.keys()].filter((name) => name.startsWith(QUARANTINE));
@@ -123,15 +137,6 @@ export class SimDirectory implements Files {
     if (!file.isReadable(position, into.length))
       throw new FileError("damaged", `Cannot read ${into.length} bytes at ${position} of ${name}`);
     return file.read(position, into, into.length);
-  }
-
-  map(name: string): Uint8Array | undefined {
-    const size = this.size(name) ?? 0;
-    if (size === 0) return undefined;
-    if (!this.file(name).isReadable(0, size)) return undefined;
-    const bytes = new Uint8Array(size);
-    this.read(name, 0, bytes);
-    return bytes;
   }
 
   create(name: string): void {

@@ -44,7 +44,12 @@ export async function verifyBucket(place: BackupPlace, contents: Contents): Prom
   for (const checkpoint of contents.checkpoints) {
     // The node verified the records before it completed the checkpoint, so the checksums of the stream are enough.
     await readCheckpoint(place, checkpoint, {
-      head: () => undefined,
+      head: ({ gaps = [] }) => {
+        for (const { topic, partition, offset, endOffset } of gaps)
+          problems.push(
+            `The checkpoint at index ${checkpoint.index} lacks the offsets ${offset} to ${endOffset - 1} of topic ${topic}, partition ${partition}, as its node did`,
+          );
+      },
       piece: () => undefined,
     }).catch(note);
     const done = await readDone(bucket, clusterId, checkpoint);

@@ -2,13 +2,21 @@
 // recovery does. It includes entries that a cluster may not have committed: the directory does not say which those are.
 
 import type { Files } from "../disk.ts";
+import { scanArchive } from "../format/archive.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { extentOf } from "../format/extents.ts";
 import { backupFormat, fileName } from "../format/files.ts";
+import { readIndex } from "../format/index-file.ts";
 import { endOf, knownDurable, readManifest } from "../format/manifest.ts";
 import { META_FILE, type Meta, STATE_FILE } from "../format/metadata.ts";
 import { CHAIN_START, type ChainEnd, SEGMENT_DATA_START } from "../format/segment.ts";
-import { findMarks, readSegmentHeader, scanSegment } from "../format/segment-scan.ts";
+import {
+  type EntryVisitor,
+  findMarks,
+  readSegmentHeader,
+  scanSegment,
+  visitEntries,
+} from "../format/segment-scan.ts";
 import { readChecked, readNewestState } from "../format/small-files.ts";
 import {
   checkSizes,
@@ -16,15 +24,19 @@ import {
   missingFiles,
   type UnsealedSegments,
 } from "../format/unsealed.ts";
+import { TopicTally } from "../inspect/topics.ts";
 import type { OfferedSegment } from "../offered-files.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { refuseMixed } from "../recovery/own-folder.ts";
+import type { RecordRange } from "../repair/packed-tally.ts";
 import { readAround } from "../repair/salvage.ts";
+import { isUsableDelta } from "../state/state-file.ts";
 import { cutAfter, type LeftOut } from "./cut.ts";
 import {
   BACKUP_PIECE_BYTES,
   type BackupHead,
   BackupWriter,
+  gapsField,
   type OpenPart,
   ownParts,
 } from "./format.ts";
@@ -49,7 +61,10 @@ export function* backupOf(
   const whole = withDamage(() => headOf(files));
   const cut = until && withDamage(() => cutAfter(files, whole, until.index));
   if (cut?.leftOut !== undefined) until?.report(cut.leftOut);
-  const found = restOn(cut?.head ?? whole, held);
+  const rested = restOn(cut?.head ?? whole, held);
+  // The verification of a full backup finds its gaps.
+  const gaps = rested.earlier.length > 0 ? withDamage(() => gapsIn(files, rested)) : [];
+  const found = { ...rested, ...gapsField(gaps) };
   const head = skipsDamage ? { ...found, tables: tablesOf(files, found.offer) } : found;
   const read = skipsDamage ? readAround : readPlainly;
   const writer = new BackupWriter();
@@ -65,6 +80,39 @@ export function* backupOf(
     }
   yield writer.end();
   return head;
+}
+
+/** The gaps of a backup's log. It reads a sealed file only if that file's index or delta cannot be used. */
+function gapsIn(
+  files: Files,
+  { offer, open, applied, clusterId }: BackupHead,
+): readonly RecordRange[] {
+  const tally = new TopicTally();
+  tally.readState(files, offer);
+  const hasIndex = (sequence: number): boolean => {
+    const index = readIndex(files, sequence, clusterId);
+    for (const range of index?.ranges() ?? [])
+      tally.cover(range.key, range.firstOffset, range.nextOffset);
+    return index !== undefined;
+  };
+  for (const archive of offer.archives)
+    if (!hasIndex(archive.sequence))
+      scanArchive(files, { ...archive, clusterId }, tally.visitArchive);
+  const unread = offer.segments.filter(
+    (one) =>
+      !hasIndex(one.sequence) ||
+      (one.lastIndex > (offer.base?.lastIndex ?? 0) &&
+        !isUsableDelta(files, { ...one, clusterId })),
+  );
+  const visit: EntryVisitor = (bytes, view, at, header, position) => {
+    if (header.index <= applied.index) tally.visit(bytes, view, at, header, position);
+  };
+  for (const part of [...unread, ...open]) {
+    const name = fileName(part.sequence, "log");
+    const end = Math.min("bytes" in part ? part.bytes : part.validBytes, files.size(name) ?? 0);
+    visitEntries(files, name, SEGMENT_DATA_START, end, visit);
+  }
+  return tally.gaps(applied.index, offer);
 }
 
 const readPlainly: typeof readAround = (files, name, position, into) =>

@@ -9,6 +9,7 @@ import { FileError } from "../disk.ts";
 import { EXTENDED_FORMAT, fileName, isKnownFormat, parseFileName } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";
 import { filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
+import type { RecordRange } from "../repair/packed-tally.ts";
 
 /** A backed-up log segment that was still being written or had no index yet. The copy ends at a position after the backup's last log entry. */
 export interface OpenPart {
@@ -66,7 +67,16 @@ export interface BackupHead {
   readonly open: readonly OpenPart[];
   /** Earlier backups that contain some of this incremental backup's files. This backup does not repeat those files. */
   readonly earlier: readonly EarlierBackup[];
+  /** The first gaps of the log, for a reader that does not see all its files. Versions up to 0.8.0 neither write nor read it. */
+  readonly gaps?: readonly RecordRange[];
 }
+
+/** A header names at most so many gaps. */
+const HEAD_GAPS_MAX = 1000;
+
+/** The field `gaps` of a header. */
+export const gapsField = (gaps: readonly RecordRange[]): Pick<BackupHead, "gaps"> =>
+  gaps.length === 0 ? {} : { gaps: gaps.slice(0, HEAD_GAPS_MAX) };
 
 /** All files of a backup in order, whether they are in it or in an earlier one. */
 export const partsOf = ({
@@ -352,6 +362,7 @@ function checkedHead(head: BackupHead): BackupHead | undefined {
     applied.timestampMs,
     offer.index,
     offer.term,
+    ...(head.gaps ?? []).flatMap((gap) => [gap.topicId, gap.partition, gap.offset, gap.endOffset]),
     ...offer.segments.flatMap((segment) => [
       segment.sequence,
       segment.salt,

@@ -18,6 +18,7 @@ import {
   parseFileName,
   SORTED_FORMAT,
 } from "../format/files.ts";
+import { renamedIndex } from "../format/index-file.ts";
 import { checkLevel, levelIn } from "../format/level.ts";
 import {
   EMPTY_MANIFEST,
@@ -26,7 +27,6 @@ import {
   type SealedSegment,
 } from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
-import { renamedIndex } from "../format/offset-index.ts";
 import {
   type ChainEnd,
   chainOf,

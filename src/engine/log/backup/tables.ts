@@ -3,8 +3,7 @@
 
 import type { FileError, Files, ReadableFiles } from "../disk.ts";
 import { type FileKind, fileName } from "../format/files.ts";
-import { readWhole } from "../format/metadata.ts";
-import { IndexFile } from "../format/offset-index.ts";
+import { readIndex } from "../format/index-file.ts";
 import type { OfferedFile, OfferedFiles } from "../offered-files.ts";
 import { verifyBase } from "../state/state-file.ts";
 import type { BackupHead } from "./format.ts";
@@ -35,9 +34,7 @@ export function doWithout(
   file: { readonly sequence: number; readonly lastIndex: number; readonly kind: FileKind },
   damage: FileError,
 ): void {
-  const bytes = readWhole(files, fileName(file.sequence, "index"));
-  if (bytes === undefined || IndexFile.open(bytes, file.sequence, clusterId) === undefined)
-    throw damage;
+  if (readIndex(files, file.sequence, clusterId) === undefined) throw damage;
   if (file.kind === "log" && file.lastIndex > (offer.base?.lastIndex ?? 0))
     verifyBase(files, fileName(file.sequence, "delta"), clusterId);
 }

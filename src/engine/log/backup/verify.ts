@@ -7,8 +7,9 @@ import { type FileKind, fileName } from "../format/files.ts";
 import { endOf } from "../format/manifest.ts";
 import { CHAIN_START, chainOf, SEGMENT_DATA_START } from "../format/segment.ts";
 import { scanSegment, verifySegment } from "../format/segment-scan.ts";
+import { TopicTally } from "../inspect/topics.ts";
 import { beforeIn, endOfOffer, type OfferedFile } from "../offered-files.ts";
-import { PackedTally, type RecordRange } from "../repair/packed-tally.ts";
+import type { RecordRange } from "../repair/packed-tally.ts";
 import { type MissingRecords, Salvage, type SalvageableFiles } from "../repair/salvage.ts";
 import { verifyBase } from "../state/state-file.ts";
 import { BACKUP_PIECE_BYTES, type BackupHead, partsOf } from "./format.ts";
@@ -18,7 +19,7 @@ import { doWithout } from "./tables.ts";
 /** The result of verifying a backup that can be restored. */
 export interface VerifiedBackup {
   readonly head: BackupHead;
-  /** Records that were already damaged on the backed-up node; none in a backup that does not allow damage. */
+  /** Records that the backed-up node lacked: its gaps, and damaged ones if the backup allows damage. */
   readonly missing: readonly MissingRecords[];
   /** Records that are in the bucket, as far as the verified files show. */
   readonly packed: readonly RecordRange[];
@@ -36,9 +37,11 @@ export function verifyBackup(
   progress: (bytes: number) => void,
 ): VerifiedBackup {
   const { head, files } = openBackup(backup, find, progress);
-  const packed = new PackedTally();
-  const isWhole = verifyParts(files, head, packed);
-  return { head, missing: isWhole ? [] : missingIn(files), packed: packed.ranges() };
+  const tally = new TopicTally();
+  const isWhole = verifyParts(files, head, tally);
+  const hasAllFiles = find !== undefined || head.earlier.length === 0;
+  const gaps = hasAllFiles ? tally.gaps(head.applied.index, head.offer) : (head.gaps ?? []);
+  return { head, missing: isWhole ? gaps : missingIn(files), packed: tally.packed.ranges() };
 }
 
 /** Reads a whole backup, and gives random access to the files inside it. Throws `FileError` as `readParts` does. */
@@ -120,7 +123,7 @@ class BackupParts implements SalvageableFiles, PartsVisitor {
  * at the first damage that prevents a restore.
  * @returns Whether nothing is damaged.
  */
-function verifyParts(files: ReadableFiles, head: BackupHead, packed: PackedTally): boolean {
+function verifyParts(files: ReadableFiles, head: BackupHead, tally: TopicTally): boolean {
   const { offer, open, applied, clusterId } = head;
   const { segments, archives, base } = offer;
   let isWhole = true;
@@ -146,16 +149,18 @@ function verifyParts(files: ReadableFiles, head: BackupHead, packed: PackedTally
       verifySegment(
         files,
         { sequence, salt, clusterId, validBytes, chain, lastIndex },
-        packed.visit,
+        tally.visit,
       ),
     );
     end = endOf(segment);
   }
   for (const archive of archives)
-    look(archive, "archive", () => scanArchive(files, { ...archive, clusterId }, () => undefined));
+    look(archive, "archive", () =>
+      scanArchive(files, { ...archive, clusterId }, tally.visitArchive),
+    );
   const baseName = fileName(base?.sequence ?? 0, "base");
   if (files.size(baseName) !== undefined)
-    verifyBase(files, baseName, clusterId, (item) => packed.take(item));
+    verifyBase(files, baseName, clusterId, (item) => tally.take(item));
 
   end = endOfOffer(offer);
   for (const { sequence, salt, bytes } of open) {
@@ -164,7 +169,7 @@ function verifyParts(files: ReadableFiles, head: BackupHead, packed: PackedTally
     const result = scanSegment(files, name, scan, (entry, view, at, header, position) => {
       if (header.index > applied.index) return;
       end = chainOf(header);
-      packed.visit(entry, view, at, header, position);
+      tally.visit(entry, view, at, header, position);
     });
     if (result.fault !== undefined && end.index < applied.index)
       throw new FileError(

@@ -4,6 +4,7 @@
 import { type AbortedOffsets, AbortedRuns } from "../../../base/model/holes.ts";
 import { recordSize } from "../../../base/model/record.ts";
 import { DiskBytes } from "../disk-bytes.ts";
+import { gapsOf } from "../gaps.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { deadShareMin } from "../reclaim/live-share.ts";
@@ -299,7 +300,9 @@ export class KeyCompactor {
       youngMs: rule.youngMs,
       endOffset: rule.endOffset,
       aborted: AbortedRuns.boundsOf(rule.ranges?.aborted(floor, rule.endOffset) ?? []),
-      skippedFrom: Infinity,
+      // A gap may have had tombstones, so the partition is not clean beyond it.
+      skippedFrom:
+        gapsOf(this.#options.segments, key, floor, rule.endOffset)[0]?.offset ?? Infinity,
       spilled: [],
       tombstonesFrom: Infinity,
       tombstonesTo: 0,
@@ -333,6 +336,8 @@ export class KeyCompactor {
     let records = 1;
     for (const key of keys)
       for (const file of segments.of(key)) {
+        // Each file costs a page of its index, and the map has reached its limit.
+        if (records > tuning.keyMapBytes / 8) break;
         const { firstOffset = 0, nextOffset = 0, bytes = 0 } = file.index.range(key) ?? {};
         // Earlier passes leave a long hole at the start, which must not count as records.
         const { baseOffset = nextOffset, bytesBefore = bytes } =

@@ -4,7 +4,7 @@ import { assert } from "../../../base/lib/assert.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, RecordCursor } from "../../../base/model/record.ts";
 import type { ReadableFiles } from "../disk.ts";
-import type { KeyJob, MappedKeys, MappedPartition, SiftedChunks } from "../jobs.ts";
+import type { ArchiveSource, SiftedChunks as Found, MappedKeys, MappedPartition } from "../jobs.ts";
 import {
   CHUNK_FIELDS,
   chunkAt,
@@ -16,6 +16,17 @@ import {
 } from "../reclaim/archive-jobs.ts";
 import { KeyMap } from "./key-map.ts";
 import { Sieve } from "./sieve.ts";
+import type { SieveOrder } from "./sieve-order.ts";
+
+/** Some chunks of a file's plan, and what the pass does in their partitions. */
+interface KeyJob {
+  readonly source: ArchiveSource;
+  readonly chunks: Float64Array;
+  readonly order: SieveOrder;
+}
+
+/** With the plan for these chunks. If its last chunk is only a hole (`count` 0), the next job can join it. */
+type SiftedChunks = Omit<Found, "remains"> & { readonly chunks: Float64Array };
 
 /** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
 export const mapKeys = (files: ReadableFiles, job: KeyJob): MappedKeys =>

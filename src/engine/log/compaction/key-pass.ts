@@ -1,29 +1,23 @@
 // One pass of compaction by key over the sealed files of a node. It fills the key map from the oldest records on: the records
 // whose keys fill it once are a window. Several windows go to a temporary file and are merged there, and then the pass sifts
 // each file once. Without disk space for that, it sifts all files up to each further window. The pass is a generator of steps,
-// which the reclaimer runs under its throttle.
+// which the reclaimer runs under its throttle. It never sees the chunks of a file: those stay in the plan (`plan.ts`).
 
 import { assert } from "../../../base/lib/assert.ts";
 import { DiskBytes } from "../disk-bytes.ts";
-import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type {
-  ArchivePlan,
+  ChunkSelection,
   DiskJob,
   JobResult,
-  KeyJob,
+  KeyPiece,
   MappedPartition,
+  PlanKeysJob,
+  Remains,
   SpillJob,
 } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
-import {
-  CHUNK,
-  CHUNK_FIELDS,
-  planBytes,
-  sourceBytes,
-  sourceOf,
-  WALK_BYTES,
-} from "../reclaim/archive-jobs.ts";
+import { sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
@@ -45,13 +39,7 @@ export type KeyStep =
   /** A job on the temporary file, which the reclaimer removes after the pass. */
   | { readonly kind: "spill"; readonly job: SpillJob; readonly writtenBytes: number }
   /** The pass continues when the manifest lists the new archive in place of the file, or when the disk has no room for it. */
-  | {
-      readonly kind: "rewrite";
-      readonly file: LiveSegment;
-      readonly plan: ArchivePlan;
-      readonly order: SieveOrder;
-      readonly removed: number;
-    };
+  | { readonly kind: "rewrite"; readonly file: LiveSegment; readonly removed: number };
 
 /** Steps that end with a value. */
 export type KeySteps<T = void> = Generator<KeyStep, T, JobResult | undefined>;
@@ -233,38 +221,44 @@ export class KeyPass {
     );
   }
 
-  /** Lists the chunks of some partitions in a file. @param floors Pairs of partition key and first wanted offset. */
-  *#plan(file: LiveSegment, floors: readonly number[]): KeySteps<Float64Array> {
-    if (floors.length === 0) return new Float64Array(0);
+  /** Selects the chunks of some partitions in a file. @param floors Pairs of partition key and first wanted offset. */
+  #select(
+    file: LiveSegment,
+    floors: readonly number[],
+  ): { chunks: ChunkSelection; readBytes: number } {
     const { clusterId, stretchesMax } = this.#options;
-    const source = sourceOf(file, clusterId);
     const stretches = stretchesOf(file, floors, stretchesMax);
     const readBytes = Math.min(file.position, (stretches?.length ?? Infinity) * WALK_BYTES);
     this.scannedBytes += readBytes;
-    const job: DiskJob = {
-      kind: "plan_archive",
-      source,
-      floors: Float64Array.from(floors),
-      stretches,
-    };
-    const result = yield { kind: "job", job, file, readBytes };
-    assert(result?.plan !== undefined, "A plan_archive job must return a plan");
-    return result.plan.chunks;
+    const source = sourceOf(file, clusterId);
+    return { chunks: { source, floors: Float64Array.from(floors), stretches }, readBytes };
+  }
+
+  /** Begins the plan of a file. */
+  *#plan(
+    file: LiveSegment,
+    floors: readonly number[],
+    limits?: PlanKeysJob["limits"],
+  ): KeySteps<readonly KeyPiece[]> {
+    const { chunks, readBytes } = this.#select(file, floors);
+    const { pieceBytes } = this.#options;
+    const job: DiskJob = { kind: "plan_keys", ...chunks, pieceBytes, ...(limits && { limits }) };
+    const planned = (yield { kind: "job", job, file, readBytes })?.planned;
+    assert(planned !== undefined, "A plan_keys job must return its pieces");
+    return planned;
   }
 
   /** Notes the keys of a file in the map. Returns true if the map is full. */
   *#mapFile(file: LiveSegment, floors: readonly number[]): KeySteps<boolean> {
-    const { partitions, pieceBytes } = this.#options;
-    const all = yield* this.#plan(file, floors);
-    // Append times never decrease, so this leaves out only the end of a partition.
-    const chunks = all.filter((_, i) => {
-      const at = i - (i % CHUNK_FIELDS);
-      const { youngMs = 0, endOffset = 0 } = partitions.get(all[at + CHUNK.key] ?? 0) ?? {};
-      const nextOffset = (all[at + CHUNK.baseOffset] ?? 0) + (all[at + CHUNK.count] ?? 0);
-      return (all[at + CHUNK.timestampMs] ?? 0) <= youngMs && nextOffset <= endOffset;
-    });
-    for (const piece of piecesOf(chunks, pieceBytes)) {
-      const mapped = (yield this.#job("map_keys", file, piece))?.mapped;
+    const { partitions } = this.#options;
+    const limits = new Map(
+      this.#rangesOf(file).map(({ key, partition: { youngMs, endOffset } }) => [
+        key,
+        { youngMs, endOffset },
+      ]),
+    );
+    for (const [number, piece] of (yield* this.#plan(file, floors, limits)).entries()) {
+      const mapped = (yield this.#job("map_keys", file, number, piece))?.mapped;
       assert(mapped !== undefined, "A map_keys job must return what it has mapped");
       for (const [key, seen] of mapped.partitions) {
         const partition = partitions.get(key) as PassPartition;
@@ -279,7 +273,7 @@ export class KeyPass {
 
   /** Finds out what remains of a file, and has it rewritten if that frees enough or a record must go. */
   *#sift(file: LiveSegment): KeySteps {
-    const { floorOf, mayRewrite, partitions, pieceBytes } = this.#options;
+    const { floorOf, mayRewrite, partitions } = this.#options;
     if (!mayRewrite(file)) {
       this.#skip(file);
       return;
@@ -288,103 +282,71 @@ export class KeyPass {
       [...file.index.ranges()].flatMap(({ key, nextOffset }) =>
         partitions.has(key) === isOfPass && floorOf(key) < nextOffset ? [key, floorOf(key)] : [],
       );
-    const parts: Float64Array[] = [];
-    let hole: Float64Array = new Float64Array(0);
+    const pieces = yield* this.#plan(file, floorsOf(true));
+    let remains: Remains = { chunks: 0, dataBytes: 0, savedBytes: 0 };
     let removed = 0;
     let isForced = false;
-    for (const piece of piecesOf(yield* this.#plan(file, floorsOf(true)), pieceBytes)) {
-      const sifted = (yield this.#job("sift_chunks", file, joined([hole, piece])))?.sifted;
-      assert(sifted !== undefined, "A sift_chunks job must return a plan");
-      const { chunks } = sifted;
-      const isOpen = chunks[chunks.length - CHUNK_FIELDS + CHUNK.count] === 0;
-      const end = chunks.length - (isOpen ? CHUNK_FIELDS : 0);
-      parts.push(chunks.subarray(0, end));
-      hole = chunks.subarray(end);
+    for (const [number, { keys, readBytes }] of pieces.entries()) {
+      // The job begins with the hole that the last one may have left open.
+      const piece = { keys: [...(pieces[number - 1]?.keys.slice(-1) ?? []), ...keys], readBytes };
+      const sifted = (yield this.#job("sift_chunks", file, number, piece))?.sifted;
+      assert(sifted !== undefined, "A sift_chunks job must return what remains");
+      remains = sifted.remains;
       removed += sifted.removed;
       isForced ||= sifted.isForced;
     }
-    const own = { chunks: joined([...parts, hole]) };
     const others = shareOf(
       file,
       (key) => (partitions.has(key) ? Infinity : floorOf(key)),
       this.#options.isSorted(),
     );
-    if (!isForced && !this.#isWorthIt(file, own.chunks, others)) return;
-    const plan = { chunks: byPartition(own.chunks, yield* this.#plan(file, floorsOf(false))) };
+    if (!isForced && !this.#isWorthIt(file, remains, others)) return;
+    const { chunks, readBytes } = this.#select(file, floorsOf(false));
+    const order = this.#orderFor(pieces.flatMap(({ keys }) => keys));
+    yield { kind: "job", job: { kind: "plan_others", ...chunks, order }, file, readBytes };
     this.copiedBytes += others.keptBytes;
-    yield { kind: "rewrite", file, plan, order: this.#orderFor(plan.chunks), removed };
+    yield { kind: "rewrite", file, removed };
     if (this.#options.segments.has(file)) this.#skip(file);
   }
 
   /** Whether enough of a file is dead. Whole batches count as their records, so that they are compacted as early as those. */
-  #isWorthIt(file: LiveSegment, chunks: Float64Array, others: LiveShare): boolean {
+  #isWorthIt(file: LiveSegment, remains: Remains, others: LiveShare): boolean {
     const { compresses, partitions, rounds, shareMin, spare } = this.#options;
     // A segment that was sealed early counts with its whole size, so that it becomes an archive, which can be merged.
     const freed =
       file.fileBytes -
       Math.max(SEGMENT_DATA_START, others.keptBytes) -
-      planBytes(chunks, others.chunkBytes);
+      (remains.dataBytes + remains.chunks * others.chunkBytes);
     if (freed < 0 && !compresses() && spare().isBelow(new DiskBytes(-freed))) return false;
-    let [saved, stillSaved] = [0, 0];
+    let saved = 0;
     for (const { key, bytes, stored } of file.index.ranges())
       if (partitions.has(key)) saved += bytes - stored.count;
-    for (let at = 0; at < chunks.length; at += CHUNK_FIELDS)
-      if (chunks[at + CHUNK.siftedBytes] === 0)
-        stillSaved += sourceBytes(chunks, at) - (chunks[at + CHUNK.bytes] ?? 0);
     // Each round sees only its share of the replaced records.
-    const dead = Math.max(rounds, this.rounds) * (freed + saved - stillSaved);
+    const dead = Math.max(rounds, this.rounds) * (freed + saved - remains.savedBytes);
     return dead >= shareMin(file) * (file.fileBytes + saved);
   }
 
-  #job(kind: KeyJob["kind"], file: LiveSegment, chunks: Float64Array): KeyStep {
+  #job(
+    kind: "map_keys" | "sift_chunks",
+    file: LiveSegment,
+    piece: number,
+    { keys, readBytes }: KeyPiece,
+  ): KeyStep {
     const source = sourceOf(file, this.#options.clusterId);
-    const job = { kind, source, chunks, order: this.#orderFor(chunks) };
-    return { kind: "job", job, file, readBytes: planBytes(chunks, KEPT_OVERHEAD_BYTES) };
+    return {
+      kind: "job",
+      job: { kind, source, piece, order: this.#orderFor(keys) },
+      file,
+      readBytes,
+    };
   }
 
-  #orderFor(chunks: Float64Array): SieveOrder {
+  #orderFor(keys: readonly number[]): SieveOrder {
     const partitions = new Map<number, PartitionOrder>();
-    for (let at = CHUNK.key; at < chunks.length; at += CHUNK_FIELDS) {
-      const key = chunks[at] ?? 0;
+    for (const key of keys) {
       const partition = this.#options.partitions.get(key);
       if (partition !== undefined) partitions.set(key, partition);
     }
     return { map: this.#options.map, spill: this.#spill, partitions };
   }
-}
-
-/** Divides a plan into parts with about `pieceBytes` of records. */
-function* piecesOf(chunks: Float64Array, pieceBytes: number): Generator<Float64Array> {
-  let from = 0;
-  let bytes = 0;
-  for (let end = CHUNK_FIELDS; end <= chunks.length; end += CHUNK_FIELDS) {
-    bytes += sourceBytes(chunks, end - CHUNK_FIELDS);
-    if (bytes < pieceBytes && end < chunks.length) continue;
-    yield chunks.slice(from, end);
-    from = end;
-    bytes = 0;
-  }
-}
-
-function joined(parts: readonly Float64Array[]): Float64Array {
-  const whole = new Float64Array(parts.reduce((sum, part) => sum + part.length, 0));
-  let at = 0;
-  for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
-  }
-  return whole;
-}
-
-/** Merges two plans of different partitions into one that is sorted by partition. */
-function byPartition(left: Float64Array, right: Float64Array): Float64Array {
-  const whole = new Float64Array(left.length + right.length);
-  for (let i = 0, j = 0; i + j < whole.length; ) {
-    const isLeft = (left[i + CHUNK.key] ?? Infinity) < (right[j + CHUNK.key] ?? Infinity);
-    const [from, at] = isLeft ? [left, i] : [right, j];
-    whole.set(from.subarray(at, at + CHUNK_FIELDS), i + j);
-    if (isLeft) i += CHUNK_FIELDS;
-    else j += CHUNK_FIELDS;
-  }
-  return whole;
 }

@@ -13,6 +13,8 @@ import {
 } from "../format/compressed.ts";
 import type { CompressJob, JobResult } from "../jobs.ts";
 
+type FinishJob = Extract<CompressJob, { kind: "finish_blocks" }>;
+
 /** The share of their size to which blocks shrink. */
 export function sampleBlocks(blocks: Iterable<Uint8Array>): number {
   let [plainBytes, bytes] = [0, 0];
@@ -56,15 +58,13 @@ export function compressBlocks(
 }
 
 /** Runs a `finish_blocks` job. After a crash in it, the replaced file exists, or the compressed one is complete, or both. */
-export function finishBlocks(
-  files: Files,
-  job: Extract<CompressJob, { kind: "finish_blocks" }>,
-): void {
+export function finishBlocks(files: Files, job: FinishJob): void {
   const { name, replaces } = job;
   const table = encodeTable(job, job.rows);
   for (const position of [0, job.position])
     if (Buffer.compare(store(files, name, position, table), table) !== 0) throw notStored(name);
   if (replaces === undefined) return;
+  verifyBlocks(files, job, table.length);
   // A file that was removed since the last step must not come back.
   if (files.size(replaces) === undefined)
     throw new FileError("not_found", `Cannot compress ${replaces}: it was removed`);
@@ -72,6 +72,17 @@ export function finishBlocks(
   files.syncDirectory();
   files.remove(replaces);
   files.syncDirectory();
+}
+
+/** The first blocks may have been written minutes ago, and the plain file is about to go. @param position Where they begin. */
+function verifyBlocks(files: Files, { name, rows }: FinishJob, position: number): void {
+  const memory = new Uint8Array(rows.reduce((most, { bytes }) => Math.max(most, bytes), 0));
+  let at = position;
+  for (const { bytes, checksum } of rows) {
+    const frame = memory.subarray(0, bytes);
+    if (files.read(name, at, frame) < bytes || crc32(frame) !== checksum) throw notStored(name);
+    at += bytes;
+  }
 }
 
 /** Writes and syncs a part of a file, and returns what a read finds there. */

@@ -151,10 +151,6 @@ export class PlainFiles implements Files {
     this.#files.dropQuarantined(folder);
   }
 
-  map(name: string): Uint8Array | undefined {
-    return this.#files.map(name);
-  }
-
   create(name: string): void {
     if (this.#hasCompressed(name))
       throw new FileError("exists", `Cannot create ${name}: it exists in compressed form`);

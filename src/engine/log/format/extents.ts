@@ -2,11 +2,12 @@
 // end of their file. The manifest tells where they begin; for a file that it does not list, the next segment's first write does.
 
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
-import { type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import type { Files, ReadableFiles } from "../disk.ts";
 import { firstFrameOf, headerOf, saltOf, visitWhole } from "./damaged-segment.ts";
 import { fileName, parseFileName } from "./files.ts";
+import { readIndex } from "./index-file.ts";
 import { EMPTY_MANIFEST, type SealedSegment } from "./manifest.ts";
-import { IndexFile, partitionKey } from "./offset-index.ts";
+import { partitionKey } from "./offset-index.ts";
 import { CHAIN_START, ENTRY_HEADER_BYTES, sealedBytes } from "./segment.ts";
 import { type EntryVisitor, isZeroFrom } from "./segment-scan.ts";
 
@@ -61,15 +62,9 @@ function indexedUpTo(
   { name, sequence }: SegmentFile,
   lastIndex: number,
 ): number {
-  const [header, indexName] = [headerOf(files, name), fileName(sequence, "index")];
-  const stored = new Uint8Array(files.size(indexName) ?? 0);
-  if (header === undefined || stored.length === 0) return lastIndex;
-  try {
-    files.read(indexName, 0, stored);
-  } catch (error) {
-    if (!isUnreadable(error)) throw error;
-  }
-  const index = IndexFile.open(stored, sequence, header.clusterId);
+  const header = headerOf(files, name);
+  if (header === undefined) return lastIndex;
+  const index = readIndex(files, sequence, header.clusterId);
   if (index === undefined) return lastIndex;
   const cursor = new CommandCursor();
   let indexed = lastIndex;

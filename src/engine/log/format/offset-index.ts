@@ -12,20 +12,22 @@
 // stored sizes, if the file has whole batches: the same bytes as they are stored, u64 for each directory entry and each point
 
 import { InvariantError } from "../../../base/lib/assert.ts";
-import { getU64, putU64, viewOf } from "../../../base/lib/bytes.ts";
+import { putU64, viewOf } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { LOG_TUNING } from "../tuning.ts";
 import { type Chunk, ChunkCursor } from "./chunks.ts";
 import { FORMAT_VERSION } from "./files.ts";
+import type { PackedRows } from "./packed-rows.ts";
 import type { EntryHeader } from "./segment.ts";
 
-const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of an index file's magic number "AYDEINDX".
-const MAGIC_HIGH = 0x58_44_4e_49; // "INDX": the second half of an index file's magic number "AYDEINDX".
-const HEADER_BYTES = 48;
-const DIRECTORY_BYTES = 64;
-const POINT_BYTES = 32;
+/** The two halves of an index file's magic number "AYDEINDX", and the sizes of its parts. */
+export const MAGIC_LOW = 0x45_44_59_41;
+export const MAGIC_HIGH = 0x58_44_4e_49;
+export const HEADER_BYTES = 48;
+export const DIRECTORY_BYTES = 64;
+export const POINT_BYTES = 32;
 
 /** Combines a topic id and a partition number into one number, the partition key. */
 export const partitionKey = (topicId: number, partition: number): number =>
@@ -82,6 +84,20 @@ export interface SegmentIndex {
   findTime(key: number, timestampMs: number): IndexPoint | undefined;
   /** The last sparse index entry of a partition that has at most `bytes` of the partition's plain bytes before it, or else its first entry. */
   findBytes(key: number, bytes: number): IndexPoint | undefined;
+}
+
+/** What a node keeps in memory of a verified index file. Plain data, which a job can return. */
+export interface IndexSummary {
+  readonly sequence: number;
+  /** The checksum with which the file ends. */
+  readonly checksum: number;
+  readonly directory: PackedRows;
+  /** The part of the file that is read in pages. */
+  readonly pagesStart: number;
+  readonly pagesEnd: number;
+  readonly pageChecksums: Uint32Array;
+  /** Where the stored sizes of the points begin in that part; 0 if the file has none. */
+  readonly sizesAt: number;
 }
 
 /** The in-memory offset index of a segment, built while the segment is written or scanned. */
@@ -267,163 +283,4 @@ function lastPoint(
     else high = middle;
   }
   return points[Math.max(0, low - 1)];
-}
-
-/** The offset index of a sealed segment, read in place: `bytes` is usually a memory-mapped file. */
-export class IndexFile implements SegmentIndex {
-  readonly #view: DataView;
-  readonly #entries: number;
-  readonly #pointsStart: number;
-  /** 0 if the file has no stored sizes. */
-  readonly #sizesStart: number;
-
-  private constructor(view: DataView, entries: number) {
-    this.#view = view;
-    this.#entries = entries;
-    this.#pointsStart = HEADER_BYTES + entries * DIRECTORY_BYTES;
-    const pointsEnd = this.#pointsStart + view.getUint32(24, true) * POINT_BYTES;
-    this.#sizesStart = view.getUint32(28, true) === 0 ? 0 : pointsEnd;
-  }
-
-  /** Opens and verifies an index file; undefined if it is damaged or belongs to another segment. */
-  static open(bytes: Uint8Array, sequence: number, clusterId: string): IndexFile | undefined {
-    const view = viewOf(bytes);
-    if (
-      bytes.length < HEADER_BYTES + 4 ||
-      view.getUint32(0, true) !== MAGIC_LOW ||
-      view.getUint32(4, true) !== MAGIC_HIGH
-    ) {
-      return undefined;
-    }
-    const entries = view.getUint32(12, true);
-    const [points, sizes] = [view.getUint32(24, true), view.getUint32(28, true)];
-    const end = HEADER_BYTES + entries * DIRECTORY_BYTES + points * POINT_BYTES + 8 * sizes;
-    const isWhole =
-      view.getUint32(8, true) === FORMAT_VERSION &&
-      (sizes === 0 || sizes === entries + points) &&
-      bytes.length === end + 4 &&
-      view.getUint32(end, true) === crc32(bytes.subarray(0, end)) &&
-      getU64(view, 16) === sequence &&
-      bytes.subarray(32, 48).toHex() === clusterId;
-    return isWhole ? new IndexFile(view, entries) : undefined;
-  }
-
-  *ranges(): Iterable<PartitionRange> {
-    for (let i = 0; i < this.#entries; i++) yield this.#rangeAt(HEADER_BYTES + i * DIRECTORY_BYTES);
-  }
-
-  range(key: number): PartitionRange | undefined {
-    const at = this.#directoryAt(key);
-    return at < 0 ? undefined : this.#rangeAt(at);
-  }
-
-  find(key: number, offset: number): IndexPoint | undefined {
-    return this.#lastPoint(key, 0, offset);
-  }
-
-  findAfter(key: number, offset: number): IndexPoint | undefined {
-    const directory = this.#directoryAt(key);
-    if (directory < 0) return undefined;
-    const first = this.#view.getUint32(directory + 48, true);
-    const end = first + this.#view.getUint32(directory + 52, true);
-    const at = this.#behind(first, end, 0, offset);
-    return at < end ? this.#pointAt(at) : undefined;
-  }
-
-  findTime(key: number, timestampMs: number): IndexPoint | undefined {
-    return this.#lastPoint(key, 16, timestampMs);
-  }
-
-  findBytes(key: number, bytes: number): IndexPoint | undefined {
-    return this.#lastPoint(key, 24, bytes);
-  }
-
-  #rangeAt(at: number): PartitionRange {
-    const view = this.#view;
-    return {
-      key: partitionKey(view.getUint32(at, true), view.getUint16(at + 4, true)),
-      firstOffset: getU64(view, at + 8),
-      nextOffset: getU64(view, at + 16),
-      bytes: getU64(view, at + 24),
-      stored: this.#stored((at - HEADER_BYTES) / DIRECTORY_BYTES, at + 24),
-      chunks: view.getUint32(at + 56, true),
-      firstTimestampMs: getU64(view, at + 32),
-      lastTimestampMs: getU64(view, at + 40),
-    };
-  }
-
-  #directoryAt(key: number): number {
-    let low = 0;
-    let high = this.#entries;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const at = HEADER_BYTES + middle * DIRECTORY_BYTES;
-      if (partitionKey(this.#view.getUint32(at, true), this.#view.getUint16(at + 4, true)) < key)
-        low = middle + 1;
-      else high = middle;
-    }
-    const at = HEADER_BYTES + low * DIRECTORY_BYTES;
-    return low < this.#entries &&
-      partitionKey(this.#view.getUint32(at, true), this.#view.getUint16(at + 4, true)) === key
-      ? at
-      : -1;
-  }
-
-  /** A partition's last entry in the sparse index whose 64-bit field `field` is at most `wanted`, or else its first entry. */
-  #lastPoint(key: number, field: number, wanted: number): IndexPoint | undefined {
-    const directory = this.#directoryAt(key);
-    if (directory < 0) return undefined;
-    const first = this.#view.getUint32(directory + 48, true);
-    const end = first + this.#view.getUint32(directory + 52, true);
-    return this.#pointAt(Math.max(first, this.#behind(first, end, field, wanted) - 1));
-  }
-
-  /** Binary search in the sparse index: the first entry in `[first, end)` whose 64-bit field `field` is above `wanted`, or else `end`. */
-  #behind(first: number, end: number, field: number, wanted: number): number {
-    let low = first;
-    let high = end;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (getU64(this.#view, this.#pointsStart + middle * POINT_BYTES + field) <= wanted)
-        low = middle + 1;
-      else high = middle;
-    }
-    return low;
-  }
-
-  #pointAt(point: number): IndexPoint {
-    const view = this.#view;
-    const at = this.#pointsStart + point * POINT_BYTES;
-    return {
-      baseOffset: getU64(view, at),
-      position: getU64(view, at + 8),
-      timestampMs: getU64(view, at + 16),
-      bytesBefore: getU64(view, at + 24),
-      storedBefore: this.#stored(this.#entries + point, at + 24),
-    };
-  }
-
-  /** The stored size with a number, or the plain one at a position if there are none. */
-  #stored(number: number, plainAt: number): DiskBytes {
-    const at = this.#sizesStart === 0 ? plainAt : this.#sizesStart + 8 * number;
-    return new DiskBytes(getU64(this.#view, at));
-  }
-}
-
-/** Rewrites the index of a segment or archive that was copied into another cluster's data directory; undefined if the index is damaged. */
-export function renamedIndex(
-  index: Uint8Array,
-  oldSequence: number,
-  oldClusterId: string,
-  sequence: number,
-  clusterId: string,
-): Uint8Array | undefined {
-  if (IndexFile.open(index, oldSequence, oldClusterId) === undefined) return undefined;
-  const bytes = index.slice();
-  const view = viewOf(bytes);
-  putU64(view, 16, sequence);
-  bytes.set(Uint8Array.fromHex(clusterId), 32);
-  const end = bytes.length - 4;
-  view.setUint32(end, crc32(bytes.subarray(0, end)), true);
-  return bytes;
 }

@@ -1,20 +1,22 @@
 // Repairs a damaged archive, or a damaged segment whose entries no peer has any more: writes a new archive with the records
-// that a peer still has. The damaged file is no longer used once the manifest lists the new one.
+// that a peer still has. The damaged file is no longer used once the manifest lists the new one. A gap is repaired in the same
+// way: its records join those of a neighbouring file.
 
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { batchBytesAt } from "../../../base/model/batches/whole.ts";
 import { clipSlice, recordsIn } from "../../../base/model/holes.ts";
-import { FileError } from "../disk.ts";
+import type { FileError } from "../disk.ts";
 import { encodeArchiveHeader, encodeLead, endOfKept, slicesOfKept } from "../format/archive.ts";
 import { layOut } from "../format/archive-layout.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
-import { IndexFile } from "../format/offset-index.ts";
+import type { IndexSummary } from "../format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
+import type { Gap } from "../gaps.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
 import type { StoredSlice } from "../read/walk.ts";
-import type { FileSetHost } from "./incoming-files.ts";
+import type { RepairHost } from "./incoming-files.ts";
 
 /** Completion callback for one step of an archive repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
@@ -24,6 +26,8 @@ export interface WantedRecords {
   readonly key: number;
   offset: number;
   readonly endOffset: number;
+  /** Set if they are not of the replaced file, but fill this gap. */
+  readonly gap?: Gap;
 }
 
 /** Replaces one damaged segment or archive by a new archive with records from a peer. The steps must run one after the other. */
@@ -33,17 +37,18 @@ export class ArchiveRepair {
   readonly sequence: number;
   /** The offset ranges that the repair has yet to fetch from a peer. The caller fetches the first range next. */
   readonly wanted: WantedRecords[] = [];
-  readonly #host: FileSetHost;
+  readonly #host: RepairHost;
   readonly #clusterId: string;
   readonly #form: ArchiveForm;
   #position = SEGMENT_DATA_START;
 
   constructor(
     damaged: LiveSegment,
-    host: FileSetHost,
+    host: RepairHost,
     clusterId: string,
     floorOf: (key: number) => number,
     form: ArchiveForm,
+    gaps: readonly Gap[] = [],
   ) {
     this.#form = form;
     this.damaged = damaged;
@@ -55,7 +60,8 @@ export class ArchiveRepair {
       const offset = Math.max(firstOffset, floorOf(key));
       if (offset < endOffset) this.wanted.push({ key, offset, endOffset });
     }
-    this.wanted.sort((left, right) => left.key - right.key);
+    for (const gap of gaps) this.wanted.push({ ...gap, gap });
+    this.wanted.sort((left, right) => left.key - right.key || left.offset - right.offset);
   }
 
   get #name(): string {
@@ -132,10 +138,7 @@ export class ArchiveRepair {
   }
 
   /** Completes the replacement archive: writes its header, syncs it, verifies all of it and writes its index. */
-  verify(
-    map: (name: string) => Uint8Array | undefined,
-    done: (archive: LiveSegment | FileError) => void,
-  ): void {
+  verify(done: (archive: LiveSegment | FileError) => void): void {
     const { sequence, damaged } = this;
     const clusterId = this.#clusterId;
     const validBytes = this.#position;
@@ -145,18 +148,17 @@ export class ArchiveRepair {
       { kind: "sync_file", name: this.#name },
       { kind: "derive_archive", sequence, clusterId, validBytes },
     ] as const;
-    const next = (at: number): void => {
+    const next = (at: number, summary?: IndexSummary): void => {
       const step = steps[at];
       if (step !== undefined) {
-        this.#host.run(step, (error) => (error === undefined ? next(at + 1) : done(error)));
+        this.#host.run(step, (error, result) =>
+          error ? done(error) : next(at + 1, result?.index),
+        );
         return;
       }
-      const bytes = map(fileName(sequence, "index"));
-      const index = bytes && IndexFile.open(bytes, sequence, clusterId);
+      const index = this.#host.indexes.open(summary as IndexSummary);
       const { firstIndex, chain } = damaged;
-      if (index === undefined)
-        done(new FileError("damaged", `Cannot read the index of ${this.#name}`));
-      else done(openArchive({ sequence, firstIndex, lastIndex: chain.index, validBytes }, index));
+      done(openArchive({ sequence, firstIndex, lastIndex: chain.index, validBytes }, index));
     };
     next(0);
   }

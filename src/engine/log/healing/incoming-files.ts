@@ -12,6 +12,7 @@ import { MANIFEST_FILE } from "../format/metadata.ts";
 import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 import { beforeIn, type OfferedFile, type OfferedFiles, sentFilesOf } from "../offered-files.ts";
+import type { IndexPages } from "../read/index-pages.ts";
 import { withoutGap } from "../recovery/files.ts";
 import { raiseFormat } from "../recovery/identity.ts";
 import { replaceFile } from "../run-job.ts";
@@ -28,6 +29,11 @@ export interface FileSetHost {
   ): void;
   /** Notes in the manifest that the given files are incomplete, so that the next startup deletes them. */
   noteIncoming(sequences: readonly number[], then: () => void): void;
+}
+
+/** What a repair needs from the running log. */
+export interface RepairHost extends FileSetHost {
+  readonly indexes: IndexPages;
 }
 
 /** Where a snapshot comes from. */

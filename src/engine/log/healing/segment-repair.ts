@@ -12,7 +12,7 @@ import {
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
 import { freshSegment, type LiveSegment } from "../live-segment.ts";
-import type { FileSetHost } from "./incoming-files.ts";
+import type { RepairHost } from "./incoming-files.ts";
 
 /** Completion callback for one step of a segment repair. Gets the error if the step failed. */
 type Done = (error: FileError | undefined) => void;
@@ -23,11 +23,11 @@ export class SegmentRepair {
   readonly damaged: LiveSegment;
   /** The new segment that replaces the damaged one. */
   readonly fresh: LiveSegment;
-  readonly #host: FileSetHost;
+  readonly #host: RepairHost;
   readonly #clusterId: string;
   readonly #header: Uint8Array;
 
-  constructor(damaged: LiveSegment, host: FileSetHost, clusterId: string, salt: number) {
+  constructor(damaged: LiveSegment, host: RepairHost, clusterId: string, salt: number) {
     this.damaged = damaged;
     damaged.isRepairing = true;
     this.#host = host;
@@ -109,7 +109,10 @@ export class SegmentRepair {
         chain: previous,
         lastIndex: chain.index,
       } as const;
-      this.#host.run(job, done);
+      this.#host.run(job, (failure, result) => {
+        if (result?.index !== undefined) this.fresh.index = this.#host.indexes.open(result.index);
+        done(failure);
+      });
     });
   }
 }

@@ -11,6 +11,7 @@ import { ChunkCursor } from "../format/chunks.ts";
 import { withoutAdvice } from "../format/damage.ts";
 import { extentOf, segmentFiles } from "../format/extents.ts";
 import { fileName, parseFileName } from "../format/files.ts";
+import { readIndex, readSummary } from "../format/index-file.ts";
 import {
   EMPTY_MANIFEST,
   endOf,
@@ -19,7 +20,7 @@ import {
   manifestOf,
 } from "../format/manifest.ts";
 import { MANIFEST_FILE, META_FILE, type Meta } from "../format/metadata.ts";
-import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
+import type { SegmentIndex } from "../format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
@@ -40,7 +41,7 @@ import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { refuseMixed } from "../recovery/own-folder.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
 import { withFiller } from "../repair/salvage.ts";
-import { verifyBase } from "../state/state-file.ts";
+import { isUsableDelta, verifyBase } from "../state/state-file.ts";
 import { type TopicReport, TopicTally } from "./topics.ts";
 import { startProblems } from "./trial-start.ts";
 
@@ -86,6 +87,10 @@ export interface DirectoryReport {
   /** The segments and archives that are compressed, with their sizes before and after that. */
   readonly compressed: readonly CompressedReport[];
   readonly topics: readonly TopicReport[];
+  /** The gaps: records that are not deleted, and that no file has. Empty beside other problems, which hide them. */
+  readonly missing: readonly RecordRange[];
+  /** The indexes and deltas that cannot be used. That is no problem: the node rebuilds them. */
+  readonly unusable: readonly string[];
   /** The records that are in the bucket. */
   readonly packed: readonly RecordRange[];
   /** The log's last entry. Of two logs, the one with the later term is newer, and then the longer one (Raft §5.4.1). */
@@ -119,14 +124,14 @@ export function inspectLog(directory: Files): DirectoryReport {
     ? []
     : [...absent, ...missingFiles(withFiller(files), manifest, meta?.clusterId)])
     problems.push(`${name} is missing, although the manifest lists it`);
-  if (manifest !== undefined) problems.push(...damagedTables(files, manifest));
+  if (manifest !== undefined) problems.push(...damagedBase(files, manifest));
   if (manifest?.damage) problems.push(`the manifest notes damage: ${manifest.damage}`);
 
   const topics = new TopicTally();
   if (manifest !== undefined) topics.readState(files, manifest);
   const floorOf = topics.floors();
   const { segments, chain, syncedIndex } = segmentsOf(files, manifest, topics, problems);
-  const archives = archivesOf(files, manifest, meta?.clusterId ?? "");
+  const archives = archivesOf(files, manifest, meta?.clusterId ?? "", topics);
   for (const { name, fault } of archives)
     if (fault !== undefined) problems.push(`${name}: ${fault}`);
   const compressed = compressedOf(files, [...segments, ...archives], problems);
@@ -139,6 +144,8 @@ export function inspectLog(directory: Files): DirectoryReport {
     problems.push(`the log ends at index ${lastIndex}, but index ${durableIndex} was durable`);
   // A start stops at its first problem, and would only repeat one of those above.
   if (problems.length === 0) problems.push(...startProblems(files));
+  const missing = problems.length === 0 ? topics.gaps(lastIndex, manifest ?? {}) : [];
+  if (missing.length > 0) problems.push(gapProblem(missing));
   return {
     nodeId: meta?.nodeId,
     clusterId: meta?.clusterId,
@@ -147,6 +154,8 @@ export function inspectLog(directory: Files): DirectoryReport {
     archives,
     compressed,
     topics: topics.report(),
+    missing,
+    unusable: unusableOf(files, manifest ?? EMPTY_MANIFEST, meta?.clusterId ?? ""),
     packed: topics.packed.ranges(),
     lastTerm,
     lastIndex,
@@ -285,27 +294,44 @@ function segmentsOf(
   return { segments, chain, syncedIndex };
 }
 
-/** Describes the damage to the full and incremental state snapshots, from which the node loads its state at startup. */
-function damagedTables(files: Files, { segments, base }: Manifest): readonly string[] {
-  const names = segments
-    .filter(({ isDerived, lastIndex }) => isDerived && lastIndex > (base?.lastIndex ?? 0))
-    .map(({ sequence }) => fileName(sequence, "delta"));
-  if (base !== null) names.unshift(fileName(base.sequence, "base"));
-  return names.flatMap((name) => {
-    try {
-      verifyBase(files, name);
-      return [];
-    } catch (error) {
-      if (!(error instanceof FileError)) throw error;
-      return [error.message];
-    }
-  });
+function gapProblem(missing: readonly RecordRange[]): string {
+  const count = missing.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
+  return `no file has ${count} of the log's records. Restore a backup, or accept the loss with ayder repair --accept-loss`;
+}
+
+function damagedBase(files: Files, { base }: Manifest): readonly string[] {
+  try {
+    if (base !== null) verifyBase(files, fileName(base.sequence, "base"));
+    return [];
+  } catch (error) {
+    if (!(error instanceof FileError)) throw error;
+    return [error.message];
+  }
+}
+
+function unusableOf(
+  files: Files,
+  { segments, archives, base }: Manifest,
+  clusterId: string,
+): readonly string[] {
+  const derived = segments.filter(({ isDerived }) => isDerived);
+  const indexes = [...derived, ...archives].filter(
+    ({ sequence }) => readSummary(files, sequence, clusterId) === undefined,
+  );
+  const deltas = derived.filter(
+    (one) => one.lastIndex > (base?.lastIndex ?? 0) && !isUsableDelta(files, { ...one, clusterId }),
+  );
+  return [
+    ...indexes.map(({ sequence }) => fileName(sequence, "index")),
+    ...deltas.map(({ sequence }) => fileName(sequence, "delta")),
+  ].sort();
 }
 
 function archivesOf(
   files: Files,
   manifest: Manifest | undefined,
   clusterId: string,
+  topics: TopicTally,
 ): readonly ArchiveReport[] {
   return (manifest?.archives ?? []).map(({ sequence, firstIndex, lastIndex, validBytes }) => {
     let chunks = 0;
@@ -313,12 +339,17 @@ function archivesOf(
     let fault: string | undefined;
     try {
       const chunk = new ChunkCursor();
-      scanArchive(files, { sequence, validBytes, clusterId }, (bytes, view, at, header) => {
-        for (chunk.open(bytes, view, at, header); chunk.next(); ) chunks += 1;
-        const read = recordsOfEntry(bytes, view, at, header);
-        if (read instanceof DamagedRecords) fault ??= read.message;
-        else records += read;
-      });
+      scanArchive(
+        files,
+        { sequence, validBytes, clusterId },
+        (bytes, view, at, header, position) => {
+          topics.visitArchive(bytes, view, at, header, position);
+          for (chunk.open(bytes, view, at, header); chunk.next(); ) chunks += 1;
+          const read = recordsOfEntry(bytes, view, at, header);
+          if (read instanceof DamagedRecords) fault ??= read.message;
+          else records += read;
+        },
+      );
     } catch (error) {
       if (!(error instanceof FileError)) throw error;
       fault = error.message;
@@ -358,8 +389,7 @@ function sharesOf(
   let total = 0;
   const derived = (manifest?.segments ?? []).filter(({ isDerived }) => isDerived);
   for (const { sequence, validBytes } of [...derived, ...(manifest?.archives ?? [])]) {
-    const bytes = files.map(fileName(sequence, "index"));
-    const index = bytes && IndexFile.open(bytes, sequence, clusterId);
+    const index = readIndex(files, sequence, clusterId);
     const share = index && floorOf && shareIn(index, sequence, validBytes, floorOf);
     live += Math.min(validBytes, share?.keptBytes ?? validBytes);
     total += validBytes;

@@ -14,12 +14,13 @@ import {
   decodeRange,
   type TransactionRange,
 } from "../../../base/model/transaction-commands.ts";
-import { FileError, type Files } from "../disk.ts";
+import { FileError, type ReadableFiles } from "../disk.ts";
+import { ChunkCursor } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { ENTRY_HEADER_BYTES } from "../format/segment.ts";
 import type { EntryVisitor } from "../format/segment-scan.ts";
-import { PackedTally } from "../repair/packed-tally.ts";
+import { PackedTally, type RecordRange } from "../repair/packed-tally.ts";
 import { StateFileReader } from "../state/state-file.ts";
 
 /** One topic as `ayder inspect` reports it, with totals over its partitions. */
@@ -44,11 +45,14 @@ export class TopicTally {
   readonly #floors = new Map<number, number>();
   /** The ranges that repairs have aborted, by partition. They may overlap. */
   readonly #holes = new Map<number, TransactionRange[]>();
+  /** The offsets that chunks cover, as pairs of a first offset and the one after the last. */
+  readonly #covered = new Map<number, [number, number][]>();
   readonly #cursor = new CommandCursor();
+  readonly #chunk = new ChunkCursor();
   #isWhole = true;
 
   /** Collects the topics in the full and incremental state snapshots. Unreadable files are skipped. */
-  readState(files: Files, manifest: Manifest): void {
+  readState(files: ReadableFiles, manifest: Pick<Manifest, "base" | "segments">): void {
     const baseIndex = manifest.base?.lastIndex ?? 0;
     const deltas = manifest.segments.filter(
       ({ isDerived, lastIndex }) => isDerived && lastIndex > baseIndex,
@@ -58,7 +62,7 @@ export class TopicTally {
     for (const name of names) {
       try {
         const reader = new StateFileReader(files, name);
-        while (reader.next()) this.#take(reader.item);
+        while (reader.next()) this.take(reader.item);
       } catch (error) {
         if (!(error instanceof FileError)) throw error;
         this.#isWhole = false;
@@ -70,13 +74,59 @@ export class TopicTally {
   readonly visit: EntryVisitor = (bytes, view, at, header) => {
     const start = at + ENTRY_HEADER_BYTES + header.dataBytes;
     const cursor = this.#cursor.reset(bytes, view, start, start + header.commandBytes);
-    while (cursor.next()) this.#take(cursor);
+    while (cursor.next()) this.take(cursor);
   };
 
-  #take(item: CommandCursor): void {
+  /** Notes the chunks of an entry of an archive, which has no other commands. */
+  readonly visitArchive: EntryVisitor = (bytes, view, at, header) => {
+    for (const chunk = this.#chunk.open(bytes, view, at, header); chunk.next(); )
+      this.cover(chunk.key, chunk.baseOffset, chunk.baseOffset + chunk.count);
+  };
+
+  /** Notes that a file has the offsets `[from, to)` of a partition. */
+  cover(key: number, from: number, to: number): void {
+    const runs = this.#covered.getOrInsertComputed(key, () => []);
+    const last = runs.at(-1);
+    if (last?.[1] === from) last[1] = to;
+    else runs.push([from, to]);
+  }
+
+  /**
+   * The gaps of the log, once all its commands and chunks were taken. None if its files are ahead of its entries, as they are
+   * after a re-sync: they may then lack records that later entries delete.
+   */
+  gaps(
+    lastIndex: number,
+    { reclaimedAt = 0 }: Pick<Manifest, "reclaimedAt">,
+  ): readonly RecordRange[] {
+    const gaps: RecordRange[] = [];
+    for (const [key, end] of reclaimedAt > lastIndex ? [] : this.#ends) {
+      const [topicId, partition] = [
+        Math.floor(key / PARTITIONS_PER_TOPIC_MAX),
+        key % PARTITIONS_PER_TOPIC_MAX,
+      ];
+      const { name: topic, mode } = this.#topics.get(topicId) ?? {};
+      if (mode !== "sealed" || this.#deleted.has(topicId)) continue;
+      const runs = (this.#covered.get(key) ?? []).sort(([left], [right]) => left - right);
+      let offset = Math.max(this.#floors.get(key) ?? 0, this.packed.endOf(key));
+      for (const [from, to] of [...runs, [end, end] as const]) {
+        const endOffset = Math.min(from, end);
+        if (offset < endOffset) gaps.push({ topicId, topic, partition, offset, endOffset });
+        offset = Math.max(offset, to);
+      }
+    }
+    return gaps.sort(
+      (left, right) => left.topicId - right.topicId || left.partition - right.partition,
+    );
+  }
+
+  /** Takes a command, or an item of a state file. */
+  take(item: CommandCursor): void {
     if (item.kind === COMMAND.chunk) {
       const key = item.topicId * PARTITIONS_PER_TOPIC_MAX + item.partition;
-      raise(this.#ends, key, item.chunkBaseOffset + item.chunkCount);
+      const end = item.chunkBaseOffset + item.chunkCount;
+      raise(this.#ends, key, end);
+      this.cover(key, item.chunkBaseOffset, end);
       return;
     }
     this.packed.take(item);

@@ -9,7 +9,7 @@ import { readMeta, readPromises, refuseOrphans } from "../recovery/identity.ts";
 import { checkRecovery } from "../recovery/recovery.ts";
 
 /** What the checks need of a directory. */
-export type CheckedFiles = Pick<Files, "list" | "size" | "read" | "map" | "freeBytes">;
+export type CheckedFiles = Pick<Files, "list" | "size" | "read" | "freeBytes">;
 
 const ignore = (): void => undefined;
 
@@ -53,7 +53,6 @@ function unchanging(files: CheckedFiles): Files {
     list: () => files.list().filter((name) => !removed.has(name)),
     size: (name) => files.size(name),
     read: (name, position, into) => files.read(name, position, into),
-    map: (name) => files.map(name),
     freeBytes: () => files.freeBytes(),
     remove,
     quarantine: remove,

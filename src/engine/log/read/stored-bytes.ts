@@ -34,7 +34,9 @@ export async function bytesBetween(
       // records to get their size.
       const first = held.firstOffset < from ? segment.index.findAfter(key, from) : undefined;
       // Look both ends up before reading: a segment that is sealed meanwhile gets an index with other points.
-      const last = nextOffset > to ? segment.index.find(key, to) : undefined;
+      const found = nextOffset > to ? segment.index.find(key, to) : undefined;
+      // An index whose file has just been lost answers with an earlier point.
+      const last = found && first && found.baseOffset < first.baseOffset ? first : found;
       const readTo = Math.min(first?.baseOffset ?? nextOffset, to);
       const isFromStart = held.firstOffset >= from;
       let begin = isFromStart ? 0 : (first?.bytesBefore ?? heldBytes);

@@ -74,6 +74,9 @@ function firstSegmentOffset(
     if ((held[middle]?.index.range(key)?.lastTimestampMs ?? 0) < timeMs) low = middle + 1;
     else high = middle;
   }
-  const firstOffset = held[low]?.index.range(key)?.firstOffset ?? endOffset;
+  const { firstOffset: inside = 0, firstTimestampMs = timeMs } = held[low]?.index.range(key) ?? {};
+  // These differ only at a gap, which may have had records of that time. A reader must meet it.
+  const firstOffset =
+    firstTimestampMs < timeMs ? inside : (held[low - 1]?.index.range(key)?.nextOffset ?? 0);
   return Math.min(Math.max(firstOffset, startOffset), endOffset);
 }

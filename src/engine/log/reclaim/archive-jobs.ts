@@ -1,25 +1,15 @@
-// Background jobs on the sources of an archive and on the archive: list the chunks of a file for compaction by key, encode what
-// that leaves of them, and write the archive's index. Sources do not change, and nothing refers to an archive before it is complete.
+// Reads the sources of an archive on the thread of the jobs: lists their chunks, and reads and verifies their records.
 
-import { assert } from "../../../base/lib/assert.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { openedBytes } from "../../../base/model/batches/open.ts";
-import { Sieve } from "../compaction/sieve.ts";
-import { damaged, type Files, type ReadableFiles } from "../disk.ts";
-import { indexArchive, SourceWalk, scanArchive } from "../format/archive.ts";
-import { layOut } from "../format/archive-layout.ts";
+import { damaged, type ReadableFiles } from "../disk.ts";
+import { SourceWalk, scanArchive } from "../format/archive.ts";
 import { type Chunk, ChunkCursor } from "../format/chunks.ts";
 import { fileName } from "../format/files.ts";
 import { type EntryHeader, SEGMENT_DATA_START } from "../format/segment.ts";
 import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
-import type {
-  ArchivePlan,
-  ArchiveSource,
-  Content,
-  DeriveArchiveJob,
-  PlanArchiveJob,
-} from "../jobs.ts";
+import type { ArchiveSource, ChunkSelection } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { visitStretches } from "./stretches.ts";
 
@@ -34,9 +24,9 @@ export const sourceOf = (segment: LiveSegment, clusterId: string): ArchiveSource
   lastIndex: segment.chain.index,
 });
 
-/** Number of values that describe one record batch in a compaction plan (`ArchivePlan`). */
+/** Number of values that describe one record batch in a compaction plan. */
 export const CHUNK_FIELDS = 12;
-/** Order of a record batch's values in a compaction plan (`ArchivePlan`). `position` is where its records are in the source file. */
+/** Order of a record batch's values in a compaction plan. `position` is where its records are in the source file. */
 export const CHUNK = {
   key: 0,
   baseOffset: 1,
@@ -111,21 +101,6 @@ export function* keptChunksOf(chunks: Float64Array): Generator<KeptChunk> {
 export const sourceBytes = (chunks: Float64Array, at: number): number =>
   chunks[at + CHUNK.batchBytes] || (chunks[at + CHUNK.bytes] ?? 0);
 
-/** About the bytes that the chunks of a plan will take in the new archive. @param chunkBytes What each takes besides its data. */
-export function planBytes(chunks: Float64Array, chunkBytes: number): number {
-  let bytes = 0;
-  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS)
-    bytes += chunkBytes + (chunks[at + CHUNK.siftedBytes] || (chunks[at + CHUNK.bytes] ?? 0));
-  return bytes;
-}
-
-/** Whether a plan stores records of a whole batch, which shrink by another ratio than their source. */
-export function opensBatch({ chunks }: ArchivePlan): boolean {
-  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS)
-    if (chunks[at + CHUNK.batchBytes] !== 0 && chunks[at + CHUNK.siftedBytes] !== 0) return true;
-  return false;
-}
-
 /** A reader for the record batches of a file. */
 export const walkOf = (files: ReadableFiles, source: ArchiveSource): SourceWalk =>
   new SourceWalk(files, fileName(source.sequence, source.kind), WALK_BYTES);
@@ -141,7 +116,8 @@ export function readingFile<T>({ sequence, kind }: ArchiveSource, run: () => T):
   throw damaged(`Cannot read ${fileName(sequence, kind)}: ${result.message}`);
 }
 
-function dataOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
+/** Reads and verifies the data of a chunk as it is stored. */
+export function dataOf(walk: SourceWalk, chunk: PlannedChunk): Uint8Array {
   const { position, bytes, checksum } = chunk;
   if (bytes === 0) return new Uint8Array(0);
   walk.need(position, bytes);
@@ -160,8 +136,8 @@ export function floorsFrom(pairs: Float64Array): ReadonlyMap<number, number> {
   return floors;
 }
 
-/** Runs a `plan_archive` job: lists the live record batches of some partitions in one file. Throws `FileError` if it is damaged. */
-export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchivePlan {
+/** Lists the live record batches of some partitions in one file. Throws `FileError` if it is damaged. */
+export function planArchive(files: ReadableFiles, job: ChunkSelection): Float64Array {
   const floors = floorsFrom(job.floors);
   const kept = new Map<number, number[]>();
   const chunk = new ChunkCursor();
@@ -200,7 +176,7 @@ export function planArchive(files: ReadableFiles, job: PlanArchiveJob): ArchiveP
     chunks.set(list, at);
     at += list.length;
   }
-  return { chunks };
+  return chunks;
 }
 
 /** Reads a whole sealed segment or archive. Throws `FileError` if it is damaged. */
@@ -220,46 +196,4 @@ export function visitSource(
   const result = scanSegment(files, name, scan, visit);
   if (result.fault === undefined && result.chain.index === lastIndex) return;
   throw damaged(`Cannot read ${name} at ${result.position}: ${result.fault ?? "it ends early"}`);
-}
-
-/** Returns the plain bytes of a job's content, after `rest`. Throws `FileError` if a source is damaged. */
-export function readContent(
-  files: ReadableFiles,
-  content: Content,
-  rest: Uint8Array = new Uint8Array(0),
-): Uint8Array {
-  const bytes = new Uint8Array(rest.length + content.bytes);
-  bytes.set(rest);
-  const piece = bytes.subarray(rest.length);
-  if ("chunks" in content)
-    piece.set(readingFile(content.source, () => siftedEntries(files, content)));
-  else if (files.read(content.name, content.position, piece) < piece.length)
-    throw damaged(`Cannot read ${content.name} at ${content.position}: it ends early`);
-  return bytes;
-}
-
-function siftedEntries(
-  files: ReadableFiles,
-  { chunks, source, order, form }: Extract<Content, { chunks: unknown }>,
-): Uint8Array {
-  const walk = walkOf(files, source);
-  const sieve = new Sieve(order, files);
-  return layOut(form, [...keptChunksOf(chunks)], ({ planned, checksum }) => {
-    if (planned.siftedBytes === 0) return { data: dataOf(walk, planned), checksum };
-    const data = new Uint8Array(planned.siftedBytes);
-    const bytes = sieve.sift(planned, recordsOf(walk, planned), data);
-    assert(bytes === data.length, "A chunk must be sifted as it was planned");
-    return { data, checksum: crc32(data) };
-  });
-}
-
-/** Runs a `derive_archive` job: verifies a new archive file and writes its index. Throws `FileError` if the archive is damaged. */
-export function deriveArchive(files: Files, job: DeriveArchiveJob): void {
-  const index = indexArchive(files, job);
-  const indexName = fileName(job.sequence, "index");
-  files.remove(indexName);
-  files.create(indexName);
-  files.write(indexName, 0, index.encode(job.sequence, job.clusterId));
-  files.sync(indexName);
-  files.syncDirectory();
 }

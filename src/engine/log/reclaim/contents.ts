@@ -2,14 +2,10 @@
 // compaction by key has made.
 
 import { assert } from "../../../base/lib/assert.ts";
-import type { SieveOrder } from "../compaction/sieve-order.ts";
 import { SAMPLED, type Steps } from "../compression/steps.ts";
-import { laidOutBytes } from "../format/archive-layout.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
-import type { ArchivePlan, ArchiveSource, Content, DiskJob } from "../jobs.ts";
+import type { ArchiveSource, Content, DiskJob } from "../jobs.ts";
 import type { LogTuning } from "../tuning.ts";
-import { READ_COST } from "../upkeep/lane.ts";
-import { CHUNK, CHUNK_FIELDS, keptChunksOf, opensBatch, sourceBytes } from "./archive-jobs.ts";
 import { WINDOW } from "./draft.ts";
 
 /** The entries of a new archive. */
@@ -78,100 +74,24 @@ export function* liveContents(
   };
 }
 
-/** What compaction by key has left of a file. */
-export interface SiftedSource {
-  readonly source: ArchiveSource;
-  readonly plan: ArchivePlan;
-  readonly order: SieveOrder;
-  /** What a read decompresses, however small its chunk is. 0 for a file that is plain or kept in memory. */
-  readonly blockBytes: number;
-}
-
-/** The chunks of a plan. */
+/**
+ * The chunks that compaction by key has left of a file, which the thread of the jobs has in its plan.
+ * @param blockBytes What a read decompresses, however small its chunk is. 0 for a file that is plain or kept in memory.
+ */
 export function* siftedContents(
-  { source, plan, order, blockBytes }: SiftedSource,
+  blockBytes: number,
   form: ArchiveForm,
-  { compressBlockBytes, reclaimPieceBytes }: LogTuning,
+  { compressBlockBytes: sampleBytes, reclaimPieceBytes: pieceBytes }: LogTuning,
 ): Steps<Contents> {
-  const inTime = { chunks: inTimeOrder(plan.chunks), form: { ...form, isInTime: true } };
-  const chosen = form.isInTime ? inTime : { chunks: plan.chunks, form };
-  const piecesFrom = (all: typeof chosen, at: number, bytes: number) =>
-    piecesOf(all.chunks.subarray(at * CHUNK_FIELDS), bytes, blockBytes).map(
-      (chunks): Content => ({
-        chunks,
-        source,
-        order,
-        form: all.form,
-        bytes: laidOutBytes(all.form, keptChunksOf(chunks)),
-      }),
-    );
-  const samplesOf = (all: typeof chosen): Content[] =>
-    sampledChunks(all.chunks).flatMap((at) =>
-      piecesFrom(all, at, compressBlockBytes).take(1).toArray(),
-    );
-  const pieces = piecesFrom(chosen, 0, reclaimPieceBytes).toArray();
+  const laidOut = (yield { kind: "lay_out_plan", form, blockBytes, pieceBytes, sampleBytes })
+    ?.laidOut;
+  assert(laidOut !== undefined, "A lay_out_plan job must return the pieces");
+  const { pieces, samples, timeSamples, opensBatch } = laidOut;
   const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
   const sampled =
     bytes === 0
       ? undefined
-      : yield { kind: "sample_blocks", blockBytes: compressBlockBytes, samples: samplesOf(inTime) };
-  return {
-    bytes,
-    timeBytes: sampled?.share && sampled.share * bytes,
-    isDropping: true,
-    opensBatch: opensBatch(plan),
-    samples: () => samplesOf(chosen),
-    pieces,
-  };
-}
-
-/** Where samples begin. They are spread by bytes, since many small chunks may compress unlike a few large ones. */
-function sampledChunks(chunks: Float64Array): number[] {
-  const ends = new Float64Array(chunks.length / CHUNK_FIELDS);
-  let total = 0;
-  for (let i = 0; i < ends.length; i++) {
-    total += chunks[i * CHUNK_FIELDS + CHUNK.bytes] ?? 0;
-    ends[i] = total;
-  }
-  return SAMPLED.map((at) => ends.findIndex((end) => end >= at * total));
-}
-
-/** The chunks of a plan in the order of their source. */
-function inTimeOrder(chunks: Float64Array): Float64Array {
-  const positions = new Float64Array(chunks.length / CHUNK_FIELDS);
-  for (let i = 0, at = 0; at < chunks.length; i++, at += CHUNK_FIELDS) {
-    // A hole has no position of its own, and stays behind the chunk before it.
-    const follows = chunks[at + CHUNK.key] === chunks[at - CHUNK_FIELDS + CHUNK.key];
-    positions[i] = Math.max(
-      chunks[at + CHUNK.position] ?? 0,
-      follows ? (positions[i - 1] ?? 0) : 0,
-    );
-  }
-  const order = Uint32Array.from(positions.keys()).sort(
-    (left, right) => (positions[left] ?? 0) - (positions[right] ?? 0) || left - right,
-  );
-  const sorted = new Float64Array(chunks.length);
-  for (const [to, from] of order.entries())
-    sorted.set(chunks.subarray(from * CHUNK_FIELDS, (from + 1) * CHUNK_FIELDS), to * CHUNK_FIELDS);
-  return sorted;
-}
-
-/** Divides a plan into parts that each take about as long as writing `pieceBytes`. */
-function* piecesOf(
-  chunks: Float64Array,
-  pieceBytes: number,
-  blockBytes: number,
-): Generator<Float64Array, undefined> {
-  let [from, bytes] = [0, 0];
-  for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
-    // A sifted batch is read whole, however little of it remains.
-    const isSifted = chunks[at + CHUNK.siftedBytes] !== 0;
-    const read = isSifted ? sourceBytes(chunks, at) : (chunks[at + CHUNK.bytes] ?? 0);
-    const position = chunks[at + CHUNK.position] ?? 0;
-    const jump = Math.abs(position - (chunks[at - CHUNK_FIELDS + CHUNK.position] ?? 0));
-    bytes += Math.max(read + 8 * CHUNK_FIELDS, Math.min(jump, blockBytes) * READ_COST);
-    if (bytes < pieceBytes && at + CHUNK_FIELDS < chunks.length) continue;
-    yield chunks.slice(from, at + CHUNK_FIELDS);
-    [from, bytes] = [at + CHUNK_FIELDS, 0];
-  }
+      : yield { kind: "sample_blocks", blockBytes: sampleBytes, samples: timeSamples };
+  const timeBytes = sampled?.share && sampled.share * bytes;
+  return { bytes, timeBytes, isDropping: true, opensBatch, samples: () => samples, pieces };
 }

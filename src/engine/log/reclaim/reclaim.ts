@@ -6,6 +6,8 @@ import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";
 import { SPILL_FILE } from "../compaction/key-spill.ts";
 import { DiskBytes } from "../disk-bytes.ts";
+import { IndexFile } from "../format/index-file.ts";
+import { isUnbroken } from "../gaps.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
@@ -172,7 +174,7 @@ export class Reclaimer {
       space.isFull || isReleased(file, unneededIndex) ? this.#isWorthIt(file) : this.isSparse(file),
     );
     this.#count(sealed, waiting);
-    const isCovered = (file: LiveSegment): boolean => file.chain.index <= this.#baseIndex;
+    const isCovered = (file: LiveSegment): boolean => rewriter.isCovered(file);
     const aboveBase = plainBytesOf(waiting.filter((file) => !isCovered(file)));
     // Unless space is urgent, a newer state snapshot must free at least its own size.
     const isUrgent = this.#isHurried || space.isShort;
@@ -204,6 +206,8 @@ export class Reclaimer {
     // The cached size may be stale. Start offsets never decrease, so a fresh result of zero stays true.
     const dead = waiting.filter(
       (file) =>
+        // An index that is not derived again yet may be that of a placeholder, whose entries say nothing.
+        file.index instanceof IndexFile &&
         this.#shares.of(file).keptBytes === 0 &&
         shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
@@ -216,7 +220,10 @@ export class Reclaimer {
       let most = rival;
       for (const file of ready)
         if (most.isBelow(this.#gainOf(file))) [most, olds] = [this.#gainOf(file), [file]];
-    } else [olds] = this.#runsOf(ready, tuning.reclaimSourcesMax);
+    } else {
+      [olds] = this.#runsOf(ready, tuning.reclaimSourcesMax);
+      if (olds !== undefined && !isUnbroken(olds, floors.floorOf)) olds = olds.slice(0, 1);
+    }
     if (olds === undefined && !rival.isPositive) {
       const small = free.filter(
         (file) => file.kind === "archive" && file.position < segmentBytes / 4 && mayRewrite(file),
@@ -225,7 +232,8 @@ export class Reclaimer {
       olds = this.#runsOf(small, Infinity).find(
         (run) =>
           run.length >= tuning.smallArchivesMin &&
-          2 * Math.max(...run.map(({ position }) => position)) <= plainBytesOf(run),
+          2 * Math.max(...run.map(({ position }) => position)) <= plainBytesOf(run) &&
+          isUnbroken(run, floors.floorOf),
       );
     }
     return olds && this.#rewrite(olds, floors, "reclaim");
@@ -275,7 +283,7 @@ export class Reclaimer {
 
   /** Runs a pass of compaction by key until it pauses. If a step fails, the pass is given up. */
   *#turnOf(pass: KeySteps): Task {
-    const { rewriter, tuning } = this.#options;
+    const { jobs, rewriter, tuning } = this.#options;
     // A pause lasts until the next step of the reclaimer. With many small files, it would take longer than the work.
     const endMs = this.#nowMs + tuning.keyLookMs;
     let olds: readonly LiveSegment[] = [];
@@ -306,14 +314,15 @@ export class Reclaimer {
       this.#endPass(true);
     }
     rewriter.keep([]);
+    if (olds.length > 0) jobs.run({ kind: "drop_plan" }, () => undefined);
   }
 
   /** Skips a file if the disk has no space for its rewrite, because the rewrites of later files may free some. */
-  *#sift({ file, plan, order, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
+  *#sift({ file, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
     const { keys, rewriter } = this.#options;
     if (!rewriter.wouldFree(file)) return;
     try {
-      const archive = yield* rewriter.keepSifted(file, plan, order);
+      const archive = yield* rewriter.keepSifted(file);
       keys.version += 1;
       keys.probe.records += removed;
       keys.probe.bytes += Math.max(0, file.position - (archive?.position ?? 0));

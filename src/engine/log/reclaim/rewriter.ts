@@ -1,7 +1,7 @@
 // Writes every file that replaces others. Reclaiming, sorting, purges and compaction by key choose the records. The rewriter
 // writes them to an archive, compressed if that saves space. Then it updates the manifest, and removes the old files.
 
-import type { SieveOrder } from "../compaction/sieve-order.ts";
+import { assert } from "../../../base/lib/assert.ts";
 import {
   COMPRESS_FILE,
   compressFile,
@@ -17,11 +17,11 @@ import type { ArchiveForm } from "../format/chunks.ts";
 import { compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
 import { COMPRESSED_FORMAT, fileName, SORTED_FORMAT } from "../format/files.ts";
+import { IndexFile } from "../format/index-file.ts";
 import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
-import { IndexFile } from "../format/offset-index.ts";
 import { CHAIN_START, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
-import type { ArchivePlan, BlockLayout } from "../jobs.ts";
+import type { BlockLayout } from "../jobs.ts";
 import {
   archiveOf,
   diskBytesOf,
@@ -30,6 +30,7 @@ import {
   nameOf,
   openArchive,
 } from "../live-segment.ts";
+import type { IndexPages } from "../read/index-pages.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { DiskJobs } from "../upkeep/disk-jobs.ts";
@@ -45,6 +46,7 @@ import type { Floors } from "./live-share.ts";
 export interface LogParts {
   readonly segments: SegmentSet;
   readonly files: Files;
+  readonly indexes: IndexPages;
   readonly jobs: DiskJobs;
   readonly manifest: ManifestOwner;
   readonly space: DiskSpace;
@@ -126,7 +128,13 @@ export class Rewriter {
   /** Whether a rewrite of a file may begin. */
   mayRewrite(file: LiveSegment, nowMs: number): boolean {
     const isDue = nowMs >= (this.#backoffs.get(file)?.untilMs ?? nowMs);
-    return isDue && !file.isDamaged && this.#isListed(file) && this.wouldFree(file);
+    const isSound = !file.isDamaged && file.index instanceof IndexFile;
+    return isDue && isSound && this.#isListed(file) && this.wouldFree(file);
+  }
+
+  /** Whether the base has the state changes of a file. That ends if a damaged base is given up. */
+  isCovered({ chain }: LiveSegment): boolean {
+    return chain.index <= (this.#parts.manifest.current.base?.lastIndex ?? 0);
   }
 
   /** False on a short disk for a file that a backup or a transfer has open, because removing it would free no space. */
@@ -246,19 +254,12 @@ export class Rewriter {
     }
   }
 
-  /** The same for what compaction by key has left of a file. */
-  keepSifted(
-    file: LiveSegment,
-    plan: ArchivePlan,
-    order: SieveOrder,
-  ): Task<LiveSegment | undefined> {
-    const { meta, tuning } = this.#parts;
-    const source = sourceOf(file, meta.clusterId);
+  /** The same for what compaction by key has left of a file. Its plan must be complete. */
+  keepSifted(file: LiveSegment): Task<LiveSegment | undefined> {
+    const { tuning } = this.#parts;
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
-    return this.#rewrite([file], "purge", (form) =>
-      siftedContents({ source, plan, order, blockBytes }, form, tuning),
-    );
+    return this.#rewrite([file], "purge", (form) => siftedContents(blockBytes, form, tuning));
   }
 
   /**
@@ -321,6 +322,8 @@ export class Rewriter {
       if (contents.bytes > 0)
         archive = yield* this.#archive(choice, sequence, limit ? limited(room, limit) : room);
       this.#assertUnchanged(olds);
+      if (!olds.every((old) => this.isCovered(old)))
+        throw new FileError("not_found", "The base is being rebuilt");
     } catch (error) {
       const remove = (then?: () => void): void =>
         this.#remove([{ sequence, kind: "archive" }], room, then);
@@ -345,7 +348,7 @@ export class Rewriter {
 
   *#archive(choice: Choice, sequence: number, room: Room): Task<LiveSegment> {
     const {
-      files,
+      indexes,
       manifest,
       meta: { clusterId },
       tuning,
@@ -374,11 +377,11 @@ export class Rewriter {
       yield finish;
       stored = size;
     }
-    yield { kind: "derive_archive", sequence, clusterId, validBytes, entryBytes: form.entryBytes };
+    const { entryBytes } = form;
+    const derived = yield { kind: "derive_archive", sequence, clusterId, validBytes, entryBytes };
     room.use(stored.plus(this.#indexesOf([{ sequence }])));
-    const bytes = files.map(fileName(sequence, "index"));
-    const index = bytes && IndexFile.open(bytes, sequence, clusterId);
-    if (index === undefined) throw new FileError("damaged", `Cannot read the index of ${name}`);
+    assert(derived?.index !== undefined, "A derive_archive job must return the index");
+    const index = indexes.open(derived.index);
     const [firstIndex, lastIndex] = [olds[0]?.firstIndex ?? 0, olds.at(-1)?.chain.index ?? 0];
     const archive = openArchive({ sequence, firstIndex, lastIndex, validBytes }, index);
     return { ...archive, stored, isCompressed: compressed !== undefined };

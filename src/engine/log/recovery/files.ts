@@ -6,6 +6,7 @@ import { FileError, type Files, isUnreadable } from "../disk.ts";
 import { indexArchive } from "../format/archive.ts";
 import { corrupt } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
+import { readSummary } from "../format/index-file.ts";
 import {
   type ArchiveFile,
   type BaseFile,
@@ -15,7 +16,7 @@ import {
   unbrokenTo,
 } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
-import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
+import { GrowingIndex } from "../format/offset-index.ts";
 import {
   type ChainEnd,
   encodeSegmentHeader,
@@ -24,6 +25,7 @@ import {
 } from "../format/segment.ts";
 import { type FrameSearch, readSegmentHeader } from "../format/segment-scan.ts";
 import { type LiveSegment, openArchive } from "../live-segment.ts";
+import type { IndexPages } from "../read/index-pages.ts";
 import { runJob } from "../run-job.ts";
 import { isWhole, StateFileReader } from "../state/state-file.ts";
 
@@ -89,11 +91,12 @@ export function openSealed(files: Files, segment: SealedSegment, previous: Chain
   };
 }
 
-/** Opens an archive file with its offset index during recovery. A missing or damaged index is rebuilt. */
+/** Opens an archive file with its offset index during recovery. An unusable index is built in memory, and written by the running log. */
 export function recoverArchive(
   files: Files,
   archive: ArchiveFile,
   meta: Meta,
+  indexes: IndexPages,
   report: Report,
 ): LiveSegment {
   const { sequence, validBytes } = archive;
@@ -101,10 +104,9 @@ export function recoverArchive(
   const size = files.size(name);
   if (size === undefined || size < validBytes)
     throw corrupt(`Cannot find all of ${name}: it has ${size ?? "no"} bytes of ${validBytes}`);
-  const bytes = files.map(fileName(sequence, "index"));
-  const index = bytes && IndexFile.open(bytes, sequence, meta.clusterId);
-  if (index !== undefined) return openArchive(archive, index);
-  report("index_rebuilt", { segment: sequence });
+  const summary = readSummary(files, sequence, meta.clusterId);
+  if (summary !== undefined) return openArchive(archive, indexes.open(summary));
+  report("index_rebuilt", { segment: sequence, file: fileName(sequence, "index") });
   try {
     return openArchive(archive, indexArchive(files, { ...archive, clusterId: meta.clusterId }));
   } catch (error) {

@@ -9,6 +9,7 @@ import type { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { Files } from "../disk.ts";
 import { corrupt, unusable, withDamage } from "../format/damage.ts";
 import { FILE_KINDS, fileName, parseFileName } from "../format/files.ts";
+import { readSummary } from "../format/index-file.ts";
 import {
   encodeManifest,
   knownDurable,
@@ -27,7 +28,7 @@ import {
   STATE_FILE,
   stateSlotPosition,
 } from "../format/metadata.ts";
-import { GrowingIndex, IndexFile } from "../format/offset-index.ts";
+import { GrowingIndex } from "../format/offset-index.ts";
 import {
   CHAIN_START,
   type ChainEnd,
@@ -41,12 +42,14 @@ import { checkSizes, findUnsealed, missingFiles } from "../format/unsealed.ts";
 import {
   chainBefore,
   freshSegment,
+  isPlaceholder,
   type LiveSegment,
   newSegmentHeader,
   noteEntry,
   sealedOf,
 } from "../live-segment.ts";
-import { isWhole } from "../state/state-file.ts";
+import { IndexPages } from "../read/index-pages.ts";
+import { isUsableDelta } from "../state/state-file.ts";
 import {
   foldBase,
   foldFile,
@@ -107,6 +110,7 @@ export interface RecoveredLog {
   readonly unapplied: readonly Uint8Array[];
   /** The first log index of each Raft term, as `[index, term]`, oldest first. */
   readonly terms: readonly (readonly [number, number])[];
+  readonly indexes: IndexPages;
   /** For the files that the open log rebuilds. */
   readonly report: Report;
 }
@@ -141,6 +145,7 @@ const lastOf = ({ fault, live }: Tail): LiveSegment | undefined => fault?.segmen
 class Recovery {
   readonly #files: Files;
   readonly #options: RecoveryOptions;
+  readonly #indexes: IndexPages;
   /**
    * Whether this node is the only voter, so that all its durable entries are committed. Otherwise the headers of its disk
    * writes tell which entries were committed.
@@ -175,6 +180,7 @@ class Recovery {
     files.syncDirectory();
     this.#files = files;
     this.#options = options;
+    this.#indexes = new IndexPages(files);
     const { meta, hardState, stateCounter } = options.identity;
     assert(meta.clusterId !== "", "A log must belong to a cluster");
     this.#meta = meta;
@@ -305,7 +311,8 @@ class Recovery {
         next !== undefined && next.firstIndex < firstIndex;
         next = archives[0]
       ) {
-        this.#sealed.push(recoverArchive(this.#files, next, this.#meta, this.#options.report));
+        const { report } = this.#options;
+        this.#sealed.push(recoverArchive(this.#files, next, this.#meta, this.#indexes, report));
         archives.shift();
       }
     };
@@ -333,19 +340,24 @@ class Recovery {
   #recoverSegment(segment: SealedSegment, baseIndex: number): LiveSegment {
     const files = this.#files;
     const { report, fold } = this.#options;
-    const { sequence } = segment;
+    const [{ sequence }, { clusterId }] = [segment, this.#meta];
     const before = chainBefore(segment, this.#previous);
     const live = openSealed(files, segment, before);
     const isFolded = segment.lastIndex <= baseIndex;
     const deltaName = fileName(sequence, "delta");
-    const hasDelta = segment.isDerived && (isFolded || isWhole(files, deltaName));
+    const hasDelta =
+      segment.isDerived && (isFolded || isUsableDelta(files, { ...segment, clusterId }));
     const hasTables = hasDelta && (isFolded || this.#isFolding);
     if (segment.isDerived && !isFolded) live.deltaBytes = files.size(deltaName) ?? 0;
     // This segment's file of state changes is unusable, so recovery replays log entries from here on. That file and the
     // segment's index are rebuilt in the background.
     if (!hasDelta) live.isDerived = false;
-    if (segment.isDerived && !hasTables && this.#isFolding) {
-      if (!this.#isBaseLost) report("delta_rebuilt", { segment: sequence });
+    if (segment.isDerived && !hasDelta) {
+      if (isPlaceholder(segment))
+        throw corrupt(
+          `Cannot rebuild ${deltaName}: ${fileName(sequence, "log")} stands for the loss of an earlier repair`,
+        );
+      if (!this.#isBaseLost) report("delta_rebuilt", { segment: sequence, file: deltaName });
       this.#isFolding = false;
     }
     if (hasTables && !isFolded) {
@@ -354,13 +366,11 @@ class Recovery {
       this.#chain = delta.chain;
       this.#appliedChain = this.#chain;
     }
-    const indexBytes = hasTables ? files.map(fileName(sequence, "index")) : undefined;
-    const indexFile = indexBytes && IndexFile.open(indexBytes, sequence, this.#meta.clusterId);
-    if (indexFile !== undefined) {
-      live.index = indexFile;
-      return live;
-    }
-    if (hasTables) report("index_rebuilt", { segment: sequence });
+    const summary = hasDelta ? readSummary(files, sequence, clusterId) : undefined;
+    if (summary !== undefined) live.index = this.#indexes.open(summary);
+    else if (hasDelta)
+      report("index_rebuilt", { segment: sequence, file: fileName(sequence, "index") });
+    if (summary !== undefined && hasTables) return live;
     const index = new GrowingIndex();
     const name = fileName(sequence, "log");
     const result = scanSegment(
@@ -373,7 +383,7 @@ class Recovery {
       throw corrupt(
         `Cannot read ${name} at ${result.position}: ${result.fault ?? "it ends early"}, after index ${result.chain.index} of ${segment.lastIndex}`,
       );
-    live.index = index;
+    if (summary === undefined) live.index = index;
     if (segment.lastIndex > this.#chain.index) this.#chain = result.chain;
     return live;
   }
@@ -587,6 +597,7 @@ class Recovery {
       replayedEntries: this.#replayedEntries,
       appliedChain: this.#appliedChain,
       unapplied: this.#unapplied,
+      indexes: this.#indexes,
       report: this.#options.report,
       terms: [
         ...(compacted.index === 0 ? [] : [[compacted.index, compacted.term] as const]),

@@ -42,7 +42,7 @@ export function readMetadata(files: PlainFiles): Metadata {
   const nodeId = known?.nodeId ?? membership.voters[0] ?? "";
   if (!isAlone(membership, nodeId))
     throw unusable(
-      `Cannot repair the directory: ${nodeId} is one of ${membership.voters.length} members of a cluster. Start the node: it fetches the lost data from the other members`,
+      `Cannot repair the directory: ${nodeId} is one of ${membership.voters.length} members of a cluster. Start the node: it fetches the lost data from the other members. If none has it, see ayder docs recovery`,
     );
   const meta = known ?? metaOf(files, nodeId, hardState);
   if (meta === undefined || meta.clusterId === "")

@@ -11,11 +11,11 @@ import { damaged, isUnreadable } from "../disk.ts";
 import { scanArchive } from "../format/archive.ts";
 import { type Chunk, ChunkCursor } from "../format/chunks.ts";
 import { headerOf } from "../format/damaged-segment.ts";
-import { fileName } from "../format/files.ts";
-import { IndexFile, type PartitionRange } from "../format/offset-index.ts";
-import { CHAIN_START, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
+import { readIndex } from "../format/index-file.ts";
+import type { PartitionRange } from "../format/offset-index.ts";
+import { CHAIN_START } from "../format/segment.ts";
 import { type EntryVisitor, verifySegment } from "../format/segment-scan.ts";
-import { chainBefore } from "../live-segment.ts";
+import { chainBefore, isPlaceholder } from "../live-segment.ts";
 import { isForeign } from "../recovery/own-folder.ts";
 import { cannotRepair } from "./damaged-metadata.ts";
 import { intactEntries } from "./intact-entries.ts";
@@ -117,11 +117,9 @@ export class Holes {
   }
 
   /** The offsets for which the releases up to 0.5.0 have written this segment without entries. */
-  #placeheld({ segment, sequence, validBytes }: LogFile): PartitionRange[] {
-    if (segment?.terms.length !== 0 || validBytes !== SEGMENT_DATA_START + ENTRY_HEADER_BYTES)
-      return [];
-    const bytes = this.#files.map(fileName(sequence, "index"));
-    return [...((bytes && IndexFile.open(bytes, sequence, this.#clusterId))?.ranges() ?? [])];
+  #placeheld({ segment, sequence }: LogFile): PartitionRange[] {
+    if (segment === undefined || !isPlaceholder(segment)) return [];
+    return [...(readIndex(this.#files, sequence, this.#clusterId)?.ranges() ?? [])];
   }
 
   /** Finds the holes. A file that must take one gets a problem. @param nowMs The time of the log's end. */

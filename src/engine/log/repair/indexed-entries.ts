@@ -7,9 +7,9 @@ import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import { isUnreadable, type ReadableFiles } from "../disk.ts";
 import { ChunkCursor } from "../format/chunks.ts";
 import { fileName, parseFileName } from "../format/files.ts";
+import { readIndex } from "../format/index-file.ts";
 import { manifestOf } from "../format/manifest.ts";
-import { readWhole } from "../format/metadata.ts";
-import { IndexFile, type SegmentIndex } from "../format/offset-index.ts";
+import type { SegmentIndex } from "../format/offset-index.ts";
 import {
   ENTRY_HEADER_BYTES,
   type EntryHeader,
@@ -98,8 +98,7 @@ export function* indexedEntries(
   topicIds: ReadonlySet<number>,
   floors: ReadonlyMap<number, number>,
 ): Generator<FoundEntry, number | undefined> {
-  const bytes = readWhole(files, fileName(file.sequence, "index"));
-  const index = bytes && IndexFile.open(bytes, file.sequence, file.clusterId);
+  const index = readIndex(files, file.sequence, file.clusterId);
   let end = SEGMENT_DATA_START;
   if (index === undefined) return end;
   const entry = new PartialEntry(files, file, topicIds);

@@ -3,7 +3,7 @@
 
 import { FatalError } from "../../../base/lib/fatal.ts";
 import { PlainFiles } from "../compression/plain-files.ts";
-import { FileError, type Files, isMissing, type ReadableFiles } from "../disk.ts";
+import { FileError, type Files, type ReadableFiles } from "../disk.ts";
 import { compressedName } from "../format/compressed.ts";
 import { segmentFiles } from "../format/extents.ts";
 import { type FileKind, fileName } from "../format/files.ts";
@@ -116,20 +116,10 @@ function viewOf(
     const count = written.length > 0 ? files.read(name, position, written) : 0;
     return count < written.length ? count : upTo(sizes.get(name)).fill(0, count).length;
   };
-  const map = (name: string): Uint8Array | undefined => {
-    try {
-      return sizes.has(name) ? files.map(name) : undefined;
-    } catch (error) {
-      if (!isMissing(error)) throw error;
-      // A removed file can only be read.
-      return contentOf(files, name);
-    }
-  };
   return {
     list: () => [...sizes.keys()],
     size: (name) => sizes.get(name),
     read,
-    map,
     freeBytes: () => files.freeBytes(),
   };
 }

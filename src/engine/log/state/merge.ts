@@ -47,6 +47,11 @@ export function mergeBase(
     ...(job.baseSequence === undefined ? [] : [fileName(job.baseSequence, "base")]),
     ...job.deltaSequences.map((sequence) => fileName(sequence, "delta")),
   ].map((source) => openState(files, source, job.clusterId));
+  for (const [i, lastIndex] of (job.deltaEnds ?? []).entries()) {
+    const delta = sources.at(i - job.deltaSequences.length) as StateFileReader;
+    if (delta.header.chain.index !== lastIndex)
+      throw damaged(`Cannot use ${delta.name}: it belongs to another segment`);
+  }
   const writer = new StateFileWriter(files, name);
   mergeKeyed(sources, writer, job.clean ?? {});
   writer.beginWindow();

@@ -23,7 +23,7 @@ import { isOfGroup } from "../../../base/model/group-commands.ts";
 import { keyedIdentityOf } from "../../../base/model/keyed-commands.ts";
 import { kvKeyOf } from "../../../base/model/kv-codec.ts";
 import { messageOffsetOf } from "../../../base/model/queue-codec.ts";
-import { damaged, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
+import { damaged, FileError, type Files, isUnreadable, type ReadableFiles } from "../disk.ts";
 import { FORMAT_VERSION, fileName } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";
 
@@ -237,6 +237,21 @@ export function isWhole(files: ReadableFiles, name: string): boolean {
     return true;
   } catch (error) {
     if (isUnreadable(error)) return false;
+    throw error;
+  }
+}
+
+/** Whether the delta of a segment can be read, is intact, and is that of this segment. */
+export function isUsableDelta(
+  files: ReadableFiles,
+  segment: { readonly sequence: number; readonly lastIndex: number; readonly clusterId: string },
+): boolean {
+  const name = fileName(segment.sequence, "delta");
+  try {
+    const { chain } = openState(files, name, segment.clusterId).header;
+    return chain.index === segment.lastIndex && isWhole(files, name);
+  } catch (error) {
+    if (error instanceof FileError) return false;
     throw error;
   }
 }

@@ -4,7 +4,7 @@
 
 import { assert } from "../../../base/lib/assert.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { FileError, type Files, isUnreadable } from "../disk.ts";
+import { FileError, type Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { writeFailed } from "../format/damage.ts";
 import { fileName, SORTED_FORMAT } from "../format/files.ts";
@@ -15,6 +15,7 @@ import type { Report } from "../recovery/files.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import type { DeadKeys } from "./dead-keys.ts";
+import type { DerivedFiles } from "./derived-files.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { FormatOwner } from "./format-owner.ts";
 import { isSurvived, Lane, type Task } from "./lane.ts";
@@ -30,6 +31,7 @@ export interface BasesOptions {
   readonly space: DiskSpace;
   readonly format: FormatOwner;
   readonly deadKeys: DeadKeys;
+  readonly derived: DerivedFiles;
   readonly clusterId: string;
   readonly segmentBytes: number;
   readonly tuning: LogTuning;
@@ -114,7 +116,7 @@ export class Bases {
       .all()
       .filter(({ kind, chain }) => kind === "log" && chain.index > lastIndex);
     // A delta that is being rebuilt leaves a gap, and a base beyond it would lack its changes.
-    const gap = later.findIndex(({ isDerived }) => !isDerived);
+    const gap = later.findIndex((segment) => !this.#options.derived.hasDelta(segment));
     const unmerged = gap < 0 ? later : later.slice(0, gap);
     const bytes = deltaBytesOf(unmerged);
     const isFreeing = isWanted() || deadKeys.wantsBase;
@@ -150,7 +152,7 @@ export class Bases {
   }
 
   *#merge(old: BaseFile | null, deltas: readonly LiveSegment[]): Task {
-    const { clusterId, jobs, manifest, onMerged, space } = this.#options;
+    const { clusterId, derived, jobs, manifest, onMerged, space } = this.#options;
     const freeBytes = space.free.count;
     const sequence = manifest.allocate();
     const deltaSequences = deltas.map((segment) => segment.sequence);
@@ -164,30 +166,36 @@ export class Bases {
         clusterId,
         baseSequence,
         deltaSequences,
+        deltaEnds: deltas.map(({ chain }) => chain.index),
         clean,
       };
       assert(result?.base !== undefined, "A merge must return a base");
       const base = { sequence, lastIndex: result.base.lastIndex, bytes: result.base.bytes };
       if (yield* this.#install(base, old, deltas)) onMerged();
     } catch (error) {
-      if (error instanceof FileError && error.kind === "no_space")
-        this.#unfit = { last: deltas.at(-1), freeBytes };
+      if (!(error instanceof FileError)) throw error;
+      if (error.kind === "no_space") this.#unfit = { last: deltas.at(-1), freeBytes };
       jobs.removeFiles([fileName(sequence, "base")]);
-      throw error;
+      const { message } = error;
+      const blamed = deltas.find((one) => message.includes(fileName(one.sequence, "delta")));
+      if (blamed === undefined) throw error;
+      derived.suspect(blamed);
     } finally {
       this.isMerging = false;
     }
   }
 
-  /** Puts a synced base in the place of its sources. Returns false, and removes it, if its copy came back damaged. */
+  /** Puts a synced base in the place of its sources. Returns false, and removes it, if it or its copy came back damaged. */
   *#install(base: BaseFile, old: BaseFile | null, deltas: readonly LiveSegment[]): Task<boolean> {
     const { jobs, manifest, space } = this.#options;
     const room = space.room(new DiskBytes(deltaBytesOf(deltas) + (old?.bytes ?? 0)));
     room.use(new DiskBytes(base.bytes));
     // The copy comes before the manifest, which lets the segments go.
-    const copy = this.#mayCopy(base)
+    let copy = this.#mayCopy(base)
       ? yield* this.#duplicate(nameOf(base), copyOf(base), base)
       : "absent";
+    // An intact copy also proves the base from which it was read.
+    if (copy === "absent" && !(yield* this.#isIntact(nameOf(base)))) copy = "failed";
     // After a failure the new base itself may be the damaged one, so its sources stay.
     let names = [nameOf(base)];
     if (copy !== "failed") {
@@ -200,17 +208,28 @@ export class Bases {
     return copy !== "failed";
   }
 
-  /** Makes a new base from the copy of a damaged one, or stops the node. */
+  /** Makes a new base from the copy of a damaged one or from the log, or stops the node. */
   *#replace(old: BaseFile, { message }: FileError): Task {
     const { manifest, report } = this.#options;
     const base = { ...old, sequence: manifest.allocate() };
     const made = this.#hasCopy ? yield* this.#duplicate(copyOf(old), nameOf(base), old) : "failed";
     if (made === "whole" && (yield* this.#install(base, old, [])))
       return report("base_rebuilt", { what: message });
-    // A start needs no room to use the copy, and no copy if the log has all entries. A note of damage would stop it.
-    if (made !== "failed" || manifest.current.compacted === null)
+    if (manifest.current.compacted === null) return yield* this.#startOver(old, message);
+    // A start needs no room to use the copy. A note of damage would stop it.
+    if (made !== "failed")
       throw new FatalError("log_corrupt", `${message}. The next start rebuilds it`);
     manifest.condemn(message);
+  }
+
+  /** Gives up a base while the log still has all entries. The deltas are derived again, and the next merge makes a new one. */
+  *#startOver(old: BaseFile, what: string): Task {
+    const { derived, jobs, manifest, report, segments } = this.#options;
+    report("base_rebuilt", { what });
+    for (const segment of segments.all()) if (segment.isDerived) derived.suspect(segment);
+    this.#copy = "absent";
+    yield (then) => manifest.change(() => ({ base: null }), then);
+    jobs.removeFiles([nameOf(old), copyOf(old)]);
   }
 
   #verify(name: string): DiskJob {
@@ -224,12 +243,18 @@ export class Bases {
   }
 
   *#checkCopy(base: BaseFile): Task {
+    if (yield* this.#isIntact(copyOf(base))) this.#copy = "whole";
+    else yield* this.#dropCopy(base);
+  }
+
+  *#isIntact(name: string): Task<boolean> {
     try {
-      yield this.#verify(copyOf(base));
-      this.#copy = "whole";
+      yield this.#verify(name);
+      return true;
     } catch (error) {
-      if (!isUnreadable(error)) throw error;
-      yield* this.#dropCopy(base);
+      if (!(error instanceof FileError)) throw error;
+      this.#options.report("base_rebuilt", { what: error.message });
+      return false;
     }
   }
 

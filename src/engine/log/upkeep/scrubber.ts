@@ -19,7 +19,7 @@ export class Scrubber {
   readonly #clusterId: string;
   readonly #jobs: DiskJobs;
   readonly #manifest: ManifestOwner;
-  readonly #failed: (error: FileError, segment: LiveSegment) => undefined;
+  readonly #onFile: (segment: LiveSegment, error?: FileError) => void;
   readonly #onBase: (error?: FileError) => void;
 
   constructor(options: {
@@ -27,8 +27,8 @@ export class Scrubber {
     readonly clusterId: string;
     readonly jobs: DiskJobs;
     readonly manifest: ManifestOwner;
-    /** Called when a segment or archive is damaged or cannot be read. */
-    readonly failed: (error: FileError, segment: LiveSegment) => undefined;
+    /** Called when a segment or archive has been read, with the error if that failed. */
+    readonly onFile: (segment: LiveSegment, error?: FileError) => void;
     /** Called when the base has been read, with the error if that failed. */
     readonly onBase: (error?: FileError) => void;
   }) {
@@ -36,7 +36,7 @@ export class Scrubber {
     this.#clusterId = options.clusterId;
     this.#jobs = options.jobs;
     this.#manifest = options.manifest;
-    this.#failed = options.failed;
+    this.#onFile = options.onFile;
     this.#onBase = options.onBase;
   }
 
@@ -90,7 +90,7 @@ export class Scrubber {
       // The file may have been replaced while the job verified it.
       const isUsed = segment === undefined ? name === this.#baseName : this.#segments.has(segment);
       if (isUsed && segment === undefined) this.#onBase(error);
-      else if (isUsed && segment !== undefined && error !== undefined) this.#failed(error, segment);
+      else if (isUsed && segment !== undefined) this.#onFile(segment, error);
       this.suspect([]);
       return undefined;
     });

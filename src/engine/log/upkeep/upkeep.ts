@@ -10,11 +10,10 @@ import { writeFailed } from "../format/damage.ts";
 import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
-import { IndexFile } from "../format/offset-index.ts";
 import type { SegmentHeader } from "../format/segment.ts";
-import type { FileSetHost } from "../healing/incoming-files.ts";
+import type { RepairHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
-import type { DiskJob } from "../jobs.ts";
+import type { DeriveJob } from "../jobs.ts";
 import {
   archiveOf,
   diskBytesOf,
@@ -24,6 +23,7 @@ import {
   tailOf,
 } from "../live-segment.ts";
 import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
+import type { IndexPages } from "../read/index-pages.ts";
 import type { Floors } from "../reclaim/live-share.ts";
 import { Reclaimer } from "../reclaim/reclaim.ts";
 import { Rewriter } from "../reclaim/rewriter.ts";
@@ -32,6 +32,7 @@ import type { SegmentSet } from "../segment-set.ts";
 import { type LogTuning, logTuningOf } from "../tuning.ts";
 import { Bases, type BasesOptions } from "./bases.ts";
 import { DeadKeys } from "./dead-keys.ts";
+import { DerivedFiles } from "./derived-files.ts";
 import { DiskJobs } from "./disk-jobs.ts";
 import { FormatOwner } from "./format-owner.ts";
 import { isSurvived } from "./lane.ts";
@@ -81,6 +82,8 @@ export class Upkeep {
   readonly savedState: SavedState;
   readonly spare: Spare;
   readonly scrubber: Scrubber;
+  readonly derived: DerivedFiles;
+  readonly indexes: IndexPages;
   readonly #bases: Bases;
   readonly #deadKeys: DeadKeys;
   readonly #files: Files;
@@ -121,14 +124,28 @@ export class Upkeep {
     const { manifest } = this;
     this.savedState = new SavedState(recovered, jobs, this.space, manifest);
     const clusterId = this.#clusterId;
-    const failed = (error: FileError, segment: LiveSegment) => this.#jobFailed(error, segment);
+    const { indexes, report } = recovered;
+    this.indexes = indexes;
+    indexes.bytesMax = () => this.#tuning.indexCacheBytes;
+    const onFile = (file: LiveSegment, error?: FileError): void =>
+      error === undefined ? this.derived.suspect(file) : this.#jobFailed(error, file);
     const onBase = (error?: FileError) => this.#bases.scrubbed(error);
-    this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, failed, onBase });
+    this.scrubber = new Scrubber({ segments, clusterId, jobs, manifest, onFile, onBase });
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
     const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
     this.holds = holds;
     const parts = {
-      ...{ holds, segments, files, jobs, manifest, space, clusterId, meta: recovered.meta },
+      ...{
+        holds,
+        segments,
+        files,
+        indexes,
+        jobs,
+        manifest,
+        space,
+        clusterId,
+        meta: recovered.meta,
+      },
       segmentBytes: options.limits.segmentBytes,
       tuning: this.#tuning,
       onDamage: (segment: LiveSegment, message: string) => this.onDamage(segment, message),
@@ -147,7 +164,9 @@ export class Upkeep {
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
     this.compressor = new Compressor({ ...parts, rewriter, isSparse });
     this.#deadKeys = new DeadKeys(parts);
-    this.#bases = this.#newBases({ ...parts, report: recovered.report });
+    const deriveJobOf = (file: LiveSegment): DeriveJob => this.#deriveJobOf(file);
+    this.derived = new DerivedFiles({ ...parts, report, deriveJobOf });
+    this.#bases = this.#newBases({ ...parts, report, derived: this.derived });
   }
 
   #newBases(parts: Omit<BasesOptions, "format" | "deadKeys" | "isWanted" | "onMerged">): Bases {
@@ -167,11 +186,6 @@ export class Upkeep {
     const compressed = PlainFiles.of(this.#files).compressedBytes(nameOf(segment));
     const size = compressed ?? this.#files.size(nameOf(segment)) ?? 0;
     this.#segments.noteStored(segment, new DiskBytes(size), compressed !== undefined);
-  }
-
-  /** The last log index that the state snapshot (base) includes. */
-  get baseIndex(): number {
-    return this.manifest.current.base?.lastIndex ?? 0;
   }
 
   /** Number of sealed segments whose index file has not been written yet. */
@@ -255,6 +269,7 @@ export class Upkeep {
   reclaim(nowMs: number, floors: Floors, writtenBytes: number, readBytes: number): void {
     const { compressor, reclaimer } = this;
     const { isShort } = this.space;
+    this.derived.step(nowMs);
     const rival = !isShort
       ? DiskBytes.NONE
       : compressor.lane.isBusy
@@ -274,12 +289,13 @@ export class Upkeep {
   }
 
   /** The operations that a re-sync, repair or compaction needs to create new files next to those of this log. */
-  get host(): FileSetHost {
+  get host(): RepairHost {
     const { jobs, manifest } = this;
     return {
       get manifest() {
         return manifest.current;
       },
+      indexes: this.indexes,
       allocate: (count) => Array.from({ length: count }, () => manifest.allocate()),
       run: (job, done) =>
         jobs.run(job, (error, result) => {
@@ -296,8 +312,6 @@ export class Upkeep {
     const { sequence } = fresh;
     fresh.isDerived = true;
     fresh.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
-    const bytes = this.#files.map(fileName(sequence, "index"));
-    fresh.index = (bytes && IndexFile.open(bytes, sequence, this.#clusterId)) ?? old.index;
     fresh.terms.push(...old.terms);
     this.#endDeriving(old);
     this.#segments.replace(old, fresh);
@@ -404,14 +418,35 @@ export class Upkeep {
     const needs = new DiskBytes(segment.position).minus(records);
     if (!this.space.has(needs) && !(isTry && this.space.claimAll())) return;
     this.#deriving = segment;
-    const { sequence, salt, position, previous, chain } = segment;
-    const job: DiskJob = {
+    const { sequence } = segment;
+    this.jobs.run({ ...this.#deriveJobOf(segment), isUrgent }, (error, result) => {
+      // A repair has replaced the segment meanwhile.
+      if (this.#deriving !== segment) return undefined;
+      if (error?.kind === "no_space") {
+        [this.#deriving, this.#unfit] = [undefined, segment];
+        this.space.ranOut();
+        return undefined;
+      }
+      if (error !== undefined) return this.#jobFailed(error, segment);
+      segment.isDerived = true;
+      segment.hasKeys = result?.hasKeys;
+      segment.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
+      this.manifest.change(this.#listing(segment, segment), () => {
+        if (result?.index !== undefined) segment.index = this.indexes.open(result.index);
+        this.#endDeriving(segment);
+        this.#trim();
+      });
+      return undefined;
+    });
+  }
+
+  #deriveJobOf({ sequence, salt, position, previous, chain }: LiveSegment): DeriveJob {
+    return {
       kind: "derive_segment",
-      isUrgent,
       pointSpacingBytes: this.#segments.pointSpacingBytes,
       // The limit grows with a large segment, which would otherwise need a hundred passes.
       deltaKeyBytes: Math.min(
-        Math.max(this.#tuning.deltaKeyBytes, segment.position / 4),
+        Math.max(this.#tuning.deltaKeyBytes, position / 4),
         this.#limits.bufferBytes?.() ?? Infinity,
       ),
       sequence,
@@ -421,28 +456,6 @@ export class Upkeep {
       chain: previous,
       lastIndex: chain.index,
     };
-    this.jobs.run(job, (error, result) => {
-      // A repair has replaced the segment meanwhile.
-      if (this.#deriving !== segment) return undefined;
-      if (error?.kind === "no_space") {
-        [this.#deriving, this.#unfit] = [undefined, segment];
-        this.space.ranOut();
-        this.jobs.removeFiles([fileName(sequence, "index"), fileName(sequence, "delta")]);
-        return undefined;
-      }
-      if (error !== undefined) return this.#jobFailed(error, segment);
-      segment.isDerived = true;
-      segment.hasKeys = result?.hasKeys;
-      segment.deltaBytes = this.#files.size(fileName(sequence, "delta")) ?? 0;
-      this.manifest.change(this.#listing(segment, segment), () => {
-        const bytes = this.#files.map(fileName(sequence, "index"));
-        const index = bytes && IndexFile.open(bytes, sequence, this.#clusterId);
-        if (index !== undefined) segment.index = index;
-        this.#endDeriving(segment);
-        this.#trim();
-      });
-      return undefined;
-    });
   }
 
   /** Takes a segment off the list of those that wait for their index. */

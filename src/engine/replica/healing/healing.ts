@@ -15,7 +15,9 @@ import {
 } from "../peer-codec.ts";
 import { FileReceiver } from "./file-receiver.ts";
 import { FileSender, type TransferOptions } from "./file-transfer.ts";
-import { RecordRepairs } from "./record-repairs.ts";
+import { GapRepairs } from "./gap-repairs.ts";
+import { Gaps } from "./gaps.ts";
+import { type RecordRepairOptions, RecordRepairs } from "./record-repairs.ts";
 import { Repairs } from "./repairs.ts";
 import { Shortage } from "./shortage.ts";
 import { TombstoneGuard } from "./tombstone-guard.ts";
@@ -23,11 +25,13 @@ import { TombstoneGuard } from "./tombstone-guard.ts";
 /** Coordinates one replica's snapshot transfers and its repairs of damaged data, for itself and for its peers. */
 export class Healing {
   readonly repairs: Repairs;
+  readonly gaps: Gaps;
   readonly shortage: Shortage;
   /** Number of log entries that were fetched from peers because they were lost or damaged on this node. */
   repairedEntries = 0;
   readonly #consensus: Consensus;
   readonly #records: RecordRepairs;
+  readonly #gapRepairs: GapRepairs;
   readonly #sender: FileSender;
   readonly #receiver: FileReceiver;
   /** A snapshot from a peer whose files are all received and verified. */
@@ -55,13 +59,16 @@ export class Healing {
       committedIndex: () => consensus.raft.commitIndex,
       peers: () => this.#connectedPeers(),
     };
-    this.#records = new RecordRepairs({
+    const ofRecords: RecordRepairOptions = {
       ...shared,
       sendRecords: (to, repair, floor, kept) =>
         send(to, "records", [encodeRecordsHead(repair, floor, clock.wallMs()), kept]),
       offsets,
       guard: new TombstoneGuard(log, offsets, isReady),
-    });
+    };
+    this.#records = new RecordRepairs(ofRecords);
+    this.gaps = new Gaps(consensus, offsets, isReady);
+    this.#gapRepairs = new GapRepairs(ofRecords, this.gaps);
     this.repairs = new Repairs({
       ...shared,
       records: this.#records,
@@ -104,7 +111,7 @@ export class Healing {
   /** Whether a repair is waiting or under way, or a snapshot is being sent or received. */
   get isBusy(): boolean {
     const isReceiving = this.#receiver.isBusy || this.#incoming !== undefined;
-    return isReceiving || this.#sender.isBusy || this.repairs.size > 0;
+    return isReceiving || this.#sender.isBusy || this.repairs.size > 0 || this.#gapRepairs.isBusy;
   }
 
   /** The highest feature level that both this node and a peer know. The level in the log cannot tell: the peer may have no log. */
@@ -143,6 +150,7 @@ export class Healing {
 
   /** Begins to send a follower a snapshot instead of log entries, if the follower is far behind. */
   offer(to: string, nextIndex: number, entryBytes: number): void {
+    if (!this.#gapRepairs.mayOffer(to)) return;
     const offer = this.#sender.offer(to, nextIndex, entryBytes);
     if (offer !== undefined)
       this.#consensus.drive({ kind: "snapshotStarted", to, index: offer.index });
@@ -157,6 +165,7 @@ export class Healing {
   met(nodeId: string): void {
     this.#sender.met(nodeId);
     this.#receiver.met(nodeId);
+    this.#gapRepairs.met(nodeId);
   }
 
   /** Sends the snapshot file pieces that were read from disk and are still unsent. */
@@ -173,7 +182,10 @@ export class Healing {
   take(from: string, peer: Exclude<PeerMessage, { kind: "raft" | "control" }>): void {
     if (peer.kind === "piece") this.#receiver.take(from, peer, peer.bytes);
     else if (peer.kind === "entries") this.repairs.take(from, peer.bytes, peer.entriesStart);
-    else this.#records.take(from, peer.repair, peer.floor, peer.kept);
+    else {
+      this.#records.take(from, peer.repair, peer.floor, peer.kept);
+      this.#gapRepairs.take(from, peer.repair, peer);
+    }
   }
 
   /** Handles a peer's control message about a snapshot transfer or a repair of entries or records; ignores all other messages. */
@@ -205,6 +217,10 @@ export class Healing {
         break;
       case "lacksTombstones":
         this.#records.lacksTombstones(from, message.index);
+        this.#gapRepairs.refused(from, message);
+        break;
+      case "lacksRecords":
+        this.#gapRepairs.refused(from, message);
         break;
       case "filesEnded":
         this.#sender.ended(from, message);
@@ -223,6 +239,8 @@ export class Healing {
   tick(): void {
     this.#receiver.tick();
     this.repairs.tick();
+    this.gaps.tick();
+    this.#gapRepairs.tick();
     this.shortage.tick(this.repairs.lacking);
     // Offered files are not pinned any more once the disk is short.
     if (this.#sender.isBusy) this.#consensus.log.jobs.release();

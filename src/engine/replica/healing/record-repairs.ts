@@ -2,10 +2,13 @@
 // partition by partition, and stored as an archive that replaces the file. The records carry their own checksums and must
 // cover every live offset. The log's chain of checksums does not cover them any more.
 
+import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
 import {
   type ArchiveRepair,
   encodeKept,
+  type Gap,
+  gapsOf,
   type LiveSegment,
   partitionKey,
   type SegmentLog,
@@ -17,7 +20,7 @@ import type { ReplicaTuning } from "../tuning.ts";
 import type { TombstoneGuard } from "./tombstone-guard.ts";
 
 /** Dependencies of the repair of damaged log files with records from peers (`RecordRepairs`). */
-interface RecordRepairOptions {
+export interface RecordRepairOptions {
   readonly tuning: ReplicaTuning;
   readonly log: SegmentLog;
   readonly logger: Logger;
@@ -27,6 +30,27 @@ interface RecordRepairOptions {
   readonly peers: () => readonly string[];
   readonly offsets: PartitionOffsets;
   readonly guard: TombstoneGuard;
+}
+
+/** Reads the next records of a range. `done` gets none if that fails; the reader has then reported the damage. */
+export function readForRepair(
+  { log, tuning }: Pick<RecordRepairOptions, "log" | "tuning">,
+  { key, offset, endOffset }: Gap,
+  done: (slices: readonly StoredSlice[]) => void,
+): void {
+  const partitions = partitionKey(1, 0);
+  const read = () =>
+    log.reader.read({
+      topicId: Math.floor(key / partitions),
+      partition: key % partitions,
+      offset,
+      endOffset,
+      maxRecords: Number.MAX_SAFE_INTEGER,
+      maxBytes: tuning.repairAnswerBytes,
+    });
+  const found = orDamage(read);
+  if (found instanceof Promise) found.then(done, () => done([]));
+  else done(found instanceof DamagedRecords ? [] : found);
 }
 
 /** Repairs damaged log files with records fetched from peers, one file at a time. */
@@ -57,8 +81,8 @@ export class RecordRepairs {
     if (damaged === undefined || nowMs() < this.#notBeforeMs) return;
     if (!log.mayKeepRecordsAlone(damaged)) {
       // The damaged segment's log entries are needed until a full state snapshot includes their state changes. If the segment's
-      // file of state changes was never written, no snapshot can include them, so the repair is impossible.
-      if (damaged.isDerived) log.reclaimer.wantsBase = true;
+      // file of state changes was never written or is lost, no snapshot can include them, so the repair is impossible.
+      if (damaged.isDerived && damaged.isDeltaLost !== true) log.reclaimer.wantsBase = true;
       else log.giveUp(damaged, "no peer has its entries");
       return;
     }
@@ -99,14 +123,18 @@ export class RecordRepairs {
     });
   }
 
-  /** Answers a peer's request for records that it lost. Sends nothing if this node has not applied those records yet. */
+  /** Answers a peer's request for records that it lost. If this node lacks some, it says so only to a peer that expects that. */
   serve(to: string, asked: Extract<ControlMessage, { kind: "wantRecords" }>): void {
     const { guard, log, offsets, sendControl, sendRecords } = this.#options;
     const { index: repair, key, offset, endOffset } = asked;
-    if (!offsets.knows(key)) return;
     const floor = Math.min(offsets.floorOf(key), Number.MAX_SAFE_INTEGER);
-    if (floor < endOffset && offsets.endOf(key) < endOffset) return;
     const from = Math.max(offset, floor);
+    const isApplied = offsets.knows(key) && (floor >= endOffset || offsets.endOf(key) >= endOffset);
+    if (asked.tellsLack && (!isApplied || gapsOf(log.segments, key, from, endOffset).length > 0)) {
+      sendControl(to, { kind: "lacksRecords", index: repair, key, offset });
+      return;
+    }
+    if (!isApplied) return;
     if (from >= endOffset) {
       sendRecords(to, repair, endOffset, new Uint8Array(0));
       return;
@@ -114,21 +142,10 @@ export class RecordRepairs {
     const verdict = guard.judge(key, from, endOffset, asked);
     if (verdict === "never") sendControl(to, { kind: "lacksTombstones", index: repair });
     if (verdict !== "serve") return;
-    const partitions = partitionKey(1, 0);
-    const found = log.reader.read({
-      topicId: Math.floor(key / partitions),
-      partition: key % partitions,
-      offset: from,
-      endOffset,
-      maxRecords: Number.MAX_SAFE_INTEGER,
-      maxBytes: this.#options.tuning.repairAnswerBytes,
-    });
-    const answer = (slices: readonly StoredSlice[]): void => {
+    // Without a reply, the peer asks another node.
+    readForRepair(this.#options, { key, offset: from, endOffset }, (slices) => {
       if (slices.length > 0) sendRecords(to, repair, floor, encodeKept(key, slices));
-    };
-    // If reading the records fails, send no reply: the reader reports the damage, and the peer asks another node.
-    if (found instanceof Promise) found.then(answer, () => undefined);
-    else answer(found);
+    });
   }
 
   /** Handles a peer's reply that it has removed tombstones for records which this node may still have in other files. */

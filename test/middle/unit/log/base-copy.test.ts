@@ -3,6 +3,7 @@
 import { expect, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
+import { readWhole } from "../../../../src/engine/log/format/metadata.ts";
 import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
 import { repairOf } from "../../../support/log/repair.ts";
 import { SimCrash } from "../../../support/sim/disk.ts";
@@ -55,7 +56,7 @@ function expectWhole(node: SimNode): void {
   expect(node.texts(node.broker.topic("kept")?.id ?? 0)).toEqual(["record"]);
   expect(copiesIn(pass(node, 3))).toEqual([baseOf(node, "copy")]);
   const { files } = node.disk;
-  expect(files.map(baseOf(node, "copy"))).toEqual(files.map(baseOf(node)));
+  expect(readWhole(files, baseOf(node, "copy"))).toEqual(readWhole(files, baseOf(node)));
   expect(inspectLog(files).problems).toEqual([]);
 }
 
@@ -102,13 +103,17 @@ test("the node stops for good if both are damaged", () => {
   expect(() => node.restarted({ limits })).toThrow(name);
 });
 
-test("without a copy the scrub stops the node, and a log with all entries starts again", () => {
+test("without a copy, a log with all entries gets a new base while the node runs", () => {
   const options = { limits: { ...limits, mergeBytesMin: 1 }, featureLevelMax: 5 };
   const node = SimNode.ready(simDisk(), options);
   const topic = node.topic("kept");
   for (let i = 0; i < 16; i++) node.produce(topic, new Uint8Array(8000));
   damage(pass(node));
-  expect(() => scrub(node)).toThrow(baseOf(node));
+  const damaged = baseOf(node);
+  scrub(node);
+  pass(node, 100);
+  expect(baseOf(node)).not.toBe(damaged);
+  expect(node.disk.files.size(damaged)).toBeUndefined();
   expect(node.restarted(options).values(topic)).toHaveLength(16);
 });
 
@@ -132,7 +137,9 @@ test("after a purge no file has a former value", () => {
   const node = reclaimed();
   const { files } = node.disk;
   const holders = (): string[] =>
-    files.list().filter((name) => Buffer.from(files.map(name) ?? []).includes("former value"));
+    files
+      .list()
+      .filter((name) => Buffer.from(readWhole(files, name) ?? []).includes("former value"));
   expect(holders()).toContain(baseOf(node, "copy"));
   node.transactKeys(["key", "new"]);
   const { appliedIndex: index, log } = node.replica;

@@ -10,6 +10,7 @@ import {
   blockCount,
   plainName,
 } from "../../../../src/engine/log/format/compressed.ts";
+import { readWhole } from "../../../../src/engine/log/format/metadata.ts";
 import { backupOf, inspectLog, PlainFiles } from "../../../../src/engine/log/mod.ts";
 import { readMeta } from "../../../../src/engine/log/recovery/identity.ts";
 import { repairOf } from "../../../support/log/repair.ts";
@@ -90,8 +91,8 @@ describe("compression", () => {
     pass(node);
     expect(compressedIn(node)).toHaveLength(2);
     for (const name of compressedIn(node)) {
-      const restored = Bun.zstdDecompressSync(node.disk.files.map(name) as Uint8Array);
-      expect(restored.equals(before.map(plainName(name)) as Uint8Array)).toBe(true);
+      const restored = Bun.zstdDecompressSync(readWhole(node.disk.files, name) as Uint8Array);
+      expect(restored.equals(readWhole(before, plainName(name)) as Uint8Array)).toBe(true);
       expect(node.disk.files.size(plainName(name))).toBeUndefined();
     }
     const { log } = node.replica;

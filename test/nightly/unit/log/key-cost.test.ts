@@ -147,7 +147,7 @@ test.each([1, 2, 3, 4, 5, 6])(
           .filter(() => prng.chance(0.5))
           .flatMap(({ key, nextOffset }) => [key, prng.below(nextOffset)]);
         const source = sourceOf(file, node.replica.self.clusterId);
-        const job = { kind: "plan_archive", source, floors: Float64Array.from(floors) } as const;
+        const job = { source, floors: Float64Array.from(floors) } as const;
         const stretches = stretchesOf(file, floors, Infinity);
         expect(planArchive(node.disk.files, { ...job, stretches })).toEqual(
           planArchive(node.disk.files, job),

@@ -4,9 +4,9 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { viewOf } from "../../../../src/base/lib/bytes.ts";
+import { IndexFile } from "../../../../src/engine/log/format/index-file.ts";
 import {
   GrowingIndex,
-  IndexFile,
   partitionKey,
   type SegmentIndex,
 } from "../../../../src/engine/log/format/offset-index.ts";

@@ -13,12 +13,14 @@ import {
 } from "../../../../src/engine/log/format/archive.ts";
 import { ChunkCursor } from "../../../../src/engine/log/format/chunks.ts";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
-import { IndexFile, partitionKey } from "../../../../src/engine/log/format/offset-index.ts";
+import { IndexFile } from "../../../../src/engine/log/format/index-file.ts";
+import { readWhole } from "../../../../src/engine/log/format/metadata.ts";
+import { partitionKey } from "../../../../src/engine/log/format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../../../../src/engine/log/format/segment.ts";
 import type { ArchiveSource } from "../../../../src/engine/log/jobs.ts";
-import { deriveArchive } from "../../../../src/engine/log/reclaim/archive-jobs.ts";
 import { liveContents } from "../../../../src/engine/log/reclaim/contents.ts";
 import { runJob } from "../../../../src/engine/log/run-job.ts";
+import { deriveArchive } from "../../../../src/engine/log/state/derive.ts";
 import { LOG_TUNING } from "../../../../src/engine/log/tuning.ts";
 import { logDirectory } from "../../../support/log/log-directory.ts";
 import { CLUSTER_ID, encodeRecords, SegmentBuilder } from "../../../support/log/segment-builder.ts";
@@ -207,7 +209,7 @@ describe("damage", () => {
   test.each([false, true])("every changed bit is detected, sorted entries: %p", (sorted) => {
     make(sorted);
     const name = fileName(SEQUENCE, "archive");
-    const whole = files.map(name) ?? new Uint8Array(0);
+    const whole = readWhole(files, name) ?? new Uint8Array(0);
     scan();
     const missed: number[] = [];
     for (let at = 0; at < whole.length; at++) {
@@ -230,7 +232,7 @@ describe("damage", () => {
 
   test("truncation at any position is detected", () => {
     const name = fileName(SEQUENCE, "archive");
-    const whole = files.map(name) ?? new Uint8Array(0);
+    const whole = readWhole(files, name) ?? new Uint8Array(0);
     for (let bytes = whole.length - 1; bytes >= SEGMENT_DATA_START - 8; bytes--) {
       files.truncate(name, bytes);
       expect(() => scan(), `cut to ${bytes}`).toThrow(FileError);
@@ -240,7 +242,7 @@ describe("damage", () => {
 
   test("a missing, repeated or misplaced chunk is detected", () => {
     const name = fileName(SEQUENCE, "archive");
-    const whole = files.map(name) ?? new Uint8Array(0);
+    const whole = readWhole(files, name) ?? new Uint8Array(0);
     const starts: number[] = [];
     const archive = { sequence: SEQUENCE, clusterId: CLUSTER_ID, validBytes };
     scanArchive(files, archive, (_bytes, _view, _at, _header, position) => starts.push(position));
@@ -263,7 +265,7 @@ describe("index", () => {
   test("contains the same ranges and positions as a scan of the archive", () => {
     const job = { sequence: SEQUENCE, clusterId: CLUSTER_ID, validBytes };
     deriveArchive(files, { kind: "derive_archive", ...job });
-    const bytes = files.map(fileName(SEQUENCE, "index")) ?? new Uint8Array(0);
+    const bytes = readWhole(files, fileName(SEQUENCE, "index")) ?? new Uint8Array(0);
     const index = IndexFile.open(bytes, SEQUENCE, CLUSTER_ID);
     const walked = indexArchive(files, job);
 

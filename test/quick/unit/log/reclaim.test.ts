@@ -2,7 +2,6 @@
 
 import { describe, expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
-import { IndexFile } from "../../../../src/engine/log/format/offset-index.ts";
 import { bytesBetween } from "../../../../src/engine/log/read/stored-bytes.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
@@ -136,23 +135,24 @@ test("deltas are merged although some segment always waits for its own", () => {
   expect(merges).toBeGreaterThan(0);
 });
 
-test("a rewrite whose new index comes back damaged is reported, and repeated", () => {
+test("a rewrite whose new archive comes back damaged is reported, and repeated", () => {
   const node = SimNode.ready(simDisk(), { limits: LIMITS });
   const [flow, kept] = [node.topic("flow"), node.topic("kept")];
   node.produce(kept, "kept");
-  const { open } = IndexFile;
-  const isArchive = (sequence: number) => node.disk.files.size(fileName(sequence, "archive")) > 0;
+  const run = node.disk.run.bind(node.disk);
   using warn = spyOn(node.replica.logger, "warn");
   {
-    using _ = spyOn(IndexFile, "open").mockImplementation((bytes, sequence, clusterId) =>
-      isArchive(sequence) ? undefined : open(bytes, sequence, clusterId),
-    );
+    using _ = spyOn(node.disk, "run").mockImplementation((job, token) => {
+      if (job.kind === "derive_archive")
+        node.disk.corruptSyncedSector(fileName(job.sequence, "archive"), job.validBytes - 20);
+      run(job, token);
+    });
     waste(node, flow, 3);
   }
   expect(node.replica.log.counts.archives).toBe(0);
   expect(node.replica.log.counts.rewriteFailures).toBeGreaterThan(0);
   expect(warn).toHaveBeenCalledWith("rewrite_failed", {
-    message: expect.stringContaining("index"),
+    message: expect.stringContaining(".archive"),
   });
 
   pass(node, 100);

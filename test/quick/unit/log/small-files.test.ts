@@ -151,12 +151,13 @@ test.each(FIRST)("with both copies of %s damaged, a start refuses and changes no
 test("there are no copies and no revisions below format 7, and they come with it", () => {
   const { files } = filled({ featureLevelMax: 5 }).disk;
   expect(present(files)).toEqual(FIRST);
-  for (const name of FIRST) expect(Buffer.from(files.map(name)!).includes("revision")).toBe(false);
+  for (const name of FIRST)
+    expect(Buffer.from(readWhole(files, name)!).includes("revision")).toBe(false);
   const old = files.copy(0);
   raiseFormat(files, 7);
   expect(present(files)).toEqual(ALL);
   // With the first manifest of before too, that would be a rollback by hand.
-  replaceFile(files, "manifest", files.map("manifest")!.slice());
+  replaceFile(files, "manifest", readWhole(files, "manifest")!.slice());
   files.putBack("meta.json", old);
   expect(readMeta(files)?.format).toBe(7);
 });

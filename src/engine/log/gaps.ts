@@ -1,0 +1,64 @@
+// Finds gaps: offsets that a partition must have on the disk, and that no file of the log covers. A hole is no gap, because a
+// chunk records it. Only the directories of the indexes are needed, which are in memory.
+
+import { hasEntries, type LiveSegment } from "./live-segment.ts";
+import type { SegmentSet } from "./segment-set.ts";
+
+/** The offsets `[offset, endOffset)` of the partition with this key. */
+export interface Gap {
+  readonly key: number;
+  readonly offset: number;
+  readonly endOffset: number;
+}
+
+/** The gaps of a partition between two offsets, in order. */
+export function gapsOf(segments: SegmentSet, key: number, from: number, to: number): Gap[] {
+  const gaps: Gap[] = [];
+  let offset = from;
+  for (const { index } of segments.of(key)) {
+    if (offset >= to) break;
+    const { firstOffset = 0, nextOffset = 0 } = index.range(key) ?? {};
+    if (firstOffset > offset) gaps.push({ key, offset, endOffset: Math.min(firstOffset, to) });
+    offset = Math.max(offset, nextOffset);
+  }
+  if (offset < to) gaps.push({ key, offset, endOffset: to });
+  return gaps;
+}
+
+/** Whether the live records of adjacent files continue each other. Otherwise they cannot share an archive. */
+export function isUnbroken(
+  files: readonly LiveSegment[],
+  floorOf: (key: number) => number,
+): boolean {
+  const ends = new Map<number, number>();
+  for (const file of files.length > 1 ? files : [])
+    for (const { key, firstOffset, nextOffset } of file.index.ranges()) {
+      if ((ends.get(key) ?? firstOffset) !== firstOffset) return false;
+      if (floorOf(key) < nextOffset) ends.set(key, nextOffset);
+    }
+  return true;
+}
+
+/**
+ * Chooses the file that takes the records of some of these gaps. A partition's offsets rise from file to file, so it must lie
+ * between the files before and after each of them. The gaps that one lost file has left all fit the same one.
+ */
+export function hostOf<T extends Gap>(
+  segments: SegmentSet,
+  gaps: readonly T[],
+): { readonly host: LiveSegment; readonly gaps: readonly T[] } | undefined {
+  const all = segments.all();
+  const places = new Map(all.map((file, place) => [file as LiveSegment | undefined, place]));
+  // The segment that has only the log's first entry is never rewritten.
+  const first = all.findIndex((file) => file.chain.index > 1 && hasEntries(file));
+  const before = ({ key, offset }: Gap): number => places.get(segments.holding(key, offset)) ?? 0;
+  const place = gaps.reduce((last, gap) => Math.max(last, before(gap)), first);
+  const fits = ({ key, offset }: Gap): boolean => {
+    const after = segments
+      .of(key)
+      .find(({ index }) => (index.range(key)?.firstOffset ?? 0) > offset);
+    return place <= (places.get(after) ?? Infinity);
+  };
+  const host = all[place];
+  return host && { host, gaps: gaps.filter(fits) };
+}

@@ -1,0 +1,236 @@
+// Fills the gaps of a member's log with the records of its peers. A round has two parts:
+//
+// 1. It asks the peers about each gap, until one has all of it. That writes nothing, so a gap that nobody can fill costs little.
+// 2. It rewrites one neighbouring file as an archive, with its own records and those of the gaps that fit there.
+//
+// Each question is asked once. Any failure in the second part discards the archive, so no late reply is taken for another.
+
+import type { ArchiveRepair, LiveSegment } from "../../log/mod.ts";
+import { DiskBytes, encodeKept, type FileError, type Gap, hostOf } from "../../log/mod.ts";
+import type { ControlMessage } from "../peer-codec.ts";
+import type { Gaps, KnownGap } from "./gaps.ts";
+import { type RecordRepairOptions, readForRepair } from "./record-repairs.ts";
+
+/** Records in the format of an archive, with the first offset that their sender still has. */
+interface Sent {
+  readonly floor: number;
+  readonly kept: Uint8Array;
+}
+
+type Answer = Sent | "lacks" | "lacks tombstones" | "silent";
+
+/** Work that waits: it yields a function that starts a step, and goes on when the step calls back. */
+type Steps<T = void> = Generator<(resume: () => void) => void, T, void>;
+
+function* resultOf<T>(start: (done: (result: T) => void) => void): Steps<T> {
+  let result: T | undefined;
+  yield (resume) =>
+    start((value) => {
+      result = value;
+      resume();
+    });
+  return result as T;
+}
+
+/** The id of the questions in the first part. A repair has the number of its archive, which is never 0. */
+const SURVEY = 0;
+
+/** Repairs the gaps of one log. */
+export class GapRepairs {
+  /** Whether an archive is being written. */
+  isBusy = false;
+  readonly #options: RecordRepairOptions;
+  readonly #gaps: Gaps;
+  #round: Steps | undefined;
+  #roundMs = Number.NEGATIVE_INFINITY;
+  /** The open question. */
+  #asked:
+    | (Gap & { peer: string; id: number; atMs: number; done: (answer: Answer) => void })
+    | undefined;
+  /** What to do at the next tick. */
+  #onTick: (() => void) | undefined;
+  /** By member: since when it has waited for a snapshot, without progress of a repair. */
+  readonly #withheldMs = new Map<string, number>();
+
+  constructor(options: RecordRepairOptions, gaps: Gaps) {
+    this.#options = options;
+    this.#gaps = gaps;
+  }
+
+  /**
+   * Whether a member may get a snapshot. That replaces its files, which may have the last copy of the records of a gap.
+   * Versions up to 0.8.0 do not say that they lack records, so the wait has a limit.
+   */
+  mayOffer(to: string): boolean {
+    const { nowMs, tuning } = this.#options;
+    const gaps = this.#gaps;
+    if (gaps.isKnown && gaps.all().every(({ lackedBy }) => lackedBy.has(to))) {
+      this.#withheldMs.delete(to);
+      return true;
+    }
+    return nowMs() - this.#withheldMs.getOrInsert(to, nowMs()) >= tuning.gapOfferWaitMs;
+  }
+
+  /** Called when a member connects, which it may do with other files than before. */
+  met(nodeId: string): void {
+    this.#withheldMs.delete(nodeId);
+    for (const { lackedBy } of this.#gaps.all()) lackedBy.delete(nodeId);
+    this.#roundMs = Number.NEGATIVE_INFINITY;
+  }
+
+  tick(): void {
+    const { nowMs, peers, tuning } = this.#options;
+    const onTick = this.#onTick;
+    this.#onTick = undefined;
+    onTick?.();
+    if (this.#asked !== undefined && nowMs() - this.#asked.atMs >= tuning.repairAnswerMs)
+      this.#answer("silent");
+    if (this.#round !== undefined || this.#gaps.isEmpty || !this.#gaps.isKnown) return;
+    if (nowMs() < this.#roundMs || peers().length === 0) return;
+    this.#round = this.#run();
+    this.#resume();
+  }
+
+  /** Handles records from a peer. */
+  take(from: string, id: number, sent: Sent): void {
+    if (this.#asked?.peer === from && this.#asked.id === id) this.#answer(sent);
+  }
+
+  /** Handles a peer's reply that it cannot give the records. */
+  refused(
+    from: string,
+    reply: Extract<ControlMessage, { kind: "lacksRecords" | "lacksTombstones" }>,
+  ): void {
+    const asked = this.#asked;
+    if (asked?.peer !== from || asked.id !== reply.index) return;
+    if (reply.kind === "lacksTombstones") this.#answer("lacks tombstones");
+    else if (reply.key === asked.key && reply.offset === asked.offset) this.#answer("lacks");
+  }
+
+  #answer(answer: Answer): void {
+    const asked = this.#asked;
+    this.#asked = undefined;
+    asked?.done(answer);
+  }
+
+  readonly #resume = (): void => {
+    // A re-sync is about to close the log.
+    if (this.#options.log.jobs.isEnding) return;
+    const step = this.#round?.next();
+    if (step?.done === false) step.value(this.#resume);
+    else this.#round = undefined;
+  };
+
+  *#run(): Steps {
+    const { log, nowMs, tuning } = this.#options;
+    const holders = yield* this.#survey();
+    const place = holders.size > 0 ? hostOf(log.segments, [...holders.keys()]) : undefined;
+    const isFilled =
+      place !== undefined &&
+      (yield* this.#prepare(place.host)) &&
+      (yield* this.#rewrite(place.host, place.gaps, holders));
+    this.#roundMs = nowMs() + (isFilled ? 0 : tuning.repairAgainMs);
+  }
+
+  /** Returns a peer for each gap that one can fill. */
+  *#survey(): Steps<ReadonlyMap<Gap, string>> {
+    const holders = new Map<KnownGap, string>();
+    let last: string | undefined;
+    for (const gap of this.#gaps.all()) {
+      const peers = this.#options.peers();
+      for (const peer of peers.toSorted(
+        (one, other) => Number(other === last) - Number(one === last),
+      )) {
+        const answer = yield* this.#ask(peer, SURVEY, gap);
+        if (answer === "lacks") gap.lackedBy.add(peer);
+        if (answer === "lacks" || answer === "silent") continue;
+        gap.lackedBy.delete(peer);
+        holders.set(gap, peer);
+        this.#withheldMs.clear();
+        last = peer;
+        break;
+      }
+    }
+    return holders;
+  }
+
+  #ask(peer: string, id: number, { key, offset, endOffset }: Gap): Steps<Answer> {
+    const { guard, nowMs, sendControl } = this.#options;
+    return resultOf((done) => {
+      const range = { key, offset, endOffset };
+      this.#asked = { ...range, peer, id, atMs: nowMs(), done };
+      sendControl(peer, {
+        kind: "wantRecords",
+        index: id,
+        ...range,
+        ...guard.ask(key),
+        tellsLack: true,
+      });
+    });
+  }
+
+  /** Waits until a file may become an archive. Returns false if it has left the log or is damaged. */
+  *#prepare(host: LiveSegment): Steps<boolean> {
+    const { log } = this.#options;
+    while (log.has(host) && !host.isDamaged) {
+      if (log.mayKeepRecordsAlone(host)) return log.space.has(new DiskBytes(host.position));
+      if (log.segments.hasActive && host === log.segments.active) log.keys.seal();
+      log.reclaimer.wantsBase = true;
+      yield (resume) => {
+        this.#onTick = resume;
+      };
+    }
+    return false;
+  }
+
+  *#rewrite(
+    host: LiveSegment,
+    gaps: readonly Gap[],
+    holders: ReadonlyMap<Gap, string>,
+  ): Steps<boolean> {
+    const { log, logger, offsets } = this.#options;
+    const repair = log.repairRecords(host, offsets.floorOf, gaps);
+    this.isBusy = true;
+    const message = yield* this.#write(repair, holders);
+    this.isBusy = false;
+    if (message !== undefined) {
+      logger.warn("repair_failed", { message });
+      repair.discard();
+      return false;
+    }
+    for (const { key } of gaps) this.#gaps.look(key);
+    const records = gaps.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
+    logger.info("gap_repaired", { records, by: repair.sequence });
+    // A peer that has deleted the records sends none, and the gap stays until this node has applied that.
+    return this.#gaps.isEmpty;
+  }
+
+  /** Returns why it has failed. */
+  *#write(repair: ArchiveRepair, holders: ReadonlyMap<Gap, string>): Steps<string | undefined> {
+    const { log } = this.#options;
+    let error = yield* resultOf<FileError | undefined>((done) => repair.begin(done));
+    for (let [wanted] = repair.wanted; wanted && !error; [wanted] = repair.wanted) {
+      const peer = wanted.gap && holders.get(wanted.gap);
+      const answer = yield* peer ? this.#ask(peer, repair.sequence, wanted) : this.#readOwn(wanted);
+      if (answer === "lacks tombstones")
+        log.giveUp(repair.damaged, "the other nodes have removed its tombstones");
+      if (typeof answer === "string") return `${peer ?? "this node"} has not given the records`;
+      const outcome = yield* resultOf<FileError | "invalid" | undefined>((done) => {
+        if (!repair.add(answer.kept, answer.floor, done)) done("invalid");
+      });
+      if (outcome === "invalid") return `${peer ?? "this node"} has given other records`;
+      this.#withheldMs.clear();
+      error = outcome;
+    }
+    error ??= yield* resultOf<FileError | undefined>((done) => log.repairedRecords(repair, done));
+    return error?.message;
+  }
+
+  #readOwn(range: Gap): Steps<Answer> {
+    return resultOf((done) =>
+      readForRepair(this.#options, range, (slices) =>
+        done(slices.length === 0 ? "lacks" : { floor: 0, kept: encodeKept(range.key, slices) }),
+      ),
+    );
+  }
+}

@@ -1,0 +1,131 @@
+// A member fills a gap in its log from its peers, and tells its readers of a loss only if all members lack the records.
+
+import { expect, test } from "bun:test";
+import { dropFile } from "../../../support/log/gaps.ts";
+import { SimCluster } from "../../../support/sim/cluster.ts";
+
+const limits = { tailBytes: 1 << 15, slabBytes: 1 << 15, segmentBytes: 1 << 16, segmentsKept: 0 };
+const textsOf = (partition, count = 30) =>
+  Array.from({ length: count }, (_, i) => `${partition} ${i} ${"x".repeat(3000)}`);
+
+function filled(count = 30) {
+  const cluster = SimCluster.ready({ limits });
+  const topic = cluster.topic("t", 3);
+  for (let i = 0; i < count; i++)
+    for (const partition of [0, 1, 2]) cluster.produce(topic, textsOf(partition)[i], { partition });
+  cluster.settle();
+  const drop = (node, place) => dropFile(node.replica, place, (isDone) => cluster.until(isDone));
+  const restart = (node) => {
+    node.restart();
+    cluster.until(() => node.hasReplica && node.replica.healing.gaps.isKnown);
+  };
+  const expectWhole = (node) => {
+    cluster.until(
+      () =>
+        node.hasReplica && node.replica.healing.gaps.isKnown && node.replica.healing.gaps.isEmpty,
+    );
+    for (const partition of [0, 1, 2])
+      expect(node.texts(topic, partition)).toEqual(textsOf(partition, count));
+  };
+  const errorOf = (node, offset) => {
+    const read = node.broker.read({
+      topicId: topic,
+      partition: 0,
+      offset,
+      maxRecords: 9,
+      maxBytes: 1e6,
+    });
+    return cluster.wait(Promise.resolve(read).catch((error) => error));
+  };
+  return { cluster, topic, drop, restart, expectWhole, errorOf };
+}
+
+test.each([[[0]], [[1]], [[1, 1]], [[0, 1]], [[0, 0, 0, 0]]])(
+  "the files at %j come back from a peer",
+  (places) => {
+    const { cluster, drop, restart, expectWhole } = filled();
+    const [node] = cluster.followers();
+    for (const place of places) drop(node, place);
+
+    restart(node);
+
+    expectWhole(node);
+    expect(node.hasSaid("records_missing")).toBe(true);
+    expect(node.hasSaid("gap_repaired")).toBe(true);
+    restart(node);
+    expect(node.replica.healing.gaps.isEmpty).toBe(true);
+    expectWhole(node);
+  },
+);
+
+test("members with different gaps fill each other's", () => {
+  const { cluster, drop, restart, expectWhole } = filled();
+  for (const [place, node] of cluster.founders.entries()) drop(node, place);
+
+  for (const node of cluster.founders) restart(node);
+
+  for (const node of cluster.founders) expectWhole(node);
+});
+
+test("a read at a gap is told to wait while a member that may have the records is down", () => {
+  const { cluster, drop, expectWhole, errorOf } = filled();
+  const [leader, [other, away]] = [cluster.leader(), cluster.followers()];
+  away.kill();
+  const [{ firstOffset, nextOffset }] = drop(leader, 1);
+  drop(other, 1);
+  errorOf(leader, firstOffset);
+  cluster.pass(10_000);
+
+  expect(errorOf(leader, firstOffset)).toMatchObject({ isRepairing: true, nextOffset });
+  away.start();
+  expectWhole(leader);
+});
+
+test("a gap of all members is a loss, and a new member still gets all other records", () => {
+  const { cluster, drop, restart, errorOf } = filled();
+  const [[{ firstOffset, nextOffset }]] = cluster.founders.map((node) => drop(node, 1));
+  for (const node of cluster.founders) restart(node);
+  const [leader, [wiped]] = [cluster.leader(), cluster.followers()];
+
+  wiped.wipe();
+  wiped.start();
+  cluster.until(
+    () =>
+      wiped.hasSaid("files_installed") && wiped.hasReplica && wiped.replica.healing.gaps.isKnown,
+  );
+  cluster.pass(10_000);
+
+  for (const node of [leader, wiped]) {
+    expect(errorOf(node, firstOffset)).toMatchObject({
+      isRepairing: false,
+      offset: firstOffset,
+      nextOffset,
+    });
+    expect(errorOf(node, nextOffset).slices).not.toBeEmpty();
+    expect(node.probe.log().missingRecords).toBeGreaterThan(0);
+    expect(node.hasSaid("repair_failed")).toBe(false);
+  }
+  cluster.good(leader.broker.deleteTopic(leader.broker.topic("t")));
+  cluster.until(() => leader.replica.healing.gaps.isEmpty);
+});
+
+test("a snapshot does not replace the only files that have the records of a gap", () => {
+  const { cluster, drop, restart, expectWhole } = filled();
+  const [leader, [other, away]] = [cluster.leader(), cluster.followers()];
+  away.kill();
+  const flow = cluster.topic("flow");
+  for (let i = 0; i < 60; i++) cluster.produce(flow, "y".repeat(5000));
+  cluster.pass(1000);
+  for (const node of [leader, other]) {
+    drop(node, 1);
+    // The absent member then needs a snapshot.
+    drop(node, -3);
+  }
+  cluster.good(leader.broker.deleteTopic(leader.broker.topic("flow")));
+  for (const node of [leader, other]) restart(node);
+
+  away.start();
+  cluster.until(() => away.hasSaid("files_installed"));
+
+  for (const node of cluster.founders) expectWhole(node);
+});

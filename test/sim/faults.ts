@@ -6,6 +6,7 @@ import type { Prng } from "../../src/base/lib/prng.ts";
 import { fileName } from "../../src/engine/log/format/files.ts";
 import { FRAME_BYTES } from "../../src/engine/log/format/segment.ts";
 import { SimCrash } from "../support/sim/disk.ts";
+import { damageDerived } from "./derived-damage.ts";
 import type { Node } from "./node.ts";
 import type { FaultPlan } from "./plan.ts";
 import { claim } from "./shadow.ts";
@@ -18,6 +19,7 @@ const YEAR_MS = 365 * 24 * 3600 * 1000;
 export class Faults {
   readonly #world: World;
   readonly #prng: Prng;
+  readonly #derivedPrng: Prng;
   readonly #kinds: string[];
   /** Bytes of the simulated disk's space that an injected fault has made temporarily unavailable. */
   #takenBytes = 0;
@@ -31,8 +33,9 @@ export class Faults {
   constructor(world: World, prng: Prng) {
     this.#world = world;
     this.#prng = prng;
+    this.#derivedPrng = prng.fork("derived");
     this.#kinds = Object.entries(world.plan.faults).flatMap(([kind, exists]) =>
-      exists ? [kind] : [],
+      exists && kind !== "derived" ? [kind] : [],
     );
   }
 
@@ -42,10 +45,13 @@ export class Faults {
     if (step >= this.#stalledUntilStep) this.#world.disk.isStalled = false;
     if (step >= this.#fullUntilStep) this.#giveBack();
     if (this.#isRotWanted) this.#rot();
+    const { node, disk, plan, trace } = this.#world;
+    if (node !== undefined && plan.faults.derived && this.#derivedPrng.chance(1 / 40))
+      trace.event("derived", damageDerived(disk.files, node.replica, this.#derivedPrng));
     if (this.#kinds.length === 0 || !this.#prng.chance(1 / this.#world.plan.faultSteps)) return;
     const kind = this.#kinds[this.#prng.below(this.#kinds.length)];
     this.#world.trace.event("fault", kind);
-    switch (kind as keyof FaultPlan) {
+    switch (kind as Exclude<keyof FaultPlan, "derived">) {
       case "power":
         this.#world.powerFails("anywhere");
         return;
@@ -150,7 +156,9 @@ export class Faults {
     if (this.hasRot || node?.isSettled !== true) return;
     const names = disk.files
       .list()
-      .filter((name) => /\.(log|archive|delta|base|copy|index|zst)$/.test(name));
+      .filter((name) =>
+        /\.(log|archive|delta|base|copy|index|zst)$|^(manifest|state|meta\.json)$/.test(name),
+      );
     const name = names.sort()[this.#prng.below(names.length)] ?? "";
     const end = name.endsWith(".log") ? this.#coveredEnd(node, name) : disk.files.size(name);
     if (end === undefined || end < 1) return;

@@ -51,6 +51,8 @@ export interface FaultPlan {
   readonly sync: boolean;
   /** Simulated fault: one synced disk sector is corrupted, which ends the simulation. */
   readonly rot: boolean;
+  /** Simulated fault: indexes, deltas and other derived files are damaged, cut or deleted, which must cost nothing. */
+  readonly derived: boolean;
 }
 
 /** The parameters of one single-node simulation, all derived from its seed. */
@@ -138,6 +140,7 @@ export function drawPlan(prng: Prng, overrides?: Overrides<NodeFeature>): Plan {
       clock: prng.chance(0.4),
       sync: prng.chance(0.15),
       rot: prng.chance(0.12),
+      derived: prng.fork("derived").chance(0.4),
     },
     faultSteps: pick([40, 100, 200, 400]),
     weights: { disk: pick([10, 30, 60]), client: pick([10, 30, 60]), time: pick([5, 10, 30]) },

@@ -9,6 +9,7 @@ import { SEGMENT_DATA_START } from "../../src/engine/log/format/segment.ts";
 import { SimDirectory } from "../support/sim/directory.ts";
 import type { SimDisk } from "../support/sim/disk.ts";
 import type { SimFile } from "../support/sim/file.ts";
+import { trustIndexes } from "./derived-damage.ts";
 import type { Node } from "./node.ts";
 import type { NodeFeature } from "./plan.ts";
 import { endOfWholeWrites, mendChecksums } from "./planted-log.ts";
@@ -31,10 +32,11 @@ export const PLANTED = {
   unlink_before_manifest: { violation: /Cannot find all of \S+ it has no bytes/, hint: 1 },
   archive_not_synced: { violation: /Cannot find all of \d+\.archive: it has \d+ bytes/, hint: 140 },
   archive_forgets_records: {
-    violation: /found nothing before \d+|Reading \S+ ends at \d+ of/,
+    violation: /The log has a gap|are missing from the log/,
     hint: 26,
   },
   reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
+  index_trusted: { violation: /The log has a gap|are missing from the log/, hint: 1 },
   write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },
 } satisfies Record<string, Findable<NodeFeature>>;
 
@@ -81,6 +83,7 @@ export function plantedDirectory(
 export function plantBug(bug: BugName | undefined, node: Node): void {
   if (bug === "archive_forgets_records") forgetRecords(node.disk);
   if (bug === "reclaim_above_base") overstateBase(node.disk);
+  if (bug === "index_trusted") trustIndexes(node.replica);
   if (bug === "write_past_reservation") reserveTooLittle(node);
   if (bug !== "reuse_slab_early") return;
   const { unapplied } = node.replica.writes;

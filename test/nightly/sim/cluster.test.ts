@@ -75,7 +75,7 @@ const REACHES: Reach[] = [
   [["bucket", "retention"], "restores deletedPacks replacedPacks", ({ backup }) => backup?.counts],
   [
     ["recovery", "upgrade"],
-    "upgrades repairs copiesBesideDamage",
+    "upgrades repairs gaps copiesBesideDamage",
     ({ recovery: { counts } }) => ({
       ...counts,
       copiesBesideDamage: counts.copies * counts.damagedFiles,

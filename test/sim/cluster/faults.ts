@@ -15,6 +15,7 @@ import { FRAME_BYTES } from "../../../src/engine/log/format/segment.ts";
 import { readNewestState } from "../../../src/engine/log/format/small-files.ts";
 import { readPromises } from "../../../src/engine/log/recovery/identity.ts";
 import { replaceFile } from "../../../src/engine/log/run-job.ts";
+import { damageDerived, scrubAll } from "../derived-damage.ts";
 import { type ClusterNode, DISK_BYTES, type DirectoryCopy } from "./node.ts";
 import type { ClusterFaultPlan } from "./plan.ts";
 import type { ClusterWorld } from "./world.ts";
@@ -27,8 +28,9 @@ const FULL_MS_MAX = 5000;
 /** Longest delay before a simulated fault copies a node's data directory, and between attempts to restore that copy. */
 const COPY_FIRST_MS_MAX = 2000;
 const COPY_MS_MAX = 200;
+const DERIVED_MS_MAX = 150;
 /** Faults that `ClusterFaults` does not inject at random, because the simulated network or operator causes them. */
-const ELSEWHERE: readonly string[] = ["breaks", "clogs", "members", "copy"];
+const ELSEWHERE: readonly string[] = ["breaks", "clogs", "members", "copy", "derived"];
 
 /** Injects and ends the faults of one cluster simulation. */
 export class ClusterFaults {
@@ -48,7 +50,24 @@ export class ClusterFaults {
     );
     this.#strikeMs = this.#drawStrike();
     if (world.plan.faults.copy) this.#for(COPY_FIRST_MS_MAX, () => this.#copy());
+    if (world.plan.faults.derived) this.#damageDerived(prng.fork("derived"));
     this.nextMs = this.#ends.reduce((next, { atMs }) => Math.min(next, atMs), this.#strikeMs);
+  }
+
+  /** Goes on until the faults end. The nodes then rebuild what is left, so that later damage never meets it. */
+  #damageDerived(prng: Prng): void {
+    const world = this.#world;
+    const end = (): void => {
+      const node = world.nodes[prng.below(world.nodes.length)] as ClusterNode;
+      if (world.isHealed) {
+        for (const { replica } of world.nodes) if (replica !== undefined) scrubAll(replica);
+        return;
+      }
+      if (node.replica !== undefined)
+        world.trace.about(node, "derived", damageDerived(node.disk.files, node.replica, prng));
+      this.#damageDerived(prng);
+    };
+    this.#ends.push({ atMs: world.now + 1 + prng.below(DERIVED_MS_MAX), end });
   }
 
   #drawStrike(): number {
@@ -284,11 +303,12 @@ export class ClusterFaults {
     const { replica, disk } = node;
     const { files } = disk;
     if (replica === undefined) return;
-    const names = files
-      .list()
-      .filter((name) =>
-        /\.(log|archive|zst|delta|base|index)$|^manifest(\.copy)?$|^meta/.test(name),
-      );
+    const names = files.list().filter(
+      (name) =>
+        /\.(log|archive|zst|delta|base|copy|index)$|^manifest$|^meta/.test(name) ||
+        // Without a copy, a lost vote cannot be noticed.
+        (name === STATE_FILE && files.size(`${STATE_FILE}.copy`) !== undefined),
+    );
     const name = this.#pick(names.sort());
     const end = name.endsWith(".log") ? coveredEnd(node, name) : files.size(name);
     if (end === undefined || end < 1) return;

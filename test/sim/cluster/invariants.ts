@@ -80,6 +80,11 @@ export class Invariants {
     );
     if (replica.raft.role === "leader") this.#leads(node);
     if (replica.isReady && !node.wasReady) this.#becameReady(node);
+    if (!replica.healing.gaps.isEmpty)
+      claim(
+        node.hasRot,
+        `${node.id} has a gap: ${JSON.stringify(replica.healing.gaps.ranges()[0])}`,
+      );
     this.#configured(node);
     this.#keeps(node);
     if (node.isLossy) this.#isWhole(node);

@@ -33,6 +33,8 @@ export interface ClusterFaultPlan {
   readonly clock: boolean;
   /** Simulated fault: synced disk sectors are corrupted, on few enough nodes that the cluster loses no data. */
   readonly rot: boolean;
+  /** Simulated fault: derived files are damaged, cut or deleted on all nodes, which must cost nothing. */
+  readonly derived: boolean;
   /** Simulated fault: a node loses its whole disk. */
   readonly wipe: boolean;
   /** Simulated fault: a random file of a node's data directory is missing when the node starts. */
@@ -222,6 +224,7 @@ function drawAnyPlan(prng: Prng, features: ClusterPlan["features"]): ClusterPlan
       clogs: prng.chance(0.3),
       clock: prng.chance(0.25),
       rot: prng.chance(0.2),
+      derived: prng.fork("derived").chance(0.35),
       wipe: prng.chance(0.25),
       lose: losses.chance(0.25),
       copy: hasCopies,

@@ -25,6 +25,7 @@ import { IdTable } from "../../../src/engine/topics/id-table.ts";
 import { BATCH_BUGS } from "./planted-batches.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
+import { INDEX_BUGS } from "./planted-indexes.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { SORTING_BUGS } from "./planted-sorting.ts";
@@ -139,6 +140,7 @@ export const STALLS = {
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
   ...COMPRESSION_BUGS,
+  ...INDEX_BUGS,
   ...BATCH_BUGS,
   ...SORTING_BUGS,
 } satisfies Record<string, Stall>;

@@ -26,7 +26,7 @@ const DELETE_SHARE = 0.2;
 /** Runs and checks the recoveries of one simulation. */
 export class Recovery {
   /** What the simulation has reached. */
-  readonly counts = { upgrades: 0, returns: 0, copies: 0, damagedFiles: 0, repairs: 0 };
+  readonly counts = { upgrades: 0, returns: 0, copies: 0, damagedFiles: 0, repairs: 0, gaps: 0 };
   readonly #world: ClusterWorld;
   readonly #prng: Prng;
 
@@ -175,8 +175,33 @@ export class Recovery {
       world.until(isGone, RETURN_MS_MAX, `${node.id} does not repair ${nameOf(file)} under load`);
       this.counts.repairs += 1;
     }
+    if (this.#prng.chance(0.6))
+      this.#fillGap(voters[this.#prng.below(voters.length)] as ClusterNode);
     world.close();
     for (const node of voters) node.hasRot = false;
+  }
+
+  /** Drops a file with its records, as versions up to 0.8.0 could. After a restart, the node must get them back from its peers. */
+  #fillGap(node: ClusterNode): void {
+    const world = this.#world;
+    const log = node.replica?.log;
+    const files = log?.segments
+      .all()
+      .filter((one) => one.chain.index > 1 && log.mayKeepRecordsAlone(one));
+    const file = files?.[this.#prng.below(Math.max(1, files.length))];
+    if (log === undefined || file === undefined) return;
+    world.trace.about(node, "gap", nameOf(file));
+    node.hasRot = true;
+    log.rewriter.replace([file], undefined, () => undefined);
+    world.until(() => !log.has(file), RETURN_MS_MAX, "A file is not dropped");
+    if (node.replica?.healing.gaps.findAll().length !== 0) this.counts.gaps += 1;
+    world.processDies(node, "with a gap");
+    const isFilled = (): boolean => {
+      // Any other repair ends the excuse.
+      node.hasRot = true;
+      return node.replica?.healing.gaps.isKnown === true && node.replica.healing.gaps.isEmpty;
+    };
+    world.until(isFilled, RETURN_MS_MAX, `${node.id} does not fill its gap under load`);
   }
 
   /** Waits until a node is a ready voter. Each new leader may begin one more copy than `copiesMax`. */

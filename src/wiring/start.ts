@@ -231,7 +231,7 @@ function createMonitor(
   bucket: OpenBucket | undefined,
   later: () => readonly [Broker | undefined, Renewal],
 ): Monitor {
-  const { config, hooks, issuer, queries, traffic } = serving;
+  const { config, hooks, issuer, queries, refusals, traffic } = serving;
   const broker = (): Broker | undefined => later()[0];
   const resources = () => {
     const { nodeBytes, bytes } = queries.counts.memory();
@@ -248,6 +248,7 @@ function createMonitor(
   return new Monitor({
     broker,
     hooks,
+    refusals,
     issuer,
     traffic,
     resources,

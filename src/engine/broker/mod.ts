@@ -36,6 +36,7 @@ export type { Stall } from "./queues/stalls.ts";
 export type { Portion, QueueName } from "./queues/waiting-workers.ts";
 export type { RecordBatch, RecordSet } from "./record-batch.ts";
 export type { ColdRead, ColdRecords, RecordRead } from "./record-reads.ts";
+export { settingsRefusal } from "./record-rules.ts";
 export { hashState } from "./state-hash.ts";
 export {
   type GroupFinding,

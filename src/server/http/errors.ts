@@ -3,7 +3,7 @@
 
 import { generatedTokenHint } from "../../base/config/mod.ts";
 import type { ErrorCode, Refusal } from "../../base/model/errors.ts";
-import { looksExpired } from "../serving/mod.ts";
+import { looksExpired, tokenOf } from "../serving/mod.ts";
 import { targetOf } from "./target.ts";
 
 /** The HTTP status, default message and documentation link of an error code. */
@@ -86,6 +86,8 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorFacts>> = Object.freeze(
 
 /** Creates the HTTP error replies for refused requests. */
 export class ErrorReplies {
+  /** Told of each refusal whose request is known. */
+  onRefused: (request: Request, refusal: Refusal) => void = () => undefined;
   readonly #docsUrl: string;
   readonly #redirectStatus: 307 | 308 | "never";
   readonly #onFailedLogin: ((request: Request, why: string) => void) | undefined;
@@ -116,6 +118,7 @@ export class ErrorReplies {
    */
   reply(refusal: Refusal, request?: Request, headers?: Readonly<Record<string, string>>): Response {
     const { status, docs } = ERRORS[refusal.code];
+    if (request !== undefined) this.onRefused(request, refusal);
     const isExpired =
       refusal.code === "unauthorized" &&
       (refusal.fields?.["expired"] === true || hasExpiredToken(request));
@@ -183,7 +186,7 @@ function shortened(message: string): string {
 
 /** Whether a request's header has a short-lived token whose time is over. */
 const hasExpiredToken = (request: Request | undefined): boolean =>
-  looksExpired(request?.headers.get("authorization")?.split(" ").at(-1) ?? "");
+  looksExpired(tokenOf(request?.headers.get("authorization") ?? "") ?? "");
 
 /** Returns the default error message for a refusal that has no message of its own. */
 function defaultMessage(code: ErrorCode, request: Request | undefined): string {
@@ -192,6 +195,8 @@ function defaultMessage(code: ErrorCode, request: Request | undefined): string {
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
   if (hasExpiredToken(request))
     return "The token in the Authorization header has expired. POST /auth/token makes a new one";
+  if (/^basic /i.test(request.headers.get("authorization") ?? ""))
+    return "The password in the Authorization header is not known. With Basic, the password is the token, and the user does not count";
   return request.headers.has("authorization")
     ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"
     : "The Authorization header is missing. Many clients drop it when a redirect leads to another host or port";

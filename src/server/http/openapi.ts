@@ -144,7 +144,7 @@ function requestBodyOf({ id, body }: RouteDoc, schemas: NamedSchemas): object {
   const { [id]: example } = BODY_EXAMPLES;
   const content =
     body === "bytes"
-      ? ANY_BYTES
+      ? { ...ANY_BYTES, ...(example && { "application/json": { schema: {}, example } }) }
       : { "application/json": { schema: schemas.of(body), ...(example && { example }) } };
   return { requestBody: { required: true, content } };
 }
@@ -194,7 +194,7 @@ function detailOf(route: RouteDoc, schemas: NamedSchemas): Record<string, unknow
     responses: {
       "200": replyOf(schemas, route.reply, "Done", route.otherForms),
       ...Object.fromEntries(others),
-      ...((isWrite(route) || route.mayRedirect === true) && {
+      ...((route.mayRedirect ?? (isWrite(route) && route.isAlwaysForwarded !== true)) && {
         "307": { $ref: "#/components/responses/Redirected" },
         "308": { $ref: "#/components/responses/Redirected" },
       }),

@@ -13,6 +13,7 @@ import {
 } from "../../base/model/header-list.ts";
 import type { PlainRecord } from "../../base/model/produce.ts";
 import { DELAY_HEADER, NOT_BEFORE_HEADER } from "../../base/model/queue.ts";
+import { TRACE_HEADERS } from "../../base/model/trace-headers.ts";
 import type { WriteBroker } from "./services.ts";
 
 /** The name and the value of a record header. */
@@ -77,6 +78,34 @@ export function attributeText(value: string): string {
   } catch {
     return unquoted;
   }
+}
+
+const HEADER_PREFIX = "record-";
+
+/**
+ * The HTTP headers that are stored with a request's records: `record-*` without the prefix, the trace context, and
+ * `ce-*` for a CloudEvent in binary mode. Undefined when there are none.
+ * @param own Record headers from the URL. The function appends to this list.
+ * @param attributePrefix What the attributes of a CloudEvent begin with in the record. Undefined: the request is none.
+ */
+export function recordHeadersOf(
+  headers: Headers,
+  own: HeaderPair[] | undefined,
+  attributePrefix: "ce-" | "ce_" | undefined,
+): HeaderPair[] | undefined {
+  let pairs = own;
+  const isCloudEvent = attributePrefix !== undefined;
+  headers.forEach((value, name) => {
+    const isNamed = name.startsWith(HEADER_PREFIX) && name.length > HEADER_PREFIX.length;
+    const isAttribute = isCloudEvent && name.startsWith("ce-");
+    // The `datacontenttype` of a CloudEvent travels only in `Content-Type`.
+    const isKept = TRACE_HEADERS.includes(name) || (isCloudEvent && name === "content-type");
+    if (!isNamed && !isAttribute && !isKept) return;
+    pairs ??= [];
+    if (isAttribute) pairs.push([attributePrefix + name.slice(3), attributeText(value)]);
+    else pairs.push([isNamed ? name.slice(HEADER_PREFIX.length) : name, headerText(value)]);
+  });
+  return pairs;
 }
 
 /** The record header that stores a delay; undefined when there is none. */

@@ -74,6 +74,8 @@ export interface RouteDoc {
   readonly isStream?: true | "watch";
   /** Set if some requests are redirected to the leader although the route is not a write. */
   readonly mayRedirect?: boolean;
+  /** Set if a follower never redirects this write. `Forwarder` knows such a request by its URL. */
+  readonly isAlwaysForwarded?: boolean;
   readonly params?: ParameterSchema;
   readonly query?: ParameterSchema;
   /**

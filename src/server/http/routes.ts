@@ -14,6 +14,7 @@ import { groupRoutes } from "./routes/groups.ts";
 import { healthRoutes } from "./routes/health.ts";
 import { hookListRoutes } from "./routes/hook-list.ts";
 import { hookRoutes } from "./routes/hooks.ts";
+import { ingestRoutes } from "./routes/ingest.ts";
 import { jobSearchRoute } from "./routes/job-search.ts";
 import { kafkaTransactionRoutes } from "./routes/kafka-transactions.ts";
 import { kvRoutes } from "./routes/kv.ts";
@@ -44,6 +45,7 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...produceRoutes(services),
     ...batchRoutes(services),
     ...encodedRoutes(services),
+    ...ingestRoutes(services),
     ...hookRoutes(services),
     ...hookListRoutes(services),
     ...consumeRoutes(services),

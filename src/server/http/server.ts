@@ -14,6 +14,7 @@ import { asReceived } from "./exact-path.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { Rerouter } from "./forward/rerouter.ts";
 import { listen, MOVED_ON_MS, type ServedTls, sendOn, stopServers } from "./listen.ts";
+import { refusedWritesOf } from "./refused-writes.ts";
 import { accountOf } from "./route.ts";
 import { allRoutes } from "./routes.ts";
 import type { HttpServices } from "./services.ts";
@@ -108,6 +109,10 @@ export class HttpServer implements NodeListener {
         }),
       config.generatedTokenPath,
     );
+    errors.onRefused = (request, refusal) => {
+      for (const writes of refusedWritesOf(serving, request, refusal))
+        serving.refusals.refused(writes);
+    };
     const sendContinue = (request: Request): void => {
       const client =
         config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;
@@ -172,6 +177,7 @@ export class HttpServer implements NodeListener {
       readersCutOff: replyMemory.cutOff,
       /** The requests of each webhook. */
       hooks: services.hooks.counts,
+      refusals: services.refusals,
       /** Number of requests forwarded to the leader, by outcome. */
       forwarded: services.forwarder?.counts,
       /** Returns the records and bytes that were written to and read from a topic through this node. */

@@ -423,7 +423,7 @@ export class Waiters implements WriteOwner {
       : refuse("timeout", `Request body did not arrive within ${limits.BODY_DEADLINE_MS} ms`, {
           outcome: "not_written",
         });
-    this.#answer(slot, this.#errors.reply(refusal));
+    this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
   }
 }
 

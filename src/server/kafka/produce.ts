@@ -116,6 +116,17 @@ class Part implements WaitingWrite {
   }
 }
 
+/** The errors with which idempotent and transactional producers learn of each other, or of a gap that they then close. */
+const CONFLICTS: ReadonlySet<number> = new Set([
+  CODE.outOfOrderSequence,
+  CODE.invalidProducerEpoch,
+  CODE.invalidTransactionState,
+  CODE.invalidProducerIdMapping,
+  CODE.unknownProducerId,
+  CODE.producerFenced,
+  CODE.transactionAbortable,
+]);
+
 const refused = (refusal: Refusal): BatchRefused =>
   new BatchRefused(codeOf(refusal), refusal.message ?? refusal.code);
 
@@ -353,8 +364,13 @@ class Produce {
     if (RETRIED.has(code) && header?.producerId !== -1) this.#call.stopBatches();
   }
 
-  #failed({ error }: Part): void {
+  #failed({ error, topic, message }: Part): void {
     this.#call.stats.countRefused(error);
+    if (!CONFLICTS.has(error)) {
+      const reason = `Kafka's error ${error}${message ? `: ${message}` : ""}`;
+      const mayPass = RETRIED.has(error) && error !== CODE.corruptMessage;
+      this.#call.serving.refusals.refused({ topic, mayPass, reason, count: 1 });
+    }
     // Without a reply, only a closed connection tells a producer to look for the leader again.
     if (this.#acks === 0) this.#call.hangUp();
   }

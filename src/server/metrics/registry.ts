@@ -14,6 +14,7 @@ import { memoryMetrics } from "./memory.ts";
 import { type OidcSource, oidcMetrics } from "./oidc.ts";
 import { processMetrics } from "./process.ts";
 import { type QueueSample, queueMetrics } from "./queues.ts";
+import { refusalMetrics } from "./refusals.ts";
 import { scheduleMetrics } from "./schedules.ts";
 import { counter, counters, gauge, gauges, histograms, type Sample } from "./series.ts";
 import { shareMetrics } from "./shares.ts";
@@ -68,6 +69,7 @@ export function createMetrics(sources: MetricsSources, limits: SeriesLimits): Me
     ...scheduleMetrics(() => sources.node().schedules()),
     ...keyMetrics(sources),
     ...hookMetrics(sources.http),
+    ...refusalMetrics(sources.http),
     ...oidcMetrics(sources.issuer),
     ...memoryMetrics(sources),
     ...shareMetrics(sources.shares),

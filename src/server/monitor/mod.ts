@@ -3,4 +3,4 @@
 
 export { HISTORY_STEP_MS } from "./history.ts";
 export { Monitor } from "./monitor.ts";
-export { PROBLEMS_MAX } from "./problems.ts";
+export { counted, PROBLEMS_MAX } from "./problems.ts";

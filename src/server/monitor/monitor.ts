@@ -9,7 +9,7 @@ import type {
   Vitals,
 } from "../../base/model/vitals.ts";
 import { type Broker, Survey } from "../../engine/broker/mod.ts";
-import type { Hooks, Traffic } from "../serving/mod.ts";
+import type { Hooks, Refusals, Traffic } from "../serving/mod.ts";
 import { type AccessFacts, AccessWatch } from "./access-problems.ts";
 import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
@@ -26,6 +26,7 @@ import {
   worstFirst,
 } from "./problems.ts";
 import { QueueHistory } from "./queue-history.ts";
+import { problemsOfRefusals } from "./refusal-problems.ts";
 import { Rounds } from "./rounds.ts";
 import { TableWatch } from "./table-problems.ts";
 
@@ -46,6 +47,7 @@ interface MonitorSources {
   readonly broker: () => Broker | undefined;
   readonly traffic: Traffic;
   readonly hooks?: Hooks;
+  readonly refusals?: Refusals;
   readonly issuer?: { readonly trouble: string | undefined } | undefined;
   readonly access?: AccessFacts;
   readonly bucket?: BucketFacts | undefined;
@@ -239,6 +241,7 @@ export class Monitor {
         ...problemsOfClock(node, survey.broker),
         ...problemsOfListeners(node, survey.broker),
         ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
+        ...problemsOfRefusals(node, this.#sources.refusals?.review() ?? []),
         ...problemsOfIssuer(node, this.#sources.issuer?.trouble),
         ...(this.#access?.problemsOf(node) ?? []),
         ...(bucket ? problemsOfBucket(node, bucket) : []),

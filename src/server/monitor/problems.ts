@@ -45,6 +45,7 @@ export const KINDS = {
   jobs_lost: ["critical", "concepts/queues#retention-delete-finished-jobs"],
   log_clock_ahead: ["warning", "reference/cluster-rules#clocks-and-clock-skew"],
   schedule_refused: ["critical", "concepts/webhooks#missed-and-refused-firings"],
+  writes_refused: ["warning", "concepts/senders#when-events-are-refused-or-left-out"],
   hook_refusing: ["warning", "concepts/webhooks#when-a-hook-refuses"],
   hook_memory_short: ["warning", "concepts/webhooks#duplicate-webhooks"],
   bucket_unreachable: ["critical", "operating/bucket#when-the-bucket-fails"],

@@ -23,10 +23,17 @@ function isSameText(left: string, right: string): boolean {
   return difference === 0;
 }
 
-/** The token in an `Authorization` header of any spelling. */
-function bearerOf(header: string): string | undefined {
-  const scheme = /^bearer +/i.exec(header)?.[0];
-  return scheme === undefined ? undefined : header.slice(scheme.length).trimEnd();
+/**
+ * The token in an `Authorization` header of any spelling. Of Basic (RFC 7617) it is the password: the user does not count, as in
+ * SASL PLAIN. Every check of a header goes through here, so none can overlook a scheme.
+ */
+export function tokenOf(header: string): string | undefined {
+  const [scheme, basic] = /^(?:bearer|(basic)) +/i.exec(header) ?? [];
+  if (scheme === undefined) return undefined;
+  const rest = header.slice(scheme.length).trimEnd();
+  if (basic === undefined) return rest;
+  const pair = Buffer.from(rest, "base64").toString();
+  return pair.includes(":") ? pair.slice(pair.indexOf(":") + 1) : undefined;
 }
 
 /** An `Authorization` header as clients send it, with its permissions. */
@@ -126,7 +133,7 @@ export class Authority {
     if (header === null) return undefined;
     const known = this.#byHash.get(this.#hash(header));
     if (known !== undefined && isSameText(header, known.header)) return known.grant;
-    const token = bearerOf(header);
+    const token = tokenOf(header);
     if (token === undefined) return undefined;
     const identity = this.oidc?.known(token);
     return identity === undefined ? this.ofSecret(token) : this.ofIdentity(identity);
@@ -138,7 +145,7 @@ export class Authority {
    */
   verify(header: string | null): Promise<Verified> | undefined {
     const { oidc } = this;
-    const token = oidc && header !== null ? bearerOf(header) : undefined;
+    const token = oidc && header !== null ? tokenOf(header) : undefined;
     if (token === undefined || !isJwt(token)) return undefined;
     return oidc?.check(token).then((verified) => {
       if (!verified.ok) return verified;
@@ -153,7 +160,7 @@ export class Authority {
 
   /** Whether a header has the publicly known token, or a short-lived one, which anybody can sign with that. */
   mayBeKnown(header: string | null): boolean {
-    const token = bearerOf(header ?? "");
+    const token = tokenOf(header ?? "");
     return token !== undefined && (token === KNOWN_TOKEN || this.signedGrant(token) !== undefined);
   }
 
@@ -164,7 +171,7 @@ export class Authority {
 
   /** The credential of an `Authorization` header that `grant` has accepted. */
   credentialOf(header: string): Credential {
-    const token = this.oidc && bearerOf(header);
+    const token = this.oidc && tokenOf(header);
     return (token !== undefined && isJwt(token) ? this.oidc?.known(token) : undefined) ?? header;
   }
 

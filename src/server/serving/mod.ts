@@ -10,7 +10,7 @@ export {
 } from "./admission.ts";
 export { Alarms } from "./alarms.ts";
 export { Audit } from "./audit.ts";
-export { Authority, type LimiterStates } from "./auth.ts";
+export { Authority, type LimiterStates, tokenOf } from "./auth.ts";
 export { type Browsed, browse, endOf, isAtStart, type Position } from "./browse.ts";
 export { Budget, overloaded } from "./budget.ts";
 export { ColdPartitions } from "./cold-partitions.ts";
@@ -43,6 +43,7 @@ export type { Claim, Permit, Use } from "./permits.ts";
 export { readChunk } from "./query-records.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
+export { Refusals, type RefusedWrites, type Trouble } from "./refusals.ts";
 export type { Held } from "./reply-memory.ts";
 export { type NodeListener, Serving } from "./serving.ts";
 export { looksExpired } from "./signed-tokens.ts";

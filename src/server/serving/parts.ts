@@ -16,6 +16,7 @@ import type { LongPolls } from "./long-polls.ts";
 import type { LookTurns } from "./look-turns.ts";
 import type { Permits } from "./permits.ts";
 import type { ReadTurns } from "./read-turns.ts";
+import type { Refusals } from "./refusals.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
 import type { WorkMemory } from "./work-memory.ts";
@@ -28,6 +29,7 @@ export interface ServingParts {
   readonly authority: Authority;
   readonly audit: Audit;
   readonly hooks: Hooks;
+  readonly refusals: Refusals;
   /** The scopes of the tokens, with their shares of the node's tables and budgets. */
   readonly shares: Shares;
   readonly alarms: Alarms;

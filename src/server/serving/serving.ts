@@ -20,6 +20,7 @@ import { OidcIssuer } from "./oidc-issuer.ts";
 import type { ServingParts } from "./parts.ts";
 import { Permits } from "./permits.ts";
 import { ReadTurns } from "./read-turns.ts";
+import { Refusals } from "./refusals.ts";
 import { ReplyMemory } from "./reply-memory.ts";
 import { Traffic } from "./traffic.ts";
 import { WorkMemory } from "./work-memory.ts";
@@ -59,6 +60,7 @@ export class Serving implements ServingParts {
   readonly issuer: OidcIssuer | undefined;
   readonly audit: Audit;
   readonly hooks: Hooks;
+  readonly refusals: Refusals;
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
@@ -90,6 +92,7 @@ export class Serving implements ServingParts {
     this.authority = new Authority(holdersOf(config), undefined, [], this.issuer?.tokens);
     this.audit = new Audit(logger, this.alarms);
     this.hooks = new Hooks(config.hooks);
+    this.refusals = new Refusals(() => this.broker, logger.component("access"));
     this.shares.configure(this.authority.sharers);
     this.longPolls = new LongPolls(this, config);
     this.admission = new Admission(config, this.shares);

@@ -154,7 +154,9 @@ class BatchReader {
     let list: readonly Header[] | undefined;
     for (let isMore = json.enter(OPEN_OBJECT); isMore; isMore = json.next(OPEN_OBJECT)) {
       const name = this.#member();
-      if (this.#refusal !== undefined) json.value();
+      // Serializers write an absent field as null. Only a value can be null.
+      const isAbsent = name !== "value" && name !== "value_b64" && json.peek() === NULL_START;
+      if (this.#refusal !== undefined || isAbsent) json.value();
       else if (name === "value") value = this.#once(value, this.#null() ?? this.#value());
       else if (name === "key") key = this.#once(key, this.#text(name, 0, limits.KEY_BYTES_MAX));
       else if (name === "headers") headers = this.#headers();
@@ -223,7 +225,9 @@ class BatchReader {
     return undefined;
   }
 
+  /** One of the two spellings of a value or a key. A null beside the other is absent. */
   #once(former: Uint8Array | undefined, bytes: Uint8Array | undefined): Uint8Array | undefined {
+    if (former === NULL || bytes === NULL) return bytes === NULL ? (former ?? NULL) : bytes;
     if (former !== undefined) this.#refusal ??= TWICE;
     return bytes;
   }

@@ -49,9 +49,7 @@ const A_TABLE =
 
 /** Converts a body to what a clean file with the same content would be. It may change `bytes`. */
 export function cleanLines(bytes: Uint8Array, headers: Headers): Result<CleanLines, Refusal> {
-  if (bytes[0] === DASH && /^\s*multipart\//i.test(headers.get("content-type") ?? ""))
-    return fail(MULTIPART);
-  const decoded = withoutEncoding(bytes);
+  const decoded = savedText(bytes, headers);
   if (!decoded.ok) return decoded;
   const { buffer, byteOffset, length } = decoded.value;
   const body = Buffer.from(buffer, byteOffset, length);
@@ -87,7 +85,9 @@ const brokenJson = (line: number): string =>
   `The body looks like pretty-printed JSON, but is not valid in line ${line}, so each line was stored as a record. Send one record per line`;
 
 /** A body without its byte order mark, and converted from UTF-16. Bytes that only resemble UTF-16 stay as they are. */
-function withoutEncoding(bytes: Uint8Array): Result<Uint8Array, Refusal> {
+export function savedText(bytes: Uint8Array, headers: Headers): Result<Uint8Array, Refusal> {
+  if (bytes[0] === DASH && /^\s*multipart\//i.test(headers.get("content-type") ?? ""))
+    return fail(MULTIPART);
   const { encoding, markBytes } = startOf(bytes);
   if (encoding === "utf-8") return succeed(markBytes === 0 ? bytes : bytes.subarray(markBytes));
   const utf8 = asUtf8(bytes);

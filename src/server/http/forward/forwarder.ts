@@ -12,7 +12,7 @@ import { Complaints } from "../../../base/lib/complaints.ts";
 import type { Logger } from "../../../base/lib/logger.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { HttpWay } from "../../../base/model/cluster.ts";
-import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import { type ErrorCode, type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import { type Alarms, notConfirmed } from "../../serving/mod.ts";
 import { type ErrorReplies, LEADER_CHANGED } from "../errors.ts";
@@ -24,6 +24,12 @@ import type { LeaderExchange, LeaderReply, NoReply } from "./leader-exchange.ts"
 
 /** With this header set to `1`, a node that would redirect forwards. A web page cannot follow a redirect to another node. */
 const WANTS_FORWARD = "ayder-forward";
+/** The senders of this route follow no redirect, and drop their batch after a 404. */
+const INGEST = /^[^?]*\/broker\/topics\/[^/?]+\/ingest\/?(\?|$)/;
+const LEADER_TOO_OLD = refuse(
+  "not_ready",
+  "The leader runs an older version, which lacks this route",
+);
 /** Requests that have their time limit in the body, or that are carried out as several writes. */
 const LONG_REQUEST =
   /^(POST \/broker\/(lease|sql|query|join|redrive)|DELETE \/kv\/[^/?]+)\/?(\?|$)/;
@@ -79,8 +85,9 @@ export class Forwarder {
   }
 
   /** Whether this request is forwarded, not redirected, if only the leader can answer it. */
-  takes({ headers }: Request): boolean {
-    const isWanted = this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1";
+  takes({ headers, url }: Request): boolean {
+    const isWanted =
+      this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1" || INGEST.test(url);
     return isWanted && !headers.has(FORWARDED_BY);
   }
 
@@ -114,11 +121,13 @@ export class Forwarder {
       if (!request.signal.aborted) this.#complain(leaderUrl, answer.error);
       this.counts[answer.error.isUnsent ? "unreachable" : "unknown"] += 1;
       if (answer.error.isUnsent) return fail(NOT_REACHED);
-      return succeed(this.#services.errors.reply(isWrite ? notConfirmed() : READ_FAILED));
+      return succeed(this.#services.errors.reply(isWrite ? notConfirmed() : READ_FAILED, request));
     }
     this.counts.answered += 1;
     if (isOfFormerLeader(answer.value)) return fail(LEADER_CHANGED);
     const { status, head, body } = answer.value;
+    if (status === 404 && isError(body, "route_not_found") && INGEST.test(request.url))
+      return succeed(this.#services.errors.reply(LEADER_TOO_OLD, request));
     // A conflict waits too: its client reads the current value next.
     if (isWrite && status < 500) await this.#applied(committedIndexIn(body));
     const init = { status, headers: replyHeaders(head) };
@@ -188,7 +197,8 @@ export class Forwarder {
 
 /** Milliseconds in which the leader's reply must begin. The leader enforces the request's own time limit, so this one is longer. */
 export function forwardTimeoutMs(method: string, target: string, writeTimeoutMs: number): number {
-  if (LONG_REQUEST.test(`${method} ${target}`)) return limits.STREAM_TIME_MS_MAX + GRACE_MS;
+  if (LONG_REQUEST.test(`${method} ${target}`) || INGEST.test(target))
+    return limits.STREAM_TIME_MS_MAX + GRACE_MS;
   const waitMs = askedMs(target, "wait_ms") + askedMs(target, "linger_ms");
   return (askedMs(target, "timeout_ms") || writeTimeoutMs) + waitMs + GRACE_MS;
 }
@@ -201,10 +211,12 @@ export function askedMs(url: string, name: string): number {
 }
 
 function isOfFormerLeader({ status, body }: LeaderReply): boolean {
-  if (status === 307 || status === 308) return true;
-  if (status !== 503 || body instanceof ReadableStream) return false;
-  return body.toString("latin1").startsWith('{"ok":false,"error":"not_leader"');
+  return status === 307 || status === 308 || (status === 503 && isError(body, "not_leader"));
 }
+
+const isError = (body: LeaderReply["body"], code: ErrorCode): boolean =>
+  !(body instanceof ReadableStream) &&
+  body.toString("latin1").startsWith(`{"ok":false,"error":"${code}"`);
 
 /** The log index of a write, if its reply says that it is committed. Quotes in a user's text are escaped, so they never match. */
 function committedIndexIn(body: LeaderReply["body"]): number | undefined {

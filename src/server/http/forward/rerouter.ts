@@ -71,7 +71,7 @@ export class Rerouter {
     const { accountOf, alarms, broker, errors, forwarder } = this.#services;
     const account = accountOf(request);
     const body = await this.#bodyOf(request, account);
-    if (!body.ok) return afterBody(alarms, request, errors.reply(body.error));
+    if (!body.ok) return afterBody(alarms, request, errors.reply(body.error, request));
     const bytes = body.value?.bytes;
     try {
       if (kind === "write") return await this.#write(request, bytes, account);
@@ -104,25 +104,25 @@ export class Rerouter {
     let isLate = false;
     for (;;) {
       while (mustWait()) {
-        if (!account.reserve(HELD_BYTES)) return errors.reply(LEADER_CHANGED);
+        if (!account.reserve(HELD_BYTES)) return errors.reply(LEADER_CHANGED, request);
         await this.#held.hold(mustWait);
         account.release(HELD_BYTES);
         isLate = true;
-        if (request.signal.aborted) return errors.reply(LEADER_CHANGED);
+        if (request.signal.aborted) return errors.reply(LEADER_CHANGED, request);
       }
       const refusal = broker().writeGate();
       if (refusal === undefined) {
         // A route that kept refusing on a leader would otherwise never return to the event loop.
-        if (this.#deadlines.has(request) && !isLate) return errors.reply(LEADER_CHANGED);
+        if (this.#deadlines.has(request) && !isLate) return errors.reply(LEADER_CHANGED, request);
         return this.#again(request, deadlineMs, body);
       }
       const url = leaderUrlOf(refusal);
       if (url === undefined) return errors.reply(refusal, request);
       // Its time has run out, and the leader that this node knows is gone or silent.
-      if (broker().leaderChange.isUnderWay) return errors.reply(LEADER_CHANGED);
+      if (broker().leaderChange.isUnderWay) return errors.reply(LEADER_CHANGED, request);
       if (!forwarder.takes(request)) return errors.reply(refusal, request);
       if (tried !== undefined && (url === tried.url || performance.now() >= deadlineMs))
-        return errors.reply(tried.why);
+        return errors.reply(tried.why, request);
       const asked = isLate || tried !== undefined ? this.#again(request, deadlineMs) : request;
       const sent = await forwarder.forward(url, asked, body, true);
       if (sent.ok) return sent.value;

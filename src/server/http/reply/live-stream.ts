@@ -10,9 +10,12 @@ import type { HttpServices } from "../services.ts";
 /** The end of a streamed reply, with the last bytes that tell the client the reason. */
 export class StreamEnd {
   readonly last: Uint8Array;
+  /** Set if a regular end would pass for a complete reply. The connection is then closed without one. */
+  readonly isCut: boolean;
 
-  constructor(last: Uint8Array) {
+  constructor(last: Uint8Array, isCut = false) {
     this.last = last;
+    this.isCut = isCut;
   }
 }
 
@@ -21,8 +24,8 @@ export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
 
 /** The source of a live stream's data: a tail of a topic or a watch of keys. */
 export interface StreamSource {
-  /** The bytes that open a stream without data yet: a client gets the HTTP headers only with the first body bytes. */
-  readonly hello: Uint8Array;
+  /** The bytes that open a stream without data yet: a client gets the HTTP headers only with the first body bytes. Undefined: it can wait. */
+  readonly hello: Uint8Array | undefined;
   /** Set if `hello` must come before any data: it tells the client where a stream that starts "now" has started. */
   readonly startsWithHello?: boolean;
   /** The stream's last bytes, which tell the client why it ends. */
@@ -91,7 +94,7 @@ class LiveStream {
     this.#cancelStall();
     this.#held?.release();
     const source = this.#source;
-    if (!this.#hasSent && source.startsWithHello === true)
+    if (!this.#hasSent && source.startsWithHello === true && source.hello)
       return this.#send(controller, source.hello);
     // The stream is also woken by changes that its client does not get. Such wake-ups must not delay the keep-alive.
     const dueMs = performance.now() + source.keepAliveMs;
@@ -109,13 +112,15 @@ class LiveStream {
       if (next instanceof StreamEnd) {
         if (next.last.length > 0) controller.enqueue(next.last);
         this.close();
-        return controller.close();
+        return next.isCut
+          ? controller.error(new Error("The reply is incomplete"))
+          : controller.close();
       }
       if (next instanceof Uint8Array) return this.#send(controller, next);
       const leftMs = dueMs - performance.now();
       if (leftMs <= 0) return this.#send(controller, source.keepAlive());
       if (next === "look again" || this.#permit.refusal !== undefined) continue;
-      if (!this.#hasSent) return this.#send(controller, source.hello);
+      if (!this.#hasSent && source.hello) return this.#send(controller, source.hello);
       const validMs = Math.max(1, this.#expiresMs - Date.now());
       const isWoken = await this.#wait(Math.min(leftMs, validMs));
       if (!isWoken && leftMs < validMs && this.#isOpen)

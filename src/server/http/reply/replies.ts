@@ -88,7 +88,7 @@ const confirmedOf = (synced: number): string =>
   synced === SYNCED.yes ? "true" : synced === SYNCED.no ? "false" : "null";
 
 /** Builds the reply to a produce request, with its fields in the documented order. @param place The JSON fields that identify the records. */
-function writeReply(
+export function writeReply(
   place: string,
   raftIndex: number,
   synced: number,

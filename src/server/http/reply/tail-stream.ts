@@ -35,6 +35,8 @@ export interface TailRequest {
   /** The partition whose records are streamed. Undefined: all partitions. */
   readonly partition: number | undefined;
   readonly form: TailForm;
+  /** Whether the stream ends with the records that are last when it begins. */
+  readonly hasEnd: boolean;
   readonly isBase64: boolean;
   /** Set if the same request would start elsewhere later, because it names no offset. */
   readonly isRelative: boolean;
@@ -52,6 +54,7 @@ const EMPTY_LINE = Uint8Array.of(10);
 
 const cursor = new RecordCursor();
 
+const COMPLETE = "complete";
 const TOPIC_DELETED = "topic_deleted";
 /** The event id that resumes at the first record of every partition. */
 const FROM_FIRST = "-1";
@@ -72,6 +75,8 @@ export class TailSource implements StreamSource {
   #topic: HeldTopic | undefined;
   /** The next offset to stream from each partition. */
   #offsets: number[];
+  /** The offset of each partition at which the stream stops, if it has an end. */
+  readonly #ends: readonly number[] | undefined;
   /** Index in `#offsets` of the partition that the next piece begins with. */
   #turn = 0;
   readonly #line = new WaitingLine();
@@ -85,11 +90,15 @@ export class TailSource implements StreamSource {
     this.#request = request;
     this.#topic = topic;
     this.#offsets = [...offsets];
+    this.#ends = request.hasEnd
+      ? offsets.map((_, part) => topic?.partition(this.#partitionOf(part)).nextOffset ?? 0)
+      : undefined;
     this.#position();
   }
 
-  get hello(): Uint8Array {
-    return this.#request.form === "events" ? commentAt("open", this.#position()) : EMPTY_LINE;
+  get hello(): Uint8Array | undefined {
+    if (this.#request.form === "events") return commentAt("open", this.#position());
+    return this.#request.hasEnd ? undefined : EMPTY_LINE;
   }
 
   get startsWithHello(): boolean {
@@ -133,7 +142,7 @@ export class TailSource implements StreamSource {
   }
 
   async #next(): Promise<NextPiece> {
-    const reason = this.#reasonToEnd();
+    const reason = this.#isComplete ? COMPLETE : this.#reasonToEnd();
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;
     // One record can wake thousands of streaming reads, each of which checks all partitions, so run the check through the read scheduler.
@@ -153,6 +162,7 @@ export class TailSource implements StreamSource {
     for (let i = 0; i < length; i++) {
       const part = (this.#turn + i) % length;
       const offset = this.#offsets[part] as number;
+      if (offset >= this.#endOf(part)) continue;
       const range = topic.partition(this.#partitionOf(part));
       if (offset < range.startOffset) return "removed";
       // A partition that has left the packs makes room for another, so all are asked before any is passed over.
@@ -163,6 +173,14 @@ export class TailSource implements StreamSource {
       (part) =>
         !this.#cold.isWaiting(topic, this.#partitionOf(part), this.#offsets[part] as number),
     );
+  }
+
+  #endOf(part: number): number {
+    return this.#ends?.[part] ?? Infinity;
+  }
+
+  get #isComplete(): boolean {
+    return this.#ends?.every((end, part) => (this.#offsets[part] as number) >= end) === true;
   }
 
   #partitionOf(part: number): number {
@@ -200,6 +218,7 @@ export class TailSource implements StreamSource {
     const refusal = topic.refusal ?? recordsGate(services, topic);
     if (services.lifecycle.isStopping && refusal?.code !== "topic_not_found") return "stopping";
     if (refusal !== undefined) return reasonOf(refusal);
+    if (this.#ends !== undefined) return undefined;
     // Partitions that are new to this stream, because the topic was created or extended, are read from their first record on.
     for (const added of partitionsOf(topic, partition).slice(this.#offsets.length))
       this.#offsets.push(topic.partition(added).startOffset);
@@ -207,7 +226,12 @@ export class TailSource implements StreamSource {
   }
 
   end(reason: string): StreamEnd {
-    if (this.#request.form !== "events") return new StreamEnd(new Uint8Array(0));
+    if (this.#request.form !== "events") {
+      const isCut = this.#ends !== undefined && !this.#isComplete;
+      if (isCut)
+        this.#services.logger.info("tail_incomplete", { topic: this.#request.name, reason });
+      return new StreamEnd(new Uint8Array(0), isCut);
+    }
     // If the topic was deleted, reset the event id: Server-Sent Events clients reconnect with the last id, which is an offset in the deleted topic.
     return endAt(reason, reason === TOPIC_DELETED ? FROM_FIRST : this.#position());
   }
@@ -290,7 +314,8 @@ export class TailSource implements StreamSource {
       while (cursor.next()) {
         if (writer.length >= limits.TAIL_PIECE_BYTES) return;
         const { offset, timestampMs } = cursor;
-        this.#offsets[part] = offset + 1;
+        this.#offsets[part] = Math.min(offset + 1, this.#endOf(part));
+        if (offset >= this.#endOf(part)) return;
         if (form === "raw") writer.rawLine(cursor);
         else if (form === "lines") writer.line(offset, timestampMs, cursor);
         else writer.event(this.#idOf(offset), offset, timestampMs, cursor);

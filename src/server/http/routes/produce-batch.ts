@@ -102,7 +102,12 @@ class BatchHandler implements WriteHandler {
     const account = waiters.accountOf(slot);
     if (!account.reserve(held)) return account.overloaded();
     waiters.hold(slot, held);
-    const { note, maker } = newReply(traffic.of(topic.id), body.length);
+    const { note, maker } = newReply(
+      traffic.of(topic.id),
+      body.length,
+      this.#services.refusals,
+      name,
+    );
     waiters.mark(slot, maker, query.hasTiming);
     waiters.extend(slot, timeoutMs);
     const batch = {
@@ -149,6 +154,8 @@ const resultsBytes = ({ records }: BatchRead): number =>
 function newReply(
   traffic: TopicTraffic,
   bodyBytes: number,
+  refusals: HttpServices["refusals"],
+  topic: string,
 ): { note(results: readonly BatchResult[]): void; maker: ReplyMaker } {
   let noted: readonly BatchResult[] = [];
   return {
@@ -159,6 +166,11 @@ function newReply(
       if (!isRepeat(duplicate) && count > 0) {
         traffic.recordsIn += count;
         traffic.bytesIn += bodyBytes;
+      }
+      const refused = noted.findLast((result) => "code" in result);
+      if (refused !== undefined) {
+        const reason = `A record of a batch: ${refused.message ?? refused.code}`;
+        refusals.refused({ topic, mayPass: false, reason, count: 1 });
       }
       const reply = resultsReply(noted, synced, duplicate === DUPLICATE.yes, more);
       // The slot keeps this function until its next request.

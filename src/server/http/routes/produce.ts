@@ -5,7 +5,6 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { emptyRequest } from "../../../base/model/produce.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
-import { TRACE_HEADERS } from "../../../base/model/trace-headers.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";
 import {
   createOnDemand,
@@ -17,13 +16,7 @@ import {
 import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
-import {
-  attributeText,
-  delayHeaderOf,
-  delayWarning,
-  type HeaderPair,
-  headerText,
-} from "../record-headers.ts";
+import { delayHeaderOf, delayWarning, recordHeadersOf } from "../record-headers.ts";
 import { batchReply, singleReply } from "../reply/replies.ts";
 import { failed, type Params, type Route, type RouteDoc } from "../route.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
@@ -151,7 +144,8 @@ class ProduceHandler implements WriteHandler {
     produce.ack = ackOf(query.ack, query.timeoutMs);
     const delay = query.delayMs < 0 && query.notBeforeMs < 0 ? undefined : delayHeaderOf(query);
     const own = delay === undefined ? query.headers : [delay, ...(query.headers ?? [])];
-    const pairs = hasOthers ? recordHeadersOf(request.headers, own) : own;
+    const prefix = hasOthers && request.headers.has("ce-id") ? "ce-" : undefined;
+    const pairs = hasOthers ? recordHeadersOf(request.headers, own, prefix) : own;
     produce.headers = pairs && encodeHeaders(pairs);
     produce.mayCreate = mayCreate;
     produce.traits = query.traits;
@@ -238,7 +232,6 @@ const NO_BODY = new Uint8Array(0);
 
 /** A request with a token, `Host`, `Content-Length` and no other header has none to store with its records. */
 const USUAL_HEADERS = 3;
-const HEADER_PREFIX = "record-";
 
 /** Whether a request has more than the usual headers. Iterating over them takes 1.5 microseconds. */
 const hasOtherHeaders = (headers: Headers): boolean =>
@@ -246,27 +239,3 @@ const hasOtherHeaders = (headers: Headers): boolean =>
   (headers as Headers & { readonly count: number }).count > USUAL_HEADERS ||
   !headers.has("content-length") ||
   !headers.has("host");
-
-/**
- * The HTTP headers that are stored with a request's records: `record-*` without the prefix, the trace context, and
- * `ce-*` for a CloudEvent in binary mode. Undefined when there are none.
- * @param own Record headers from the URL. The function appends to this list.
- */
-function recordHeadersOf(
-  headers: Headers,
-  own: HeaderPair[] | undefined,
-): HeaderPair[] | undefined {
-  let pairs = own;
-  const isCloudEvent = headers.get("ce-id") !== null;
-  headers.forEach((value, name) => {
-    const isNamed = name.startsWith(HEADER_PREFIX) && name.length > HEADER_PREFIX.length;
-    const isAttribute = isCloudEvent && name.startsWith("ce-");
-    // The `datacontenttype` of a CloudEvent travels only in `Content-Type`.
-    const isKept = TRACE_HEADERS.includes(name) || (isCloudEvent && name === "content-type");
-    if (!isNamed && !isAttribute && !isKept) return;
-    pairs ??= [];
-    const text = isAttribute ? attributeText(value) : headerText(value);
-    pairs.push([isNamed ? name.slice(HEADER_PREFIX.length) : name, text]);
-  });
-  return pairs;
-}

@@ -7,6 +7,7 @@ import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import {
   findReadable,
   type HeldTopic,
+  noTopic,
   offsetRemoved,
   outcomeOf,
   partitionsOf,
@@ -122,14 +123,27 @@ async function tail(
   path: Path,
   query: Query,
 ): Promise<Outcome> {
-  const wantsLines = formOf(call.request, ["lines"]) === "lines";
   const { encoding } = query;
+  const hasEnd = query.until !== undefined;
+  const wantsEvents = call.request.headers.get("accept")?.includes(TYPES.events) === true;
+  const wantsLines = formOf(call.request, ["lines"]) === "lines" || (hasEnd && !wantsEvents);
   if (encoding === "raw" && !wantsLines)
     return fail(invalidParameter("encoding", "raw", "needs Accept: application/x-ndjson"));
   const form: TailForm = !wantsLines ? "events" : encoding === "raw" ? "raw" : "lines";
+  // A follower may lack the last records, or the whole topic.
+  const caughtUp = hasEnd
+    ? await services.broker.readBarrier(services.config.writeTimeoutMs)
+    : undefined;
+  if (caughtUp?.ok === false) return retryLater(call.request, caughtUp);
   await services.looking.take(readerLane(services.broker, path.topic, path.partition));
-  const start = await startOf(services, call, path, query);
+  const start = await startOf(
+    services,
+    call,
+    path,
+    hasEnd ? { ...query, offset: query.offset ?? -1 } : query,
+  );
   if (!start.ok) return retryLater(call.request, start);
+  if (hasEnd && start.value.topic === undefined) return fail(noTopic(path.topic));
   const crowded = services.longPolls.streamRefusalOf(call.grant.scope);
   if (crowded !== undefined) return retryLater(call.request, fail(crowded));
   const headers = {
@@ -143,8 +157,9 @@ async function tail(
     name: path.topic,
     partition: path.partition,
     form,
+    hasEnd,
     isBase64: encoding === "b64",
-    isRelative: query.offset === undefined && !call.request.headers.get("last-event-id"),
+    isRelative: !hasEnd && query.offset === undefined && !call.request.headers.get("last-event-id"),
   };
   const source = new TailSource(services, request, start.value);
   const claim = claimOf(call, { topic: path.topic });

@@ -28,6 +28,7 @@ import { readTransaction, type TransactionRead } from "../body/transaction-reade
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { isKey } from "../key-path.ts";
 import { delayWarning, HEADERS_RULE } from "../record-headers.ts";
+import { noteRecords } from "../refused-writes.ts";
 import { type ReplyMaker, transactionReply } from "../reply/replies.ts";
 import { warningsFor } from "../reply/warnings.ts";
 import type { Route, RouteDoc } from "../route.ts";
@@ -93,6 +94,7 @@ class Transactor implements WriteHandler {
       return tooMuch ?? "later";
     }
     if (!read.ok) return read.error;
+    noteRecords(request, read.value.produce ?? []);
     const { ack, timing = false, timeout_ms: timeoutMs } = query.value;
     const made = transactionOf(
       { idempotency_key: named.value && decodeText(named.value), ...read.value },

@@ -24,11 +24,23 @@ const idempotencyKey = v.pipe(
   v.description("The record's own idempotency key, as in `produce`: up to 256 bytes."),
 );
 
+const { value, value_b64, ...others } = recordMembers;
+const optionalMembers = Object.fromEntries(
+  Object.entries({ ...others, idempotency_key: v.optional(idempotencyKey) }).map(
+    ([name, member]) => [
+      name,
+      v.nullish("wrapped" in member ? (member.wrapped as v.GenericSchema) : member),
+    ],
+  ),
+);
+
 /** Body of a batch. */
 export const BatchBody = v.object({
   records: v.pipe(
-    v.array(v.object({ ...recordMembers, idempotency_key: v.optional(idempotencyKey) })),
-    v.description(`Up to ${BATCH_RECORDS_MAX} records.`),
+    v.array(v.object({ value, value_b64, ...optionalMembers })),
+    v.description(
+      `Up to ${BATCH_RECORDS_MAX} records. Except in a value, \`null\` means that a field is absent.`,
+    ),
   ),
 });
 

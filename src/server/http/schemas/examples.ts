@@ -15,10 +15,14 @@ export function pathExample({ id, method, path, tag }: RouteDoc, name: string): 
   if (method === "DELETE" && path.replace("*", ":key").endsWith(`:${name}`)) return SCRATCH;
   if (tag === "queues" && name === "group") return "shipping";
   // In `orders`, the same order would count twice.
-  if (id === "produceNdjson") return SCRATCH;
+  if (id === "produceNdjson" || id.startsWith("ingest")) return SCRATCH;
   return id === "produceBatch" ? "payments" : undefined;
 }
 
+const EVENTS = [
+  { level: "info", message: "started" },
+  { level: "warn", message: "disk is slow" },
+];
 const ORDERS = { topic: "orders", limit: "all" };
 
 /** Example request bodies by OpenAPI operation id. */
@@ -60,6 +64,8 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
   },
   decode: { topic: "orders", records: [{ value_b64: "AAAAAAECCE9zbG8=" }] },
   produceBatch: { records: [{ key: "16", value: { order_id: 16, amount: 5 } }] },
+  ingest: EVENTS,
+  ingestByPut: EVENTS,
   transact: {
     expect: [{ kv: "jobs/17", cas: 0 }],
     produce: [{ topic: "orders", partition: 0, key: "17", value: { ...ORDER, id: 17 } }],

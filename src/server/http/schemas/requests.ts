@@ -226,7 +226,11 @@ const tailed = {
   access_token: tokenInUrl(),
   encoding: word(
     ["b64", "raw"],
-    "`b64`: values and keys as base64. `raw`: only the values, one per line, with `Accept: application/x-ndjson` only.",
+    "`b64`: values and keys as base64. `raw`: only the values, one per line, with `Accept: application/x-ndjson` or `until` only.",
+  ),
+  until: word(
+    ["end"],
+    "`end`: the stream ends with the records that were last when it began. It then starts at the first record and is NDJSON by default, and a missing topic is an error. A reply that cannot be completed is cut off.",
   ),
 };
 

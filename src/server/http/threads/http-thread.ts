@@ -27,6 +27,7 @@ import { asReceived } from "../exact-path.ts";
 import { Verifier } from "../hooks/verifier.ts";
 import { foreignRefusal } from "../host-check.ts";
 import { type Listening, listen, MOVED_ON_MS, type Place, sendOn, stopServers } from "../listen.ts";
+import { RefusalBatches, refusedWritesOf } from "../refused-writes.ts";
 import { withClose } from "../reply/replies.ts";
 import type { Params, Route } from "../route.ts";
 import { ADD_URL, keyWriteRoutes } from "../routes/kv.ts";
@@ -136,6 +137,9 @@ export class HttpThread {
       deadlines: new WriteDeadlines(this.#alarms, config.writeTimeoutMs),
     };
     const services = this.#services;
+    const batches = new RefusalBatches(this.#alarms, (writes) => post({ kind: "refused", writes }));
+    this.#errors.onRefused = (request, refusal) =>
+      batches.add(refusedWritesOf(services, request, refusal));
     this.#verifier = new Verifier(services);
     this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);

@@ -215,6 +215,8 @@ export class ThreadLink implements WriteOwner {
     else if (message.kind === "listening") this.#listening.resolve(message.listening);
     else if (message.kind === "hookRefused")
       this.#services.hooks.counts.get(message.name)?.refuse(message.fault, message.message);
+    else if (message.kind === "refused")
+      for (const writes of message.writes) this.#services.refusals.refused(writes);
     else if (message.kind === "verify") this.#verify(message.token);
     else if (message.kind === "formerStopped") this.#formerStopped.resolve();
     else if (message.kind === "stopped") this.#stopped.resolve();

@@ -3,7 +3,7 @@
 
 import type { Config, Holder, Hook } from "../../../base/config/mod.ts";
 import type { FatalReason } from "../../../base/lib/fatal.ts";
-import type { HookFault, LimiterStates, Verified } from "../../serving/mod.ts";
+import type { HookFault, LimiterStates, RefusedWrites, Verified } from "../../serving/mod.ts";
 import type { Listening, Place } from "../listen.ts";
 
 /** What an HTTP thread gets from the main thread when it starts. */
@@ -51,6 +51,7 @@ export type FromHttpThread =
       readonly fault: HookFault;
       readonly message: string;
     }
+  | { readonly kind: "refused"; readonly writes: readonly RefusedWrites[] }
   /** Asks the main thread, which has the keys, to verify a token of OpenID Connect. */
   | { readonly kind: "verify"; readonly token: string }
   | { readonly kind: "formerStopped" }

@@ -1,0 +1,161 @@
+// Finds the events in a body whose form nobody has declared. An event is a range of the body, which is never changed.
+//
+//   The body                                      its events
+//   one JSON array, and nothing else              the items
+//   a line that begins a JSON object or array     that value, to the line where it ends; objects may share a line
+//   any other line that is not blank              the line, without its line end
+//
+// A value counts only if nothing but a comma or another object follows it in its last line. Otherwise its first line is
+// text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
+
+import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
+import { isSpace, JsonExtent } from "./json-extent.ts";
+
+const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
+const [CLOSE_OBJECT, CLOSE_LIST] = [OPEN_OBJECT + TO_CLOSE, OPEN_LIST + TO_CLOSE];
+/** Broken values may be read so many times the body's length. After that, values end in their line. */
+const REREADS_MAX = 4;
+
+/** Where an event is in its body. A source reuses the object for its next event. */
+export interface Event {
+  start: number;
+  end: number;
+  /** Whether it is nested deeper than `JSON_DEPTH_MAX`. */
+  isTooDeep: boolean;
+}
+
+/** Yields the events of a body in order. */
+export function eventsOf(bytes: Buffer): Iterable<Event> {
+  const body =
+    bytes.at(-1) === END_OF_FILE && isSpace(bytes.at(-2)) ? bytes.subarray(0, -1) : bytes;
+  const json = new JsonExtent(body);
+  const start = json.afterSpace(0);
+  const end = body[start] === OPEN_LIST ? json.endOf(start, body.length) : -1;
+  const isArray = end >= 0 && json.afterSpace(end) === body.length;
+  return isArray ? itemsOf(body, json, start) : new Lines(body, json).events();
+}
+
+/** Yields the items of a list that `json` has accepted. */
+export function* itemsOf(body: Buffer, json: JsonExtent, listStart: number): Iterable<Event> {
+  const event: Event = { start: 0, end: 0, isTooDeep: false };
+  for (let at = json.afterSpace(listStart + 1); body[at] !== CLOSE_LIST; ) {
+    const end = json.endOf(at, body.length, true);
+    event.start = at;
+    event.end = end;
+    event.isTooDeep = json.depth > JSON_DEPTH_MAX;
+    yield event;
+    at = json.afterSpace(end);
+    if (body[at] === COMMA) at = json.afterSpace(at + 1);
+  }
+}
+
+/** Reads a body that is not one array. */
+class Lines {
+  readonly #body: Buffer;
+  readonly #json: JsonExtent;
+  #rereadsLeft: number;
+  /** The next `[` of the body, which may be far ahead. */
+  #nextList = -1;
+
+  constructor(body: Buffer, json: JsonExtent) {
+    this.#body = body;
+    this.#json = json;
+    this.#rereadsLeft = REREADS_MAX * body.length;
+  }
+
+  *events(): Iterable<Event> {
+    const [body, json] = [this.#body, this.#json];
+    const event: Event = { start: 0, end: 0, isTooDeep: false };
+    const at = (start: number, end: number, depth: number): Event => {
+      event.start = start;
+      event.end = end;
+      event.isTooDeep = depth > JSON_DEPTH_MAX;
+      return event;
+    };
+    for (let from = 0; ; ) {
+      // Joined files have a byte order mark at the start of each.
+      if (body[from] === 0xef && body[from + 1] === 0xbb && body[from + 2] === 0xbf) from += 3;
+      const start = json.afterSpace(from);
+      if (start >= body.length) return;
+      const lineStart =
+        start === from ? from : Math.max(from, body.lastIndexOf(NEWLINE, start) + 1);
+      if (lineStart > from) {
+        from = lineStart;
+        continue;
+      }
+      const newline = this.#find(NEWLINE, start);
+      const end = body[newline - 1] === RETURN && newline < body.length ? newline - 1 : newline;
+      const mayBeJson = body[start] === OPEN_OBJECT || body[start] === OPEN_LIST;
+      if (!mayBeJson || (start === from && this.#isOneEvent(start, end))) {
+        yield at(from, end, 0);
+        from = newline + 1;
+        continue;
+      }
+      const first = json.endOf(start, this.#rereadsLeft > 0 ? body.length : newline);
+      const { depth } = json;
+      const last = first < 0 ? -1 : this.#afterValues(start, first, newline);
+      if (last < 0) {
+        this.#rereadsLeft -= Math.max(0, json.brokenAt - newline);
+        yield at(from, end, depth);
+        from = newline + 1;
+        continue;
+      }
+      yield at(start, first, depth);
+      for (let next = this.#afterGap(first); next < last; next = this.#afterGap(event.end))
+        yield at(next, json.endOf(next, last), json.depth);
+      from = last + 1;
+    }
+  }
+
+  /**
+   * The end of the line in which the value from `start` to `end` and the objects after it end; -1 if anything else follows.
+   * `[1] [2]` is more likely a line of a log than two events.
+   */
+  #afterValues(start: number, end: number, newline: number): number {
+    const [body, json] = [this.#body, this.#json];
+    for (let at = end; at >= 0; ) {
+      at = this.#afterGap(at);
+      if (at === body.length || body[at] === NEWLINE) return at;
+      json.brokenAt = at;
+      if (body[start] !== OPEN_OBJECT || body[at] !== OPEN_OBJECT) break;
+      at = json.endOf(at, this.#rereadsLeft > 0 ? body.length : newline);
+    }
+    return -1;
+  }
+
+  /** Passes the spaces and commas between the values of a line. */
+  #afterGap(from: number): number {
+    const body = this.#body;
+    let at = from;
+    while (body[at] === COMMA || (body[at] !== NEWLINE && isSpace(body[at]))) at += 1;
+    return at;
+  }
+
+  /**
+   * Whether a line is one event, be it valid or not. This spares the usual line a look at each of its bytes: it is enclosed
+   * in braces, no object in it follows another, it has too few brackets to be too deep, and the next line does not continue it.
+   */
+  #isOneEvent(start: number, end: number): boolean {
+    const body = this.#body;
+    if (body[start] !== OPEN_OBJECT || body[end - 1] !== CLOSE_OBJECT) return false;
+    const next = body[this.#json.afterSpace(end)];
+    if (next === COMMA || next === CLOSE_OBJECT || next === CLOSE_LIST) return false;
+    let brackets = 1;
+    for (let at = this.#find(OPEN_OBJECT, start + 1); at < end; ) {
+      let before = at - 1;
+      while (body[before] === COMMA || isSpace(body[before])) before -= 1;
+      if (body[before] === CLOSE_OBJECT || ++brackets > JSON_DEPTH_MAX) return false;
+      at = this.#find(OPEN_OBJECT, at + 1);
+    }
+    if (this.#nextList < start) this.#nextList = this.#find(OPEN_LIST, start);
+    for (; this.#nextList < end; this.#nextList = this.#find(OPEN_LIST, this.#nextList + 1))
+      if (++brackets > JSON_DEPTH_MAX) return false;
+    return true;
+  }
+
+  #find(byte: number, from: number): number {
+    const at = this.#body.indexOf(byte, from);
+    return at < 0 ? this.#body.length : at;
+  }
+}

@@ -1,0 +1,146 @@
+// Finds where a JSON value ends, without copying or decoding it. The punctuation must be right, so that a truncated value
+// cannot swallow the next one. Within an object the rest is not checked: `NaN`, an unknown escape or invalid UTF-8 in one
+// event must not keep a batch from being split.
+
+import { sameBytes } from "../../../base/lib/bytes.ts";
+import {
+  BACKSLASH,
+  COMMA,
+  OPEN_LIST,
+  OPEN_OBJECT,
+  QUOTE,
+  TO_CLOSE,
+} from "../../../base/lib/json-scanner.ts";
+
+const [NEWLINE, PLUS, MINUS, POINT, ZERO, COLON, LETTER_E] = [10, 43, 45, 46, 48, 58, 101];
+
+const bytesIn = (text: string): Uint8Array =>
+  Uint8Array.from({ length: 256 }, (_, byte) => Number(text.includes(String.fromCharCode(byte))));
+
+const IS_SPACE = bytesIn(" \t\r\n");
+const ENDS_WORD = bytesIn(' \t\r\n{}[],:"');
+const IS_DIGIT = bytesIn("0123456789");
+const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
+
+/** Whether a byte is white space in JSON. */
+export const isSpace = (byte: number | undefined): boolean => IS_SPACE[byte ?? 0] === 1;
+
+/** Measures the values of one text. */
+export class JsonExtent {
+  /** How deeply the last value was nested. */
+  depth = 0;
+  /** Where the last value has turned out to be no JSON. */
+  brokenAt = 0;
+  readonly #bytes: Buffer;
+  /** The opening bracket of each level. */
+  #opened = new Uint8Array(32);
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  /** The position of the first byte from `from` on that is no white space. */
+  afterSpace(from: number): number {
+    const bytes = this.#bytes;
+    let at = from;
+    while (at < bytes.length && IS_SPACE[bytes[at] as number] === 1) at += 1;
+    return at;
+  }
+
+  /**
+   * The position after the value at `start`; -1 if none ends there before `limit`.
+   * @param isInObject Whether any word counts as a value. Outside of objects it does not, since `[INFO]` is text.
+   */
+  endOf(start: number, limit: number, isInObject = false): number {
+    const bytes = this.#bytes;
+    let [at, level, objects] = [start, 0, Number(isInObject)];
+    this.depth = 0;
+    this.brokenAt = start;
+    while (at < limit) {
+      const first = bytes[at] as number;
+      let needsComma = true;
+      if (first === OPEN_OBJECT || first === OPEN_LIST) {
+        this.#open(level++, first);
+        objects += Number(first === OPEN_OBJECT);
+        at += 1;
+        needsComma = false;
+      } else {
+        const end = first === QUOTE ? this.#textEnd(at) : this.#wordEnd(at, objects > 0);
+        if (end < 0) break;
+        at = end;
+      }
+      for (; level > 0; level--) {
+        at = this.afterSpace(at);
+        const open = this.#opened[level - 1] as number;
+        if (bytes[at] !== open + TO_CLOSE) break;
+        at += 1;
+        objects -= Number(open === OPEN_OBJECT);
+        needsComma = true;
+      }
+      if (level === 0 && at <= limit) return at;
+      if (level === 0 || (needsComma && bytes[at] !== COMMA)) break;
+      if (needsComma) at = this.afterSpace(at + 1);
+      if (this.#opened[level - 1] !== OPEN_OBJECT) continue;
+      const nameEnd = bytes[at] === QUOTE ? this.#textEnd(at) : -1;
+      if (nameEnd < 0) break;
+      at = this.afterSpace(nameEnd);
+      if (bytes[at] !== COLON) break;
+      at = this.afterSpace(at + 1);
+    }
+    this.brokenAt = Math.max(this.brokenAt, at);
+    return -1;
+  }
+
+  #open(level: number, bracket: number): void {
+    if (level === this.#opened.length) {
+      const larger = new Uint8Array(2 * level);
+      larger.set(this.#opened);
+      this.#opened = larger;
+    }
+    this.#opened[level] = bracket;
+    if (level >= this.depth) this.depth = level + 1;
+  }
+
+  /** A string ends in its line. */
+  #textEnd(start: number): number {
+    const bytes = this.#bytes;
+    let at = start + 1;
+    for (; at < bytes.length; at++) {
+      const byte = bytes[at] as number;
+      if (byte > QUOTE && byte !== BACKSLASH) continue;
+      if (byte === QUOTE) return at + 1;
+      if (byte === NEWLINE) break;
+      if (byte === BACKSLASH && bytes[at + 1] !== NEWLINE) at += 1;
+    }
+    this.brokenAt = at;
+    return -1;
+  }
+
+  #wordEnd(start: number, isAnyWord: boolean): number {
+    const bytes = this.#bytes;
+    let at = start;
+    while (at < bytes.length && ENDS_WORD[bytes[at] as number] === 0) at += 1;
+    if (at > start && (isAnyWord || isScalar(bytes, start, at))) return at;
+    this.brokenAt = at;
+    return -1;
+  }
+}
+
+/** Whether a word is a number, `true`, `false` or `null`. A regular expression would take a second for a body of digits. */
+function isScalar(bytes: Buffer, start: number, end: number): boolean {
+  const first = bytes[start] as number;
+  if (first > COLON) return WORDS.some((word) => sameBytes(bytes, start, end, word));
+  const whole = start + Number(first === MINUS);
+  let at = bytes[whole] === ZERO ? whole + 1 : afterDigits(bytes, whole);
+  if (bytes[at] === POINT) at = afterDigits(bytes, at + 1);
+  if (((bytes[at] ?? 0) | 32) === LETTER_E)
+    at = afterDigits(bytes, at + 1 + Number(bytes[at + 1] === PLUS || bytes[at + 1] === MINUS));
+  return at === end;
+}
+
+/** -1 if there is no digit. */
+function afterDigits(bytes: Buffer, start: number): number {
+  let at = start;
+  while (IS_DIGIT[bytes[at] ?? 0] === 1) at += 1;
+  return at > start ? at : -1;
+}

@@ -1,0 +1,17 @@
+// The metrics of writes that keep being refused, and of events that were left out.
+
+import type { Metric } from "prom-client";
+import type { HttpServer } from "../http/mod.ts";
+import { counter, gauges } from "./series.ts";
+
+/** The metrics of what senders may have lost. */
+export const refusalMetrics = (http: Pick<HttpServer, "probe">): Metric[] => [
+  counter(
+    "ayder_skipped_events_total",
+    "Events that ingest has left out, because they cannot be stored.",
+    () => http.probe.refusals.skippedEvents,
+  ),
+  gauges("ayder_writes_refused", "1 for each topic that has the problem writes_refused.", () =>
+    http.probe.refusals.review().map(({ topic }) => ({ value: 1, labels: { topic } })),
+  ),
+];

@@ -15,6 +15,7 @@ import outbox from "../../../docs/concepts/outbox.md" with { type: "text" };
 import performance from "../../../docs/concepts/performance.md" with { type: "text" };
 import python from "../../../docs/concepts/python.md" with { type: "text" };
 import queues from "../../../docs/concepts/queues.md" with { type: "text" };
+import senders from "../../../docs/concepts/senders.md" with { type: "text" };
 import sql from "../../../docs/concepts/sql.md" with { type: "text" };
 import tasks from "../../../docs/concepts/tasks.md" with { type: "text" };
 import testing from "../../../docs/concepts/testing.md" with { type: "text" };
@@ -107,6 +108,7 @@ export const MANUAL: readonly Page[] = [
   entry("concepts/transactions", "Transactions", transactions, "topic-rules"),
   entry("concepts/sql", "SQL", sql, "sql-dialect"),
   entry("concepts/import", "Import and export", importing, "file-formats"),
+  entry("concepts/senders", "Send logs and events", senders),
   entry("concepts/javascript", "The JavaScript client", javascript, "javascript-api"),
   entry("concepts/python", "The Python client", python, "python-api"),
   entry("concepts/celery", "Celery", celery, "celery-rules"),

@@ -36,7 +36,7 @@ export const PLANTED = {
     hint: 26,
   },
   reclaim_above_base: { violation: /The base must end between index/, hint: 1 },
-  index_trusted: { violation: /The log has a gap|are missing from the log/, hint: 1 },
+  index_trusted: { violation: /The log has a gap|are missing from the log/, hint: 125 },
   write_past_reservation: { violation: /wrote \d+ bytes beyond its reservation/, hint: 1 },
 } satisfies Record<string, Findable<NodeFeature>>;
 

@@ -11,13 +11,14 @@ import {
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import { type SharedLimit, Shares } from "../../base/model/shares.ts";
-import { bytesBetween, type FloorSearch } from "../log/mod.ts";
+import { bytesBetween, type FloorSearch, partitionKey } from "../log/mod.ts";
 import type { Replica, Term } from "../replica/mod.ts";
 import {
   abortedCountOf,
   noSuchPartition,
   noSuchTopic,
   recordTotalOf,
+  removedBytesOf,
   type Topic,
 } from "../topics/mod.ts";
 import { TOO_MANY } from "./settled.ts";
@@ -213,7 +214,19 @@ export class Controls {
       return this.packs.bytesBelow(topic.id, partition, offset);
     const floor = Math.max(start, packedEnd);
     const below = (floor === start ? topic.bytesBelow : topic.packedBytes)[partition] ?? 0;
-    return bytesBetween(this.#replica.log, topic.id, partition, floor, offset).then((bytes) =>
+    const { healing, log } = this.#replica;
+    const [gap] = healing.gaps.look(partitionKey(topic.id, partition));
+    if (gap !== undefined && gap.offset < offset) {
+      // Nobody knows the size of a gap, so count what stays.
+      const [end = 0, total = 0] = [topic.nextOffset[partition], topic.bytesTotal[partition]];
+      const kept = total - removedBytesOf(topic, partition);
+      return bytesBetween(log, topic.id, partition, offset, end).then((bytes) => {
+        if (bytes !== undefined) return succeed(Math.max(below, kept - bytes));
+        const last = healing.gaps.look(gap.key).at(-1);
+        return last && last.endOffset > offset ? fail(beforeGapEnd(last.endOffset)) : undefined;
+      });
+    }
+    return bytesBetween(log, topic.id, partition, floor, offset).then((bytes) =>
       bytes === undefined ? undefined : succeed(below + bytes),
     );
   }
@@ -296,3 +309,10 @@ const refused = (
 ): { readonly answer: { readonly ok: false; readonly error: Refusal } } => ({
   answer: fail(refuse(code, message)),
 });
+
+const beforeGapEnd = (endOffset: number): Refusal =>
+  refuse(
+    "records_damaged",
+    `Records below offset ${endOffset} are missing from the log: delete up to the first gap, or up to that offset`,
+    { next_offset: endOffset },
+  );

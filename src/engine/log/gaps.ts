@@ -25,6 +25,21 @@ export function gapsOf(segments: SegmentSet, key: number, from: number, to: numb
   return gaps;
 }
 
+/** The ranges `[from, to)` between these gaps. */
+export function stretchesOf(
+  segments: SegmentSet,
+  key: number,
+  from: number,
+  to: number,
+): [number, number][] {
+  const gaps = gapsOf(segments, key, from, to);
+  const starts = [from, ...gaps.map(({ endOffset }) => endOffset)];
+  return starts.flatMap((start, i): [number, number][] => {
+    const end = gaps[i]?.offset ?? to;
+    return start < end ? [[start, end]] : [];
+  });
+}
+
 /** Whether the live records of adjacent files continue each other. Otherwise they cannot share an archive. */
 export function isUnbroken(
   files: readonly LiveSegment[],
@@ -40,25 +55,33 @@ export function isUnbroken(
 }
 
 /**
- * Chooses the file that takes the records of some of these gaps. A partition's offsets rise from file to file, so it must lie
- * between the files before and after each of them. The gaps that one lost file has left all fit the same one.
+ * Chooses the file that takes some of these ranges, each a gap or a part of one. A partition's offsets rise from file to file,
+ * and have no gap within one. So the file lies between those before and after a range, and is one of them only if its
+ * records touch the range. The gaps that one lost file has left all fit the same one.
  */
 export function hostOf<T extends Gap>(
   segments: SegmentSet,
   gaps: readonly T[],
+  floorOf: (key: number) => number,
 ): { readonly host: LiveSegment; readonly gaps: readonly T[] } | undefined {
   const all = segments.all();
   const places = new Map(all.map((file, place) => [file as LiveSegment | undefined, place]));
   // The segment that has only the log's first entry is never rewritten.
   const first = all.findIndex((file) => file.chain.index > 1 && hasEntries(file));
-  const before = ({ key, offset }: Gap): number => places.get(segments.holding(key, offset)) ?? 0;
-  const place = gaps.reduce((last, gap) => Math.max(last, before(gap)), first);
-  const fits = ({ key, offset }: Gap): boolean => {
+  const bounds = gaps.flatMap((gap) => {
+    const { key, offset, endOffset } = gap;
+    const before = segments.holding(key, offset);
     const after = segments
       .of(key)
       .find(({ index }) => (index.range(key)?.firstOffset ?? 0) > offset);
-    return place <= (places.get(after) ?? Infinity);
-  };
+    const beforeEnd = before?.index.range(key)?.nextOffset ?? 0;
+    const isApart = beforeEnd < offset && beforeEnd > floorOf(key);
+    const low = Math.max(first, (places.get(before) ?? 0) + Number(isApart));
+    const touches = after === undefined || after.index.range(key)?.firstOffset === endOffset;
+    const high = (places.get(after) ?? all.length - 1) - Number(!touches);
+    return low <= high ? [{ gap, low, high }] : [];
+  });
+  const place = bounds.reduce((last, { low }) => Math.max(last, low), -1);
   const host = all[place];
-  return host && { host, gaps: gaps.filter(fits) };
+  return host && { host, gaps: bounds.filter(({ high }) => place <= high).map(({ gap }) => gap) };
 }

@@ -56,7 +56,7 @@ export {
 } from "./format/segment.ts";
 export { verifyChunks } from "./format/segment-scan.ts";
 export { copyOf } from "./format/small-files.ts";
-export { type Gap, gapsOf, hostOf } from "./gaps.ts";
+export { type Gap, gapsOf, hostOf, stretchesOf } from "./gaps.ts";
 export type { ArchiveRepair } from "./healing/archive-repair.ts";
 export { type IncomingFiles, pieceChecksum } from "./healing/incoming-files.ts";
 export type { SegmentRepair } from "./healing/segment-repair.ts";

@@ -97,6 +97,9 @@ export type ControlMessage =
       readonly index: number;
       readonly key: number;
       readonly offset: number;
+      /** A stretch `[hasFrom, hasTo)` of them that it has, at an end if possible. Empty if it has none. */
+      readonly hasFrom: number;
+      readonly hasTo: number;
     }
   /** The reply to `wantRecords` from a node that has compacted further than the asking one. From level 3 on. */
   | { readonly kind: "lacksTombstones"; readonly index: number }
@@ -291,6 +294,8 @@ type Said = {
     | "cleanTo"
     | "wantedTo"
     | "tellsLack"
+    | "hasFrom"
+    | "hasTo"
     | "names"
     | "round"
     | "marks"
@@ -427,7 +432,11 @@ function readOfRecords(
 ): ControlMessage | undefined {
   const { index, key, offset, endOffset, cleanTo = 0, wantedTo = 0, tellsLack } = said;
   if (!isCount(index) || !isCount(key) || !isCount(offset)) return undefined;
-  if (kind === "lacksRecords") return { kind, index, key, offset };
+  const { hasFrom, hasTo } = said;
+  if (kind === "lacksRecords")
+    return isCount(hasFrom) && isCount(hasTo)
+      ? { kind, index, key, offset, hasFrom, hasTo }
+      : undefined;
   if (!isCount(endOffset) || !isCount(cleanTo) || !isCount(wantedTo)) return undefined;
   const wanted = { kind, index, key, offset, endOffset, cleanTo, wantedTo };
   return tellsLack === true ? { ...wanted, tellsLack } : wanted;

@@ -34,6 +34,7 @@ import {
   folderLines,
 } from "./cluster-text.ts";
 import { reportFailure } from "./failure.ts";
+import { missingFacts, missingLines } from "./missing-records.ts";
 import { patient } from "./patient-bucket.ts";
 import type { Voice } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
@@ -83,7 +84,7 @@ export class BucketBackup {
   /** Reads all objects of a cluster. Returns the exit status. */
   async verify(cluster: string | undefined, asJson: boolean): Promise<number> {
     const { place, contents } = await this.#open(cluster);
-    const { packs, problems } = await verifyBucket(place, contents);
+    const { packs, problems, missing } = await verifyBucket(place, contents);
     const { clusterId } = place;
     const ranges = rangesOf(contents);
     const counts = {
@@ -91,7 +92,10 @@ export class BucketBackup {
       logObjects: contents.log.length,
       packs,
     };
-    const facts = inSnakeCase({ clusterId, ...counts, ranges, problems });
+    const facts = {
+      ...inSnakeCase({ clusterId, ...counts, ranges, problems }),
+      missing: missingFacts(missing),
+    };
     this.#voice.progress("");
     if (problems.length > 0)
       return reportFailure(
@@ -106,8 +110,9 @@ export class BucketBackup {
       this.#voice.print(
         `Verified checkpoints: ${counts.checkpoints}, log objects: ${counts.logObjects}, packs: ${packs}`,
       );
+      for (const line of missingLines(missing)) this.#voice.complain(line);
     }
-    return EXIT_CODES.ok;
+    return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
   }
 
   /** Lists a backup, and names the checkpoints that a restore cannot use. */

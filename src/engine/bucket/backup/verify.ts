@@ -3,6 +3,7 @@
 import { COMMAND } from "../../../base/model/command-codec.ts";
 import { KEYED_TABLE } from "../../../base/model/keyed-commands.ts";
 import { decodeSeries } from "../../../base/model/pack-commands.ts";
+import type { MissingRecords } from "../../log/mod.ts";
 import { checkLevel } from "../../log/mod.ts";
 import { logFolder, logKey, type PackName, packKey } from "../layout.ts";
 import { isBlock, parseBlock, parseHead, parseTable } from "../packs/format.ts";
@@ -25,6 +26,8 @@ export interface Verified {
   readonly packs: number;
   /** One message for each damaged or missing object. */
   readonly problems: readonly string[];
+  /** The gaps of the newest checkpoint, which its node had too. */
+  readonly missing: readonly MissingRecords[];
 }
 
 /** The packs that a restore may need, by key. */
@@ -41,14 +44,12 @@ export async function verifyBucket(place: BackupPlace, contents: Contents): Prom
   if (contents.checkpoints.length === 0)
     problems.push(`Cannot restore cluster ${clusterId}: it has no complete checkpoint`);
   const packs: NeededPacks = new Map();
+  let missing: readonly MissingRecords[] = [];
   for (const checkpoint of contents.checkpoints) {
     // The node verified the records before it completed the checkpoint, so the checksums of the stream are enough.
     await readCheckpoint(place, checkpoint, {
       head: ({ gaps = [] }) => {
-        for (const { topic, partition, offset, endOffset } of gaps)
-          problems.push(
-            `The checkpoint at index ${checkpoint.index} lacks the offsets ${offset} to ${endOffset - 1} of topic ${topic}, partition ${partition}, as its node did`,
-          );
+        missing = gaps;
       },
       piece: () => undefined,
     }).catch(note);
@@ -70,7 +71,7 @@ export async function verifyBucket(place: BackupPlace, contents: Contents): Prom
       .then((read) => verifyLog(logKey(clusterId, name), read, { checksums, packs, from }))
       .catch(note);
   for (const [key, name] of packs) await verifyPack(place, key, name).catch(note);
-  return { packs: packs.size, problems };
+  return { packs: packs.size, problems, missing };
 }
 
 function need(packs: NeededPacks, folder: string, name: PackName): void {

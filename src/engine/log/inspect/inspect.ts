@@ -296,7 +296,7 @@ function segmentsOf(
 
 function gapProblem(missing: readonly RecordRange[]): string {
   const count = missing.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
-  return `no file has ${count} of the log's records. Restore a backup, or accept the loss with ayder repair --accept-loss`;
+  return `no file has ${count} of the log's records. A member of a cluster fetches them from its peers. Otherwise restore a backup, or accept the loss with ayder repair --accept-loss`;
 }
 
 function damagedBase(files: Files, { base }: Manifest): readonly string[] {

@@ -1,6 +1,7 @@
 // Fills the gaps of a member's log with the records of its peers. A round has two parts:
 //
-// 1. It asks the peers about each gap, until one has all of it. That writes nothing, so a gap that nobody can fill costs little.
+// 1. It asks the peers about each gap, until one has all of it; otherwise a part will do, and the next round asks for the
+//    rest. That writes nothing, so a gap that nobody can fill costs little.
 // 2. It rewrites one neighbouring file as an archive, with its own records and those of the gaps that fit there.
 //
 // Each question is asked once. Any failure in the second part discards the archive, so no late reply is taken for another.
@@ -8,7 +9,7 @@
 import type { ArchiveRepair, LiveSegment } from "../../log/mod.ts";
 import { DiskBytes, encodeKept, type FileError, type Gap, hostOf } from "../../log/mod.ts";
 import type { ControlMessage } from "../peer-codec.ts";
-import type { Gaps, KnownGap } from "./gaps.ts";
+import type { Gaps } from "./gaps.ts";
 import { type RecordRepairOptions, readForRepair } from "./record-repairs.ts";
 
 /** Records in the format of an archive, with the first offset that their sender still has. */
@@ -17,7 +18,8 @@ interface Sent {
   readonly kept: Uint8Array;
 }
 
-type Answer = Sent | "lacks" | "lacks tombstones" | "silent";
+/** A `Gap` is the part that a peer has of the wanted offsets. */
+type Answer = Sent | Gap | "lacks" | "lacks tombstones" | "silent";
 
 /** Work that waits: it yields a function that starts a step, and goes on when the step calls back. */
 type Steps<T = void> = Generator<(resume: () => void) => void, T, void>;
@@ -104,7 +106,11 @@ export class GapRepairs {
     const asked = this.#asked;
     if (asked?.peer !== from || asked.id !== reply.index) return;
     if (reply.kind === "lacksTombstones") this.#answer("lacks tombstones");
-    else if (reply.key === asked.key && reply.offset === asked.offset) this.#answer("lacks");
+    else if (reply.key === asked.key && reply.offset === asked.offset) {
+      const { key, hasFrom: offset, hasTo: endOffset } = reply;
+      const isPart = asked.offset <= offset && offset < endOffset && endOffset <= asked.endOffset;
+      this.#answer(isPart ? { key, offset, endOffset } : "lacks");
+    }
   }
 
   #answer(answer: Answer): void {
@@ -122,9 +128,9 @@ export class GapRepairs {
   };
 
   *#run(): Steps {
-    const { log, nowMs, tuning } = this.#options;
+    const { log, nowMs, offsets, tuning } = this.#options;
     const holders = yield* this.#survey();
-    const place = holders.size > 0 ? hostOf(log.segments, [...holders.keys()]) : undefined;
+    const place = hostOf(log.segments, [...holders.keys()], offsets.floorOf);
     const isFilled =
       place !== undefined &&
       (yield* this.#prepare(place.host)) &&
@@ -132,12 +138,13 @@ export class GapRepairs {
     this.#roundMs = nowMs() + (isFilled ? 0 : tuning.repairAgainMs);
   }
 
-  /** Returns a peer for each gap that one can fill. */
+  /** Returns a peer for each gap that one can fill, or for a part of it. */
   *#survey(): Steps<ReadonlyMap<Gap, string>> {
-    const holders = new Map<KnownGap, string>();
+    const holders = new Map<Gap, string>();
     let last: string | undefined;
     for (const gap of this.#gaps.all()) {
       const peers = this.#options.peers();
+      let best: readonly [Gap, string] | undefined;
       for (const peer of peers.toSorted(
         (one, other) => Number(other === last) - Number(one === last),
       )) {
@@ -145,11 +152,18 @@ export class GapRepairs {
         if (answer === "lacks") gap.lackedBy.add(peer);
         if (answer === "lacks" || answer === "silent") continue;
         gap.lackedBy.delete(peer);
-        holders.set(gap, peer);
+        if (typeof answer === "object" && "key" in answer) {
+          // Only a part at an end of the gap is sure to fit a file.
+          const isAtEnd = answer.offset === gap.offset || answer.endOffset === gap.endOffset;
+          if (best === undefined || isAtEnd) best = [answer, peer];
+          continue;
+        }
+        best = [gap, peer];
         this.#withheldMs.clear();
         last = peer;
         break;
       }
+      if (best !== undefined) holders.set(...best);
     }
     return holders;
   }
@@ -214,7 +228,8 @@ export class GapRepairs {
       const answer = yield* peer ? this.#ask(peer, repair.sequence, wanted) : this.#readOwn(wanted);
       if (answer === "lacks tombstones")
         log.giveUp(repair.damaged, "the other nodes have removed its tombstones");
-      if (typeof answer === "string") return `${peer ?? "this node"} has not given the records`;
+      if (typeof answer === "string" || "key" in answer)
+        return `${peer ?? "this node"} has not given the records`;
       const outcome = yield* resultOf<FileError | "invalid" | undefined>((done) => {
         if (!repair.add(answer.kept, answer.floor, done)) done("invalid");
       });

@@ -13,6 +13,7 @@ import {
   partitionKey,
   type SegmentLog,
   type StoredSlice,
+  stretchesOf,
 } from "../../log/mod.ts";
 import type { PartitionOffsets } from "../partition-offsets.ts";
 import type { ControlMessage } from "../peer-codec.ts";
@@ -131,7 +132,10 @@ export class RecordRepairs {
     const from = Math.max(offset, floor);
     const isApplied = offsets.knows(key) && (floor >= endOffset || offsets.endOf(key) >= endOffset);
     if (asked.tellsLack && (!isApplied || gapsOf(log.segments, key, from, endOffset).length > 0)) {
-      sendControl(to, { kind: "lacksRecords", index: repair, key, offset });
+      const end = offsets.knows(key) ? Math.min(endOffset, offsets.endOf(key)) : from;
+      const held = stretchesOf(log.segments, key, from, end);
+      const [hasFrom = 0, hasTo = 0] = (held[0]?.[0] === offset ? held[0] : held.at(-1)) ?? [];
+      sendControl(to, { kind: "lacksRecords", index: repair, key, offset, hasFrom, hasTo });
       return;
     }
     if (!isApplied) return;

@@ -152,7 +152,7 @@ export class TailSource implements StreamSource {
     if (topic === undefined || !next?.length) return undefined;
     await this.#services.replyMemory.room(this.#request.scope);
     const piece = await this.#read(topic, next);
-    return typeof piece === "string" ? this.end(piece) : (piece ?? "look again");
+    return typeof piece === "string" ? this.end(piece, true) : (piece ?? "look again");
   }
 
   /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */
@@ -225,9 +225,10 @@ export class TailSource implements StreamSource {
     return undefined;
   }
 
-  end(reason: string): StreamEnd {
+  /** @param isUnreadable Whether the next records cannot be read. Lines have no way to say that, but by a cut. */
+  end(reason: string, isUnreadable = false): StreamEnd {
     if (this.#request.form !== "events") {
-      const isCut = this.#ends !== undefined && !this.#isComplete;
+      const isCut = isUnreadable || (this.#ends !== undefined && !this.#isComplete);
       if (isCut)
         this.#services.logger.info("tail_incomplete", { topic: this.#request.name, reason });
       return new StreamEnd(new Uint8Array(0), isCut);

@@ -67,6 +67,38 @@ test("members with different gaps fill each other's", () => {
   for (const node of cluster.founders) expectWhole(node);
 });
 
+test.each([
+  [1, 1],
+  [2, 0],
+])(
+  "a member gets the part of its gap that its peers have, when all lack file %i",
+  (common, own) => {
+    const { cluster, topic, drop, restart, errorOf } = filled();
+    const [node] = cluster.followers();
+    const [[lost]] = cluster.founders.map((one) => drop(one, common));
+    const [kept] = drop(node, own === 1 ? common : common - 1);
+    for (const one of cluster.founders) restart(one);
+
+    cluster.until(() => node.hasSaid("gap_repaired"));
+    cluster.pass(20_000);
+
+    restart(node);
+    cluster.pass(20_000);
+    expect(errorOf(node, kept.firstOffset).slices).not.toBeEmpty();
+    expect(errorOf(node, lost.firstOffset)).toMatchObject({
+      isRepairing: false,
+      offset: lost.firstOffset,
+      nextOffset: lost.nextOffset,
+    });
+    const request = { topic: "t", partition: 0, beforeOffset: lost.nextOffset };
+    cluster.good(cluster.leader().broker.deleteBefore(request));
+    cluster.settle();
+    const rest = textsOf(0).slice(lost.nextOffset);
+    expect(node.texts(topic, 0)).toEqual(rest);
+    expect(node.broker.partition(topic, 0).bytes).toBe(rest.join("").length + 3 * rest.length);
+  },
+);
+
 test("a read at a gap is told to wait while a member that may have the records is down", () => {
   const { cluster, drop, expectWhole, errorOf } = filled();
   const [leader, [other, away]] = [cluster.leader(), cluster.followers()];

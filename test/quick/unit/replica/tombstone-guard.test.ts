@@ -7,15 +7,17 @@ import { TombstoneGuard } from "../../../../src/engine/replica/healing/tombstone
 const KEY = 7;
 
 /** A node whose files are clean up to `clean`. Tombstones below 100 may be purged, and all members are asked for 200. */
-function node(clean: number, { isReady = true, cleanAtMs = 0 } = {}) {
+function node(clean: number, { isReady = true, cleanAtMs = 0, gapFrom = 300 } = {}) {
   const keys = {
     cleanTo: () => clean,
     limitClean: (_key: number, offset: number) => {
       clean = Math.min(clean, offset);
     },
   };
-  const offsets = { marksOf: () => ({ ...NO_MARKS, cleanTo: 200, purgeTo: 100, cleanAtMs }) };
-  return new TombstoneGuard({ keys } as never, offsets as never, () => isReady);
+  const marksOf = () => ({ ...NO_MARKS, cleanTo: 200, purgeTo: 100, cleanAtMs });
+  const offsets = { marksOf, floorOf: () => 0, endOf: () => 300 };
+  const segments = { of: () => [{ index: { range: () => ({ nextOffset: gapFrom }) } }] };
+  return new TombstoneGuard({ keys, segments } as never, offsets as never, () => isReady);
 }
 
 const verdict = (asker: TombstoneGuard, peer: TombstoneGuard, from: number, to: number) =>
@@ -29,6 +31,15 @@ test("members that have been asked repair each other, whichever has made the las
 test("a node that takes records is no cleaner than all members have said that they are", () => {
   expect(node(200).ask(KEY)).toEqual({ cleanTo: 100, wantedTo: 100 });
   expect(node(200, { cleanAtMs: 1 }).ask(KEY)).toEqual({ cleanTo: 200, wantedTo: 200 });
+});
+
+test("files are clean only up to a gap, although an older version has marked them beyond it", () => {
+  const marked = (gapFrom) => node(200, { cleanAtMs: 1, gapFrom });
+
+  expect(verdict(marked(50), marked(300), 50, 120)).toBe("never");
+  expect(verdict(marked(150), marked(300), 150, 180)).toBe("serve");
+  expect(verdict(marked(300), marked(150), 0, 50)).toBe("later");
+  expect(marked(150).ask(KEY)).toEqual({ cleanTo: 150, wantedTo: 200 });
 });
 
 test("an old copy serves no record whose tombstone the other node may have removed", () => {

@@ -179,6 +179,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "No file of the log has some records: see the page on recovery"
+      - alert: AyderWritesRefused
+        expr: ayder_writes_refused > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Writes to a topic keep being refused, or events are left out: GET /admin/problems says why"
       - alert: AyderCertificateEnds
         expr: ayder_certificate_end_seconds - time() < 14 * 86400
         for: 1h

@@ -140,6 +140,8 @@ export const LOG_MESSAGES: Readonly<Record<string, string>> = {
   starting: "The node is starting",
   stopped: "The node has stopped",
   stopping: "The node is stopping",
+  tail_incomplete: "Cut off a stream of records that cannot be completed",
+  writes_refused: "Writes to a topic keep being refused, or its events are left out",
   tail_cut_off: "Closed the live stream of a topic because its client stopped reading",
   hooks_renewed: "Loaded new hooks",
   token_written: "Generated a new access token",

@@ -15,3 +15,8 @@ export function pathOf(url: string): string {
   const query = target.indexOf("?");
   return query < 0 ? target : target.slice(0, query);
 }
+
+const INGEST = /^[^?]*\/broker\/topics\/[^/?]+\/ingest\/?(\?|$)/;
+
+/** Whether a URL or a target is that of the ingest route, for the code that sees a request before its route does. */
+export const isIngest = (url: string): boolean => INGEST.test(url);

@@ -9,11 +9,11 @@ const TOPICS_MAX = 20;
 
 /** The problems of a node's refused writes and left-out events. */
 export const problemsOfRefusals = (node: string, troubles: readonly Trouble[]): Problem[] =>
-  troubles.slice(0, TOPICS_MAX).map(({ topic, writes, events, reason }) => {
+  troubles.slice(0, TOPICS_MAX).map(({ topic, writes, events, reason, eventReason }) => {
     const what = [
-      ...(writes > 0 ? [`refused ${counted(writes, "write")}`] : []),
-      ...(events > 0 ? [`left out ${counted(events, "event")}`] : []),
+      ...(writes > 0 ? [`refused ${counted(writes, "write")} (${reason})`] : []),
+      ...(events > 0 ? [`left out ${counted(events, "event")} (${eventReason})`] : []),
     ].join(" and ");
-    const message = `Node ${node} has ${what} for topic ${topic}. The last reason: ${reason}`;
+    const message = `For topic ${topic}, node ${node} has ${what}.`;
     return problem("writes_refused", { node, topic }, message);
   });

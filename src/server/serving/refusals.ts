@@ -15,6 +15,8 @@ const LOG_EVERY_MS = 60_000;
 const [RUNS_MAX, RUNS_OF_NAMES_MAX] = [1000, 100];
 const REASON_CHARS_MAX = 300;
 
+const short = (reason: string): string => reason.slice(0, REASON_CHARS_MAX).toWellFormed();
+
 /** Some refused writes to one topic. */
 export interface RefusedWrites {
   readonly topic: string;
@@ -32,13 +34,15 @@ interface Run {
   readonly end: number | undefined;
   writes: number;
   events: number;
+  /** Why the last write was refused, and why the last event was left out. */
   reason: string;
+  eventReason: string;
   lastMs: number;
   loggedMs: number;
 }
 
 /** A topic that the operator must be told of. */
-export type Trouble = Readonly<Pick<Run, "topic" | "writes" | "events" | "reason">>;
+export type Trouble = Readonly<Pick<Run, "topic" | "writes" | "events" | "reason" | "eventReason">>;
 
 /** The refused writes of one node. Callers report only those of clients with a valid token. */
 export class Refusals {
@@ -60,15 +64,19 @@ export class Refusals {
   }
 
   refused({ topic, mayPass, reason, count }: RefusedWrites): void {
-    const run = this.#runOf(topic, mayPass, reason);
-    if (run !== undefined) run.writes += count;
+    const run = this.#runOf(topic, mayPass);
+    if (run === undefined) return;
+    run.writes += count;
+    run.reason = short(reason);
   }
 
-  /** Counts events or records that a successful request has left out. One is enough for a problem. */
+  /** Counts events that a successful request has left out. One is enough for a problem. */
   skipped(topic: string, events: number, reason: string): void {
     this.skippedEvents += events;
-    const run = this.#runOf(topic, false, reason);
-    if (run !== undefined) run.events += events;
+    const run = this.#runOf(topic, false);
+    if (run === undefined) return;
+    run.events += events;
+    run.eventReason = short(reason);
   }
 
   /** Ends the runs that are over, and returns one for each topic that is a problem, which it also logs. Call it regularly. */
@@ -76,7 +84,7 @@ export class Refusals {
     const nowMs = this.#now();
     const troubles = new Map<string, Run>();
     for (const [key, run] of this.#runs) {
-      const { topic, end, writes, events, reason } = run;
+      const { topic, end, writes, events } = run;
       if (nowMs - run.lastMs > QUIET_MS || (end !== undefined && end !== this.#endOf(topic))) {
         this.#runs.delete(key);
         continue;
@@ -86,12 +94,13 @@ export class Refusals {
       if (end === undefined || !troubles.has(topic)) troubles.set(topic, run);
       if (run.lastMs <= run.loggedMs || nowMs - run.loggedMs < LOG_EVERY_MS) continue;
       run.loggedMs = nowMs;
+      const reason = run.eventReason || run.reason;
       this.#logger.warn("writes_refused", { topic, writes, events, reason });
     }
     return [...troubles.values()];
   }
 
-  #runOf(topic: string, mayPass: boolean, reason: string): Run | undefined {
+  #runOf(topic: string, mayPass: boolean): Run | undefined {
     const key = `${Number(mayPass)}${topic}`;
     const nowMs = this.#now();
     let run = this.#runs.get(key);
@@ -107,13 +116,13 @@ export class Refusals {
         end,
         writes: 0,
         events: 0,
-        reason,
+        reason: "",
+        eventReason: "",
         lastMs: 0,
         loggedMs: -Infinity,
       };
       this.#runs.set(key, run);
     }
-    run.reason = reason.slice(0, REASON_CHARS_MAX).toWellFormed();
     run.lastMs = nowMs;
     return run;
   }

@@ -21,6 +21,7 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["STYLE.md", "assert(", "it is a line of the source code"],
   ["CONTRIBUTING.md", "npm test", "it runs all tests"],
   ["CONTRIBUTING.md", "npm run build", "it runs the tests of the Python client"],
+  ["docs/concepts/senders.md", "", "test/nightly/outside/senders.test.ts runs them"],
   ["RELEASING.md", "", "the commands build and publish a release"],
   [
     "README.md",

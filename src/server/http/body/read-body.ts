@@ -6,6 +6,7 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Account, Admission, Alarms } from "../../serving/mod.ts";
 import { tooLarge } from "../../serving/mod.ts";
+import { isIngest } from "../target.ts";
 import { type Packing, packingOf, unpack } from "./packed-body.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -167,6 +168,8 @@ export async function readBody(
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
+  // Senders name their compression also when they have nothing to send.
+  if (length === 0 && isIngest(request.url)) return succeed({ bytes: EMPTY, reserved: 0 });
   // The size of a compressed request body is known only after decompression.
   const declared = packing.value === undefined ? length : -1;
   const refusal = account.admit(Math.max(declared, 0));

@@ -17,15 +17,14 @@ import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import { type Alarms, notConfirmed } from "../../serving/mod.ts";
 import { type ErrorReplies, LEADER_CHANGED } from "../errors.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
-import { targetOf } from "../target.ts";
+import { isIngest, targetOf } from "../target.ts";
 import { FORWARDED_BY, replyHeaders, requestHead } from "./heads.ts";
 import { LeaderConnections } from "./leader-connections.ts";
 import type { LeaderExchange, LeaderReply, NoReply } from "./leader-exchange.ts";
 
 /** With this header set to `1`, a node that would redirect forwards. A web page cannot follow a redirect to another node. */
 const WANTS_FORWARD = "ayder-forward";
-/** The senders of this route follow no redirect, and drop their batch after a 404. */
-const INGEST = /^[^?]*\/broker\/topics\/[^/?]+\/ingest\/?(\?|$)/;
+/** The senders of ingest would drop their batch after a 404. */
 const LEADER_TOO_OLD = refuse(
   "not_ready",
   "The leader runs an older version, which lacks this route",
@@ -87,7 +86,7 @@ export class Forwarder {
   /** Whether this request is forwarded, not redirected, if only the leader can answer it. */
   takes({ headers, url }: Request): boolean {
     const isWanted =
-      this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1" || INGEST.test(url);
+      this.#config.cluster?.isForwarding || headers.get(WANTS_FORWARD) === "1" || isIngest(url);
     return isWanted && !headers.has(FORWARDED_BY);
   }
 
@@ -126,7 +125,7 @@ export class Forwarder {
     this.counts.answered += 1;
     if (isOfFormerLeader(answer.value)) return fail(LEADER_CHANGED);
     const { status, head, body } = answer.value;
-    if (status === 404 && isError(body, "route_not_found") && INGEST.test(request.url))
+    if (status === 404 && isError(body, "route_not_found") && isIngest(request.url))
       return succeed(this.#services.errors.reply(LEADER_TOO_OLD, request));
     // A conflict waits too: its client reads the current value next.
     if (isWrite && status < 500) await this.#applied(committedIndexIn(body));
@@ -197,7 +196,7 @@ export class Forwarder {
 
 /** Milliseconds in which the leader's reply must begin. The leader enforces the request's own time limit, so this one is longer. */
 export function forwardTimeoutMs(method: string, target: string, writeTimeoutMs: number): number {
-  if (LONG_REQUEST.test(`${method} ${target}`) || INGEST.test(target))
+  if (LONG_REQUEST.test(`${method} ${target}`) || isIngest(target))
     return limits.STREAM_TIME_MS_MAX + GRACE_MS;
   const waitMs = askedMs(target, "wait_ms") + askedMs(target, "linger_ms");
   return (askedMs(target, "timeout_ms") || writeTimeoutMs) + waitMs + GRACE_MS;

@@ -111,7 +111,13 @@ function refusalOf(
   { topic, valueBytesMax }: Rules,
 ): Refusal | undefined {
   if (isTooDeep) return TOO_DEEP;
-  if (end - start > valueBytesMax) return tooLarge("Event", end - start, valueBytesMax);
+  if (end - start > valueBytesMax) {
+    const refusal = tooLarge("Event", end - start, valueBytesMax);
+    return {
+      ...refusal,
+      message: `${refusal.message}, which the topic's max.message.bytes can raise`,
+    };
+  }
   if (key !== undefined && key.length > limits.KEY_BYTES_MAX)
     return tooLarge("Key", key.length, limits.KEY_BYTES_MAX);
   return settingsRefusal(topic, key, contentBytes);

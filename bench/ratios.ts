@@ -1,6 +1,6 @@
 // Compares Ayder with a route that stores nothing, and with itself in other settings. Both sides of
 // a comparison run by turns, and its ratio is that of their medians.
-// Usage: bun bench/ratios.ts [--only single,backend,limit,threads,forward,cluster,p99] [--rounds 7] [--seconds 1]
+// Usage: bun bench/ratios.ts [--only single,backend,limit,threads,forward,cluster,p99,ingest] [--rounds 7] [--seconds 1]
 //        [--binary dist/ayder-linux-x64] [--name ratios]
 // With `--only`, the result is saved only if `--name` is given.
 
@@ -31,6 +31,7 @@ const settings = { ...numbers, binary: resolve(values.binary) };
 // The code that starts clusters reads this variable when it is imported.
 process.env["AYDER_BINARY"] = settings.binary;
 const { cluster, forward } = await import("./ratios/cluster.ts");
+const { ingest } = await import("./ratios/ingest.ts");
 const { backend, p99, single } = await import("./ratios/single.ts");
 const { limit, threads } = await import("./ratios/threads.ts");
 const MEASURES: Record<string, Measure> = {
@@ -41,6 +42,7 @@ const MEASURES: Record<string, Measure> = {
   forward,
   cluster,
   p99,
+  ingest,
 };
 
 const chosen = (values.only?.split(",") ?? Object.keys(MEASURES)).map((name) => {

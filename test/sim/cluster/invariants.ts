@@ -15,6 +15,8 @@ export class Invariants {
   #newestTerm = 0;
   /** The index at which the stable ends of each replica were last checked. */
   readonly #checked = new WeakMap<object, number>();
+  /** The generation of each replica's files at the last search for gaps. */
+  readonly #searched = new WeakMap<object, number>();
   /** The term in which each replica began. Its vote in that term may be older than a loss. */
   readonly #firstTerms = new WeakMap<object, number>();
 
@@ -80,6 +82,12 @@ export class Invariants {
     );
     if (replica.raft.role === "leader") this.#leads(node);
     if (replica.isReady && !node.wasReady) this.#becameReady(node);
+    // The node itself searches only after its start, and a follower may never read the records.
+    const { generation } = replica.log.segments;
+    if (replica.isReady && !node.hasRot && this.#searched.get(replica) !== generation) {
+      this.#searched.set(replica, generation);
+      replica.healing.gaps.findAll();
+    }
     if (!replica.healing.gaps.isEmpty)
       claim(
         node.hasRot,

@@ -160,7 +160,12 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   hook_forgotten_early: [5, STORED_AGAIN, ["hooks"]],
   compressed_not_synced: [12, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],
   compressed_table_unchecked: [3, /does not repair \S+\.zst/, ["zstd"]],
-  index_trusted: [1, /has a gap|are missing from the log/, [], ({ faults }) => faults.derived],
+  index_trusted: [
+    1,
+    /has a gap|are missing from the log/,
+    ["retention"],
+    ({ faults }) => faults.derived,
+  ],
   opened_batches_kept: [
     28,
     /its tombstone may be gone|without its tombstone/,

@@ -16,8 +16,9 @@ const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
 const [CLOSE_OBJECT, CLOSE_LIST] = [OPEN_OBJECT + TO_CLOSE, OPEN_LIST + TO_CLOSE];
 /** Broken values may be read so many times the body's length. After that, values end in their line. */
 const REREADS_MAX = 4;
+const ITEMS_KEPT_MAX = 10_000;
 
-/** Where an event is in its body. A source reuses the object for its next event. */
+/** Where an event is in its body. A source may reuse the object for its next event. */
 export interface Event {
   start: number;
   end: number;
@@ -31,9 +32,25 @@ export function eventsOf(bytes: Buffer): Iterable<Event> {
     bytes.at(-1) === END_OF_FILE && isSpace(bytes.at(-2)) ? bytes.subarray(0, -1) : bytes;
   const json = new JsonExtent(body);
   const start = json.afterSpace(0);
-  const end = body[start] === OPEN_LIST ? json.endOf(start, body.length) : -1;
-  const isArray = end >= 0 && json.afterSpace(end) === body.length;
-  return isArray ? itemsOf(body, json, start) : new Lines(body, json).events();
+  const items = body[start] === OPEN_LIST ? arrayAt(body, json, start) : undefined;
+  return items ?? new Lines(body, json).events();
+}
+
+/** The items of a body that is one array; undefined for any other. Only a long array is read twice, instead of being kept. */
+function arrayAt(body: Buffer, json: JsonExtent, start: number): Iterable<Event> | undefined {
+  const kept: Event[] = [];
+  let at = json.afterSpace(start + 1);
+  for (let isMore = body[at] !== CLOSE_LIST; isMore; ) {
+    const end = json.endOf(at, body.length);
+    if (end < 0) return undefined;
+    if (kept.length <= ITEMS_KEPT_MAX)
+      kept.push({ start: at, end, isTooDeep: json.depth > JSON_DEPTH_MAX });
+    at = json.afterSpace(end);
+    isMore = body[at] === COMMA;
+    if (isMore) at = json.afterSpace(at + 1);
+  }
+  if (body[at] !== CLOSE_LIST || json.afterSpace(at + 1) < body.length) return undefined;
+  return kept.length <= ITEMS_KEPT_MAX ? kept : itemsOf(body, json, start);
 }
 
 /** Yields the items of a list that `json` has accepted. */

@@ -2,7 +2,7 @@
 // cannot swallow the next one. Within an object the rest is not checked: `NaN`, an unknown escape or invalid UTF-8 in one
 // event must not keep a batch from being split.
 
-import { sameBytes } from "../../../base/lib/bytes.ts";
+import { sameBytes, viewOf } from "../../../base/lib/bytes.ts";
 import {
   BACKSLASH,
   COMMA,
@@ -19,6 +19,8 @@ const bytesIn = (text: string): Uint8Array =>
 
 const IS_SPACE = bytesIn(" \t\r\n");
 const ENDS_WORD = bytesIn(' \t\r\n{}[],:"');
+const ENDS_TEXT = bytesIn('"\\\n');
+const ONES = 0x01_01_01_01;
 const IS_DIGIT = bytesIn("0123456789");
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
 
@@ -32,11 +34,13 @@ export class JsonExtent {
   /** Where the last value has turned out to be no JSON. */
   brokenAt = 0;
   readonly #bytes: Buffer;
+  readonly #view: DataView;
   /** The opening bracket of each level. */
   #opened = new Uint8Array(32);
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
+    this.#view = viewOf(bytes);
   }
 
   /** The position of the first byte from `from` on that is no white space. */
@@ -104,14 +108,10 @@ export class JsonExtent {
   /** A string ends in its line. */
   #textEnd(start: number): number {
     const bytes = this.#bytes;
-    let at = start + 1;
-    for (; at < bytes.length; at++) {
-      const byte = bytes[at] as number;
-      if (byte > QUOTE && byte !== BACKSLASH) continue;
-      if (byte === QUOTE) return at + 1;
-      if (byte === NEWLINE) break;
-      if (byte === BACKSLASH && bytes[at + 1] !== NEWLINE) at += 1;
-    }
+    let at = plainEnd(this.#view, start + 1, bytes.length);
+    while (bytes[at] === BACKSLASH && bytes[at + 1] !== NEWLINE)
+      at = plainEnd(this.#view, at + 2, bytes.length);
+    if (bytes[at] === QUOTE) return at + 1;
     this.brokenAt = at;
     return -1;
   }
@@ -143,4 +143,19 @@ function afterDigits(bytes: Buffer, start: number): number {
   let at = start;
   while (IS_DIGIT[bytes[at] ?? 0] === 1) at += 1;
   return at > start ? at : -1;
+}
+
+/** The position of the next quote, backslash or line feed. It tests four bytes at once: `(x - 1) & ~x` sets the top bit of a zero byte. */
+function plainEnd(view: DataView, start: number, end: number): number {
+  let at = start;
+  for (; at + 4 <= end; at += 4) {
+    const word = view.getInt32(at, true);
+    const quotes = word ^ 0x22_22_22_22;
+    const escapes = word ^ 0x5c_5c_5c_5c;
+    const newlines = word ^ 0x0a_0a_0a_0a;
+    const zeros = ((quotes - ONES) | (escapes - ONES) | (newlines - ONES)) & ~word & (ONES << 7);
+    if (zeros !== 0) return at + ((31 - Math.clz32(zeros & -zeros)) >> 3);
+  }
+  while (at < end && ENDS_TEXT[view.getUint8(at)] === 0) at += 1;
+  return at;
 }

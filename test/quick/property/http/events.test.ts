@@ -160,6 +160,13 @@ test("what is wrong within one event does not keep an array from being split", (
   ]);
 });
 
+test("a long array has the same items as a short one", () => {
+  const items = Array.from({ length: 10_002 }, (_, i) => `{"n":${i}}`);
+
+  expect(split(`[${items}]`)).toEqual(items);
+  expect(split(`[${items}]]`)).toHaveLength(1);
+});
+
 test("an envelope without the list is an event, and a path leads through lists", () => {
   const body = '{"a":[{"b":[1,2]},{},{"b":[3]}]}\n{"a":5}\ntext\n{"a":{"b":null}}';
 

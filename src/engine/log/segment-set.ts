@@ -96,7 +96,7 @@ export class SegmentSet {
     assert(isNext, "Segments must be added in log order");
     this.#segments.push(segment);
     this.#sums = undefined;
-    for (const range of segment.index.ranges()) this.#hold(segment, range.key, range.firstOffset);
+    segment.index.eachStart((key, firstOffset) => this.#hold(segment, key, firstOffset));
     if (segment.index instanceof GrowingIndex) {
       segment.index.spacingBytes = this.pointSpacingBytes;
       segment.index.onFirst = (key, firstOffset) => this.#hold(segment, key, firstOffset);

@@ -118,7 +118,9 @@ function directoryOf(view: DataView, entries: number, sizesStart: number): Packe
       pointsStart + firstPoint * POINT_BYTES + POINT.position,
     );
   }
-  return packRows(values, COLUMNS);
+  const rows = packRows(values, COLUMNS);
+  free(new Uint8Array(values.buffer));
+  return rows;
 }
 
 /** The content of an index file. Empty if it is missing or cannot be read, for whatever reason. */
@@ -194,6 +196,12 @@ export class IndexFile implements SegmentIndex {
 
   *ranges(): Iterable<PartitionRange> {
     for (let row = 0; row < this.#rows.count; row++) yield this.#rangeAt(row);
+  }
+
+  eachStart(visit: (key: number, firstOffset: number) => void): void {
+    const rows = this.#rows;
+    for (let row = 0; row < rows.count; row++)
+      visit(rows.get(row, COLUMN.key), rows.get(row, COLUMN.firstOffset));
   }
 
   range(key: number): PartitionRange | undefined {

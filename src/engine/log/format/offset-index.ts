@@ -75,6 +75,8 @@ interface GrowingRange {
 export interface SegmentIndex {
   /** Every partition with records in the segment, in no particular order. */
   ranges(): Iterable<PartitionRange>;
+  /** Visits only the first offsets, which is all that a start needs of every file. */
+  eachStart(visit: (key: number, firstOffset: number) => void): void;
   range(key: number): PartitionRange | undefined;
   /** A partition's last entry in the sparse index at or before `offset`; undefined when the partition has no record in the segment. */
   find(key: number, offset: number): IndexPoint | undefined;
@@ -177,6 +179,10 @@ export class GrowingIndex implements SegmentIndex {
       while ((range.points.at(-1)?.baseOffset ?? -1) >= range.nextOffset) range.points.pop();
       if (range.points.length === 0) this.#ranges.delete(key);
     }
+  }
+
+  eachStart(visit: (key: number, firstOffset: number) => void): void {
+    for (const { key, firstOffset } of this.ranges()) visit(key, firstOffset);
   }
 
   ranges(): Iterable<PartitionRange> {

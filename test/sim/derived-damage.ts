@@ -41,7 +41,7 @@ export function trustIndexes({ log, disk }: Replica): void {
       const bytes = Buffer.from(readWhole(disk.files, fileName(sequence, "index")) ?? []);
       return [...ranges()].map((range, row) => {
         const at = FIRST_TOPIC_AT + 64 * row;
-        if (at + 6 > bytes.length) return range;
+        if (at + 6 > bytes.length) return { ...range, key: partitionKey(9999, 0) };
         return { ...range, key: partitionKey(bytes.readUInt32LE(at), bytes.readUInt16LE(at + 4)) };
       });
     };

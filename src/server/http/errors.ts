@@ -195,10 +195,8 @@ function defaultMessage(code: ErrorCode, request: Request | undefined): string {
     return "The access_token has expired or is not valid here: only tails and watches take one, from POST /auth/token";
   if (hasExpiredToken(request))
     return "The token in the Authorization header has expired. POST /auth/token makes a new one";
-  if (/^basic /i.test(request.headers.get("authorization") ?? ""))
-    return "The password in the Authorization header is not known. With Basic, the password is the token, and the user does not count";
   return request.headers.has("authorization")
-    ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN"
+    ? "The token in the Authorization header is not known. The header has the form: Bearer TOKEN. With Basic, the password is the token"
     : "The Authorization header is missing. Many clients drop it when a redirect leads to another host or port";
 }
 

@@ -161,9 +161,9 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   compressed_not_synced: [12, /lost what nobody took: Cannot find all of/, ["zstd"], restarts],
   compressed_table_unchecked: [3, /does not repair \S+\.zst/, ["zstd"]],
   index_trusted: [
-    1,
-    /has a gap|are missing from the log/,
-    ["retention"],
+    10,
+    /has a gap|are missing from the log|Cannot find \d+\.(log|archive)/,
+    [],
     ({ faults }) => faults.derived,
   ],
   opened_batches_kept: [

@@ -51,10 +51,9 @@ export function authTests(client: () => ContractClient): void {
     });
 
     test("another authentication scheme is refused", async () => {
-      const basic = `Basic ${btoa("dev:dev")}`;
       const reply = await client().get("/broker/topics", {
         token: null,
-        headers: { authorization: basic },
+        headers: { authorization: "Token dev" },
       });
 
       expect(reply.status).toBe(401);

@@ -464,18 +464,21 @@ describe("the limit", () => {
   });
 });
 
-test("delete-before fails if records above the start offset are in no file", () => {
+test("delete-before can end after a gap, but not within it", () => {
   const node = SimNode.ready(simDisk());
-  node.produce(node.topic("t"), "lost");
+  const topic = node.topic("t");
+  for (const text of ["lost", "lost"]) node.produce(topic, text);
   let searches = 0;
   node.replica.log.segments.of = () => {
     if (++searches > 100) throw new Error("The search is repeated without end");
     return [];
   };
 
-  const answer = node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset: 1 });
+  const upTo = (beforeOffset: number) =>
+    node.wait(node.broker.deleteBefore({ topic: "t", partition: 0, beforeOffset }));
 
-  expect(() => node.wait(answer)).toThrow("Cannot find all records of t");
+  expect(upTo(1)).toMatchObject({ error: { code: "records_damaged", fields: { next_offset: 2 } } });
+  expect(upTo(2)).toMatchObject({ value: { deletedCount: 2, freedBytes: 12 } });
 });
 
 test("a topic beyond the limit is refused with an error that does not ask for a retry", () => {

@@ -4,12 +4,14 @@
 //    rest. That writes nothing, so a gap that nobody can fill costs little.
 // 2. It rewrites one neighbouring file as an archive, with its own records and those of the gaps that fit there.
 //
-// Each question is asked once. Any failure in the second part discards the archive, so no late reply is taken for another.
+// A repair only adds records. A gap that cannot be filled safely stays, and is logged: a re-sync could destroy the last copy
+// of another member's gap, or the majority. Each question is asked once. Any failure in the second part discards the archive, so no late reply is taken for another.
 
+import { Complaints } from "../../../base/lib/complaints.ts";
 import type { ArchiveRepair, LiveSegment } from "../../log/mod.ts";
 import { DiskBytes, encodeKept, type FileError, type Gap, hostOf } from "../../log/mod.ts";
 import type { ControlMessage } from "../peer-codec.ts";
-import type { Gaps } from "./gaps.ts";
+import type { Gaps, KnownGap } from "./gaps.ts";
 import { type RecordRepairOptions, readForRepair } from "./record-repairs.ts";
 
 /** Records in the format of an archive, with the first offset that their sender still has. */
@@ -34,6 +36,11 @@ function* resultOf<T>(start: (done: (result: T) => void) => void): Steps<T> {
   return result as T;
 }
 
+const WHY = {
+  silent: "has not given the records of a gap",
+  "lacks tombstones": "has removed tombstones that may have been in a gap",
+} as const;
+
 /** The id of the questions in the first part. A repair has the number of its archive, which is never 0. */
 const SURVEY = 0;
 
@@ -43,6 +50,7 @@ export class GapRepairs {
   isBusy = false;
   readonly #options: RecordRepairOptions;
   readonly #gaps: Gaps;
+  readonly #complaints: Complaints;
   #round: Steps | undefined;
   #roundMs = Number.NEGATIVE_INFINITY;
   /** The open question. */
@@ -57,6 +65,7 @@ export class GapRepairs {
   constructor(options: RecordRepairOptions, gaps: Gaps) {
     this.#options = options;
     this.#gaps = gaps;
+    this.#complaints = new Complaints(options.logger);
   }
 
   /**
@@ -145,14 +154,19 @@ export class GapRepairs {
     for (const gap of this.#gaps.all()) {
       const peers = this.#options.peers();
       let best: readonly [Gap, string] | undefined;
+      let why: string | undefined;
       for (const peer of peers.toSorted(
         (one, other) => Number(other === last) - Number(one === last),
       )) {
         const answer = yield* this.#ask(peer, SURVEY, gap);
         if (answer === "lacks") gap.lackedBy.add(peer);
-        if (answer === "lacks" || answer === "silent") continue;
-        gap.lackedBy.delete(peer);
-        if (typeof answer === "object" && "key" in answer) {
+        if (answer === "lacks") continue;
+        if (answer !== "silent") gap.lackedBy.delete(peer);
+        if (typeof answer === "string") {
+          why = `${peer} ${WHY[answer]}`;
+          continue;
+        }
+        if ("key" in answer) {
           // Only a part at an end of the gap is sure to fit a file.
           const isAtEnd = answer.offset === gap.offset || answer.endOffset === gap.endOffset;
           if (best === undefined || isAtEnd) best = [answer, peer];
@@ -164,8 +178,16 @@ export class GapRepairs {
         break;
       }
       if (best !== undefined) holders.set(...best);
+      else if (why !== undefined) this.#complain(gap, why);
     }
     return holders;
+  }
+
+  #complain(gap: KnownGap, message: string): void {
+    const { nowMs } = this.#options;
+    const [{ topic, partition } = {}] = this.#gaps.ranges([gap]);
+    const fields = { message, topic, partition, offset: gap.offset };
+    this.#complaints.log("warn", "repair_failed", message, fields, nowMs());
   }
 
   #ask(peer: string, id: number, { key, offset, endOffset }: Gap): Steps<Answer> {
@@ -177,7 +199,7 @@ export class GapRepairs {
         kind: "wantRecords",
         index: id,
         ...range,
-        ...guard.ask(key),
+        ...guard.ask(key, offset),
         tellsLack: true,
       });
     });
@@ -226,8 +248,6 @@ export class GapRepairs {
     for (let [wanted] = repair.wanted; wanted && !error; [wanted] = repair.wanted) {
       const peer = wanted.gap && holders.get(wanted.gap);
       const answer = yield* peer ? this.#ask(peer, repair.sequence, wanted) : this.#readOwn(wanted);
-      if (answer === "lacks tombstones")
-        log.giveUp(repair.damaged, "the other nodes have removed its tombstones");
       if (typeof answer === "string" || "key" in answer)
         return `${peer ?? "this node"} has not given the records`;
       const outcome = yield* resultOf<FileError | "invalid" | undefined>((done) => {

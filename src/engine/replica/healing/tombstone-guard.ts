@@ -32,11 +32,14 @@ export class TombstoneGuard {
     this.#isReady = isReady;
   }
 
-  /** Asks for no more than all members have reached, so that two damaged nodes do not wait for each other's pass. */
-  ask(key: number): Cleanness {
+  /**
+   * Asks for no more than all members have reached, so that two damaged nodes do not wait for each other's pass.
+   * @param wholeTo Where the gap begins that the records are to fill.
+   */
+  ask(key: number, wholeTo = Infinity): Cleanness {
     const { keys } = this.#log;
     const marks = this.#offsets.marksOf(key);
-    const [agreedTo, wholeTo] = [agreedEndOf(marks), this.#wholeTo(key)];
+    const agreedTo = agreedEndOf(marks);
     // The tombstones that fill a gap need a pass. The mark also says how far this node may have purged.
     if (this.#isReady()) keys.limitClean(key, Math.min(agreedTo, Math.max(wholeTo, marks.purgeTo)));
     const cleanTo = keys.cleanTo(key);

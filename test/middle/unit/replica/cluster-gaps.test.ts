@@ -1,6 +1,7 @@
 // A member fills a gap in its log from its peers, and tells its readers of a loss only if all members lack the records.
 
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
+import { TombstoneGuard } from "../../../../src/engine/replica/healing/tombstone-guard.ts";
 import { dropFile } from "../../../support/log/gaps.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 
@@ -99,6 +100,21 @@ test.each([
   },
 );
 
+test("a member whose peers have removed tombstones keeps its gap, its files and its place", () => {
+  const { cluster, drop, restart, errorOf } = filled();
+  const [node] = cluster.followers();
+  using _judge = spyOn(TombstoneGuard.prototype, "judge").mockReturnValue("never");
+  const [{ firstOffset }] = drop(node, 1);
+
+  restart(node);
+  cluster.until(() => node.hasSaid("repair_failed"));
+  cluster.pass(20_000);
+
+  expect(errorOf(node, firstOffset)).toMatchObject({ isRepairing: true });
+  expect(errorOf(node, 0).slices).not.toBeEmpty();
+  expect(node.hasSaid("gap_repaired")).toBe(false);
+});
+
 test("a read at a gap is told to wait while a member that may have the records is down", () => {
   const { cluster, drop, expectWhole, errorOf } = filled();
   const [leader, [other, away]] = [cluster.leader(), cluster.followers()];
@@ -135,7 +151,7 @@ test("a gap of all members is a loss, and a new member still gets all other reco
     });
     expect(errorOf(node, nextOffset).slices).not.toBeEmpty();
     expect(node.probe.log().missingRecords).toBeGreaterThan(0);
-    expect(node.hasSaid("repair_failed")).toBe(false);
+    expect(node.hasSaid("gap_repaired")).toBe(false);
   }
   cluster.good(leader.broker.deleteTopic(leader.broker.topic("t")));
   cluster.until(() => leader.replica.healing.gaps.isEmpty);

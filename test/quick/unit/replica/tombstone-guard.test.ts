@@ -36,10 +36,11 @@ test("a node that takes records is no cleaner than all members have said that th
 test("files are clean only up to a gap, although an older version has marked them beyond it", () => {
   const marked = (gapFrom) => node(200, { cleanAtMs: 1, gapFrom });
 
-  expect(verdict(marked(50), marked(300), 50, 120)).toBe("never");
-  expect(verdict(marked(150), marked(300), 150, 180)).toBe("serve");
+  expect(marked(300).judge(KEY, 50, 120, marked(50).ask(KEY, 50))).toBe("never");
+  expect(marked(300).judge(KEY, 150, 180, marked(150).ask(KEY, 150))).toBe("serve");
+  expect(verdict(marked(50), marked(300), 70, 90)).toBe("serve");
   expect(verdict(marked(300), marked(150), 0, 50)).toBe("later");
-  expect(marked(150).ask(KEY)).toEqual({ cleanTo: 150, wantedTo: 200 });
+  expect(marked(150).ask(KEY, 150)).toEqual({ cleanTo: 150, wantedTo: 200 });
 });
 
 test("an old copy serves no record whose tombstone the other node may have removed", () => {

@@ -169,6 +169,28 @@ describe.each(["0", "1"])("with %s HTTP threads", (threads) => {
     ]);
   });
 
+  test("an exporter of OpenTelemetry gets its reply in Protobuf", async () => {
+    const headers = {
+      "content-type": "application/x-protobuf",
+      "user-agent": "OTel-OTLP-Exporter-Go/1",
+    };
+    const exported = async (body) => {
+      const init = { method: "POST", body, headers: { ...headers, authorization: "Bearer dev" } };
+      return (await fetch(new URL("/broker/topics/otlp/ingest", node.url), init)).bytes();
+    };
+
+    expect(await exported("\n\0")).toBeEmpty();
+    expect(Buffer.from(await exported("x".repeat(2e6))).toString("latin1")).toMatch(
+      /^\n.{3,5}1 event left out/s,
+    );
+  });
+
+  test("a first line that begins like UTF-16 costs no neighbour", async () => {
+    expect(await ingest("odd", Buffer.from("\xff\xfe odd\na\nb", "latin1"))).toMatchObject({
+      count: 3,
+    });
+  });
+
   test("null in a batch means absent, except as its value", async () => {
     const absent = [
       "key",

@@ -100,6 +100,8 @@ export async function readPieces(
 ): Promise<Result<HeldBody, Refusal>> {
   const received = await receive(request, account, bytesMax);
   if (!received.ok || packing === undefined) return received;
+  // Senders name their compression also when they have nothing to send.
+  if (received.value.bytes.length === 0 && isIngest(request.url)) return received;
   const unpacked = await unpackBody(received.value.bytes, account, bytesMax, packing);
   account.release(received.value.reserved);
   return unpacked;
@@ -168,8 +170,6 @@ export async function readBody(
   if (!packing.ok) return packing;
   const length = declaredLength(request.headers.get("content-length"));
   if (length > bytesMax) return fail(tooLarge("Request body", length, bytesMax));
-  // Senders name their compression also when they have nothing to send.
-  if (length === 0 && isIngest(request.url)) return succeed({ bytes: EMPTY, reserved: 0 });
   // The size of a compressed request body is known only after decompression.
   const declared = packing.value === undefined ? length : -1;
   const refusal = account.admit(Math.max(declared, 0));

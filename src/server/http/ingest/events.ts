@@ -9,7 +9,7 @@
 // text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
 
 import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
-import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT, QUOTE, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
 import { isSpace, JsonExtent } from "./json-extent.ts";
 
 const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
@@ -24,6 +24,26 @@ export interface Event {
   end: number;
   /** Whether it is nested deeper than `JSON_DEPTH_MAX`. */
   isTooDeep: boolean;
+  /** Whether it is known to be one JSON value. */
+  isJson: boolean;
+}
+
+/** An event for `placed` to fill in. */
+export const newEvent = (): Event => ({ start: 0, end: 0, isTooDeep: false, isJson: false });
+
+/** Sets all fields of an event, and returns it. */
+export function placed(
+  event: Event,
+  start: number,
+  end: number,
+  depth: number,
+  isJson: boolean,
+): Event {
+  event.start = start;
+  event.end = end;
+  event.isTooDeep = depth > JSON_DEPTH_MAX;
+  event.isJson = isJson;
+  return event;
 }
 
 /** Yields the events of a body in order. */
@@ -39,32 +59,57 @@ export function eventsOf(bytes: Buffer): Iterable<Event> {
 /** The items of a body that is one array; undefined for any other. Only a long array is read twice, instead of being kept. */
 function arrayAt(body: Buffer, json: JsonExtent, start: number): Iterable<Event> | undefined {
   const kept: Event[] = [];
-  let at = json.afterSpace(start + 1);
-  for (let isMore = body[at] !== CLOSE_LIST; isMore; ) {
-    const end = json.endOf(at, body.length);
-    if (end < 0) return undefined;
-    if (kept.length <= ITEMS_KEPT_MAX)
-      kept.push({ start: at, end, isTooDeep: json.depth > JSON_DEPTH_MAX });
-    at = json.afterSpace(end);
-    isMore = body[at] === COMMA;
-    if (isMore) at = json.afterSpace(at + 1);
+  const items = arrayItems(body, json, start);
+  let [count, intact] = [0, 0];
+  for (let item = items.next(); ; item = items.next()) {
+    if (item.done) {
+      if (!item.value || (count > 0 && intact === 0)) return undefined;
+      return count <= ITEMS_KEPT_MAX ? kept : arrayItems(body, json, start);
+    }
+    if (++count <= ITEMS_KEPT_MAX) kept.push({ ...item.value });
+    intact += Number(item.value.isJson);
   }
-  if (body[at] !== CLOSE_LIST || json.afterSpace(at + 1) < body.length) return undefined;
-  return kept.length <= ITEMS_KEPT_MAX ? kept : itemsOf(body, json, start);
 }
 
-/** Yields the items of a list that `json` has accepted. */
-export function* itemsOf(body: Buffer, json: JsonExtent, listStart: number): Iterable<Event> {
-  const event: Event = { start: 0, end: 0, isTooDeep: false };
-  for (let at = json.afterSpace(listStart + 1); body[at] !== CLOSE_LIST; ) {
-    const end = json.endOf(at, body.length, true);
-    event.start = at;
-    event.end = end;
-    event.isTooDeep = json.depth > JSON_DEPTH_MAX;
-    yield event;
-    at = json.afterSpace(end);
-    if (body[at] === COMMA) at = json.afterSpace(at + 1);
+/**
+ * Yields the items of a body that may be one array, and returns whether it is. In an array of objects a broken item is text,
+ * up to the next object after a comma: senders that join their messages by a template do not check them.
+ */
+function* arrayItems(body: Buffer, json: JsonExtent, start: number): Generator<Event, boolean> {
+  const event = newEvent();
+  const close = beforeSpace(body, body.length) - 1;
+  if (body[close] !== CLOSE_LIST) return false;
+  let at = json.afterSpace(start + 1);
+  const isOfObjects = body[at] === OPEN_OBJECT && body[json.afterSpace(at + 1)] === QUOTE;
+  let [rereadsLeft, hasBroken] = [REREADS_MAX * body.length, false];
+  while (at < close) {
+    const end = json.endOf(at, rereadsLeft > 0 ? close : nextObject(body, json, at, close));
+    let next = end < 0 ? -1 : json.afterSpace(end);
+    if (next === close || body[next] === COMMA) yield placed(event, at, end, json.depth, true);
+    else {
+      if (!isOfObjects || (body[next] === CLOSE_LIST && !hasBroken)) return false;
+      hasBroken = true;
+      next = nextObject(body, json, at, close);
+      rereadsLeft -= Math.max(0, end - next, json.brokenAt - next);
+      if (next > at) yield placed(event, at, beforeSpace(body, next), json.depth, false);
+    }
+    at = json.afterSpace(next + 1);
+    if (at === close && !isOfObjects) return false;
   }
+  return true;
+}
+
+/** The next comma before an object; `close` if there is none. */
+function nextObject(body: Buffer, json: JsonExtent, from: number, close: number): number {
+  for (let at = from; at < close; at++)
+    if (body[at] === COMMA && body[json.afterSpace(at + 1)] === OPEN_OBJECT) return at;
+  return close;
+}
+
+function beforeSpace(body: Buffer, from: number): number {
+  let at = from;
+  while (isSpace(body[at - 1])) at -= 1;
+  return at;
 }
 
 /** Reads a body that is not one array. */
@@ -83,13 +128,7 @@ class Lines {
 
   *events(): Iterable<Event> {
     const [body, json] = [this.#body, this.#json];
-    const event: Event = { start: 0, end: 0, isTooDeep: false };
-    const at = (start: number, end: number, depth: number): Event => {
-      event.start = start;
-      event.end = end;
-      event.isTooDeep = depth > JSON_DEPTH_MAX;
-      return event;
-    };
+    const event = newEvent();
     for (let from = 0; ; ) {
       // Joined files have a byte order mark at the start of each.
       if (body[from] === 0xef && body[from + 1] === 0xbb && body[from + 2] === 0xbf) from += 3;
@@ -105,7 +144,7 @@ class Lines {
       const end = body[newline - 1] === RETURN && newline < body.length ? newline - 1 : newline;
       const mayBeJson = body[start] === OPEN_OBJECT || body[start] === OPEN_LIST;
       if (!mayBeJson || (start === from && this.#isOneEvent(start, end))) {
-        yield at(from, end, 0);
+        yield placed(event, from, end, 0, false);
         from = newline + 1;
         continue;
       }
@@ -114,13 +153,13 @@ class Lines {
       const last = first < 0 ? -1 : this.#afterValues(start, first, newline);
       if (last < 0) {
         this.#rereadsLeft -= Math.max(0, json.brokenAt - newline);
-        yield at(from, end, depth);
+        yield placed(event, from, end, depth, false);
         from = newline + 1;
         continue;
       }
-      yield at(start, first, depth);
+      yield placed(event, start, first, depth, true);
       for (let next = this.#afterGap(first); next < last; next = this.#afterGap(event.end))
-        yield at(next, json.endOf(next, last), json.depth);
+        yield placed(event, next, json.endOf(next, last), json.depth, true);
       from = last + 1;
     }
   }

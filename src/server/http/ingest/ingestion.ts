@@ -18,6 +18,7 @@ import { valueBytesMaxOf } from "../../serving/mod.ts";
 import { JSON_HEADERS, writeReply } from "../reply/replies.ts";
 import { warningsMember } from "../reply/warnings.ts";
 import type { HttpServices } from "../services.ts";
+import { otlpReply } from "./forms.ts";
 import type { PartWrites, Stored } from "./part-writes.ts";
 import { type Part, partsOf, type Rules, type Source } from "./parts.ts";
 
@@ -67,23 +68,24 @@ export const needsCheck = (ingest: Ingest, bodyBytesMax: number): boolean =>
 const sharedBytes = ({ key, headers }: Source): number =>
   (key?.length ?? 0) + (headers?.length ?? 0);
 
-/** Reads all events before any is stored. Returns how many can be, or why the whole request is refused. */
+/** Reads events before any is stored, all if it `needsCheck`. Returns whether one can be, or why the whole request is refused. */
 export async function check(
   ingest: Ingest,
   rules: Rules,
   bodyBytesMax: number,
-): Promise<Result<number, Refusal>> {
+): Promise<Result<boolean, Refusal>> {
   let count = 0;
   for (const part of partsOf(ingest, rules)) {
-    if (ingest.failsOnError && part.refusal !== undefined) return fail(part.refusal);
-    count += part.count;
+    if (ingest.failsOnError && part?.refusal !== undefined) return fail(part.refusal);
+    count += part?.count ?? 0;
     if (count * sharedBytes(ingest) > GROWTH_MAX * bodyBytesMax) {
       const message = `The key and headers are stored with each event, and would take more than ${GROWTH_MAX} times RF_BODY_BYTES_MAX`;
       return fail(refuse("payload_too_large", message));
     }
-    if (!part.isLast) await turn();
+    if (part?.isLast !== true) await turn();
+    if (count > 0 && !needsCheck(ingest, bodyBytesMax)) break;
   }
-  return succeed(count);
+  return succeed(count > 0);
 }
 
 /** One request on its way into a topic. */
@@ -113,7 +115,11 @@ export class Ingestion {
     const { request } = this.#ingest;
     let number = 0;
     for (const part of partsOf(this.#ingest, this.#rules)) {
-      if (!part.isLast) this.#services.keepOpen(request);
+      if (part?.isLast !== true) this.#services.keepOpen(request);
+      if (part === undefined) {
+        await turn();
+        continue;
+      }
       if (topic !== undefined && part.count > 0) {
         const stored = await this.#store(topic, part, number);
         if (!stored.ok) return fail(this.#cutShort(stored.error));
@@ -206,6 +212,7 @@ export class Ingestion {
         : []),
       ...(withoutKey > 0 ? [`${counted(withoutKey, "event")} without the field ${keyField}`] : []),
     ]);
+    if (this.#ingest.isOtlp) return otlpReply(skipped > 0 ? leftOut : undefined);
     const counts = `"count":${count},"skipped":${skipped}`;
     if (stored === undefined)
       return new Response(`{"ok":true,${counts}${warnings}}\n`, JSON_HEADERS);

@@ -24,6 +24,12 @@ const ONES = 0x01_01_01_01;
 const IS_DIGIT = bytesIn("0123456789");
 const WORDS = ["true", "false", "null"].map((word) => Buffer.from(word));
 
+/** The opening bracket of each level. A deeper value counts as broken, so that a body of brackets is given up at once. */
+const OPENED = new Uint8Array(1000);
+
+/** The bytes that have been read on this thread. A caller pauses by it. */
+export const scanned = { bytes: 0 };
+
 /** Whether a byte is white space in JSON. */
 export const isSpace = (byte: number | undefined): boolean => IS_SPACE[byte ?? 0] === 1;
 
@@ -35,8 +41,6 @@ export class JsonExtent {
   brokenAt = 0;
   readonly #bytes: Buffer;
   readonly #view: DataView;
-  /** The opening bracket of each level. */
-  #opened = new Uint8Array(32);
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
@@ -64,7 +68,9 @@ export class JsonExtent {
       const first = bytes[at] as number;
       let needsComma = true;
       if (first === OPEN_OBJECT || first === OPEN_LIST) {
-        this.#open(level++, first);
+        if (level === OPENED.length) break;
+        OPENED[level++] = first;
+        if (level > this.depth) this.depth = level;
         objects += Number(first === OPEN_OBJECT);
         at += 1;
         needsComma = false;
@@ -75,16 +81,19 @@ export class JsonExtent {
       }
       for (; level > 0; level--) {
         at = this.afterSpace(at);
-        const open = this.#opened[level - 1] as number;
+        const open = OPENED[level - 1] as number;
         if (bytes[at] !== open + TO_CLOSE) break;
         at += 1;
         objects -= Number(open === OPEN_OBJECT);
         needsComma = true;
       }
-      if (level === 0 && at <= limit) return at;
+      if (level === 0 && at <= limit) {
+        scanned.bytes += at - start;
+        return at;
+      }
       if (level === 0 || (needsComma && bytes[at] !== COMMA)) break;
       if (needsComma) at = this.afterSpace(at + 1);
-      if (this.#opened[level - 1] !== OPEN_OBJECT) continue;
+      if (OPENED[level - 1] !== OPEN_OBJECT) continue;
       const nameEnd = bytes[at] === QUOTE ? this.#textEnd(at) : -1;
       if (nameEnd < 0) break;
       at = this.afterSpace(nameEnd);
@@ -92,17 +101,8 @@ export class JsonExtent {
       at = this.afterSpace(at + 1);
     }
     this.brokenAt = Math.max(this.brokenAt, at);
+    scanned.bytes += this.brokenAt - start;
     return -1;
-  }
-
-  #open(level: number, bracket: number): void {
-    if (level === this.#opened.length) {
-      const larger = new Uint8Array(2 * level);
-      larger.set(this.#opened);
-      this.#opened = larger;
-    }
-    this.#opened[level] = bracket;
-    if (level >= this.depth) this.depth = level + 1;
   }
 
   /** A string ends in its line. */

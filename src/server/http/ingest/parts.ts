@@ -10,10 +10,13 @@ import type { Topic } from "../../../engine/topics/mod.ts";
 import { tooLarge } from "../../serving/mod.ts";
 import { type Event, eventsOf } from "./events.ts";
 import type { Form } from "./forms.ts";
+import { scanned } from "./json-extent.ts";
 import { Paths } from "./paths.ts";
 
 /** What an event takes in an entry besides its bytes, at most; with its own key also for its partition and its result. */
 const [EVENT_BYTES, KEYED_EVENT_BYTES] = [16, 80];
+
+const STEP_BYTES = 1 << 20;
 
 const TOO_DEEP = refuse("invalid_json", `Event is nested deeper than ${JSON_DEPTH_MAX} levels`);
 
@@ -61,8 +64,9 @@ export class Part {
   }
 }
 
-/** Yields the parts of a body, at least one. */
-export function* partsOf(source: Source, rules: Rules): Generator<Part, undefined> {
+/** Yields the parts of a body, at least one; and undefined when other requests should get their turn. */
+export function* partsOf(source: Source, rules: Rules): Generator<Part | undefined, undefined> {
+  let pauseAt = scanned.bytes + STEP_BYTES;
   const { body, items, keyField, headers } = source;
   const paths = new Paths(body);
   const all = eventsIn(source);
@@ -71,7 +75,13 @@ export function* partsOf(source: Source, rules: Rules): Generator<Part, undefine
   let part = new Part();
   let number = 0;
   for (const event of items === undefined || source.isWhole ? all : paths.unwrapped(all, items)) {
-    const own = keyField === undefined ? undefined : paths.keyOf(event, keyField);
+    if (scanned.bytes > pauseAt) {
+      yield;
+      pauseAt = scanned.bytes + STEP_BYTES;
+    }
+    // The key of an event that is left out matters only for the end of its part.
+    const isHuge = event.end - event.start > Math.max(rules.valueBytesMax, rules.partBytesMax);
+    const own = keyField === undefined || isHuge ? undefined : paths.keyOf(event, keyField);
     const key = own ?? source.key;
     const content = event.end - event.start + (key?.length ?? 0) + headerBytes;
     const bytes = content + (keyField === undefined ? EVENT_BYTES : KEYED_EVENT_BYTES);
@@ -101,7 +111,9 @@ export function* partsOf(source: Source, rules: Rules): Generator<Part, undefine
 
 function eventsIn({ body, isWhole, mayBeEmpty }: Source): Iterable<Event> {
   if (!isWhole) return eventsOf(body);
-  return body.length > 0 || mayBeEmpty ? [{ start: 0, end: body.length, isTooDeep: false }] : [];
+  return body.length > 0 || mayBeEmpty
+    ? [{ start: 0, end: body.length, isTooDeep: false, isJson: false }]
+    : [];
 }
 
 function refusalOf(

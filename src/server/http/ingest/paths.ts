@@ -1,11 +1,18 @@
 // Follows the paths of `items` and `key_field` in an event. A dot separates the names, or is part of one: `host.name` is
 // both a nested member and the flat one that many loggers write.
 
-import { BACKSLASH, COMMA, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
-import { type Event, itemsOf } from "./events.ts";
+import { assert } from "../../../base/lib/assert.ts";
+import {
+  BACKSLASH,
+  COMMA,
+  OPEN_LIST,
+  OPEN_OBJECT,
+  QUOTE,
+  TO_CLOSE,
+} from "../../../base/lib/json-scanner.ts";
+import { type Event, newEvent, placed } from "./events.ts";
 import { JsonExtent } from "./json-extent.ts";
 
-/** Each step may read the event once more. */
 const STEPS_MAX = 16;
 const NULL_START = 110;
 
@@ -19,6 +26,7 @@ export function pathIn(text: string): string | undefined {
 export class Paths {
   /** The events that `unwrapped` has passed on whole, because they lack the list. */
   withoutList = 0;
+  #hasList = false;
   readonly #body: Buffer;
   readonly #json: JsonExtent;
 
@@ -30,13 +38,10 @@ export class Paths {
   /** Replaces each envelope by the items of its lists at a path. The path may lead through lists of objects. */
   *unwrapped(envelopes: Iterable<Event>, path: string): Iterable<Event> {
     for (const envelope of envelopes) {
-      let hasList = false;
-      for (const at of this.#isObject(envelope) ? this.#valuesAt(envelope.start, path, true) : []) {
-        const first = this.#body[at];
-        hasList ||= first === OPEN_LIST || this.#isNull(at);
-        if (first === OPEN_LIST) yield* itemsOf(this.#body, this.#json, at);
-      }
-      if (hasList) continue;
+      const start = this.#objectAt(envelope);
+      this.#hasList = false;
+      if (start >= 0) yield* this.#within(start, path, true);
+      if (this.#hasList) continue;
       this.withoutList += 1;
       yield envelope;
     }
@@ -44,15 +49,21 @@ export class Paths {
 
   /** A string's text, or any other value as it is written; undefined if it is missing, null or empty. */
   keyOf(event: Event, path: string): Uint8Array | undefined {
-    const [at] = this.#isObject(event) ? this.#valuesAt(event.start, path, false) : [];
-    if (at === undefined || this.#isNull(at)) return undefined;
-    const end = this.#json.endOf(at, event.end, true);
-    const key = this.#body[at] === QUOTE ? this.#text(at, end) : this.#body.subarray(at, end);
+    const object = this.#objectAt(event);
+    const [found] = object < 0 ? [] : this.#within(object, path, false);
+    if (found === undefined || this.#isNull(found.start)) return undefined;
+    const { start, end } = found;
+    const key =
+      this.#body[start] === QUOTE ? this.#text(start, end) : this.#body.subarray(start, end);
     return key.length === 0 ? undefined : key;
   }
 
-  #isObject({ start, end }: Event): boolean {
-    return this.#body[start] === OPEN_OBJECT && this.#json.endOf(start, end) === end;
+  /** Where the object begins that an event consists of; -1 if it is anything else. */
+  #objectAt({ start, end, isJson }: Event): number {
+    const json = this.#json;
+    const at = json.afterSpace(start);
+    if (this.#body[at] !== OPEN_OBJECT) return -1;
+    return isJson || json.afterSpace(Math.max(at, json.endOf(at, end))) >= end ? at : -1;
   }
 
   #isNull(at: number): boolean {
@@ -60,32 +71,56 @@ export class Paths {
     return body[at] === NULL_START && body.toString("latin1", at, at + 4) === "null";
   }
 
-  /** Yields where the values at a path begin. @param entersAll Whether the path goes on in all items of a list, or names one. */
-  *#valuesAt(start: number, path: string, entersAll: boolean): Iterable<number> {
+  /**
+   * Yields what lies at a path within a value, and returns the value's end, so that no byte is read twice.
+   * @param isItems Whether the items of lists are wanted, and the path goes on in all objects of a list instead of naming one.
+   */
+  *#within(start: number, path: string, isItems: boolean): Generator<Event, number> {
     const [body, json] = [this.#body, this.#json];
-    if (body[start] === OPEN_LIST) {
-      let index = 0;
-      for (const { start: at } of itemsOf(body, json, start))
-        if (!entersAll) yield* this.#after(`${index++}`, at, path, false);
-        else if (body[at] === OPEN_OBJECT) yield* this.#valuesAt(at, path, true);
+    const open = body[start] as number;
+    if (open !== OPEN_OBJECT && open !== OPEN_LIST) return json.endOf(start, body.length, true);
+    let at = json.afterSpace(start + 1);
+    for (let index = 0; body[at] !== open + TO_CLOSE; index++) {
+      let name = open === OPEN_LIST && !isItems ? `${index}` : undefined;
+      if (open === OPEN_OBJECT) {
+        const nameEnd = json.endOf(at, body.length);
+        // Most names differ in their first byte, and need not be decoded.
+        const first = body[at + 1] as number;
+        if (first === path.charCodeAt(0) || first === BACKSLASH || first > 127)
+          name = this.#text(at, nameEnd).toString();
+        at = json.afterSpace(json.afterSpace(nameEnd) + 1);
+      }
+      if (name === path) at = yield* this.#found(at, isItems);
+      else if (name !== undefined && path.startsWith(`${name}.`))
+        at = yield* this.#within(at, path.slice(name.length + 1), isItems);
+      else if (open === OPEN_LIST && isItems && body[at] === OPEN_OBJECT)
+        at = yield* this.#within(at, path, true);
+      else at = json.endOf(at, body.length, true);
+      at = this.#afterComma(at);
     }
-    if (body[start] !== OPEN_OBJECT) return;
-    for (let at = json.afterSpace(start + 1); body[at] === QUOTE; ) {
-      const nameEnd = json.endOf(at, body.length);
-      const value = json.afterSpace(json.afterSpace(nameEnd) + 1);
-      // Most names differ in their first byte, and need not be decoded.
-      const first = body[at + 1] as number;
-      if (first === path.charCodeAt(0) || first === BACKSLASH || first > 127)
-        yield* this.#after(this.#text(at, nameEnd).toString(), value, path, entersAll);
-      at = json.afterSpace(json.endOf(value, body.length, true));
-      if (body[at] === COMMA) at = json.afterSpace(at + 1);
-    }
+    return at + 1;
   }
 
-  #after(name: string, value: number, path: string, entersAll: boolean): Iterable<number> {
-    if (path === name) return [value];
-    const goesOn = path.startsWith(name) && path[name.length] === ".";
-    return goesOn ? this.#valuesAt(value, path.slice(name.length + 1), entersAll) : [];
+  /** Yields the value at the end of a path, or its items. Returns its end. */
+  *#found(start: number, isItems: boolean): Generator<Event, number> {
+    const [body, json, event] = [this.#body, this.#json, newEvent()];
+    if (!isItems || body[start] !== OPEN_LIST) {
+      const end = json.endOf(start, body.length, true);
+      if (isItems) this.#hasList ||= this.#isNull(start);
+      else yield placed(event, start, end, 0, true);
+      return end;
+    }
+    this.#hasList = true;
+    let at = json.afterSpace(start + 1);
+    for (; body[at] !== OPEN_LIST + TO_CLOSE; at = this.#afterComma(event.end))
+      yield placed(event, at, json.endOf(at, body.length, true), json.depth, true);
+    return at + 1;
+  }
+
+  #afterComma(end: number): number {
+    assert(end >= 0, "A value that was measured must be readable");
+    const at = this.#json.afterSpace(end);
+    return this.#body[at] === COMMA ? this.#json.afterSpace(at + 1) : at;
   }
 
   /** The content of a string. With an invalid escape it stays as it is written. */

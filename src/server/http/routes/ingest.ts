@@ -2,6 +2,7 @@
 // batch after any status but 200, 429 and 5xx, so it refuses a request for good only if no retry can succeed.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
+import { startOf } from "../../../base/lib/user-text.ts";
 import { type ErrorCode, type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { noSuchPartition } from "../../../engine/topics/mod.ts";
@@ -108,7 +109,9 @@ async function receive(
     held.bytes += read.value.reserved;
   }
   const { bytes } = read.value;
-  const text = form.isWhole ? succeed(bytes) : savedText(bytes, request.headers);
+  // Text in UTF-16 has zero bytes. Without one, what looks like its mark is only an odd first line.
+  const isOdd = startOf(bytes).encoding !== "utf-8" && !bytes.includes(0);
+  const text = form.isWhole || isOdd ? succeed(bytes) : savedText(bytes, request.headers);
   if (!text.ok) return text;
   const { buffer, byteOffset, length } = text.value;
   if (length > config.bodyBytesMax)
@@ -157,13 +160,14 @@ async function store(
       return fail(noSuchPartition(topic, ingest.partition));
     const rules = rulesOf(services, name, topic);
     const isChecked = topic === undefined || needsCheck(ingest, config.bodyBytesMax);
-    const count = isChecked ? await check(ingest, rules, config.bodyBytesMax) : undefined;
-    if (count?.ok === false) return count;
+    const hasEvents = isChecked ? await check(ingest, rules, config.bodyBytesMax) : undefined;
+    if (hasEvents?.ok === false) return hasEvents;
     const ingestion = new Ingestion(services, writes, ingest, rules);
     if (topic !== undefined) return ingestion.run(topic, more);
     const first = { ...ingest, expectedOffset: -1 };
     const missing = whyNotCreated(services, name, first, call.grant.may("write", name));
-    const isEmpty = count?.value === 0 && (missing === undefined || ingest.body.length === 0);
+    const isEmpty =
+      hasEvents?.value === false && (missing === undefined || ingest.body.length === 0);
     if (isEmpty && missing?.code !== "invalid_parameter") return ingestion.run(undefined, more);
     if (missing !== undefined) return fail(missing);
     const created = await createOnDemand(services, name, { timeoutMs: ingest.timeoutMs });

@@ -45,7 +45,7 @@ async function writesOf(server: HttpNode) {
   };
   return Object.entries(document.paths).flatMap(([path, operations]) =>
     Object.entries(operations)
-      .filter(([method]) => method !== "get" && path !== "/hooks/{name}")
+      .filter(([method]) => method !== "get" && !/^\/hooks\/|\/ingest$/.test(path))
       .map(([method, { responses }]) => ({
         method: method.toUpperCase(),
         // The follower does not know this topic, but the leader may know it.

@@ -225,7 +225,8 @@ test("a write that waits on an HTTP thread has priority over reads", async () =>
   const reply = produce();
   const waiter = await submitted.promise;
 
-  expect(waiter >>> WAITER_BITS).toBe(1);
+  // The main thread's table and ingest have the first two numbers.
+  expect(waiter >>> WAITER_BITS).toBe(2);
   expect(node.serving.completions.waitingWrites).toBe(1);
   node.serving.completions.produced(waiter, 3, 1, 0, 9, 1, 0);
   expect(await (await reply).json()).toMatchObject({ offset: 3 });

@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { eventsOf } from "../../../../src/server/http/ingest/events.ts";
-import { JsonExtent } from "../../../../src/server/http/ingest/json-extent.ts";
+import { JsonExtent, scanned } from "../../../../src/server/http/ingest/json-extent.ts";
 import { Paths } from "../../../../src/server/http/ingest/paths.ts";
 import { runs, SEED } from "../../../support/seeded.ts";
 
@@ -160,6 +160,50 @@ test("what is wrong within one event does not keep an array from being split", (
   ]);
 });
 
+test("a broken item of an array of objects costs no neighbour its record", () => {
+  const flat = fc.dictionary(
+    fc.constantFrom("a", "b"),
+    fc.oneof(fc.nat(), fc.constantFrom("x", [1, 2])),
+  );
+  const cut = fc.tuple(flat, fc.nat()).map(([one, at]) => {
+    const text = JSON.stringify({ id: 0, ...one });
+    return text.slice(0, 2 + (at % (text.length - 2))).replace(/,$/, "");
+  });
+  const intact = written(object.map((one) => ({ id: 1, ...one })));
+  const broken = fc.oneof(cut, fc.constantFrom('{"a":"say "hi""}', '{"a":1} said'));
+  fc.assert(
+    fc.property(
+      fc.array(fc.tuple(broken, intact), { minLength: 1 }),
+      fc.constantFrom("", ","),
+      (pairs, last) => {
+        expect(split(`[${pairs.flat()}${last}]`)).toEqual(pairs.flat());
+      },
+    ),
+    options,
+  );
+});
+
+test("arrays on lines of their own, and text that begins with one, are not taken for one array", () => {
+  for (const lines of [
+    ['[{"a":1},{"a":2}]', '[{"a":3}]'],
+    ['[{"a":1}] took [5]'],
+    ['[{"a" b]', "[x]"],
+  ])
+    expect(split(lines.join("\n"))).toEqual(lines);
+});
+
+test("a body of brackets is given up at once, and a path reads an event once", () => {
+  const before = scanned.bytes;
+  expect(split(`${"[".repeat(1e6)}]`)).toEqual(["too deep"]);
+  expect(scanned.bytes - before).toBeLessThan(10_000);
+
+  const body = Buffer.from(`${'{"a":'.repeat(15)}"${"x".repeat(1e6)}"${"}".repeat(15)}\n`);
+  const whole = { start: 0, end: body.length };
+  expect(new Paths(body).keyOf(whole, `${"a.".repeat(15)}b`)).toBeUndefined();
+  expect(scanned.bytes - before).toBeLessThan(2.1e6);
+  expect(new Paths(body).keyOf(whole, `${"a.".repeat(14)}a`)).toHaveLength(1e6);
+});
+
 test("a long array has the same items as a short one", () => {
   const items = Array.from({ length: 10_002 }, (_, i) => `{"n":${i}}`);
 
@@ -179,9 +223,10 @@ test.each([
   ["open objects", '{"a":\n', ""],
   ["joined objects before text", "}{\n", "} x"],
   ["lines before a list", "{}\n", "["],
+  ["items that swallow the rest", '{"a":[1,', '{"b":1}]', "["],
   ["blank lines", " \n", "x"],
-])("%s are read only a few times", (_, piece, end) => {
-  const bytes = Buffer.from(`{\n${piece.repeat(3000)}${end}`);
+])("%s are read only a few times", (_, piece, end, first = "{\n") => {
+  const bytes = Buffer.from(`${first}${piece.repeat(3000)}${end}`);
   let reads = 0;
   const counting = new Proxy(bytes, {
     get: (target, name) => {

@@ -16,6 +16,8 @@ const STORY: Readonly<Record<string, object>> = {
   deleteTopic: { error: "topic_not_found", topic: "scratch" },
   produce: { partition: 0, offset: 0 },
   produceNdjson: { count: 1 },
+  ingest: { count: 2, skipped: 0 },
+  ingestByPut: { count: 2, skipped: 0 },
   produceBatch: { results: [{ offset: 0 }] },
   consume: { messages: [order(16)] },
   consumeTopic: { messages: [order(16)], commit: { 0: 0 } },

@@ -175,6 +175,8 @@ const APPENDS = [
     refuses: ["topic_not_found"],
   }),
   row(`POST ${TOPIC}/produce-ndjson`, PRODUCE, given("1\n2")),
+  row(`POST ${TOPIC}/ingest`, PRODUCE, given("1\n2")),
+  row(`PUT ${TOPIC}/ingest`, PRODUCE, given("1\n2")),
   row(`POST ${TOPIC}/produce-batch`, PRODUCE, given({ records: [{ value: 1 }] })),
   row(`POST ${TOPIC}/produce-encoded`, PRODUCE, given(ENCODED)),
 ];

@@ -111,9 +111,8 @@ export class Upkeep {
     this.#tuning = logTuningOf(options.limits);
     this.#segments = segments;
     this.#clusterId = recovered.meta.clusterId;
-    const jobs = new DiskJobs(disk);
+    const [jobs, { files }] = [new DiskJobs(disk), disk];
     this.jobs = jobs;
-    const { files } = disk;
     const baseBytes = (): number => this.manifest.current.base?.bytes ?? 0;
     const space = new DiskSpace({ ...options.limits, jobs, files, segments, baseBytes });
     this.space = space;
@@ -124,7 +123,7 @@ export class Upkeep {
     const { manifest } = this;
     this.savedState = new SavedState(recovered, jobs, this.space, manifest);
     const clusterId = this.#clusterId;
-    const { indexes, report } = recovered;
+    const { indexes, meta, report } = recovered;
     this.indexes = indexes;
     indexes.bytesMax = () => this.#tuning.indexCacheBytes;
     const onFile = (file: LiveSegment, error?: FileError): void =>
@@ -135,17 +134,7 @@ export class Upkeep {
     const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
     this.holds = holds;
     const parts = {
-      ...{
-        holds,
-        segments,
-        files,
-        indexes,
-        jobs,
-        manifest,
-        space,
-        clusterId,
-        meta: recovered.meta,
-      },
+      ...{ holds, segments, files, indexes, jobs, manifest, space, clusterId, meta },
       segmentBytes: options.limits.segmentBytes,
       tuning: this.#tuning,
       onDamage: (segment: LiveSegment, message: string) => this.onDamage(segment, message),
@@ -156,7 +145,7 @@ export class Upkeep {
     this.spare = new Spare({ ...parts, randomSalt, isFreeing }, recovered.spare);
     const rewriter = new Rewriter(parts);
     this.rewriter = rewriter;
-    this.format = new FormatOwner(recovered.meta, jobs, (meta) => rewriter.stamped(meta));
+    this.format = new FormatOwner(meta, jobs, (next) => rewriter.stamped(next));
     // A new format may keep a copy of the Raft state, which only a write of that state makes.
     this.format.onRaised = () => this.savedState.nameManifest(() => undefined);
     this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt });

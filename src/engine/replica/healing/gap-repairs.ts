@@ -37,7 +37,7 @@ function* resultOf<T>(start: (done: (result: T) => void) => void): Steps<T> {
 }
 
 const WHY = {
-  silent: "has not given the records of a gap",
+  silent: "is silent about a gap, or has a later gap in that compacted partition",
   "lacks tombstones": "has removed tombstones that may have been in a gap",
 } as const;
 
@@ -154,7 +154,7 @@ export class GapRepairs {
     for (const gap of this.#gaps.all()) {
       const peers = this.#options.peers();
       let best: readonly [Gap, string] | undefined;
-      let why: string | undefined;
+      const why: string[] = [];
       for (const peer of peers.toSorted(
         (one, other) => Number(other === last) - Number(one === last),
       )) {
@@ -163,7 +163,7 @@ export class GapRepairs {
         if (answer === "lacks") continue;
         if (answer !== "silent") gap.lackedBy.delete(peer);
         if (typeof answer === "string") {
-          why = `${peer} ${WHY[answer]}`;
+          why.push(`${peer} ${WHY[answer]}`);
           continue;
         }
         if ("key" in answer) {
@@ -178,7 +178,7 @@ export class GapRepairs {
         break;
       }
       if (best !== undefined) holders.set(...best);
-      else if (why !== undefined) this.#complain(gap, why);
+      else if (why.length > 0) this.#complain(gap, why.join("; "));
     }
     return holders;
   }
@@ -187,7 +187,7 @@ export class GapRepairs {
     const { nowMs } = this.#options;
     const [{ topic, partition } = {}] = this.#gaps.ranges([gap]);
     const fields = { message, topic, partition, offset: gap.offset };
-    this.#complaints.log("warn", "repair_failed", message, fields, nowMs());
+    this.#complaints.log("warn", "repair_failed", `${gap.key} ${message}`, fields, nowMs());
   }
 
   #ask(peer: string, id: number, { key, offset, endOffset }: Gap): Steps<Answer> {

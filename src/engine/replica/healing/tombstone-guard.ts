@@ -49,7 +49,7 @@ export class TombstoneGuard {
   /** Whether this node may send its records of `[offset, endOffset)` to the node that said `asked`. */
   judge(key: number, offset: number, endOffset: number, asked: Cleanness): Verdict {
     const cleanTo = this.#log.keys.cleanTo(key);
-    if (offset < asked.wantedTo && Math.min(cleanTo, this.#wholeTo(key)) < asked.wantedTo)
+    if (offset < asked.wantedTo && Math.min(cleanTo, this.#wholeTo(key, offset)) < asked.wantedTo)
       return "later";
     const isReady = this.#isReady();
     const purgedTo = isReady ? Math.min(cleanTo, this.#offsets.marksOf(key).purgeTo) : cleanTo;
@@ -57,8 +57,8 @@ export class TombstoneGuard {
     return isReady ? "never" : "later";
   }
 
-  #wholeTo(key: number): number {
-    const { floorOf, endOf } = this.#offsets;
-    return gapsOf(this.#log.segments, key, floorOf(key), endOf(key))[0]?.offset ?? Infinity;
+  /** Where the next gap begins. An earlier one does not matter: a tombstone deletes only records before it. */
+  #wholeTo(key: number, from: number): number {
+    return gapsOf(this.#log.segments, key, from, this.#offsets.endOf(key))[0]?.offset ?? Infinity;
   }
 }

@@ -9,12 +9,12 @@
 // text, and the search goes on with the next line. Time is linear, and memory does not depend on the number of events.
 
 import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
-import { COMMA, OPEN_LIST, OPEN_OBJECT, QUOTE, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
+import { COMMA, OPEN_LIST, OPEN_OBJECT, TO_CLOSE } from "../../../base/lib/json-scanner.ts";
 import { isSpace, JsonExtent } from "./json-extent.ts";
 
 const [NEWLINE, RETURN, END_OF_FILE] = [10, 13, 26];
 const [CLOSE_OBJECT, CLOSE_LIST] = [OPEN_OBJECT + TO_CLOSE, OPEN_LIST + TO_CLOSE];
-/** Broken values may be read so many times the body's length. After that, values end in their line. */
+/** Broken values may be read so many times the body's length. After that, a body is no array, and values end in their line. */
 const REREADS_MAX = 4;
 const ITEMS_KEPT_MAX = 10_000;
 
@@ -46,57 +46,55 @@ export function placed(
   return event;
 }
 
-/** Yields the events of a body in order. */
-export function eventsOf(bytes: Buffer): Iterable<Event> {
+/** Events in order. Undefined stands for work without an event, after which the caller may pause. */
+export type Events = Iterable<Event | undefined>;
+
+/** Yields the events of a body. */
+export function* eventsOf(bytes: Buffer): Events {
   const body =
     bytes.at(-1) === END_OF_FILE && isSpace(bytes.at(-2)) ? bytes.subarray(0, -1) : bytes;
   const json = new JsonExtent(body);
-  const start = json.afterSpace(0);
-  const items = body[start] === OPEN_LIST ? arrayAt(body, json, start) : undefined;
-  return items ?? new Lines(body, json).events();
-}
-
-/** The items of a body that is one array; undefined for any other. Only a long array is read twice, instead of being kept. */
-function arrayAt(body: Buffer, json: JsonExtent, start: number): Iterable<Event> | undefined {
-  const kept: Event[] = [];
-  const items = arrayItems(body, json, start);
-  let [count, intact] = [0, 0];
-  for (let item = items.next(); ; item = items.next()) {
-    if (item.done) {
-      if (!item.value || (count > 0 && intact === 0)) return undefined;
-      return count <= ITEMS_KEPT_MAX ? kept : arrayItems(body, json, start);
-    }
-    if (++count <= ITEMS_KEPT_MAX) kept.push({ ...item.value });
-    intact += Number(item.value.isJson);
-  }
+  yield* (yield* arrayIn(body, json)) ?? new Lines(body, json).events();
 }
 
 /**
- * Yields the items of a body that may be one array, and returns whether it is. In an array of objects a broken item is text,
- * up to the next object after a comma: senders that join their messages by a template do not check them.
+ * Returns the items of a body that is one array. It may have broken items only if it is one line, all of which they would
+ * otherwise cost, and if more of its items are objects. Only a long array is read twice, instead of being kept.
  */
-function* arrayItems(body: Buffer, json: JsonExtent, start: number): Generator<Event, boolean> {
+function* arrayIn(body: Buffer, json: JsonExtent): Generator<undefined, Events | undefined> {
+  const [open, close] = [json.afterSpace(0), beforeSpace(body, body.length) - 1];
+  if (body[open] !== OPEN_LIST || body[close] !== CLOSE_LIST) return undefined;
+  const mayBreak = !body.subarray(open, close).includes(NEWLINE);
+  const kept: Event[] = [];
+  let [count, objects, broken, rereadsLeft] = [0, 0, 0, REREADS_MAX * body.length];
+  for (const item of itemsOf(body, json, open, close)) {
+    if (++count <= ITEMS_KEPT_MAX) kept.push({ ...item });
+    if (item.isJson) objects += Number(body[item.start] === OPEN_OBJECT);
+    else {
+      broken += 1;
+      rereadsLeft -= Math.max(0, json.brokenAt - item.end);
+      if (!mayBreak || rereadsLeft < 0) return undefined;
+    }
+    if (count % 64 === 0 || !item.isJson) yield;
+  }
+  if (broken > 0 && broken >= objects) return undefined;
+  return count <= ITEMS_KEPT_MAX ? kept : itemsOf(body, json, open, close);
+}
+
+/** Yields the items between two brackets. A broken one reaches to the next object after a comma. */
+function* itemsOf(body: Buffer, json: JsonExtent, open: number, close: number): Iterable<Event> {
   const event = newEvent();
-  const close = beforeSpace(body, body.length) - 1;
-  if (body[close] !== CLOSE_LIST) return false;
-  let at = json.afterSpace(start + 1);
-  const isOfObjects = body[at] === OPEN_OBJECT && body[json.afterSpace(at + 1)] === QUOTE;
-  let [rereadsLeft, hasBroken] = [REREADS_MAX * body.length, false];
-  while (at < close) {
-    const end = json.endOf(at, rereadsLeft > 0 ? close : nextObject(body, json, at, close));
+  for (let at = json.afterSpace(open + 1); at < close; ) {
+    const end = json.endOf(at, close);
     let next = end < 0 ? -1 : json.afterSpace(end);
     if (next === close || body[next] === COMMA) yield placed(event, at, end, json.depth, true);
     else {
-      if (!isOfObjects || (body[next] === CLOSE_LIST && !hasBroken)) return false;
-      hasBroken = true;
+      json.brokenAt = Math.max(json.brokenAt, end);
       next = nextObject(body, json, at, close);
-      rereadsLeft -= Math.max(0, end - next, json.brokenAt - next);
       if (next > at) yield placed(event, at, beforeSpace(body, next), json.depth, false);
     }
     at = json.afterSpace(next + 1);
-    if (at === close && !isOfObjects) return false;
   }
-  return true;
 }
 
 /** The next comma before an object; `close` if there is none. */

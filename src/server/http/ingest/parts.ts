@@ -8,7 +8,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { settingsRefusal } from "../../../engine/broker/mod.ts";
 import type { Topic } from "../../../engine/topics/mod.ts";
 import { tooLarge } from "../../serving/mod.ts";
-import { type Event, eventsOf } from "./events.ts";
+import { type Event, type Events, eventsOf } from "./events.ts";
 import type { Form } from "./forms.ts";
 import { scanned } from "./json-extent.ts";
 import { Paths } from "./paths.ts";
@@ -16,7 +16,7 @@ import { Paths } from "./paths.ts";
 /** What an event takes in an entry besides its bytes, at most; with its own key also for its partition and its result. */
 const [EVENT_BYTES, KEYED_EVENT_BYTES] = [16, 80];
 
-const STEP_BYTES = 1 << 20;
+const STEP_BYTES = 1 << 18;
 
 const TOO_DEEP = refuse("invalid_json", `Event is nested deeper than ${JSON_DEPTH_MAX} levels`);
 
@@ -79,6 +79,7 @@ export function* partsOf(source: Source, rules: Rules): Generator<Part | undefin
       yield;
       pauseAt = scanned.bytes + STEP_BYTES;
     }
+    if (event === undefined) continue;
     // The key of an event that is left out matters only for the end of its part.
     const isHuge = event.end - event.start > Math.max(rules.valueBytesMax, rules.partBytesMax);
     const own = keyField === undefined || isHuge ? undefined : paths.keyOf(event, keyField);
@@ -109,7 +110,7 @@ export function* partsOf(source: Source, rules: Rules): Generator<Part | undefin
   yield part;
 }
 
-function eventsIn({ body, isWhole, mayBeEmpty }: Source): Iterable<Event> {
+function eventsIn({ body, isWhole, mayBeEmpty }: Source): Events {
   if (!isWhole) return eventsOf(body);
   return body.length > 0 || mayBeEmpty
     ? [{ start: 0, end: body.length, isTooDeep: false, isJson: false }]

@@ -10,10 +10,11 @@ import {
   QUOTE,
   TO_CLOSE,
 } from "../../../base/lib/json-scanner.ts";
-import { type Event, newEvent, placed } from "./events.ts";
+import { type Event, type Events, newEvent, placed } from "./events.ts";
 import { JsonExtent } from "./json-extent.ts";
 
 const STEPS_MAX = 16;
+const ESCAPE = /\\(?:["\\/bfnrt]|u[\dA-Fa-f]{4})/g;
 const NULL_START = 110;
 
 /** A path as it is compared, without `$.` and with `[0]` as `.0`; undefined if it is none. */
@@ -36,8 +37,10 @@ export class Paths {
   }
 
   /** Replaces each envelope by the items of its lists at a path. The path may lead through lists of objects. */
-  *unwrapped(envelopes: Iterable<Event>, path: string): Iterable<Event> {
+  *unwrapped(envelopes: Events, path: string): Events {
     for (const envelope of envelopes) {
+      yield;
+      if (envelope === undefined) continue;
       const start = this.#objectAt(envelope);
       this.#hasList = false;
       if (start >= 0) yield* this.#within(start, path, true);
@@ -50,7 +53,7 @@ export class Paths {
   /** A string's text, or any other value as it is written; undefined if it is missing, null or empty. */
   keyOf(event: Event, path: string): Uint8Array | undefined {
     const object = this.#objectAt(event);
-    const [found] = object < 0 ? [] : this.#within(object, path, false);
+    const found = object < 0 ? undefined : this.#within(object, path, false).find(Boolean);
     if (found === undefined || this.#isNull(found.start)) return undefined;
     const { start, end } = found;
     const key =
@@ -75,7 +78,7 @@ export class Paths {
    * Yields what lies at a path within a value, and returns the value's end, so that no byte is read twice.
    * @param isItems Whether the items of lists are wanted, and the path goes on in all objects of a list instead of naming one.
    */
-  *#within(start: number, path: string, isItems: boolean): Generator<Event, number> {
+  *#within(start: number, path: string, isItems: boolean): Generator<Event | undefined, number> {
     const [body, json] = [this.#body, this.#json];
     const open = body[start] as number;
     if (open !== OPEN_OBJECT && open !== OPEN_LIST) return json.endOf(start, body.length, true);
@@ -97,6 +100,7 @@ export class Paths {
         at = yield* this.#within(at, path, true);
       else at = json.endOf(at, body.length, true);
       at = this.#afterComma(at);
+      if (index % 64 === 63) yield;
     }
     return at + 1;
   }
@@ -127,10 +131,9 @@ export class Paths {
   #text(start: number, end: number): Buffer {
     const written = this.#body.subarray(start + 1, end - 1);
     if (!written.includes(BACKSLASH)) return written;
-    try {
-      return Buffer.from(JSON.parse(this.#body.toString("utf8", start, end)) as string);
-    } catch {
-      return written;
-    }
+    const text = this.#body.toString("utf8", start, end);
+    // An exception for each name would take seconds.
+    const isValid = !/[^ -[\]-\uffff]/.test(text.replace(ESCAPE, ""));
+    return isValid ? Buffer.from(JSON.parse(text) as string) : written;
   }
 }

@@ -138,8 +138,7 @@ export class HttpThread {
     };
     const services = this.#services;
     const batches = new RefusalBatches(this.#alarms, (writes) => post({ kind: "refused", writes }));
-    this.#errors.onRefused = (request, refusal) =>
-      batches.add(refusedWritesOf(services, request, refusal));
+    this.#errors.onRefused = (request, why) => batches.add(refusedWritesOf(services, request, why));
     this.#verifier = new Verifier(services);
     this.#post = post;
     this.#requests = new OutgoingRequests(services, this.#out, this.#send);

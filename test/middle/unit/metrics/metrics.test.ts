@@ -57,6 +57,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     replyBytes: 5,
     readersCutOff: 0,
     hooks: new Map([["payments", new HookCounts()]]),
+    refusals: { skippedEvents: 0, review: () => [{ topic: "orders" }] },
     forwarded: { answered: 2, unreachable: 1, unknown: 0 },
     traffic: () => ({ recordsIn: 1, bytesIn: 10, recordsOut: 2, bytesOut: 20 }),
   };

@@ -16,7 +16,8 @@ function node(clean: number, { isReady = true, cleanAtMs = 0, gapFrom = 300 } = 
   };
   const marksOf = () => ({ ...NO_MARKS, cleanTo: 200, purgeTo: 100, cleanAtMs });
   const offsets = { marksOf, floorOf: () => 0, endOf: () => 300 };
-  const segments = { of: () => [{ index: { range: () => ({ nextOffset: gapFrom }) } }] };
+  const ranges = [{ nextOffset: gapFrom }, { firstOffset: gapFrom + 10, nextOffset: 400 }];
+  const segments = { of: () => ranges.map((range) => ({ index: { range: () => range } })) };
   return new TombstoneGuard({ keys, segments } as never, offsets as never, () => isReady);
 }
 
@@ -40,6 +41,7 @@ test("files are clean only up to a gap, although an older version has marked the
   expect(marked(300).judge(KEY, 150, 180, marked(150).ask(KEY, 150))).toBe("serve");
   expect(verdict(marked(50), marked(300), 70, 90)).toBe("serve");
   expect(verdict(marked(300), marked(150), 0, 50)).toBe("later");
+  expect(verdict(marked(300), marked(150), 160, 190)).toBe("serve");
   expect(marked(150).ask(KEY, 150)).toEqual({ cleanTo: 150, wantedTo: 200 });
 });
 

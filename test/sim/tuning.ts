@@ -87,6 +87,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   repairAgainMs: [0, 500],
   gapRangesPerStepMax: [20],
   gapOfferWaitMs: [2000],
+  unreadyOfferWaitMs: [0],
 };
 
 const BROKER: Choices<BrokerTuning> = {

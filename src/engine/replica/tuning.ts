@@ -157,6 +157,8 @@ export interface ReplicaTuning {
   readonly gapRangesPerStepMax: number;
   /** Milliseconds for which a leader with a gap withholds a snapshot from a member that does not say whether it has the records. */
   readonly gapOfferWaitMs: number;
+  /** The same while the leader is not ready, and so cannot know its gaps. */
+  readonly unreadyOfferWaitMs: number;
 }
 
 /** The replica's thresholds in production. */
@@ -236,6 +238,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   repairAgainMs: 3000,
   gapRangesPerStepMax: 10_000,
   gapOfferWaitMs: 30_000,
+  unreadyOfferWaitMs: 500,
 });
 
 /**

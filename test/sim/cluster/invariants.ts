@@ -82,17 +82,14 @@ export class Invariants {
     );
     if (replica.raft.role === "leader") this.#leads(node);
     if (replica.isReady && !node.wasReady) this.#becameReady(node);
-    // The node itself searches only after its start, and a follower may never read the records.
+    // A repair leaves out what the peer has deleted, which is a gap until this node has applied that too.
     const { generation } = replica.log.segments;
-    if (replica.isReady && !node.hasRot && this.#searched.get(replica) !== generation) {
+    const isCurrent = replica.isReady && replica.appliedIndex === ledger.lastIndex;
+    if (isCurrent && !node.hasRot && this.#searched.get(replica) !== generation) {
       this.#searched.set(replica, generation);
-      replica.healing.gaps.findAll();
+      const [gap] = replica.healing.gaps.findAll();
+      claim(gap === undefined, `${node.id} has a gap: ${JSON.stringify(gap)}`);
     }
-    if (!replica.healing.gaps.isEmpty)
-      claim(
-        node.hasRot,
-        `${node.id} has a gap: ${JSON.stringify(replica.healing.gaps.ranges()[0])}`,
-      );
     this.#configured(node);
     this.#keeps(node);
     if (node.isLossy) this.#isWhole(node);

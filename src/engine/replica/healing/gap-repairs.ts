@@ -79,7 +79,9 @@ export class GapRepairs {
       this.#withheldMs.delete(to);
       return true;
     }
-    return nowMs() - this.#withheldMs.getOrInsert(to, nowMs()) >= tuning.gapOfferWaitMs;
+    // A leader that cannot get ready may need this very member for its majority.
+    const waitMs = gaps.isReady() ? tuning.gapOfferWaitMs : tuning.unreadyOfferWaitMs;
+    return nowMs() - this.#withheldMs.getOrInsert(to, nowMs()) >= waitMs;
   }
 
   /** Called when a member connects, which it may do with other files than before. */

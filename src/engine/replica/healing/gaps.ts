@@ -18,7 +18,7 @@ export class Gaps {
   isKnown = false;
   readonly #consensus: Consensus;
   readonly #offsets: PartitionOffsets;
-  readonly #isReady: () => boolean;
+  readonly isReady: () => boolean;
   readonly #byKey = new Map<number, readonly KnownGap[]>();
   /** The partitions that the present search has yet to look at. */
   #search: Iterator<number> | undefined;
@@ -28,7 +28,7 @@ export class Gaps {
   constructor(consensus: Consensus, offsets: PartitionOffsets, isReady: () => boolean) {
     this.#consensus = consensus;
     this.#offsets = offsets;
-    this.#isReady = isReady;
+    this.isReady = isReady;
   }
 
   get isSearching(): boolean {
@@ -89,7 +89,7 @@ export class Gaps {
         known?.find((one) => one.endOffset === gap.endOffset)?.lackedBy ?? new Set<string>(),
     }));
     if (gaps.length === 0) this.#byKey.delete(key);
-    else if (this.#isReady()) this.#byKey.set(key, gaps);
+    else if (this.isReady()) this.#byKey.set(key, gaps);
     return gaps;
   }
 
@@ -97,7 +97,7 @@ export class Gaps {
   tick(): void {
     const { clock, log, tuning } = this.#consensus;
     const isOver = this.isKnown && this.isEmpty && this.#loggedCount === 0 && !this.isSearching;
-    if (isOver || !this.#isReady()) return;
+    if (isOver || !this.isReady()) return;
     if (clock.monotonicMs() < this.#searchMs) return;
     this.#search ??= this.isKnown ? this.#byKey.keys() : this.#offsets.durableKeys();
     for (let left = tuning.gapRangesPerStepMax; left > 0; ) {

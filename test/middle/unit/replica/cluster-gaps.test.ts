@@ -157,6 +157,24 @@ test("a gap of all members is a loss, and a new member still gets all other reco
   cluster.until(() => leader.replica.healing.gaps.isEmpty);
 });
 
+test("a leader that needs a member for its majority does not withhold its snapshot", () => {
+  const { cluster, drop } = filled();
+  const [leader, [other, away]] = [cluster.leader(), cluster.followers()];
+  away.kill();
+  const flow = cluster.topic("flow");
+  for (let i = 0; i < 60; i++) cluster.produce(flow, "y".repeat(5000));
+  cluster.pass(1000);
+  drop(leader, -3);
+  cluster.good(leader.broker.deleteTopic(leader.broker.topic("flow")));
+  other.kill();
+  leader.restart();
+
+  away.start();
+  cluster.pass(10_000);
+
+  expect(away.hasSaid("files_installed")).toBe(true);
+});
+
 test("a snapshot does not replace the only files that have the records of a gap", () => {
   const { cluster, drop, restart, expectWhole } = filled();
   const [leader, [other, away]] = [cluster.leader(), cluster.followers()];

@@ -74,6 +74,9 @@ function* arrayIn(body: Buffer, json: JsonExtent): Generator<undefined, Events |
       broken += 1;
       rereadsLeft -= Math.max(0, json.brokenAt - item.end);
       if (!mayBreak || rereadsLeft < 0) return undefined;
+      // A list ends here, so the items before it were not those of the body.
+      const end = json.endOf(item.start, item.end);
+      if (end >= 0 && body[json.afterSpace(end)] === CLOSE_LIST) return undefined;
     }
     if (count % 64 === 0 || !item.isJson) yield;
   }

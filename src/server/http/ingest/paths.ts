@@ -28,6 +28,7 @@ export class Paths {
   /** The events that `unwrapped` has passed on whole, because they lack the list. */
   withoutList = 0;
   #hasList = false;
+  #steps = 0;
   readonly #body: Buffer;
   readonly #json: JsonExtent;
 
@@ -100,7 +101,7 @@ export class Paths {
         at = yield* this.#within(at, path, true);
       else at = json.endOf(at, body.length, true);
       at = this.#afterComma(at);
-      if (index % 64 === 63) yield;
+      if (++this.#steps % 64 === 0) yield;
     }
     return at + 1;
   }

@@ -51,6 +51,8 @@ export class GapRepairs {
   readonly #options: RecordRepairOptions;
   readonly #gaps: Gaps;
   readonly #complaints: Complaints;
+  /** Unanswered questions since the last repair. Each doubles the wait: on a busy link, records queue behind the log. */
+  #silences = 0;
   #round: Steps | undefined;
   #roundMs = Number.NEGATIVE_INFINITY;
   /** The open question. */
@@ -96,8 +98,11 @@ export class GapRepairs {
     const onTick = this.#onTick;
     this.#onTick = undefined;
     onTick?.();
-    if (this.#asked !== undefined && nowMs() - this.#asked.atMs >= tuning.repairAnswerMs)
+    const waitMs = tuning.repairAnswerMs * 2 ** Math.min(3, this.#silences);
+    if (this.#asked !== undefined && nowMs() - this.#asked.atMs >= waitMs) {
+      this.#silences += 1;
       this.#answer("silent");
+    }
     if (this.#round !== undefined || this.#gaps.isEmpty || !this.#gaps.isKnown) return;
     if (nowMs() < this.#roundMs || peers().length === 0) return;
     this.#round = this.#run();
@@ -236,6 +241,7 @@ export class GapRepairs {
       repair.discard();
       return false;
     }
+    this.#silences = 0;
     for (const { key } of gaps) this.#gaps.look(key);
     const records = gaps.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
     logger.info("gap_repaired", { records, by: repair.sequence });

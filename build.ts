@@ -67,6 +67,8 @@ export async function bundleOptions(entry: string, target: TargetName | "npm") {
     // Output names have no folders: in the binary every module's `import.meta.url` is at the root, so `new
     // URL("./disk-worker.ts", import.meta.url)` would miss a worker in a folder. Worker file names must be unique.
     naming: { entry: "[name].[ext]" },
+    // The workers share their modules with the program, instead of each having a copy.
+    splitting: true,
     minify: true,
     // Bytecode alone would mean CommonJS, which has no top-level await.
     format: "esm",

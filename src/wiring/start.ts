@@ -18,10 +18,10 @@ import {
   readPem,
 } from "../base/config/mod.ts";
 import { assert } from "../base/lib/assert.ts";
+import { collectWithin } from "../base/lib/collector.ts";
 import { FatalError } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import { LoopTrace } from "../base/lib/loop-trace.ts";
-import { collectWithin } from "../base/lib/memory-pressure.ts";
 import { type Every, sharedTimer } from "../base/lib/periodic.ts";
 import type { HttpWay } from "../base/model/cluster.ts";
 import { type Broker, NodeProbe, WAITING_BROKER } from "../engine/broker/mod.ts";
@@ -159,8 +159,9 @@ export async function startNode(
 /** Creates what the listeners share, and tells it who else takes memory. */
 async function openServing(config: Config, logger: Logger) {
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
-  serving.queries.promisedBytes = () => serving.admission.copiedBytes + serving.workMemory.bytes;
-  serving.workMemory.makeRoom = () => serving.queries.giveWay();
+  serving.queries.promisedBytes = () =>
+    serving.admission.copiedBytes + serving.memoryGate.heldBytes;
+  serving.memoryGate.makeRoom = () => serving.queries.giveWay();
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });
   // A slow name server must not delay the start.

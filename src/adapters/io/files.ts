@@ -18,7 +18,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
-import { relieveMemory } from "../../base/lib/memory-pressure.ts";
+import { relieveMemory } from "../../base/lib/collector.ts";
 import { FileError, type Files, type RoomPurpose } from "../../engine/log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";

@@ -22,7 +22,7 @@ const MIB = 1 << 20;
 export const FRESH_BYTES = 72 * MIB;
 /** The room for a warm process; the code of all features at once takes more. A node smaller than `SMALL_NODE_BYTES` cannot keep it. */
 const WARM_BYTES = 160 * MIB;
-/** The least memory that is meant for production. */
+/** The least memory within which a node promises to stay. */
 export const SMALL_NODE_BYTES = 512 * MIB;
 const BUCKET_THREAD_BYTES = 12 * MIB;
 /** Two write buffers, which the writes under way take anyway. */

@@ -124,3 +124,7 @@ function hasLongExponent(bytes: Uint8Array, from: number, end: number): boolean 
   const mark = bytes[at] === 43 || bytes[at] === 45 ? bytes[at - 1] : bytes[at];
   return ((mark as number) | LOWER) === LETTER_E;
 }
+
+/** About the memory that parsing JSON with exact numbers takes, as measured with `bench/growth.ts`. */
+export const parsedBytes = ({ items, containers, exponents }: JsonShape): number =>
+  32 * items + 40 * containers + 512 * exponents;

@@ -21,8 +21,7 @@ const ownUnitsOf = (table: string, kind: OwnerClass): number =>
   table === JOBS.table ? JOBS.ownUnits : OWN_UNITS[kind];
 /** Tables that are full in normal use leave so much free, or nothing else could ever grow beside them. */
 const CACHES_LEAVE_UNITS = 32;
-/** With less than this free, the process drops its compiled code. With still less, old idempotency keys give way. */
-const SHRINK_UNITS = 24;
+/** With less than this free, old idempotency keys give way. */
 const GIVE_WAY_UNITS = 16;
 /** Beyond a quarter of the memory, keys leave so much free for timers, topics and jobs. */
 const KEYS_LEAVE_UNITS = 8;
@@ -144,12 +143,6 @@ export class MemoryPool {
   /** What is set aside for the process now. */
   get processBytes(): number {
     return Math.max(this.measuredBytes, this.size.processBytes + this.#threadBytes);
-  }
-
-  /** Whether the pool is nearly full, and smaller than planned. */
-  get isCrowdedByProcess(): boolean {
-    const isNear = this.usedBytes + SHRINK_UNITS * this.#unitBytes > this.fullBytes;
-    return isNear && this.measuredBytes > this.size.processBytes + this.#threadBytes;
   }
 
   /** Whether it is time to tell the operator. */

@@ -3,10 +3,8 @@
 
 import { readFileSync } from "node:fs";
 import { limits } from "../../base/config/mod.ts";
+import { reserveBytesOf } from "../../base/lib/process-memory.ts";
 
-/** The reserve is this share of the memory, up to `RESERVE_BYTES_MAX`: once for the kernel, and once for each running query. */
-const RESERVE_SHARE = 1 / 32;
-const RESERVE_BYTES_MAX = 64 << 20;
 /** How fast a process is assumed to fill new memory: 2 GB a second. */
 const GROWTH_BYTES_PER_MS = 2_000_000;
 const LOOK_MS_MIN = 4;
@@ -33,17 +31,22 @@ export class MemoryBudget {
   /** @param nodeBytes The memory that the node's own process takes now. */
   constructor(limitBytes: number, nodeBytes: number) {
     this.#leftBytes = limitBytes - nodeBytes;
-    this.#reserveBytes = Math.min(RESERVE_BYTES_MAX, Math.floor(limitBytes * RESERVE_SHARE));
+    this.#reserveBytes = reserveBytesOf(limitBytes);
   }
 
-  /** Bytes that so many running queries may take together. The reserve covers their growth until the next measurement. */
+  /** Bytes that so many running queries may take together. Each adds half a reserve for its growth until the next measurement. */
   bytesFor(queries: number): number {
-    return Math.max(0, this.#leftBytes - (queries + 1) * this.#reserveBytes);
+    return Math.max(0, this.#leftBytes - Math.ceil(((queries + 1) * this.#reserveBytes) / 2));
   }
 
-  /** Whether one more query may begin. @param running The bytes of each running query. */
-  admits(running: readonly number[]): boolean {
-    return running.length === 0 || sum(running) + START_BYTES <= this.bytesFor(running.length + 1);
+  /**
+   * Whether one more query may begin.
+   * @param running The bytes of each running query.
+   * @param starting The number of processes that start for other queries.
+   */
+  admits(running: readonly number[], starting = 0): boolean {
+    const others = running.length + starting;
+    return others === 0 || sum(running) + (starting + 1) * START_BYTES <= this.bytesFor(others + 1);
   }
 
   /**

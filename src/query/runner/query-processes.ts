@@ -10,7 +10,6 @@ import { type Refusal, refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SchemasSource } from "./decode-request.ts";
 import { MemoryBudget, PROCESS_BYTES, privateBytes, sum } from "./memory-budget.ts";
-import { MemoryRelease } from "./memory-release.ts";
 import type { Coverage, Instruction, Question } from "./messages.ts";
 import { QueryProcess } from "./query-process.ts";
 import type { TableSource } from "./sql-request.ts";
@@ -88,13 +87,13 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
-  /** Frees the node's own query memory. Runs a second after idle query processes are stopped, so that the node's buffers for them are freed too. */
-  readonly #memory = new MemoryRelease(limits.QUERY_IDLE_MS + 1000);
   /** The timer of the next `#look`. */
   #watch: { readonly atMs: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
   #isStopped = false;
   /** The memory that the node is about to take for the requests that it has admitted. */
   promisedBytes = (): number => 0;
+  /** The memory of all processes at the last measurement. */
+  #lastBytes = 0;
   /** Number of queries since the node started. */
   #queries = 0;
   /** Number of queries that ended early, by reason. */
@@ -138,6 +137,11 @@ export class QueryProcesses {
       interrupted: this.#interrupted,
       memory: this.#measure,
     };
+  }
+
+  /** The memory of all query processes, measured at most a moment ago. */
+  get recentBytes(): number {
+    return this.#size === 0 ? 0 : this.#lastBytes;
   }
 
   /** Measures the memory of the node's own process and of all query processes, and how much these may take now. */
@@ -215,7 +219,6 @@ export class QueryProcesses {
   /** Kills all query processes. Running queries fail. */
   stop(): void {
     this.#isStopped = true;
-    this.#memory.cancel();
     for (const run of [...this.#waiting, ...this.#running]) this.#interrupt(run, "node_stopping");
     this.#killIdle();
     for (const process of this.#starting) process.kill();
@@ -338,6 +341,7 @@ export class QueryProcesses {
   #startProcess(): void {
     const isNeeded = this.#waiting.size > this.#starting.size;
     if (!isNeeded || this.#isStopped || this.#size >= this.#processesMax) return;
+    if (!this.#budget().admits(bytesOf(this.#alive), this.#starting.size)) return;
     try {
       const process = new QueryProcess(this.#program, this.#libraryPath);
       this.#starting.add(process);
@@ -384,7 +388,6 @@ export class QueryProcesses {
     run.process = process;
     run.startMs = performance.now();
     this.#running.add(run);
-    this.#memory.cancel();
     this.#watchMemory();
   }
 
@@ -393,7 +396,6 @@ export class QueryProcesses {
     const { process } = run;
     if (process === undefined) return;
     this.#running.delete(run);
-    if (this.#running.size === 0 && !this.#isStopped) this.#memory.schedule();
     if (process.isSlow || process.memoryBytes > limits.QUERY_IDLE_BYTES_MAX) process.kill();
     if (process.hasEnded) this.#admit();
     else this.#offer(process);
@@ -438,7 +440,8 @@ export class QueryProcesses {
     const running = bytesOf(runs);
     // An idle process is of use only with room for its next query.
     const bytesMax = budget.bytesFor(Math.max(1, runs.length));
-    if (sum(running) + this.#spareBytes > bytesMax) this.#killIdle();
+    this.#lastBytes = sum(running) + this.#spareBytes;
+    if (this.#lastBytes > bytesMax) this.#killIdle();
     for (let at = budget.victimOf(running); at >= 0; at = budget.victimOf(running)) {
       const [[run], [bytes = 0]] = [runs.splice(at, 1), running.splice(at, 1)];
       assert(run !== undefined, "The victim must be a running query");

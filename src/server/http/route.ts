@@ -11,14 +11,15 @@ import { ALL_TOPICS } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Claim,
-  FREE_WORK_BYTES,
   type Grant,
   groupRefusal,
+  LARGE_BYTES,
   namespaceRefusal,
   nodeRefusal,
   Overtaken,
   PUBLIC_GRANT,
   refusalOf,
+  SLIGHT_BYTES,
   topicRefusal,
   type Use,
   type Verified,
@@ -29,7 +30,7 @@ import { urlWarnings } from "./guards.ts";
 import { warningsFor, withWarnings } from "./reply/warnings.ts";
 import { repeatedMembers } from "./schemas/body-text.ts";
 import { checkJson, type ParameterSchema } from "./schemas/check.ts";
-import { checkingBytes, jsonLimitsOf, keptBytes } from "./schemas/json-limits.ts";
+import { checkingBytes, handOverBytes, jsonLimitsOf } from "./schemas/json-limits.ts";
 import type { RouteServices } from "./services.ts";
 
 /** A request header, as the OpenAPI document describes it. */
@@ -72,6 +73,11 @@ export interface RouteDoc {
   readonly hasSteps?: boolean;
   /** Set if the route streams events, so that a token is also accepted in the URL. `watch`: only with the parameter `watch=1`. */
   readonly isStream?: true | "watch";
+  /**
+   * How a GET route passes the memory gate. By default its handler is a step of the usual size. `slight`: a step that always has
+   * room. `own`: the route is small, or it waits or streams, and asks the gate or the budget of replies itself.
+   */
+  readonly memory?: "slight" | "own";
   /** Set if some requests are redirected to the leader although the route is not a write. */
   readonly mayRedirect?: boolean;
   /** Set if a follower never redirects this write. `Forwarder` knows such a request by its URL. */
@@ -296,13 +302,21 @@ async function audited({ audit }: RouteServices, call: Call, handler: Handler): 
   return outcome;
 }
 
+/** Any read can have a large reply, so each is a step at the memory gate unless its route says otherwise. */
+function atMemoryGate({ memoryGate }: RouteServices, doc: RouteDoc, handler: Handler): Handler {
+  if (doc.method !== "GET" || doc.memory === "own") return handler;
+  const bytes = doc.memory === "slight" ? SLIGHT_BYTES : memoryGate.usualBytes;
+  return (call) => memoryGate.run(doc.id, call.grant.scope, bytes, () => handler(call));
+}
+
 const noGate = (): undefined => undefined;
 
 /**
  * Wraps a route handler in the common checks: token, scope and rate limit, and for a write whether this node accepts
  * writes. The wrapper also counts the reply for metrics, and turns errors into `internal_error`.
  */
-export function guarded(services: RouteServices, doc: RouteDoc, handler: Handler): Route {
+export function guarded(services: RouteServices, doc: RouteDoc, own: Handler): Route {
+  const handler = atMemoryGate(services, doc, own);
   const stats = services.stats.route(doc.method, doc.path);
   const name = `${doc.method} ${doc.path}`;
   const isGated = isWrite(doc);
@@ -405,22 +419,17 @@ export async function withJson<Body>(
   );
   if (!held.ok) return held;
   const { bytes, reserved } = held.value;
-  const { rerouter, workMemory } = services;
-  const keeps = keptBytes(schema, bytes);
-  const kept = keeps > FREE_WORK_BYTES ? workMemory?.keep(keeps) : undefined;
-  if (kept?.ok === false) {
-    account.release(reserved);
-    return kept;
-  }
-  using _kept = kept?.value;
+  const { rerouter, memoryGate } = services;
   const url = call.doc.hasUrlFields === true ? call.request.url : undefined;
   const check = () => checkJson(schema, bytes, parse, collected.value, url);
-  const workBytes = workMemory === undefined ? 0 : checkingBytes(schema, bytes);
-  // Only the check holds the memory: a handler may wait for a client.
-  const body =
-    workMemory && workBytes > FREE_WORK_BYTES
-      ? await workMemory.attempt(workBytes, check)
-      : check();
+  const checking = checkingBytes(schema, bytes);
+  const workBytes = checking + handOverBytes(schema, bytes, checking);
+  const tooMuch = memoryGate.tooLarge(checking);
+  let body: Result<Body, Refusal>;
+  // Only the check is a step: a handler may wait for a client.
+  if (tooMuch !== undefined) body = fail(tooMuch);
+  else if (bytes.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES) body = check();
+  else body = await memoryGate.run(call.doc.id, call.grant.scope, workBytes, check);
   const warnings = [...(collected.value ?? []), ...(body.ok ? repeatedMembers(bytes) : [])];
   const answer = async (): Promise<Outcome> => {
     const refusal = call.gate();

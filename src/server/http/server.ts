@@ -43,7 +43,10 @@ const NO_WAYS = { forwarder: undefined, rerouter: undefined };
 /** Creates what brings the requests of a cluster member to the leader. */
 function waysToLeader(
   serving: Serving,
-  parts: Pick<HttpServices, "admission" | "alarms" | "errors" | "logger" | "sendContinue"> & {
+  parts: Pick<
+    HttpServices,
+    "admission" | "memoryGate" | "alarms" | "errors" | "logger" | "sendContinue"
+  > & {
     readonly wayTo: HttpOptions["wayTo"];
   },
 ): Pick<HttpServices, "forwarder" | "rerouter"> {
@@ -92,7 +95,7 @@ export class HttpServer implements NodeListener {
     serving: Serving,
     { findListener, trace, every = ownTimer, wayTo, ...options }: HttpOptions,
   ) {
-    const { config, admission, alarms, completions } = serving;
+    const { config, admission, memoryGate, alarms, completions } = serving;
     const { cluster } = config;
     const logger = options.logger.component("http");
     this.#config = config;
@@ -118,7 +121,7 @@ export class HttpServer implements NodeListener {
         config.tls === undefined ? this.#first?.requestIP(asReceived(request)) : undefined;
       if (client) this.#listener?.sendContinue(client.address, client.port);
     };
-    const forwarding = { admission, alarms, errors, logger, sendContinue };
+    const forwarding = { admission, memoryGate, alarms, errors, logger, sendContinue };
     this.#services = {
       ...serving,
       ...options,
@@ -170,7 +173,8 @@ export class HttpServer implements NodeListener {
       waitingWrites: services.completions.waitingWrites + services.deadlines.size,
       /** Bytes of request bodies in flight, on all threads. */
       inflightBytes: services.admission.bytes,
-      decodedBytes: services.workMemory.bytes,
+      memoryGate: services.memoryGate,
+      decodedBytes: services.memoryGate.heldBytes,
       /** Bytes of replies that clients have not read yet. */
       replyBytes: replyMemory.bytes,
       /** Number of slow clients that were disconnected to free memory for the replies to other clients. */

@@ -26,6 +26,7 @@ export type WriteServices = Pick<
   | "logger"
   | "alarms"
   | "admission"
+  | "memoryGate"
   | "authority"
   | "audit"
   | "errors"
@@ -47,8 +48,6 @@ export interface RouteServices
   readonly broker: Pick<BrokerApi, "writeGate"> & {
     readBarrier(timeoutMs: number): Promise<Result<unknown, Refusal>>;
   };
-  /** An HTTP thread has none. */
-  readonly workMemory?: HttpServices["workMemory"];
 }
 
 /** The objects that all HTTP routes share. */

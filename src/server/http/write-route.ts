@@ -4,7 +4,7 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { isForLeader, type Refusal, refuse } from "../../base/model/errors.ts";
-import { type Grant, tooLarge } from "../serving/mod.ts";
+import { type Grant, LARGE_BYTES, tooLarge } from "../serving/mod.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
   askForBody,
@@ -35,8 +35,11 @@ export interface WriteCall {
   readonly body: Uint8Array;
   /** The permissions of the request's token. */
   readonly grant: Grant;
-  /** Runs the route's handler on this request again, after the handler had to wait for another operation. */
-  readonly again: () => void;
+  /**
+   * Runs the route's handler on this request again, after the handler had to wait for another operation.
+   * @param workBytes The memory that its next step needs, if that may be more than the size of the body.
+   */
+  readonly again: (workBytes?: number) => void;
 }
 
 /** The route-specific part of handling a write request. */
@@ -164,7 +167,13 @@ class Writes {
     packing: Packing | undefined,
   ): void {
     const { waiters } = this.#services;
-    readPieces(request, waiters.accountOf(slot), this.#bodyBytesMax(params), packing).then(
+    readPieces(
+      this.#services,
+      request,
+      waiters.accountOf(slot),
+      this.#bodyBytesMax(params),
+      packing,
+    ).then(
       (held) => {
         if (!held.ok) {
           waiters.refuse(slot, held.error);
@@ -184,7 +193,13 @@ class Writes {
       this.#take(slot, request, params, grant, body);
       return;
     }
-    unpackBody(body, waiters.accountOf(slot), this.#handler.bodyBytesMax, packing).then(
+    unpackBody(
+      this.#services,
+      body,
+      waiters.accountOf(slot),
+      this.#handler.bodyBytesMax,
+      packing,
+    ).then(
       (held) => {
         if (held.ok) waiters.hold(slot, held.value.reserved);
         if (held.ok) this.#take(slot, request, params, grant, held.value.bytes);
@@ -200,17 +215,42 @@ class Writes {
     this.#services.waiters.refuse(slot, bodyCutOff());
   }
 
-  /**
-   * Handles a write request whose body has arrived, without yielding to the event loop.
-   * @param isSettled This node is known to have applied everything that was committed when the request arrived.
-   */
+  /** Passes a body to the handler: a large one as a step at the memory gate. */
   #take(
     slot: number,
     request: Request,
     params: Params,
     grant: Grant,
     body: Uint8Array,
+    workBytes = 0,
     isSettled = false,
+  ): void {
+    if (body.length <= LARGE_BYTES && workBytes === 0) {
+      this.#handle(slot, request, params, grant, body, isSettled);
+      return;
+    }
+    const { memoryGate, waiters } = this.#services;
+    const onTurn = (refusal?: Refusal): void => {
+      if (refusal === undefined) this.#handle(slot, request, params, grant, body, isSettled);
+      else waiters.refuse(slot, refusal);
+      step.end();
+    };
+    const bytes = Math.max(body.length, workBytes);
+    const step = memoryGate.ask(this.#doc.id, grant.scope, bytes, onTurn);
+    if (!step.isWaiting) onTurn();
+  }
+
+  /**
+   * Handles a write request whose body has arrived, without yielding to the event loop.
+   * @param isSettled This node is known to have applied everything that was committed when the request arrived.
+   */
+  #handle(
+    slot: number,
+    request: Request,
+    params: Params,
+    grant: Grant,
+    body: Uint8Array,
+    isSettled: boolean,
   ): void {
     const { broker, rerouter, waiters } = this.#services;
     try {
@@ -218,14 +258,14 @@ class Writes {
       // Check again whether this node accepts writes: the leader may have changed, and a node that lags does not know all
       // topics.
       const gate = waiters.isWaiting(slot) ? broker.writeGate() : refuse("timeout");
-      const again = (): void => this.#take(slot, request, params, grant, body);
+      const again = (bytes?: number): void => this.#take(slot, request, params, grant, body, bytes);
       const call = { request, params, body, grant, again, route: this };
       if (rerouter !== undefined) waiters.keep(slot, call);
       const refusal = gate ?? this.#handler.take(slot, call);
       if (refusal === "later") return;
       if (refusal === undefined) waiters.copied(slot);
       else if (revealsState(refusal) && !isSettled)
-        this.#settle(slot, () => this.#take(slot, request, params, grant, body, true));
+        this.#settle(slot, () => this.#take(slot, request, params, grant, body, 0, true));
       else waiters.refuse(slot, refusal);
     } catch (error) {
       waiters.refuse(slot, failed(this.#services, this.#stats.route, error));

@@ -8,11 +8,12 @@ import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Budget,
-  FREE_WORK_BYTES,
   type Held,
+  LARGE_BYTES,
   laneOf,
   PUBLIC_GRANT,
-  type WorkClaim,
+  SLIGHT_BYTES,
+  type Step,
 } from "../serving/mod.ts";
 import { ANSWERS_ITSELF } from "./api.ts";
 import { chargeOf } from "./charge.ts";
@@ -52,6 +53,8 @@ export interface Owner extends Shared {
 
 /** The smallest frame is a password without a user. */
 const FRAME_BYTES_MIN = 2;
+/** These requests wait for those of other members, so they end their step at the memory gate once the group has them. */
+const WAITING_FOR_MEMBERS: ReadonlySet<string> = new Set(["JoinGroup", "SyncGroup"]);
 
 const writeBareFrame = bytesField.encoder({ version: 0, isFlexible: false });
 const reader = new WireReader();
@@ -85,9 +88,9 @@ export class Connection implements Line {
   #parkedBytes = 0;
   /** Memory that is reserved for the next or the running request. */
   #reserved: { readonly account: Account; readonly bytes: number; accounted: number } | undefined;
-  /** The memory for what the next or the running request decodes to. */
-  #claim: WorkClaim | undefined;
-  /** The request whose claim has had to wait. It is decoded again in its turn. */
+  /** The next or the running request at the memory gate. */
+  #step: Step | undefined;
+  /** The request whose step has had to wait. It is decoded again in its turn. */
   #deferred: Buffer | undefined;
   /** What the running request keeps while it waits. */
   #keptBytes = 0;
@@ -154,7 +157,7 @@ export class Connection implements Line {
       // A connection that cannot use its turn must not hold up the line.
       if (!this.#isFree()) {
         this.shared.memory.leave(this);
-        if (this.#deferred !== undefined) this.#dropClaim();
+        if (this.#deferred !== undefined) this.#endStep();
       }
     } catch (error) {
       this.close(error);
@@ -192,7 +195,7 @@ export class Connection implements Line {
 
   /** Takes the next request through its checks. Returns whether it is whole and may begin. */
   #admit(): boolean {
-    if (this.#deferred !== undefined) return this.#claim?.state !== "waiting";
+    if (this.#deferred !== undefined) return this.#step?.isWaiting !== true;
     const input = this.#input;
     const { serving, writes, memory, longLists } = this.shared;
     const size = input.nextSize;
@@ -316,34 +319,38 @@ export class Connection implements Line {
     shared.stats.countRequest(api.name);
     const reply = api.handle(decoded.request, exchange);
     if (reply !== ANSWERS_ITSELF) awaitReply(exchange, reply);
+    if (WAITING_FOR_MEMBERS.has(api.name)) this.#endStep();
     if (api.isOpen === true) this.#sitDown();
     else if (!isProduce && this.#reserved !== undefined) this.#keep(this.#reserved.bytes);
   }
 
-  /** Claims the memory for the request that was just decoded. Returns false if it must wait. Throws `Dismissed`. */
+  /** Asks the memory gate for the request that was just decoded. Returns false if it must wait. Throws `Dismissed`. */
   #charge(name: string, request: unknown, size: number): boolean {
     const bytes = chargeOf(name, request, reader);
-    if (bytes <= FREE_WORK_BYTES) return true;
-    const { workMemory } = this.shared.serving;
-    const refusal = workMemory.refusal(bytes);
+    if (size <= LARGE_BYTES && bytes <= SLIGHT_BYTES) return true;
+    const { memoryGate } = this.shared.serving;
+    const refusal = memoryGate.tooLarge(bytes);
     // A reply with an error for each item would take much of that memory.
     if (refusal !== undefined) throw new Dismissed("memory", `${name}: ${refusal.message}`);
-    this.#claim ??= workMemory.claim(bytes, this.#retry);
+    this.#step ??= memoryGate.ask(name, this.scope, bytes, (late) => {
+      if (late === undefined) this.pump();
+      else this.close(new Dismissed("memory", `${name}: ${late.message}`));
+    });
     const reserved = this.#reserved;
     if (reserved !== undefined) {
-      // The claim replaces the guess by size, whose memory writes need.
+      // The step replaces the guess by size, whose memory writes need.
       reserved.account.release(reserved.accounted - size);
       reserved.accounted = size;
     }
-    if (this.#claim.state !== "waiting") return true;
+    if (!this.#step.isWaiting) return true;
     this.#deferred = reader.message();
     this.#keep(size);
     return false;
   }
 
-  #dropClaim(): void {
-    if (this.#claim !== undefined) this.shared.serving.workMemory.release(this.#claim);
-    this.#claim = undefined;
+  #endStep(): void {
+    this.#step?.end();
+    this.#step = undefined;
   }
 
   /** Answers a message of SASL after version 0 of the handshake, which has no way to report a refusal. */
@@ -362,7 +369,7 @@ export class Connection implements Line {
 
   keep(bytes: number): boolean {
     const isKept = this.#keep(bytes);
-    if (isKept) this.#dropClaim();
+    if (isKept) this.#endStep();
     return isKept;
   }
 
@@ -389,7 +396,7 @@ export class Connection implements Line {
   }
 
   answered(exchange: Exchange): void {
-    if (exchange === this.#running) this.#dropClaim();
+    if (exchange === this.#running) this.#endStep();
     if (exchange.dialect.api !== PRODUCE)
       this.#pace.answered(exchange.dialect.api.name, exchange.reply);
     if (this.#exchanges[0] === exchange) this.shared.flushSoon(this);
@@ -402,14 +409,14 @@ export class Connection implements Line {
     this.#input.reuse();
     this.#releaseBytes();
     // So many batches keep their memory until the log has them.
-    if (batches > 0 && this.#claim?.state === "inTurn") return;
+    if (batches > 0 && (this.#step?.bytes ?? 0) > this.shared.serving.memoryGate.usualBytes) return;
     this.#running = undefined;
-    this.#dropClaim();
+    this.#endStep();
     this.pump();
   }
 
   #release(): void {
-    this.#dropClaim();
+    this.#endStep();
     this.#releaseBytes();
   }
 

@@ -81,7 +81,7 @@ export class KafkaListener implements NodeListener, Owner {
     this.#config = config;
     this.#parts = parts;
     this.writes = new Writes(serving, () => this.#pumpWaiting());
-    this.memory = new RequestMemory(admission.bytesMax);
+    this.memory = new RequestMemory(admission.bytesMax, serving.memoryGate);
     this.seats = new Seats(shares, () => Math.floor(parts.connectionsMax() / 2));
     const bytes = { max: limits.kafkaInputBytes(admission.bytesMax), setting: "RF_INFLIGHT_BYTES" };
     this.kept = new Budget(shares, { name: "kafka_waiting_bytes", ...bytes });

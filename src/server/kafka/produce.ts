@@ -253,7 +253,7 @@ class Produce {
     };
     const packed = part.records.subarray(AT.records);
     if (codec === CODEC.zstd) widenWindow(packed);
-    const records = unpack(codec, packed, bodyBytesMax);
+    const records = unpack(codec, packed, bodyBytesMax, this.#call.serving.memoryGate);
     return records instanceof Promise ? records.then(counted) : counted(records);
   }
 

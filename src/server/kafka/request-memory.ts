@@ -1,18 +1,20 @@
 // Shares the node's memory for requests among Kafka's connections. Large requests get it in the order of their arrival, and
 // leave a part of it to small ones and to HTTP. A request within its scope's reserve waits for no other.
 
-import type { Account } from "../serving/mod.ts";
+import type { Account, MemoryGate } from "../serving/mod.ts";
 import { LARGE_REQUEST_BYTES, LARGE_REQUESTS_SHARE } from "./tuning.ts";
 
 /** Reserves and releases the memory of requests. */
 export class RequestMemory {
   readonly #bytesMax: number;
+  readonly #gate: Pick<MemoryGate, "hasRoom">;
   /** The connections whose large request waits, with its bytes, the earliest first. */
   readonly #line = new Map<object, number>();
   #largeBytes = 0;
   #smallBytes = 0;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, gate: Pick<MemoryGate, "hasRoom">) {
+    this.#gate = gate;
     this.#bytesMax = bytesMax;
   }
 
@@ -34,7 +36,9 @@ export class RequestMemory {
     const heldBytes = isLarge ? this.#largeBytes : this.#smallBytes;
     // Small requests leave room for the first large one. One request of each kind may always try.
     const share = isLarge ? bytesMax * LARGE_REQUESTS_SHARE : bytesMax - firstBytes;
-    return heldBytes === 0 || heldBytes + bytes <= share;
+    if (heldBytes === 0) return true;
+    // A request is in memory as it came, and as entries of the log.
+    return heldBytes + bytes <= share && this.#gate.hasRoom(2 * (heldBytes + bytes));
   }
 
   /** Releases the bytes of one `reserve`. @param accounted What the account still has of them. */

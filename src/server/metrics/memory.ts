@@ -2,11 +2,12 @@
 
 import type { Metric } from "prom-client";
 import type { MemoryPlan } from "../../base/config/mod.ts";
+import { collector } from "../../base/lib/collector.ts";
 import type { NodeProbe } from "../../engine/broker/mod.ts";
 import type { HttpServer } from "../http/mod.ts";
 import type { KafkaStats } from "../kafka/mod.ts";
 import type { BucketSources } from "./bucket.ts";
-import { gauge, gauges, type Sample } from "./series.ts";
+import { counter, counters, gauge, gauges, type Sample } from "./series.ts";
 
 interface MemorySources {
   readonly memoryPlan: MemoryPlan;
@@ -51,6 +52,37 @@ export const memoryMetrics = ({
     const { nodeBytes, bytes } = http.probe.queries.memory();
     return nodeBytes + bytes;
   }),
+  counters("ayder_memory_gate_steps_total", "Steps of large work, by what became of them.", () =>
+    Object.entries(http.probe.memoryGate.counts).map(([event, value]) => ({
+      value,
+      labels: { event },
+    })),
+  ),
+  gauge(
+    "ayder_memory_gate_waiting",
+    "Steps of large work that wait.",
+    () => http.probe.memoryGate.waiting,
+  ),
+  counter(
+    "ayder_gc_pauses_total",
+    "Garbage collections that the node has started on its main thread.",
+    () => collector()?.counts.pauses ?? 0,
+  ),
+  counter(
+    "ayder_gc_pause_seconds_total",
+    "The time that they have stopped it.",
+    () => (collector()?.counts.pausedMs ?? 0) / 1000,
+  ),
+  gauge(
+    "ayder_gc_pause_max_seconds",
+    "The longest of them.",
+    () => (collector()?.counts.longestMs ?? 0) / 1000,
+  ),
+  counter(
+    "ayder_code_drops_total",
+    "Collections that also had to drop the compiled code.",
+    () => collector()?.counts.codeDrops ?? 0,
+  ),
   gauge(
     "ayder_memory_limit_bytes",
     "Memory of the machine, or the limit of the container.",

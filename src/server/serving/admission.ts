@@ -2,13 +2,12 @@
 
 import type { Config } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";
-import { relieveMemory } from "../../base/lib/memory-pressure.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import { overloaded } from "./budget.ts";
-import { FREE_WORK_BYTES, noRoom, PASSING_SHARE } from "./work-memory.ts";
+import { type GateLink, LARGE_BYTES, type MemoryGate } from "./memory-gate.ts";
 
 /** The numbers of one thread: its total, then the bytes of each scope. Further scopes share the last number. */
 const ROW = 1024;
@@ -38,9 +37,7 @@ export class Admission {
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
   readonly #numbers: Float64Array;
-  /** The one number that the main thread writes for all: what the node's memory leaves for bodies. */
-  readonly #room: Float64Array;
-  readonly #memoryBytes: number;
+  readonly #gate: MemoryGate;
   readonly #row: number;
   readonly #accounts = new Map<Scope, Account>();
   /** The scopes for which `#accounts` is right. After a reload, bodies in flight may count for another scope until they end. */
@@ -48,16 +45,15 @@ export class Admission {
 
   /** @param other On an HTTP thread: its number from 1, and the `memory` of the main thread's admission. */
   constructor(
-    config: Pick<Config, "inflightBytesMax" | "httpThreads" | "memoryBytes">,
+    config: Pick<Config, "inflightBytesMax" | "httpThreads">,
     shares: Shares,
-    other?: { readonly thread: number; readonly memory: SharedArrayBuffer },
+    gate: MemoryGate,
+    other?: GateLink,
   ) {
     this.bytesMax = config.inflightBytesMax;
-    this.memory = other?.memory ?? new SharedArrayBuffer(8 + 8 * ROW * (config.httpThreads + 1));
-    this.#numbers = new Float64Array(this.memory, 8);
-    this.#room = new Float64Array(this.memory, 0, 1);
-    if (other === undefined) this.setRoom(Infinity);
-    this.#memoryBytes = config.memoryBytes;
+    this.memory = other?.memory ?? new SharedArrayBuffer(8 * ROW * (config.httpThreads + 1));
+    this.#numbers = new Float64Array(this.memory);
+    this.#gate = gate;
     this.#row = ROW * (other?.thread ?? 0);
     this.#shares = shares;
     this.#limit = shares.limit({
@@ -76,19 +72,6 @@ export class Admission {
   /** The memory that the bodies take with their copies. */
   get copiedBytes(): number {
     return BODY_COPIES * this.bytes;
-  }
-
-  setRoom(bytes: number): void {
-    this.#room[0] = bytes;
-  }
-
-  /** A body that is nearly alone is always taken, so that produces go on in full memory. */
-  #crowding(bytes: number, heldBytes: number): Refusal | undefined {
-    const [others, room] = [this.bytes - heldBytes, this.#room[0] as number];
-    const isAlone = others <= Math.max(FREE_WORK_BYTES, room * PASSING_SHARE);
-    const fits = isAlone || this.copiedBytes + BODY_COPIES * bytes <= room;
-    relieveMemory(fits ? BODY_COPIES * bytes : 0);
-    return fits ? undefined : noRoom(BODY_COPIES * others, room, this.#memoryBytes);
   }
 
   /** The account for which a scope's requests count. */
@@ -117,9 +100,13 @@ export class Admission {
         return true;
       },
       admit: (bytes, heldBytes = 0) => {
-        const isLarge = heldBytes + bytes > FREE_WORK_BYTES && !account.isInReserve(bytes);
-        const crowding = isLarge ? this.#crowding(bytes, heldBytes) : undefined;
-        return crowding ?? (account.reserve(bytes) ? undefined : account.overloaded());
+        if (!account.reserve(bytes)) return account.overloaded();
+        if (heldBytes + bytes <= LARGE_BYTES) return undefined;
+        // Others take nothing from a reserve. What has arrived of this body is measured already.
+        const copied = BODY_COPIES * (account.isInReserve(0) ? heldBytes + bytes : this.bytes);
+        if (this.#gate.hasRoom(copied - heldBytes)) return undefined;
+        account.release(bytes);
+        return this.#gate.overloaded(copied);
       },
       release: (bytes) => {
         add(-bytes);

@@ -36,7 +36,11 @@ export interface LeaseRequest {
 export interface LeaseVisitor<T> {
   /** @param cursor At the message's record, whose bytes are valid only during the call. */
   message(message: LeasedMessage, cursor: RecordCursor, queue: QueueName): void;
+  /** Counts the memory of the messages so far, and tells whether more may follow. */
+  hasRoom(): boolean;
   finish(rateLeft?: number): Result<T, Refusal>;
+  /** Gives back the memory of a reply that will not be finished. */
+  drop(): void;
 }
 
 const cursor = new RecordCursor();
@@ -70,11 +74,12 @@ export async function leaseMessages<T>(
   const settled = [];
   for (const one of settling) settled.push(await deadlines.bound(one));
   const unsent: Unsent = new Map();
+  let visitor: LeaseVisitor<T> | undefined;
   try {
     if (!answer.ok) return answer;
     const refusal = permit?.refusal ?? settled.find((one) => !one.ok)?.error;
     if (refusal !== undefined) return fail(refusal);
-    const visitor = begin(settled.map((one) => (one.ok ? one.value : [])));
+    visitor = begin(settled.map((one) => (one.ok ? one.value : [])));
     const portions = portionsOf(queues, answer);
     // A worker that has disconnected gets no messages.
     if (!signal.aborted) await fillReply(services, portions, visitor, unsent);
@@ -83,6 +88,7 @@ export async function leaseMessages<T>(
     if (!reply.ok) unsent.clear();
     return reply;
   } catch (error) {
+    visitor?.drop();
     // A damaged record uses up its attempts, so that it ends as a dead job. An outage of the bucket must not.
     if (error instanceof ColdFailure && error.isRepairing) unsent.clear();
     else for (const queue of queues) unsent.set(queue, []);
@@ -225,7 +231,8 @@ async function visit<T>(
     return { topic, partition, offset, maxRecords: 1 + more.length, maxBytes };
   };
   const hasRoom = (): boolean =>
-    bytes < limits.CONSUME_BYTES_DEFAULT && (count === 0 || passedBytes < limits.PAGE_PASSED_BYTES);
+    bytes < limits.CONSUME_BYTES_DEFAULT &&
+    (count === 0 || (passedBytes < limits.PAGE_PASSED_BYTES && visitor.hasRoom()));
   // Records are encoded at once: the bytes of a read are valid only until the next `await`.
   for (let [first] = left; first !== undefined && hasRoom(); [first] = left) {
     const runs = ofDifferentPartitions(left);

@@ -37,6 +37,7 @@ export { searchJobs } from "./job-search.ts";
 export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts";
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { type Lane, laneOf, readerLane } from "./look-turns.ts";
+export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { ServingParts } from "./parts.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
@@ -63,5 +64,4 @@ export {
 export { TopicTraffic, Traffic } from "./traffic.ts";
 export { abortRefusal, viewerOf } from "./transaction-rights.ts";
 export { WaitingLine } from "./waiting-line.ts";
-export { FREE_WORK_BYTES, parsedBytes, type WorkClaim } from "./work-memory.ts";
 export { notConfirmed, WriteDeadlines } from "./write-deadlines.ts";

@@ -14,12 +14,12 @@ import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
 import type { LookTurns } from "./look-turns.ts";
+import type { MemoryGate } from "./memory-gate.ts";
 import type { Permits } from "./permits.ts";
 import type { ReadTurns } from "./read-turns.ts";
 import type { Refusals } from "./refusals.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
-import type { WorkMemory } from "./work-memory.ts";
 import type { WriteDeadlines } from "./write-deadlines.ts";
 
 /** What the rules of this module need of a node. */
@@ -34,7 +34,7 @@ export interface ServingParts {
   readonly shares: Shares;
   readonly alarms: Alarms;
   readonly admission: Admission;
-  readonly workMemory: WorkMemory;
+  readonly memoryGate: MemoryGate;
   readonly replyMemory: ReplyMemory;
   readonly completions: Completions;
   readonly deadlines: WriteDeadlines;

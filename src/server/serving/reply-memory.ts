@@ -2,11 +2,13 @@
 // block writers. When the limit is reached, the scope that holds most loses the client that has read nothing for longest.
 
 import { limits } from "../../base/config/mod.ts";
+import { relieveMemory } from "../../base/lib/collector.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
+import { type MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
 
 /** The memory reservation for the bytes of one reply that its client has not read yet. */
 export interface Held {
@@ -26,6 +28,12 @@ interface Holder {
   readonly cutOff: () => void;
 }
 
+interface ReplyParts {
+  readonly alarms: Pick<Alarms, "after">;
+  readonly shares: Shares;
+  readonly memoryGate: Pick<MemoryGate, "roomBytes">;
+}
+
 /** Counts and limits the memory of all HTTP replies that clients have not read yet. */
 export class ReplyMemory {
   readonly #alarms: Pick<Alarms, "after">;
@@ -34,13 +42,15 @@ export class ReplyMemory {
   /** The replies that wait for memory, by the owner of their scope. */
   readonly #waiting = new Map<Scope, (() => void)[]>();
   readonly #shares: Shares;
+  readonly #gate: ReplyParts["memoryGate"];
   readonly #budget: Budget;
   /** Cancels the timer that checks whether waiting replies can get memory. */
   #cancelLook: (() => void) | undefined;
   /** Number of clients that were disconnected because they read nothing for too long. */
   cutOff = 0;
 
-  constructor(bytesMax: number, alarms: Pick<Alarms, "after">, shares: Shares) {
+  constructor(bytesMax: number, { alarms, shares, memoryGate }: ReplyParts) {
+    this.#gate = memoryGate;
     this.#alarms = alarms;
     this.#shares = shares;
     this.#budget = new Budget(shares, {
@@ -50,9 +60,12 @@ export class ReplyMemory {
     });
   }
 
-  /** It shrinks as the memory pool fills. */
+  /** It shrinks as the memory pool fills. Beyond a few chunks, replies also need room at the memory gate. */
   get bytesMax(): number {
-    return Math.min(this.#budget.limit.max, this.#shares.pool.bufferBytes());
+    const bytesMax = Math.min(this.#budget.limit.max, this.#shares.pool.bufferBytes());
+    if (this.bytes < SLIGHT_BYTES) return bytesMax;
+    relieveMemory();
+    return Math.min(bytesMax, Math.max(SLIGHT_BYTES, this.bytes + this.#gate.roomBytes()));
   }
 
   get bytes(): number {

@@ -16,6 +16,7 @@ import { Hooks } from "./hooks.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
 import { LookTurns } from "./look-turns.ts";
+import { MemoryGate } from "./memory-gate.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import type { ServingParts } from "./parts.ts";
 import { Permits } from "./permits.ts";
@@ -23,7 +24,6 @@ import { ReadTurns } from "./read-turns.ts";
 import { Refusals } from "./refusals.ts";
 import { ReplyMemory } from "./reply-memory.ts";
 import { Traffic } from "./traffic.ts";
-import { WorkMemory } from "./work-memory.ts";
 import { WriteDeadlines } from "./write-deadlines.ts";
 
 /** Serves the clients of one protocol. */
@@ -64,7 +64,7 @@ export class Serving implements ServingParts {
   readonly shares: Shares;
   readonly alarms = new Alarms();
   readonly admission: Admission;
-  readonly workMemory: WorkMemory;
+  readonly memoryGate: MemoryGate;
   readonly replyMemory: ReplyMemory;
   readonly completions = new Completions();
   readonly deadlines: WriteDeadlines;
@@ -95,13 +95,9 @@ export class Serving implements ServingParts {
     this.refusals = new Refusals(() => this.broker, logger.component("access"));
     this.shares.configure(this.authority.sharers);
     this.longPolls = new LongPolls(this, config);
-    this.admission = new Admission(config, this.shares);
-    this.workMemory = new WorkMemory(
-      config.memoryBytes,
-      () => this.shares.pool.requestBytes(),
-      () => this.admission.bytes,
-    );
-    this.replyMemory = new ReplyMemory(config.inflightBytesMax, this.alarms, this.shares);
+    this.memoryGate = new MemoryGate(config, this.shares);
+    this.admission = new Admission(config, this.shares, this.memoryGate);
+    this.replyMemory = new ReplyMemory(config.inflightBytesMax, this);
     this.deadlines = new WriteDeadlines(this.alarms, config.writeTimeoutMs);
     this.traffic.topicIds = () => Array.from(this.broker.topics(), ({ id }) => id);
   }

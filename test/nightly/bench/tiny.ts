@@ -43,6 +43,7 @@ export const TINY_RUNS = {
     ["large-node.ts --seconds 1 --gib 0.01", missingNamespace],
     ["memory.ts --mib 256 --only keys", missingNamespace],
     ["memory-load.ts --mib 512", missingNamespace],
+    ["crowds.ts --mib 256 --only getKey"],
   ],
   bucket: [
     ["bucket-costs.ts 2"],

@@ -6,7 +6,6 @@ import { putRecord, RecordCursor, recordSize } from "../../../src/base/model/rec
 import { DatabaseImage } from "../../../src/query/runner/child/database-image.ts";
 import { openDatabase } from "../../../src/query/runner/child/sql-statement.ts";
 import { type QueryHost, QueryProcesses } from "../../../src/query/runner/mod.ts";
-import { WorkMemory } from "../../../src/server/serving/work-memory.ts";
 import { program } from "../../support/process/node.ts";
 
 const MIB = 1 << 20;
@@ -76,17 +75,14 @@ test("a query that does not fit alone exceeds a limit", async () => {
 test("an idle process gives way before a request takes its memory", async () => {
   using shared = poolWith(100);
   const { pool } = shared;
-  const work = new WorkMemory(
-    200 * MIB,
-    () => 100 * MIB,
-    () => 0,
-  );
-  work.makeRoom = () => pool.giveWay();
-  pool.promisedBytes = () => work.bytes;
+  const beside = (mib: number): number => {
+    pool.promisedBytes = () => mib * MIB;
+    pool.giveWay();
+    return pool.counts.processes;
+  };
   expect(await shared.sort(1)).toMatchObject({ ok: true });
 
-  expect(await work.run(10 * MIB, () => pool.counts.processes)).toBe(1);
-  expect(await work.run(90 * MIB, () => pool.counts.processes)).toBe(0);
+  expect([beside(10), beside(90)]).toEqual([1, 0]);
 });
 
 test("tables of more than 1 GiB leave out SQLite's lock-byte page", () => {

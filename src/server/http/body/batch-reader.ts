@@ -3,8 +3,8 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { decodeLatin1, decodeText, sameBytes } from "../../../base/lib/bytes.ts";
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import { JsonScanner, OPEN_LIST, OPEN_OBJECT, QUOTE } from "../../../base/lib/json-scanner.ts";
-import { relieveMemory } from "../../../base/lib/memory-pressure.ts";
 import { nearOf } from "../../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { timeInText } from "../../../base/lib/time-text.ts";

@@ -4,16 +4,21 @@
 import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { Account, Admission, Alarms } from "../../serving/mod.ts";
+import type { Account, Admission, Alarms, MemoryGate } from "../../serving/mod.ts";
 import { tooLarge } from "../../serving/mod.ts";
 import { isIngest } from "../target.ts";
 import { type Packing, packingOf, unpack } from "./packed-body.ts";
 
 const EMPTY = new Uint8Array(0);
+/** The buffers of a decompressor. Its output is counted as it comes. */
+const UNPACKER_BYTES = 1_048_576;
+/** Text seldom shrinks to less than this part. */
+const USUAL_RATIO = 16;
 
 /** What reading a request body needs. */
 export interface BodyServices {
   readonly admission: Admission;
+  readonly memoryGate: MemoryGate;
   readonly alarms: Alarms;
   /** Sends `100 Continue` to the client of a request. Does nothing when the server listens with TLS. */
   readonly sendContinue: (request: Request) => void;
@@ -93,6 +98,7 @@ class CountedPieces {
 
 /** Reads a request body in chunks and reserves memory for each. Then decompresses the body within the same limits. */
 export async function readPieces(
+  services: Pick<BodyServices, "memoryGate">,
   request: Request,
   account: Account,
   bytesMax: number,
@@ -102,23 +108,27 @@ export async function readPieces(
   if (!received.ok || packing === undefined) return received;
   // Senders name their compression also when they have nothing to send.
   if (received.value.bytes.length === 0 && isIngest(request.url)) return received;
-  const unpacked = await unpackBody(received.value.bytes, account, bytesMax, packing);
+  const unpacked = await unpackBody(services, received.value.bytes, account, bytesMax, packing);
   account.release(received.value.reserved);
   return unpacked;
 }
 
 /** Decompresses a request body, and reserves memory for the result. */
 export async function unpackBody(
+  { memoryGate }: Pick<BodyServices, "memoryGate">,
   bytes: Uint8Array,
   account: Account,
   bytesMax: number,
   packing: Packing,
 ): Promise<Result<HeldBody, Refusal>> {
-  const pieces = new CountedPieces(account, bytesMax);
-  const unpacked = await unpack(bytes, packing, pieces.add);
-  if (unpacked.ok) return succeed(pieces.held());
-  pieces.drop();
-  return unpacked;
+  const workBytes = Math.min(memoryGate.usualBytes, UNPACKER_BYTES + USUAL_RATIO * bytes.length);
+  return await memoryGate.run("decompression", account.scope, workBytes, async () => {
+    const pieces = new CountedPieces(account, bytesMax);
+    const unpacked = await unpack(bytes, packing, pieces.add);
+    if (unpacked.ok) return succeed(pieces.held());
+    pieces.drop();
+    return unpacked;
+  });
 }
 
 async function receive(
@@ -177,7 +187,7 @@ export async function readBody(
   askForBody(services, request);
   const reading: Promise<Result<HeldBody, Refusal>> =
     declared < 0
-      ? readPieces(request, account, bytesMax, packing.value)
+      ? readPieces(services, request, account, bytesMax, packing.value)
       : request.bytes().then((bytes) => succeed({ bytes, reserved: declared }));
   const late = Promise.withResolvers<Result<HeldBody, Refusal>>();
   const cancel = alarms.after(limits.BODY_DEADLINE_MS, () => late.resolve(fail(bodyTooSlow())));

@@ -3,6 +3,7 @@
 // would look like a broken connection. The bytes are discarded at once.
 
 import { limits } from "../../../base/config/mod.ts";
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import type { Alarms } from "../../serving/mod.ts";
 import { declaredLength } from "./read-body.ts";
 
@@ -33,6 +34,7 @@ function dropSmall(alarms: Alarms, request: Request): Promise<void> {
     const cancelAlarm = alarms.after(limits.READ_ON_IDLE_MS, resolve);
     const end = (): void => {
       cancelAlarm();
+      relieveMemory();
       resolve();
     };
     request.arrayBuffer().then(end, end);
@@ -53,6 +55,7 @@ async function drop(alarms: Alarms, body: ReadableStream<Uint8Array>): Promise<v
       const cancelAlarm = alarms.after(limits.READ_ON_IDLE_MS, stop);
       const { done } = await reader.read().finally(cancelAlarm);
       if (done) return;
+      relieveMemory();
       if (performance.now() > lateMs) stop();
     }
   } catch {

@@ -3,11 +3,16 @@
 
 import type { InferOutput } from "valibot";
 import { JSON_DEPTH_MAX, type Json, parseExactJson, writeJson } from "../../../base/lib/json.ts";
-import { type JsonShape, type MeasuredJson, measureJson } from "../../../base/lib/json-shape.ts";
+import {
+  type JsonShape,
+  type MeasuredJson,
+  measureJson,
+  parsedBytes,
+} from "../../../base/lib/json-shape.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { TRANSACTION_PARTS_MAX } from "../../../base/model/transaction.ts";
-import { FREE_WORK_BYTES, parsedBytes, tooLarge } from "../../serving/mod.ts";
+import { SLIGHT_BYTES, tooLarge } from "../../serving/mod.ts";
 import { bodyAsUtf8, parseBody } from "../schemas/body-text.ts";
 import { checkParsed } from "../schemas/check.ts";
 import { jsonLimitsOf, shapeRefusal } from "../schemas/json-limits.ts";
@@ -85,7 +90,7 @@ export function* readTransaction(
       });
     // Writing the value as text takes as much again.
     const workBytes = 2 * parsedBytes(cut);
-    if (workBytes > FREE_WORK_BYTES) yield workBytes;
+    if (workBytes > SLIGHT_BYTES) yield workBytes;
     const read = parseBody(bytes.subarray(cut.start, cut.end), parseValue);
     if (!read.ok) return read;
     if (part === undefined) continue;

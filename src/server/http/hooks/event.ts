@@ -3,11 +3,10 @@
 import { createHash } from "node:crypto";
 import { type Hook, limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/bytes.ts";
-import { measureJson } from "../../../base/lib/json-shape.ts";
+import { measureJson, parsedBytes } from "../../../base/lib/json-shape.ts";
 import { encodeHeaders } from "../../../base/model/record.ts";
 import type { HookEvent } from "../../../engine/broker/mod.ts";
 import { HOOK_KEY_FIXED_BYTES } from "../../../engine/topics/mod.ts";
-import { parsedBytes } from "../../serving/mod.ts";
 import { type HeaderPair, headerText } from "../record-headers.ts";
 import { ANY_SHAPE } from "../schemas/body-text.ts";
 import { jsonOf, textAt } from "./fields.ts";

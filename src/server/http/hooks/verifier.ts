@@ -3,6 +3,7 @@
 // Nothing is decompressed here. Every thread that accepts connections has a verifier.
 
 import { type Config, type Hook, limits } from "../../../base/config/mod.ts";
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { type HookFault, tooLarge } from "../../serving/mod.ts";
@@ -149,6 +150,7 @@ export class Verifier {
       body.set(piece, length);
       length += piece.length;
       this.#makeRoom();
+      relieveMemory();
     };
     this.#reading.add(end);
     this.#makeRoom();

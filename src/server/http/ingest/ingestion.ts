@@ -12,9 +12,10 @@ import {
   SYNCED,
 } from "../../../base/model/produce.ts";
 import { traitsOf } from "../../../base/model/record.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
 import type { TopicView } from "../../../engine/broker/mod.ts";
 import { counted } from "../../monitor/mod.ts";
-import { valueBytesMaxOf } from "../../serving/mod.ts";
+import { LARGE_BYTES, SLIGHT_BYTES, valueBytesMaxOf } from "../../serving/mod.ts";
 import { JSON_HEADERS, writeReply } from "../reply/replies.ts";
 import { warningsMember } from "../reply/warnings.ts";
 import type { HttpServices } from "../services.ts";
@@ -30,6 +31,7 @@ const NO_VALUE = traitsOf(true, false, -1);
 
 /** An ingest request whose body has arrived. */
 export interface Ingest extends Source {
+  readonly scope: Scope;
   readonly request: Request;
   /** -1: not given. */
   readonly partition: number;
@@ -61,6 +63,16 @@ export function rulesOf(
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
+/** Reads on to the next part of a body, or to a pause. For a large body that is a step at the memory gate. */
+function nextOf(
+  { memoryGate }: HttpServices,
+  { body, scope }: Ingest,
+  parts: ReturnType<typeof partsOf>,
+): Result<Part | undefined, Refusal> | Promise<Result<Part | undefined, Refusal>> {
+  const next = () => succeed(parts.next().value);
+  return body.length > LARGE_BYTES ? memoryGate.run("ingest", scope, SLIGHT_BYTES, next) : next();
+}
+
 /** Whether `check` could refuse a request. Each event takes at least two bytes of the body. */
 export const needsCheck = (ingest: Ingest, bodyBytesMax: number): boolean =>
   ingest.failsOnError || (ingest.body.length / 2) * sharedBytes(ingest) > GROWTH_MAX * bodyBytesMax;
@@ -70,19 +82,24 @@ const sharedBytes = ({ key, headers }: Source): number =>
 
 /** Reads events before any is stored, all if it `needsCheck`. Returns whether one can be, or why the whole request is refused. */
 export async function check(
+  services: HttpServices,
   ingest: Ingest,
   rules: Rules,
-  bodyBytesMax: number,
 ): Promise<Result<boolean, Refusal>> {
+  const { bodyBytesMax } = services.config;
   let count = 0;
-  for (const part of partsOf(ingest, rules)) {
+  for (const parts = partsOf(ingest, rules); ; ) {
+    const next = await nextOf(services, ingest, parts);
+    if (!next.ok) return next;
+    const part = next.value;
     if (ingest.failsOnError && part?.refusal !== undefined) return fail(part.refusal);
     count += part?.count ?? 0;
     if (count * sharedBytes(ingest) > GROWTH_MAX * bodyBytesMax) {
       const message = `The key and headers are stored with each event, and would take more than ${GROWTH_MAX} times RF_BODY_BYTES_MAX`;
       return fail(refuse("payload_too_large", message));
     }
-    if (part?.isLast !== true) await turn();
+    if (part?.isLast === true) break;
+    await turn();
     if (count > 0 && !needsCheck(ingest, bodyBytesMax)) break;
   }
   return succeed(count > 0);
@@ -114,7 +131,10 @@ export class Ingestion {
   async run(topic: TopicView | undefined, more: string): Promise<Result<Response, Refusal>> {
     const { request } = this.#ingest;
     let number = 0;
-    for (const part of partsOf(this.#ingest, this.#rules)) {
+    for (const parts = partsOf(this.#ingest, this.#rules); ; ) {
+      const next = await nextOf(this.#services, this.#ingest, parts);
+      if (!next.ok) return fail(this.#cutShort(next.error));
+      const part = next.value;
       if (part?.isLast !== true) this.#services.keepOpen(request);
       if (part === undefined) {
         await turn();

@@ -11,6 +11,7 @@ import { textReply } from "./replies.ts";
 import { streamedReply } from "./streamed-reply.ts";
 
 const encoder = new TextEncoder();
+const NEWLINE = encoder.encode("\n");
 
 /** Replies with a JSON object of any size. */
 export const largeJsonReply = (services: HttpServices, scope: Scope, body: unknown): Outcome =>
@@ -19,11 +20,23 @@ export const largeJsonReply = (services: HttpServices, scope: Scope, body: unkno
 /** Replies with JSON text of any size. */
 export function largeTextReply(services: HttpServices, scope: Scope, json: string): Outcome {
   if (json.length <= limits.SMALL_REPLY_BYTES) return succeed(textReply(json));
-  const bytes = encoder.encode(`${json}\n`);
+  return partsReply(services, scope, [json]);
+}
+
+/** Replies with large JSON text that is made part by part, so that only its bytes are in memory as a whole. */
+export function partsReply(services: HttpServices, scope: Scope, parts: Iterable<string>): Outcome {
+  const { memoryGate, replyMemory } = services;
+  if (!replyMemory.hasRoom(scope)) return fail(replyMemory.overloaded(scope));
   const pieces: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; at += limits.CONSUME_STEP_BYTES)
-    pieces.push(bytes.subarray(at, at + limits.CONSUME_STEP_BYTES));
-  return heldReply(services, scope, pieces, "application/json");
+  for (const part of parts) {
+    // Escapes can make a reply several times as large as its estimate.
+    if (pieces.length > 1 && !memoryGate.hasRoom(part.length))
+      return fail(memoryGate.overloaded(part.length));
+    const bytes = encoder.encode(part);
+    for (let at = 0; at < bytes.length; at += limits.CONSUME_STEP_BYTES)
+      pieces.push(bytes.subarray(at, at + limits.CONSUME_STEP_BYTES));
+  }
+  return heldReply(services, scope, [...pieces, NEWLINE], "application/json");
 }
 
 /** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */

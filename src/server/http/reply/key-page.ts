@@ -5,10 +5,12 @@ import { limits } from "../../../base/config/mod.ts";
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
+import type { Scope } from "../../../base/model/scopes.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
-import { readGate } from "../../serving/mod.ts";
+import { LARGE_BYTES, readGate } from "../../serving/mod.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
+import { largeTextReply, partsReply } from "./held-reply.ts";
 
 const NO_BYTES = new Uint8Array(0);
 
@@ -67,22 +69,28 @@ export function confirmed(
     .then((reached) => (reached.ok ? answer() : reached));
 }
 
-/** Reads those of the given keys that exist, in their order and all from the same state. */
-export async function namedKeys(
+/** A value is in memory as text, as JSON and as bytes, each larger than itself. */
+export const SHOWN_FACTOR = 4;
+
+/**
+ * Replies with those of the given keys that exist, in their order and all from the same state.
+ * @param isAdmitted Whether this is a step at the memory gate.
+ */
+export function namedKeysReply(
   services: HttpServices,
-  namespace: string,
-  names: readonly Uint8Array[],
-  query: { readonly encoding?: KeyEncoding; readonly value_bytes?: number | undefined },
-): Promise<Result<KeyPage, Refusal>> {
-  const [{ broker }, { encoding, value_bytes: shownBytes }] = [services, query];
-  const found = names.map((key) => broker.readKey(namespace, key));
+  scope: Scope,
+  wanted: { readonly namespace: string; readonly names: readonly Uint8Array[] },
+  query: Pick<PageQuery, "encoding" | "value_bytes">,
+  isAdmitted = false,
+): Outcome | Promise<Outcome> {
+  const [{ broker, memoryGate }, { encoding, value_bytes: shownBytes }] = [services, query];
+  const again = (mayBuild = isAdmitted) => namedKeysReply(services, scope, wanted, query, mayBuild);
+  const found = wanted.names.map((key) => broker.readKey(wanted.namespace, key));
   const expiries = found.filter((one) => one instanceof Promise);
-  if (expiries.length > 0) {
-    const refused = (await Promise.all(expiries.map((one) => services.deadlines.bound(one)))).find(
-      (ended) => !ended.ok,
+  if (expiries.length > 0)
+    return Promise.all(expiries.map((one) => services.deadlines.bound(one))).then(
+      (ends) => ends.find((ended) => !ended.ok) ?? again(),
     );
-    return refused ?? namedKeys(services, namespace, names, query);
-  }
   const entries = found.filter((one): one is KeyEntry => one !== undefined);
   const bytes = entries.reduce(
     (sum, { value }) => sum + Math.min(value.length, shownBytes ?? Infinity),
@@ -93,14 +101,40 @@ export async function namedKeys(
     const message = `The values of these keys have ${bytes} bytes: the limit is ${bytesMax}`;
     return fail(refuse("limit_exceeded", message, { max_bytes: bytesMax, got_bytes: bytes }));
   }
-  const keys = entries.map(({ key, value, cas, deadlineMs }) => ({
-    key: decodeText(key),
-    cas,
-    ttl_ms: broker.timeLeft(deadlineMs),
-    ...shownValue(value.subarray(0, shownBytes), encoding),
-    ...(shownBytes !== undefined && { size: value.length }),
-  }));
-  return succeed({ keys, count: keys.length, next_after: null });
+  if (bytes > LARGE_BYTES && !isAdmitted)
+    return memoryGate.run(
+      "named keys",
+      scope,
+      1.5 * bytes,
+      () => readable(services) ?? again(true),
+    );
+
+  function* parts(): Iterable<string> {
+    let text = '{"ok":true,"keys":[';
+    for (const [i, { key, value, cas, deadlineMs }] of entries.entries()) {
+      const shown: ShownKey = {
+        key: decodeText(key),
+        cas,
+        ttl_ms: broker.timeLeft(deadlineMs),
+        ...shownValue(value.subarray(0, shownBytes), encoding),
+        ...(shownBytes !== undefined && { size: value.length }),
+      };
+      text += (i > 0 ? "," : "") + JSON.stringify(shown);
+      if (text.length < limits.CONSUME_STEP_BYTES) continue;
+      yield text;
+      text = "";
+    }
+    yield `${text}],"count":${entries.length},"next_after":null,"batch_id":${broker.appliedBatchId}}`;
+  }
+  return bytes > LARGE_BYTES
+    ? partsReply(services, scope, parts())
+    : largeTextReply(services, scope, [...parts()].join(""));
+}
+
+/** For a read that has waited at the memory gate: fails if the node has lost its log meanwhile. */
+export function readable(services: HttpServices): Outcome | undefined {
+  const refusal = readGate(services);
+  return refusal && fail(refusal);
 }
 
 /** Reads a page of a key-value namespace in byte order of the keys. A long page is read in several passes of the event loop. */

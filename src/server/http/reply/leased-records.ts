@@ -7,7 +7,7 @@ import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { QueueName } from "../../../engine/broker/mod.ts";
-import type { LeaseVisitor } from "../../serving/mod.ts";
+import type { Held, LeaseVisitor } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { heldReply } from "./held-reply.ts";
 import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
@@ -29,6 +29,9 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   /** The members that name each queue, if the reply has them. */
   readonly #names: Map<QueueName, string> | undefined;
   #count = 0;
+  /** The reservation for a large reply while it is built, and its bytes. */
+  #held: Held | undefined;
+  #heldBytes = 0;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
   constructor(
@@ -72,9 +75,23 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     this.#count += 1;
   }
 
+  hasRoom(): boolean {
+    const [{ replyMemory }, { length }] = [this.#services, this.#writer];
+    if (length <= limits.SMALL_REPLY_BYTES) return true;
+    this.#held ??= replyMemory.hold(this.#scope, 0, () => undefined);
+    this.#held.add(length - this.#heldBytes);
+    this.#heldBytes = length;
+    return replyMemory.hasRoom(this.#scope);
+  }
+
+  drop(): void {
+    this.#held?.release();
+  }
+
   /** Completes the JSON of the leased messages, and returns its bytes, or a streamed reply if they are many. */
   finish(rateLeft?: number): Result<Uint8Array | Response, Refusal> {
     const writer = this.#writer;
+    this.drop();
     const rate = rateLeft === undefined ? "" : `,"rate_left":${rateLeft}`;
     writer.text(`],"count":${this.#count}${rate}}\n`);
     const reply =

@@ -17,6 +17,7 @@ const WHOLE: RouteDoc = {
   method: "GET",
   path: "/admin/backup",
   id: "backup",
+  memory: "own",
   summary: "Stream a backup",
   description:
     "Streams everything that this node has applied, with checksums, for `ayder restore`. Use `ayder backup`, which also verifies the backup. A node without contact to its cluster refuses with `no_quorum`, unless the request has `consistency=local`. At most two backups run at a time. The header `ayder-repairs-damage` tells whether the node repairs damaged files that the backup meets; the next backup waits up to 30 s for that. A stream without its end mark is incomplete and cannot be restored.",

@@ -15,6 +15,7 @@ const MEMBERSHIP: RouteDoc = {
   method: "GET",
   path: "/ha/membership",
   id: "membership",
+  memory: "own",
   summary: "Show the nodes of the cluster",
   description:
     "Shows the members as this node knows them, even while it is not ready. A single node shows only itself. A node that waits for its cluster to form shows no members.",

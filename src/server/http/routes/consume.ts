@@ -24,6 +24,7 @@ const PARTITION: RouteDoc = {
   method: "GET",
   path: "/broker/consume/:topic/:group/:partition",
   id: "consume",
+  memory: "own",
   summary: "Consume records of a partition",
   description:
     "Returns committed records from the node that receives the request, which need not be the leader. `next_offset` is the `offset` for the next request. A topic that does not exist yet is treated like an empty one. Only the leader has the records of a rocket topic: other nodes redirect to it.",
@@ -39,6 +40,7 @@ const TOPIC: RouteDoc = {
   method: "GET",
   path: "/broker/consume/:topic/:group",
   id: "consumeTopic",
+  memory: "own",
   summary: "Consume records of all partitions",
   description:
     "Returns records of all partitions of a topic, each from the position of the group. Every partition with records gets an equal share of the reply. To confirm the records, send `commit` as `offsets` of a commit. With `member`, several consumers share the partitions.",

@@ -7,7 +7,7 @@ import { type Hook, limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { type ErrorCode, refuse } from "../../../base/model/errors.ts";
 import type { HookEvent, Received } from "../../../engine/broker/mod.ts";
-import { createOnDemand } from "../../serving/mod.ts";
+import { createOnDemand, LARGE_BYTES, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { LEADER_CHANGED } from "../errors.ts";
 import { FORWARDED_BY } from "../forward/heads.ts";
 import { eventOf, eventWorkBytes } from "../hooks/event.ts";
@@ -50,6 +50,7 @@ const HANDSHAKE_DOC: RouteDoc = {
   method: "GET",
   path: DOC.path,
   id: "confirmHook",
+  memory: "own",
   summary: "Answer Meta's handshake",
   description:
     "For a hook of the scheme `meta`: returns the URL parameter `hub.challenge`, if `hub.mode` is `subscribe` and `hub.verify_token` is right.",
@@ -123,20 +124,23 @@ async function receive(
   request: Request,
   verified: Verified,
 ): Promise<Received> {
-  const { admission, alarms, config, lifecycle, shares, workMemory } = services;
+  const { admission, alarms, config, lifecycle, shares, memoryGate } = services;
   const workBytes = eventWorkBytes(hook, verified.body);
-  const tooMuch = workMemory.refusal(workBytes);
+  const tooMuch = memoryGate.tooLarge(workBytes);
   if (tooMuch !== undefined) return fail(tooMuch);
   const account = admission.of(shares.ownerOfName(hook.topic));
   const bytes = verified.body.buffer.byteLength + limits.HOOK_REQUEST_BYTES;
   if (!account.reserve(bytes)) return fail(account.overloaded());
   try {
-    const event = await workMemory.run(workBytes, () => eventOf(hook, request.headers, verified));
+    const read = () => succeed(eventOf(hook, request.headers, verified));
+    const isSmall = verified.body.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES;
+    const event = isSmall ? read() : await memoryGate.run(DOC.id, account.scope, workBytes, read);
+    if (!event.ok) return event;
     const untilMs = request.headers.has(FORWARDED_BY)
       ? 0
       : performance.now() + config.writeTimeoutMs;
     for (;;) {
-      const received = await attempt(services, request, event);
+      const received = await attempt(services, request, event.value);
       if (received.ok || !PASSING.includes(received.error.code)) return received;
       if (performance.now() >= untilMs || lifecycle.isStopping) return received;
       await new Promise<void>((resolve) => alarms.after(AGAIN_MS, resolve));

@@ -9,6 +9,7 @@ import { noSuchPartition } from "../../../engine/topics/mod.ts";
 import {
   type Account,
   createOnDemand,
+  LARGE_BYTES,
   tooLarge,
   whyNotCreated,
   writableTopic,
@@ -104,14 +105,17 @@ async function receive(
   rerouter?.keep(request, read.value.bytes);
   const packing = form.isWhole ? undefined : packingIn(read.value.bytes);
   if (packing !== undefined) {
-    read = await unpackBody(read.value.bytes, account, config.bodyBytesMax, packing);
+    read = await unpackBody(services, read.value.bytes, account, config.bodyBytesMax, packing);
     if (!read.ok) return read;
     held.bytes += read.value.reserved;
   }
   const { bytes } = read.value;
   // Text in UTF-16 has zero bytes. Without one, what looks like its mark is only an odd first line.
   const isOdd = startOf(bytes).encoding !== "utf-8" && !bytes.includes(0);
-  const text = form.isWhole || isOdd ? succeed(bytes) : savedText(bytes, request.headers);
+  const asText = () => (form.isWhole || isOdd ? succeed(bytes) : savedText(bytes, request.headers));
+  const text = await (bytes.length > LARGE_BYTES
+    ? services.memoryGate.run("ingest", account.scope, bytes.length, asText)
+    : asText());
   if (!text.ok) return text;
   const { buffer, byteOffset, length } = text.value;
   if (length > config.bodyBytesMax)
@@ -129,6 +133,7 @@ async function receive(
   return succeed({
     ...form,
     request,
+    scope: account.scope,
     body: Buffer.from(buffer, byteOffset, length),
     items: said.items,
     keyField: said.key_field,
@@ -160,7 +165,7 @@ async function store(
       return fail(noSuchPartition(topic, ingest.partition));
     const rules = rulesOf(services, name, topic);
     const isChecked = topic === undefined || needsCheck(ingest, config.bodyBytesMax);
-    const hasEvents = isChecked ? await check(ingest, rules, config.bodyBytesMax) : undefined;
+    const hasEvents = isChecked ? await check(services, ingest, rules) : undefined;
     if (hasEvents?.ok === false) return hasEvents;
     const ingestion = new Ingestion(services, writes, ingest, rules);
     if (topic !== undefined) return ingestion.run(topic, more);

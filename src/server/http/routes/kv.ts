@@ -6,10 +6,18 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
+import { LARGE_BYTES } from "../../serving/mod.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { keyPlaceOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
-import { confirmed, namedKeys, pageOfKeys, shownValue } from "../reply/key-page.ts";
+import {
+  confirmed,
+  namedKeysReply,
+  pageOfKeys,
+  readable,
+  SHOWN_FACTOR,
+  shownValue,
+} from "../reply/key-page.ts";
 import { jsonReply, keyAddedReply, keyDeletedReply, keyPutReply } from "../reply/replies.ts";
 import {
   type Call,
@@ -81,6 +89,7 @@ const GET: RouteDoc = {
   method: "GET",
   path: KEY_PATH,
   id: "getKey",
+  memory: "own",
   summary: "Read a key",
   description:
     "Returns the value as base64 or as text, with the `cas` of the key. The read is linearizable unless `consistency` is `local`.",
@@ -95,6 +104,7 @@ const META: RouteDoc = {
   method: "GET",
   path: "/kv/:namespace/:key/meta",
   id: "getKeyMeta",
+  memory: "own",
   summary: "Show the metadata of a key",
   description:
     "Returns the `cas` of the key and its remaining time to live. Also works for keys that contain `/`.",
@@ -109,6 +119,7 @@ const LIST: RouteDoc = {
   method: "GET",
   path: "/kv/:namespace",
   id: "listKeys",
+  memory: "own",
   summary: "List or watch keys",
   description:
     "Lists keys in byte order, in pages. With `key` it reads those keys at one moment. With `watch=1` it streams changes as Server-Sent Events instead: `id` is the `batch_id`, and a client that reconnects with `Last-Event-ID` misses no change.",
@@ -256,12 +267,20 @@ function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   if (!query.ok) return query;
   const { namespace } = path.value;
   const { key, isMeta } = place.value;
-  const answer = (): Outcome | Promise<Outcome> => {
+  const answer = (isAdmitted = false): Outcome | Promise<Outcome> => {
     const found = services.broker.readKey(namespace, key);
     if (found instanceof Promise)
       return services.deadlines.bound(found).then((ended) => (ended.ok ? answer() : ended));
     if (found === undefined) return noKey(key, services.broker.hasExpired(namespace, key));
     if (isMeta) return succeed(metaReply(services, found));
+    const { length } = found.value;
+    if (length > LARGE_BYTES && !isAdmitted)
+      return services.memoryGate.run(
+        call.doc.id,
+        call.grant.scope,
+        SHOWN_FACTOR * length,
+        () => readable(services) ?? answer(true),
+      );
     const shown = shownValue(found.value, query.value.encoding);
     return largeJsonReply(services, call.grant.scope, { ...shown, cas: found.cas });
   };
@@ -293,18 +312,23 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   if (keys.length > 0 && (watch === true || prefix.length > 0 || (after ?? limit) !== undefined))
     return fail(invalidParameter("key", "set", "excludes watch, prefix, after and limit"));
   if (watch === true) return watchKeys(services, call, { namespace, prefix, from, encoding });
-  return confirmed(services, query.value, async () => {
+  const [{ memoryGate }, { scope }] = [services, call.grant];
+  const page = async (): Promise<Outcome> => {
     // The key listing includes all changes up to this batch id (log index), and may include later changes.
     const batchId = services.broker.appliedBatchId;
-    const page = await (keys.length > 0
-      ? namedKeys(services, namespace, keys, query.value)
-      : pageOfKeys(services, namespace, query.value));
-    return page.ok
-      ? largeJsonReply(services, call.grant.scope, {
-          ok: true,
-          ...page.value,
-          batch_id: batchId,
-        })
-      : page;
-  });
+    const read = await pageOfKeys(services, namespace, query.value);
+    return read.ok
+      ? largeJsonReply(services, scope, { ok: true, ...read.value, batch_id: batchId })
+      : read;
+  };
+  return confirmed(services, query.value, () =>
+    keys.length > 0
+      ? namedKeysReply(services, scope, { namespace, names: keys }, query.value)
+      : memoryGate.run(
+          call.doc.id,
+          scope,
+          memoryGate.usualBytes,
+          () => readable(services) ?? page(),
+        ),
+  );
 }

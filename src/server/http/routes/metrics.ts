@@ -18,6 +18,7 @@ export const metricsRoutes = (services: HttpServices): readonly Route[] => {
         ...doc,
         method: "GET",
         tag: "node",
+        memory: "slight",
         access: services.config.isMetricsOpen ? "open" : "read",
         isForWholeNode: true,
         reply: "text/plain",

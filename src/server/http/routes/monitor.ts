@@ -16,6 +16,7 @@ const PROBLEMS: RouteDoc = {
   method: "GET",
   path: "/admin/problems",
   id: "listProblems",
+  memory: "slight",
   summary: "List what is wrong in the cluster",
   description:
     "Critical problems come first. A token for some topics sees the problems of those topics and of the nodes.",

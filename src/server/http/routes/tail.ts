@@ -44,6 +44,7 @@ const PARTITION: RouteDoc = {
   method: "GET",
   path: "/broker/tail/:topic/:partition",
   id: "tail",
+  memory: "own",
   summary: "Stream new records of a partition",
   description:
     "Streams records as Server-Sent Events. `id` is the offset, and a client that reconnects with `Last-Event-ID` continues after it. If the topic does not exist yet, the stream waits for it and starts at its first record. With `Accept: application/x-ndjson` the stream has one JSON record per line, or with `encoding=raw` only the values, as `application/octet-stream`.",

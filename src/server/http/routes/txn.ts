@@ -76,7 +76,7 @@ class Transactor implements WriteHandler {
   }
 
   take(slot: number, { request, body, grant, again }: WriteCall): Refusal | "later" | undefined {
-    const { broker, config, waiters, workMemory } = this.#services;
+    const { broker, config, waiters, memoryGate } = this.#services;
     const query = checkQuery(TransactionQuery, request.url);
     if (!query.ok) return query.error;
     const misspelt = urlWarnings(request.url, TransactionQuery, true);
@@ -89,8 +89,8 @@ class Transactor implements WriteHandler {
       return "later";
     }
     if (typeof read === "number") {
-      const tooMuch = workMemory.refusal(read);
-      if (tooMuch === undefined) setImmediate(() => void workMemory.run(read, again));
+      const tooMuch = memoryGate.tooLarge(read);
+      if (tooMuch === undefined) setImmediate(again, read);
       return tooMuch ?? "later";
     }
     if (!read.ok) return read.error;

@@ -1,7 +1,7 @@
 // Turns the bytes of a JSON body into a value, and says why when that fails.
 
+import { relieveMemory } from "../../../base/lib/collector.ts";
 import { type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
-import { relieveMemory } from "../../../base/lib/memory-pressure.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { asUtf8 } from "../../../base/lib/user-text.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";

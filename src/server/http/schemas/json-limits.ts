@@ -4,9 +4,13 @@
 import type { GenericSchema } from "valibot";
 import { limits } from "../../../base/config/mod.ts";
 import { JSON_DEPTH_MAX } from "../../../base/lib/json.ts";
-import { excessOf, type JsonShape, measureJson } from "../../../base/lib/json-shape.ts";
+import {
+  excessOf,
+  type JsonShape,
+  measureJson,
+  parsedBytes,
+} from "../../../base/lib/json-shape.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { parsedBytes } from "../../serving/mod.ts";
 import { DecodeRecordsBody } from "./decode.ts";
 import { TransactionBody } from "./keys.ts";
 import { SettleBody } from "./leases.ts";
@@ -62,10 +66,10 @@ export const checkingBytes = (schema: GenericSchema, body: Uint8Array): number =
     ? 0
     : 2 * body.length + 4 * parsedBytes(measureJson(body, 0, jsonLimitsOf(schema)));
 
-/** About the memory that the body of a query takes until its reply begins, in the node and in its process. 0 for other bodies. */
-export function keptBytes(schema: GenericSchema, body: Uint8Array): number {
-  if (body.length <= UNMEASURED_BYTES || jsonLimitsOf(schema) !== QUERY) return 0;
-  return 8 * parsedBytes(measureJson(body, 0, QUERY)) + 24 * body.length;
+/** About the memory that a checked body takes on its way into a query process, and there. 0 for bodies that stay in the node. */
+export function handOverBytes(schema: GenericSchema, body: Uint8Array, checking: number): number {
+  const isQuery = schema === DecodeRecordsBody || jsonLimitsOf(schema) === QUERY;
+  return isQuery && checking > 0 ? checking + 2 * body.length : 0;
 }
 
 const COUNTED = {

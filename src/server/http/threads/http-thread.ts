@@ -14,6 +14,7 @@ import {
   Authority,
   Hooks,
   type LimiterStates,
+  MemoryGate,
   OidcTokens,
   Traffic,
   type Verified,
@@ -118,12 +119,17 @@ export class HttpThread {
       errors: this.#errors,
       waitersMax: waitersPerThread(start.threads),
     });
+    const memoryGate = new MemoryGate(config, this.#shares, { thread, memory: start.memoryGate });
     this.#services = {
+      memoryGate,
       config,
       logger,
       broker: this.#broker,
       alarms: this.#alarms,
-      admission: new Admission(config, this.#shares, { thread, memory: start.admission }),
+      admission: new Admission(config, this.#shares, memoryGate, {
+        thread,
+        memory: start.admission,
+      }),
       authority,
       audit,
       errors: this.#errors,

@@ -104,6 +104,7 @@ export class ThreadLink implements WriteOwner {
         toHttp,
         shared: parts.shared.memory,
         admission: parts.services.admission.memory,
+        memoryGate: parts.services.memoryGate.memory,
       },
     });
   }

@@ -17,6 +17,8 @@ export interface ThreadStart {
   readonly shared: SharedArrayBuffer;
   /** `Admission.memory` of the main thread. */
   readonly admission: SharedArrayBuffer;
+  /** The `memory` of the main thread's `MemoryGate`. */
+  readonly memoryGate: SharedArrayBuffer;
 }
 
 /** Messages from the main thread to an HTTP thread. */

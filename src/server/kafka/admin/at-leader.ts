@@ -1,10 +1,17 @@
 // Makes a request that only the leader can carry out work at every node. A follower passes it on with the rights of its client.
 // While no node leads, or the leader changes, the request is repeated until its time is over, as Kafka's brokers do.
 
+import { succeed } from "../../../base/lib/result.ts";
 import { FEATURE } from "../../../base/model/features.ts";
 import type { RelayedRequest } from "../../../base/model/relayed.ts";
 import { NO_TOPICS } from "../../../base/model/scopes.ts";
-import { Grant, type ServingParts, tokenRights } from "../../serving/mod.ts";
+import {
+  Grant,
+  LARGE_BYTES,
+  type ServingParts,
+  SLIGHT_BYTES,
+  tokenRights,
+} from "../../serving/mod.ts";
 import type { Api, Call, ConnectionCall } from "../api.ts";
 import { chargeOf } from "../charge.ts";
 import { CODE } from "../codes.ts";
@@ -74,11 +81,16 @@ export async function serveRelayed(
   const read = (): unknown => decode(declared.request, form, body, ITEMS_MAX, reader);
   // The first reading only counts, so that a request keeps no objects while it waits.
   const bytes = chargeOf(declared.name, read(), reader);
-  if (serving.workMemory.refusal(bytes) !== undefined) return undefined;
-  const encoded = await serving.workMemory.run(bytes, async () =>
-    encode(declared.reply, form, await declared.handle(read(), call)),
-  );
-  return encoded.length <= REPLY_LENGTH_MAX ? encoded : undefined;
+  const { memoryGate } = serving;
+  if (memoryGate.tooLarge(bytes) !== undefined) return undefined;
+  const answer = async () =>
+    succeed(encode(declared.reply, form, await declared.handle(read(), call)));
+  const isSmall = body.length <= LARGE_BYTES && bytes <= SLIGHT_BYTES;
+  const kind = `relayed ${declared.name}`;
+  const encoded = await (isSmall
+    ? answer()
+    : memoryGate.run(kind, call.grant.scope, bytes, answer));
+  return encoded.ok && encoded.value.length <= REPLY_LENGTH_MAX ? encoded.value : undefined;
 }
 
 async function carryOut<Request, Reply>(

@@ -201,7 +201,7 @@ test("a listener that stops gives up the ranges that its readers have shared", a
 test("a scope has one reserve of the memory for requests, over all threads", () => {
   const config = { inflightBytesMax: 1600, httpThreads: 1 };
   const main = new Admission(config, new Shares(["a.*", "b.*"]));
-  const thread = new Admission(config, new Shares(["b.*", "a.*"]), {
+  const thread = new Admission(config, new Shares(["b.*", "a.*"]), undefined, {
     thread: 1,
     memory: main.memory,
   });

@@ -53,6 +53,7 @@ function nodeText(changes: Partial<Pick<NodeProbe, "topics" | "groups">> = {}): 
     threads: 2,
     waitingWrites: 3,
     decodedBytes: 0,
+    memoryGate: { counts: { begun: 0, delayed: 0, refused: 0 }, waiting: 0 },
     inflightBytes: 4,
     replyBytes: 5,
     readersCutOff: 0,

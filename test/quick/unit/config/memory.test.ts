@@ -8,7 +8,6 @@ import {
   loadConfig,
   poolSizeOf,
 } from "../../../../src/base/config/mod.ts";
-import { collector } from "../../../../src/base/lib/memory-pressure.ts";
 import { MemoryPool } from "../../../../src/base/model/memory-pool.ts";
 
 const MIB = 1 << 20;
@@ -116,67 +115,6 @@ test("a limit that the runtime misses neither lowers nor refuses the limit of th
   expect(load(1024, {}, reported).config.keyBytesMax).toBe(4096 * MIB);
   expect(load(1024, { RF_KV_BYTES: String(4096 * MIB) }, reported).warnings).toHaveLength(1);
 });
-
-test.each([
-  [100, 185],
-  [400, 425],
-  [510, 516],
-])("garbage beside %d of 512 MiB is collected below %d", (alive, most) => {
-  let [used, peak, collections] = [alive, 0, 0];
-  const collect = () => {
-    [used, collections] = [alive, collections + 1];
-  };
-  const look = collector(512 * MIB, () => used * MIB, collect);
-  for (let ms = 0; ms < 1000; ms++, used++) {
-    peak = Math.max(peak, used);
-    look(ms);
-  }
-  expect(peak).toBeWithin(most - 3, most + 2);
-  expect(collections).toBeLessThan(1000 / (most - 3 - alive));
-});
-
-test.each([
-  [470, 48, [true]],
-  [470, 6, []],
-  [200, 48, []],
-  [511, 0.2, []],
-])(
-  "at %d of 512 MiB, a request of %d MiB is preceded by the collections %j",
-  (used, coming, wanted) => {
-    const collections = [];
-    const look = collector(
-      512 * MIB,
-      () => used * MIB,
-      (isNear) => collections.push(isNear),
-    );
-    look(0);
-    look(1, coming * MIB);
-    expect(collections).toEqual(wanted);
-  },
-);
-
-test.each([
-  [450, 0, []],
-  [480, 0, [0, 10, 20]],
-  [450, 48, [0, 10, 20]],
-  [400, 48, []],
-  // The process is alive, so nothing enforces this limit.
-  [600, 48, []],
-])(
-  "with %d of 512 MiB alive and %d coming, compiled code goes in the seconds %j",
-  (alive, coming, wanted) => {
-    const drops = [];
-    let used = alive;
-    let ms = 0;
-    const collect = () => {
-      used = alive;
-    };
-    const dropCode = () => drops.push(Math.floor(ms / 1000));
-    const look = collector(512 * MIB, () => used * MIB, collect, dropCode);
-    for (; ms < 25_000; ms++, used++) look(ms, coming * MIB);
-    expect(drops).toEqual(wanted);
-  },
-);
 
 test.each([
   [256, "auto", 0, 128],

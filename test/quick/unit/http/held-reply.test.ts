@@ -16,7 +16,11 @@ function services(bytesMax: number) {
     alarms.add(call);
     return () => alarms.delete(call);
   };
-  const memory = new ReplyMemory(bytesMax, { after }, new Shares());
+  const memory = new ReplyMemory(bytesMax, {
+    alarms: { after },
+    shares: new Shares(),
+    memoryGate: { roomBytes: () => Infinity },
+  });
   const parts = {
     replyMemory: memory,
     alarms: { after },
@@ -57,7 +61,11 @@ test("if the memory is full, the reply whose client has read nothing for the lon
   let nowMs = 0;
   const clock = spyOn(performance, "now").mockImplementation(() => nowMs);
   try {
-    const memory = new ReplyMemory(100, { after: () => () => undefined }, new Shares());
+    const memory = new ReplyMemory(100, {
+      alarms: { after: () => () => undefined },
+      shares: new Shares(),
+      memoryGate: { roomBytes: () => Infinity },
+    });
     const cut: string[] = [];
     const hold = (name: string) => {
       const held = memory.hold(ALL_TOPICS, 60, () => {

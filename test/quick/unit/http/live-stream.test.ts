@@ -24,7 +24,11 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     alarms.add(ring);
     return () => alarms.delete(ring);
   };
-  const replyMemory = new ReplyMemory(1000, { after }, new Shares());
+  const replyMemory = new ReplyMemory(1000, {
+    alarms: { after },
+    shares: new Shares(),
+    memoryGate: { roomBytes: () => Infinity },
+  });
   const stats = {
     streams: 0,
     countStream: (_: string, change: number) => {

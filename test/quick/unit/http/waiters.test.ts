@@ -22,7 +22,9 @@ const REQUEST = new Request("http://node:1/broker/topics/t/produce?partition=0")
 
 /** A test fixture: the table of HTTP requests that wait for the broker, with the services that the table needs. */
 class Desk {
-  readonly admission = new Admission({ inflightBytesMax: 1 << 30, httpThreads: 0 }, new Shares());
+  readonly admission = new Admission({ inflightBytesMax: 1 << 30, httpThreads: 0 }, new Shares(), {
+    hasRoom: () => true,
+  });
   readonly account = this.admission.of(ALL_TOPICS);
   readonly alarms = new Alarms();
   readonly waiters = new Waiters({

@@ -1,4 +1,4 @@
-// The pool of 512 MiB follows what the process takes, but not its garbage.
+// The pool of 512 MiB follows what the process takes.
 
 import { expect, test } from "bun:test";
 import { loadConfig, poolSizeOf } from "../../../../src/base/config/mod.ts";
@@ -16,13 +16,11 @@ function metered(parts) {
     readFile: () => undefined,
   }).value;
   const pool = new MemoryPool(poolSizeOf(config));
-  const made = { state: 0, fixed: 100, code: 0, garbage: 0, charged: 0, pauses: 0, ...parts };
+  const made = { state: 0, fixed: 100, charged: 0, ...parts };
   pool.count({ state: () => made.state * MIB });
   const meter = new ProcessMeter(pool, {
-    bytes: () => (made.state + made.fixed + made.code + made.garbage) * MIB,
+    bytes: () => (made.state + made.fixed) * MIB,
     chargedBytes: () => made.charged * MIB,
-    collect: () => Object.assign(made, { garbage: 0, pauses: made.pauses + 1 }),
-    shrink: () => Object.assign(made, { garbage: 0, code: 0, pauses: made.pauses + 1 }),
   });
   let nowMs = 0;
   made.after = (seconds) => {
@@ -39,7 +37,7 @@ test("a fresh node keeps room for warming up, and a lasting excess shrinks the p
   const node = metered({});
   expect(node.after(60)).toBe(272);
   node.fixed = 200;
-  expect([node.after(14), node.after(2), node.pauses]).toEqual([272, 232, 0]);
+  expect([node.after(14), node.after(2)]).toEqual([272, 232]);
   node.fixed = 100;
   expect(node.after(1)).toBe(272);
 });
@@ -53,17 +51,4 @@ test("a request that takes less than its charge makes no room, and one that take
   expect(node.after(20)).toBe(232);
   node.fixed = 190;
   expect(node.after(1)).toBe(242);
-});
-
-test("garbage that the runtime keeps is collected before it counts", () => {
-  const node = metered({ state: 260, garbage: 120 });
-  for (let second = 0; second < 60; second++) expect(node.after(1)).toBe(272);
-  expect(node.pauses).toBe(1);
-});
-
-test("compiled code gives way only to a pool that is nearly full", () => {
-  const node = metered({ code: 100 });
-  expect(node.after(60)).toBe(232);
-  node.state = 220;
-  expect([node.after(2), node.pauses]).toEqual([272, 1]);
 });

@@ -1,0 +1,289 @@
+// Large work asks here before it takes memory: whatever parses, decompresses or builds more than `LARGE_BYTES`.
+//
+// Each step names an estimate, but the gate goes by what the process is measured to use just then. So a wrong estimate costs
+// the few steps that run, and not a crowd. A step's room is the ceiling, less the measured memory, less the estimates of the
+// steps that have not ended. Query processes give way to it.
+//
+// - With much room, a step begins at once.
+// - With little, a lane runs one step at a time.
+// - Without room, the thread collects. If that does not help and no step is left to end, the step is refused.
+//
+// A lane is one kind of work of one scope. Its steps begin in the order of their arrival, and lanes take turns. So steps that
+// wait for a slow disk or bucket hold up only their like. Each thread has a gate, and all share their estimates.
+//
+// A step must not wait for a client, nor for another step of its lane.
+
+import { type Config, limits } from "../../base/config/mod.ts";
+import { collector } from "../../base/lib/collector.ts";
+import { privateBytesReader, reserveBytesOf } from "../../base/lib/process-memory.ts";
+import { fail, type Result } from "../../base/lib/result.ts";
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import type { Scope } from "../../base/model/scopes.ts";
+import type { Shares } from "../../base/model/shares.ts";
+
+/** Work on no more bytes does not ask. */
+export const LARGE_BYTES = 65_536;
+/** A step that needs no more always has room: it takes less than it may free. */
+export const SLIGHT_BYTES = 1_048_576;
+/** The steps of one lane that run at once with much room. They share one thread, so more would only wait with their memory. */
+const LANE_STEPS_MAX = 16;
+/** There is much room while so many reserves are left below the ceiling. */
+const MUCH_RESERVES = 2;
+/** No step begins after this time in one pass of the event loop. */
+const PASS_MS = 10;
+const WAIT_MS_MAX = limits.BODY_DEADLINE_MS;
+/** A lane's pace is known after this time. A step without room waits as long for bodies and replies to go. */
+const PATIENCE_MS = 2000;
+const POLL_MS = 20;
+
+/** The places in the shared memory. Each thread has one of its own from `held` on. */
+const AT = { lasting: 0, queries: 1, held: 2 };
+
+/** One piece of large work, from its request to its `end`. */
+export interface Step {
+  readonly bytes: number;
+  readonly isWaiting: boolean;
+  /** Gives back the step's room, or its place in the lane. May be called more than once. */
+  end(): void;
+}
+
+interface Entry extends Step {
+  isWaiting: boolean;
+  readonly askedMs: number;
+  readonly onTurn: (refusal?: Refusal) => void;
+}
+
+class Lane {
+  readonly waiting: Entry[] = [];
+  running = 0;
+  /** Since when steps have been waiting, how many of them have begun, and when the last did. */
+  sinceMs = 0;
+  begun = 0;
+  movedMs = 0;
+}
+
+/** How a gate on an HTTP thread joins that of the main thread. */
+export interface GateLink {
+  /** The thread's number, from 1. */
+  readonly thread: number;
+  readonly memory: SharedArrayBuffer;
+}
+
+/** Admits the large work of one thread. */
+export class MemoryGate {
+  readonly memory: SharedArrayBuffer;
+  /** The estimate for a step whose size is unknown beforehand, such as a listing. A full node still has room for one. */
+  readonly usualBytes: number;
+  readonly counts = { begun: 0, delayed: 0, refused: 0 };
+  /** Ends the query processes whose memory a step needs. On other threads, the main thread's timer does that. */
+  makeRoom = (): void => undefined;
+  /** The private memory of the process. */
+  measure = privateBytesReader();
+  readonly #limitBytes: number;
+  readonly #reserveBytes: number;
+  readonly #isEnforced: boolean;
+  readonly #shares: Shares;
+  readonly #numbers: Float64Array;
+  readonly #own: number;
+  /** The lanes with steps. One that has had its turn goes to the end. */
+  readonly #lanes = new Map<string, Lane>();
+  #passEndMs = Infinity;
+  #isAdvanceDue = false;
+  #poll: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(
+    config: Pick<Config, "memoryBytes" | "refusesForMemory" | "httpThreads">,
+    shares: Shares,
+    link?: GateLink,
+  ) {
+    this.memory = link?.memory ?? new SharedArrayBuffer(8 * (AT.held + 1 + config.httpThreads));
+    this.#numbers = new Float64Array(this.memory);
+    this.#own = AT.held + (link?.thread ?? 0);
+    this.#limitBytes = config.memoryBytes;
+    this.#reserveBytes = reserveBytesOf(config.memoryBytes);
+    this.#isEnforced = config.refusesForMemory;
+    this.#shares = shares;
+    this.usualBytes = Math.min(8 << 20, this.#reserveBytes / 4);
+  }
+
+  /** The estimates of the steps that run, on all threads. */
+  get heldBytes(): number {
+    let sum = 0;
+    for (let at = AT.held; at < this.#numbers.length; at++) sum += this.#numbers[at] as number;
+    return sum;
+  }
+
+  /** The number of this thread's steps that wait. */
+  get waiting(): number {
+    return this.#lanes.values().reduce((sum, lane) => sum + lane.waiting.length, 0);
+  }
+
+  /** Tells all threads what the node takes when no request runs, and what its query processes take. */
+  publish(lastingBytes: number, queryBytes: number): void {
+    this.#numbers[AT.lasting] = lastingBytes;
+    this.#numbers[AT.queries] = queryBytes;
+  }
+
+  /** What further work may take now. */
+  roomBytes(): number {
+    // A node that lives above its ceiling keeps a little room, or nobody could drain it.
+    const ceilingBytes = Math.max(
+      this.#limitBytes - this.#reserveBytes,
+      (this.#numbers[AT.lasting] as number) + this.#reserveBytes / 2,
+    );
+    return this.#isEnforced ? ceilingBytes - this.measure() - this.heldBytes : Infinity;
+  }
+
+  /** Whether there is room for so many bytes, if need be after a collection. For work that cannot wait, such as an arriving body. */
+  hasRoom(bytes: number): boolean {
+    collector()?.relieve(bytes);
+    if (bytes <= SLIGHT_BYTES || bytes <= this.roomBytes()) return true;
+    collector()?.demand();
+    return bytes <= this.roomBytes();
+  }
+
+  /** The refusal of work that has no room now. */
+  overloaded(bytes: number): Refusal {
+    const room = Math.max(0, Math.floor(this.roomBytes()));
+    return this.#refusal(
+      `Requests need about ${bytes} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for them now`,
+    );
+  }
+
+  /** The refusal of a request whose items would not fit even without other requests; undefined if they would. */
+  tooLarge(bytes: number): Refusal | undefined {
+    const room = Math.floor(this.#shares.pool.requestBytes());
+    if (bytes <= Math.max(room, SLIGHT_BYTES)) return undefined;
+    return refuse(
+      "payload_too_large",
+      `The request needs about ${bytes} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for requests. Send fewer items at once, or give the node more memory`,
+      { memory_limit_bytes: this.#limitBytes },
+    );
+  }
+
+  /** Asks for a step. If it `isWaiting`, `onTurn` is called later: when it has begun, or with its refusal. */
+  ask(kind: string, scope: Scope, bytes: number, onTurn: Entry["onTurn"]): Step {
+    const key = `${kind} ${this.#shares.ownerOf(scope)}`;
+    const lane = this.#lanes.getOrInsertComputed(key, () => new Lane());
+    const askedMs = performance.now();
+    let hasEnded = false;
+    const end = (): void => {
+      if (hasEnded) return;
+      hasEnded = true;
+      if (step.isWaiting) lane.waiting.splice(lane.waiting.lastIndexOf(step), 1);
+      else this.#count(lane, step, -1);
+      if (lane.running === 0 && lane.waiting.length === 0) this.#lanes.delete(key);
+      // Not at once, because the caller still refers to what it has made.
+      if (this.#poll !== undefined) this.#advanceSoon();
+    };
+    const step: Entry = { bytes, isWaiting: true, askedMs, onTurn, end };
+    if (lane.waiting.length === 0) {
+      if (askedMs < this.#passEndMs && this.#begin(lane, step)) return step;
+      Object.assign(lane, { sinceMs: askedMs, movedMs: askedMs, begun: 0 });
+    }
+    lane.waiting.push(step);
+    this.counts.delayed += 1;
+    this.#poll ??= setTimeout(this.#advance, POLL_MS);
+    return step;
+  }
+
+  /** Runs a task as a step. Returns no promise if neither the gate nor the task waits. */
+  run<T>(
+    kind: string,
+    scope: Scope,
+    bytes: number,
+    task: () => Result<T, Refusal> | Promise<Result<T, Refusal>>,
+  ): Result<T, Refusal> | Promise<Result<T, Refusal>> {
+    const begin = (): ReturnType<typeof task> => {
+      let outcome: ReturnType<typeof task> | undefined;
+      try {
+        outcome = task();
+        return outcome instanceof Promise ? outcome.finally(step.end) : outcome;
+      } finally {
+        if (!(outcome instanceof Promise)) step.end();
+      }
+    };
+    let onTurn: Entry["onTurn"];
+    const step = this.ask(kind, scope, bytes, (refusal) => onTurn(refusal));
+    if (!step.isWaiting) return begin();
+    return new Promise((resolve) => {
+      onTurn = (refusal) => resolve(refusal === undefined ? Promise.try(begin) : fail(refusal));
+    });
+  }
+
+  /** Begins a step if it may. */
+  #begin(lane: Lane, step: Entry): boolean {
+    const neededBytes = step.bytes + (this.#numbers[AT.queries] as number);
+    const hasMuch = this.roomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
+    if (lane.running >= (hasMuch ? LANE_STEPS_MAX : 1) || !this.hasRoom(step.bytes)) return false;
+    step.isWaiting = false;
+    this.#count(lane, step, 1);
+    this.counts.begun += 1;
+    this.#passEndMs = Math.min(this.#passEndMs, performance.now() + PASS_MS);
+    this.#advanceSoon();
+    if (!hasMuch) this.makeRoom();
+    return true;
+  }
+
+  #count(lane: Lane, { bytes }: Entry, sign: number): void {
+    lane.running += sign;
+    this.#numbers[this.#own] = (this.#numbers[this.#own] as number) + sign * Math.ceil(bytes);
+  }
+
+  #advanceSoon(): void {
+    if (this.#isAdvanceDue) return;
+    this.#isAdvanceDue = true;
+    setImmediate(() => {
+      this.#isAdvanceDue = false;
+      this.#passEndMs = Infinity;
+      if (this.#poll !== undefined) this.#advance();
+    });
+  }
+
+  /** Begins waiting steps for one pass of the event loop. It also runs on a timer, since no event tells that memory is free. */
+  readonly #advance = (): void => {
+    clearTimeout(this.#poll);
+    // The iterator meets a lane again after it has gone to the end.
+    for (const [key, lane] of this.#lanes) {
+      if (performance.now() >= this.#passEndMs) break;
+      this.#refuseLate(lane);
+      const [step] = lane.waiting;
+      if (step === undefined) continue;
+      if (this.#begin(lane, step)) {
+        lane.waiting.shift();
+        lane.begun += 1;
+        lane.movedMs = performance.now();
+        this.#lanes.delete(key);
+        this.#lanes.set(key, lane);
+        step.onTurn();
+      } else if (this.heldBytes === 0 && performance.now() > lane.movedMs + PATIENCE_MS) {
+        this.#refuse(step, this.overloaded(step.bytes));
+        this.#advanceSoon();
+      }
+    }
+    this.#poll = this.waiting > 0 ? setTimeout(this.#advance, POLL_MS) : undefined;
+  };
+
+  /** Refuses the newest steps of a lane, if at its pace they would not begin in time. That also bounds its length. */
+  #refuseLate(lane: Lane): void {
+    const { waiting, sinceMs, begun } = lane;
+    const nowMs = performance.now();
+    const paceMs = nowMs - sinceMs < PATIENCE_MS ? 0 : (nowMs - sinceMs) / (begun + 1);
+    const isLate = (at: number): boolean =>
+      at < waiting.length && nowMs + at * paceMs > (waiting[at] as Entry).askedMs + WAIT_MS_MAX;
+    while (waiting.length > 0 && (isLate(waiting.length - 1) || isLate(0))) {
+      const message = `${waiting.length} large requests of this kind wait for memory, too many to begin within ${WAIT_MS_MAX} ms`;
+      this.#refuse(waiting.at(isLate(0) ? 0 : -1) as Entry, this.#refusal(message));
+    }
+  }
+
+  #refuse(step: Entry, refusal: Refusal): void {
+    step.end();
+    step.onTurn(refusal);
+  }
+
+  #refusal(message: string): Refusal {
+    this.counts.refused += 1;
+    return refuse("overloaded", message, { retry_after: 1, memory_limit_bytes: this.#limitBytes });
+  }
+}

@@ -5,7 +5,7 @@ import type { Config } from "../base/config/mod.ts";
 import { EXIT_CODES } from "../base/lib/fatal.ts";
 import type { Logger } from "../base/lib/logger.ts";
 import { createLogger, inFormat } from "../base/lib/logger.ts";
-import { placeOf, reasonOf } from "../tools/cli/mod.ts";
+import { placeOf, reasonOf } from "../tools/program/mod.ts";
 
 /** Writes to standard error. */
 export const say = (line: string): void => {

@@ -33,7 +33,7 @@ import type { KafkaListener } from "../server/kafka/mod.ts";
 import { Monitor } from "../server/monitor/mod.ts";
 import type { NodeListener } from "../server/serving/mod.ts";
 import { Serving } from "../server/serving/mod.ts";
-import { greetingOf } from "../tools/cli/mod.ts";
+import { greetingOf } from "../tools/program/mod.ts";
 import { BUILD } from "./build.ts";
 import { withGeneratedToken } from "./generated-token.ts";
 import { awaitAddresses } from "./late-addresses.ts";

@@ -4,7 +4,7 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { availableParallelism, totalmem } from "node:os";
 import { containerLimits } from "../base/config/mod.ts";
 import { lenientText } from "../base/lib/user-text.ts";
-import { ownProgram } from "../tools/cli/mod.ts";
+import { ownProgram } from "../tools/program/mod.ts";
 
 function readFile(path: string): string | undefined {
   try {

@@ -3,7 +3,6 @@
 // means that the bytes are on the medium; memory that was passed in is not accessed after its completion. Called by `wiring`
 // and `cli/`, which lock the directory first, and open one disk on it.
 
-export { scheduleAsBatch } from "./batch-scheduling.ts";
 export { systemClock } from "./clock.ts";
 export { openDisk, probeDisk } from "./detect.ts";
 export { loadCrc32c } from "./ffi-crc32c.ts";

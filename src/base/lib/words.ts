@@ -14,3 +14,9 @@ export function flagIn(text: string): boolean | undefined {
   if (wordIn(["1", "true", "yes"], text) !== undefined) return true;
   return wordIn(["0", "false", "no"], text) === undefined ? undefined : false;
 }
+
+/** Joins choices for a sentence: `a, b or c`. */
+export const listOf = (choices: readonly string[], word: "or" | "and" = "or"): string =>
+  choices.length < 2
+    ? choices.join()
+    : `${choices.slice(0, -1).join(", ")} ${word} ${choices.at(-1)}`;

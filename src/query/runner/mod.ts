@@ -9,7 +9,6 @@ export {
   SCHEMAS_SOURCE,
   type SchemasSource,
 } from "./decode-request.ts";
-export { QUERY_PROCESS_COMMAND } from "./query-process.ts";
 export {
   type Query,
   type QueryHost,
@@ -19,7 +18,3 @@ export {
 export { putSlice } from "./record-chunk.ts";
 export type { PartitionRange, ReplyForm, TableSource } from "./sql-request.ts";
 export type { StreamDetails, StreamSource } from "./stream-request.ts";
-
-/** Runs queries for the node that has started this process, until that node ends. */
-export const serveQueries = (): Promise<never> =>
-  import("./child/serve.ts").then((loaded) => loaded.serveQueries());

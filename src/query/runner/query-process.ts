@@ -3,6 +3,7 @@
 import { readdirSync } from "node:fs";
 import { setPriority } from "node:os";
 import type { ReadableStreamDefaultReader } from "node:stream/web";
+import { QUERY_PROCESS_COMMAND } from "../../base/model/query-process.ts";
 import { privateBytes } from "./memory-budget.ts";
 import {
   type Instruction,
@@ -11,9 +12,6 @@ import {
   MessageWriter,
   type Question,
 } from "./messages.ts";
-
-/** The internal subcommand of `ayder` that starts a query process. Only the node uses it. */
-export const QUERY_PROCESS_COMMAND = "run-queries";
 
 /** Makes Bun end a query process when its parent, the node, ends, even in the middle of a computation. */
 const ENVIRONMENT = { BUN_FEATURE_FLAG_NO_ORPHANS: "1" };

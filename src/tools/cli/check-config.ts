@@ -11,7 +11,8 @@ import {
 } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { UNNAMED_LISTENER } from "../../base/model/cluster.ts";
-import { problemLines, reportFailure } from "./failure.ts";
+import { problemLines } from "../program/mod.ts";
+import { reportFailure } from "./failure.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 

@@ -3,7 +3,7 @@
 import { basename } from "node:path";
 import { type Config, type ConfigInput, loadConfig } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
-import { problemLines } from "./failure.ts";
+import { problemLines } from "../program/mod.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";

@@ -1,6 +1,7 @@
 // Generates the help texts from the table of CLI commands.
 
-import { allOptionsOf, listOf } from "./lookup.ts";
+import { listOf } from "../../base/lib/words.ts";
+import { allOptionsOf } from "./lookup.ts";
 import type { Argument, CommandFacts, Option } from "./option.ts";
 import { COMMAND_GROUPS, COMMANDS, type CommandName } from "./table.ts";
 import type { Style } from "./terminal.ts";

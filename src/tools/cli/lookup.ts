@@ -63,9 +63,3 @@ export function allOptionsOf(name: CommandName): Readonly<Record<string, Option>
   );
   return { ...Object.fromEntries(settings), ...options, help: { summary: "Print this help." } };
 }
-
-/** Joins choices for a sentence: `a, b or c`. */
-export const listOf = (choices: readonly string[], word: "or" | "and" = "or"): string =>
-  choices.length < 2
-    ? choices.join()
-    : `${choices.slice(0, -1).join(", ")} ${word} ${choices.at(-1)}`;

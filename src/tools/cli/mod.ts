@@ -2,8 +2,5 @@
 // `table.ts`, defines the arguments, the help, the shell completion and the reference page of all commands. Every command has
 // `--help`, prints text for people on a terminal, and prints JSON with `--json`.
 
-export { placeOf, problemLines, reasonOf } from "./failure.ts";
-export { greetingOf } from "./greeting.ts";
 export { parseCommand } from "./parse.ts";
-export { ownProgram } from "./prove.ts";
 export { runCommand } from "./run.ts";

@@ -4,9 +4,9 @@ import { parseArgs } from "node:util";
 import { nearestOf } from "../../base/lib/nearest.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { bareValue } from "../../base/lib/user-text.ts";
-import { flagIn, wordIn } from "../../base/lib/words.ts";
+import { flagIn, listOf, wordIn } from "../../base/lib/words.ts";
 import { usageOf } from "./help.ts";
-import { commandOf, flagsOf, listOf, unknownCommand } from "./lookup.ts";
+import { commandOf, flagsOf, unknownCommand } from "./lookup.ts";
 import type { CommandFacts, Option, Source, Values } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 

@@ -2,28 +2,18 @@
 // lost.
 
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { ownProgram } from "../program/mod.ts";
 import { describeProof, prove } from "../proof/mod.ts";
 import { reportFailure } from "./failure.ts";
 import { usageOf } from "./help.ts";
 import type { Given } from "./parse.ts";
 import type { Voice } from "./terminal.ts";
 
-/** The path prefix of modules inside an executable that Bun has compiled. */
-const EMBEDDED = "/$bunfs/";
-/** Bun's options that child processes inherit: with them, the npm package ignores the files of its working directory. */
-const INHERITED = /^--(no-env-file$|no-install$|config=)/;
-
 /** The environment variables and program version, for commands that start nodes. */
 export interface Surroundings {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly version: string;
 }
-
-/** The command line of the running program: one executable, or Bun with the main module. */
-export const ownProgram = (): readonly string[] =>
-  Bun.main.startsWith(EMBEDDED)
-    ? [process.execPath]
-    : [process.execPath, ...process.execArgv.filter((word) => INHERITED.test(word)), Bun.main];
 
 /** The environment variables for nodes that a command starts. Settings (`RF_…`) of this process are not inherited. */
 export const nodeEnvironment = ({ env }: Surroundings): Readonly<Record<string, string>> => {

@@ -1,9 +1,10 @@
 // `ayder sandbox`: serves a public web page for crash tests and trial nodes until it is stopped.
 
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { ownProgram } from "../program/mod.ts";
 import { type OpenSandbox, openSandbox, type SandboxOptions } from "../sandbox/mod.ts";
 import type { Given } from "./parse.ts";
-import { nodeEnvironment, ownProgram, type Surroundings } from "./prove.ts";
+import { nodeEnvironment, type Surroundings } from "./prove.ts";
 import type { Voice } from "./terminal.ts";
 
 /** Runs `ayder sandbox`: serves its web page until the process gets a signal. Returns the exit status. */

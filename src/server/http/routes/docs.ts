@@ -6,8 +6,6 @@ import uiScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" 
 import * as v from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import { CONSOLE } from "../../console/mod.ts";
-import { indexPage, MOVED, manualFile, page, searchPage } from "../../manual/mod.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
 import { guarded, type Handler, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
@@ -72,7 +70,8 @@ const CONSOLE_HEADERS = {
   "cache-control": "no-cache",
 };
 
-const consoleFile = (request: Request, path: string): Outcome => {
+const consoleFile = async (request: Request, path: string): Promise<Outcome> => {
+  const { CONSOLE } = await import("../../console/mod.ts");
   const file = CONSOLE[path];
   if (file === undefined) return fail(refuse("not_found", "The console has no such file"));
   const headers = { ...CONSOLE_HEADERS, "content-type": file.type };
@@ -110,7 +109,8 @@ const PagePath = v.object({
 });
 
 /** Answers with a page of the documentation, or with one of its files. */
-const docsPage: Handler = (call) => {
+const docsPage: Handler = async (call) => {
+  const { MOVED, manualFile, page } = await import("../../manual/mod.ts");
   const path = checkPath(PagePath, call.params);
   if (!path.ok) return fail(refuse("not_found", "No page of the docs has this path"));
   const { section, page: name } = path.value;
@@ -126,7 +126,8 @@ const docsPage: Handler = (call) => {
     : html(call.request, text);
 };
 
-const docsIndex: Handler = ({ request }) => {
+const docsIndex: Handler = async ({ request }) => {
+  const { indexPage, searchPage } = await import("../../manual/mod.ts");
   const query = checkQuery(DocsQuery, request.url);
   if (!query.ok) return query;
   return html(request, query.value.q === undefined ? indexPage() : searchPage(query.value.q));
@@ -171,9 +172,9 @@ export function docsRoutes(services: HttpServices, api: readonly RouteDoc[]): re
           "A browser gets the console: a page that shows the cluster, topics, messages, groups and keys. Other clients get JSON.",
         otherForms: ["text/html"],
       },
-      ({ request }) => {
+      async ({ request }) => {
         const isBrowser = request.headers.get("accept")?.includes("text/html") === true;
-        const outcome = isBrowser ? consoleFile(request, "/") : succeed(jsonReply(about));
+        const outcome = isBrowser ? await consoleFile(request, "/") : succeed(jsonReply(about));
         if (outcome.ok) outcome.value.headers.set("vary", "accept");
         return outcome;
       },

@@ -2,13 +2,13 @@
 // page.
 
 import { describe, expect, test } from "bun:test";
-import { problemLines } from "../../../../src/tools/cli/failure.ts";
 import { helpOf, overview, usageOf } from "../../../../src/tools/cli/help.ts";
 import { allOptionsOf } from "../../../../src/tools/cli/lookup.ts";
 import { parseArguments, parseCommand, partArguments } from "../../../../src/tools/cli/parse.ts";
 import { describeCommands } from "../../../../src/tools/cli/reference.ts";
 import { COMMAND_LIST, type COMMANDS } from "../../../../src/tools/cli/table.ts";
 import { styleOf, tableOf } from "../../../../src/tools/cli/terminal.ts";
+import { problemLines } from "../../../../src/tools/program/mod.ts";
 
 const PLAIN = styleOf(false, {});
 

@@ -157,7 +157,7 @@ const READS: Readonly<Record<string, readonly string[]>> = {
   consume: ["/broker/consume/big/r/0?offset=0&max_bytes=16777216&encoding=b64"],
   consumeTopic: ["/broker/consume/big/r?offset=0&max_bytes=16777216"],
   tail: ["/broker/tail/big/0?offset=28&until=end"],
-  tailTopic: ["/broker/tail/big?offset=28&until=end"],
+  tailTopic: ["/broker/tail/big?offsets=0:28&until=end"],
   listMessages: ["/broker/topics/jobs/messages?limit=1000"],
   getMessage: ["/broker/topics/big/messages/0/1"],
   listAllGroups: ["/broker/groups?limit=1000"],

@@ -160,7 +160,7 @@ export async function startNode(
 async function openServing(config: Config, logger: Logger) {
   const serving = new Serving(config, WAITING_BROKER, queriesOf(config, logger), logger);
   serving.queries.promisedBytes = () =>
-    serving.admission.copiedBytes + serving.memoryGate.heldBytes;
+    serving.admission.copiedBytes + serving.memoryGate.promisedBytes;
   serving.memoryGate.makeRoom = () => serving.queries.giveWay();
   const bucket = await openBucket(config, logger);
   if (bucket !== undefined) serving.shares.pool.count({ bucket: () => bucket.status.cacheBytes });

@@ -166,6 +166,11 @@ export class QueryProcesses {
     return new MemoryBudget(this.#limitBytes, this.#nodeBytes() + this.promisedBytes());
   }
 
+  /** What one query could take without other queries and requests. */
+  get #aloneBytes(): number {
+    return new MemoryBudget(this.#limitBytes, this.#nodeBytes()).bytesFor(1);
+  }
+
   /** Whether there is memory for one more query. A query that would run alone always begins. */
   #hasRoom(): boolean {
     return this.#running.size === 0 || this.#budget().admits(bytesOf(this.#alive));
@@ -309,7 +314,7 @@ export class QueryProcesses {
     // The start of a process alone could have the node killed.
     if (roomBytes < PROCESS_BYTES) {
       run.bytesMax = roomBytes;
-      run.interruption ??= "memory_bytes";
+      run.interruption ??= this.#aloneBytes < PROCESS_BYTES ? "memory_bytes" : "memory_shared";
     }
     if (run.interruption !== undefined) return;
     this.#waiting.add(run);
@@ -446,8 +451,9 @@ export class QueryProcesses {
       const [[run], [bytes = 0]] = [runs.splice(at, 1), running.splice(at, 1)];
       assert(run !== undefined, "The victim must be a running query");
       // Trying again is of no use to a query that would not fit alone.
-      const isTooLarge = bytes > budget.bytesFor(1);
-      run.bytesMax = budget.bytesFor(isTooLarge ? 1 : runs.length + 1);
+      const aloneBytes = this.#aloneBytes;
+      const isTooLarge = bytes > aloneBytes;
+      run.bytesMax = isTooLarge ? aloneBytes : budget.bytesFor(runs.length + 1);
       this.#interrupt(run, isTooLarge ? "memory_bytes" : "memory_shared");
     }
   }

@@ -1,7 +1,7 @@
 // Defines HTTP routes. A route has a description for the OpenAPI document, and a handler behind common checks such as authentication.
 
 import type { GenericSchema } from "valibot";
-import { InvariantError } from "../../base/lib/assert.ts";
+import { assert, InvariantError } from "../../base/lib/assert.ts";
 import { DamagedRecords, DiskFailure, LogReplaced, MissingOffsets } from "../../base/lib/fatal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
@@ -302,11 +302,22 @@ async function audited({ audit }: RouteServices, call: Call, handler: Handler): 
   return outcome;
 }
 
-/** Any read can have a large reply, so each is a step at the memory gate unless its route says otherwise. */
-function atMemoryGate({ memoryGate }: RouteServices, doc: RouteDoc, handler: Handler): Handler {
-  if (doc.method !== "GET" || doc.memory === "own") return handler;
+/** Builds the reply to a read as a step at the memory gate. It must not wait for a majority, which may be gone for long. */
+export const asStep = (
+  { memoryGate }: Pick<RouteServices, "memoryGate">,
+  { doc, grant }: Call,
+  build: () => Outcome | Promise<Outcome>,
+): Outcome | Promise<Outcome> => {
   const bytes = doc.memory === "slight" ? SLIGHT_BYTES : memoryGate.usualBytes;
-  return (call) => memoryGate.run(doc.id, call.grant.scope, bytes, () => handler(call));
+  return memoryGate.run(doc.id, grant.scope, bytes, build);
+};
+
+/** Any read can have a large reply, so each is a step unless its route says otherwise. */
+function atMemoryGate(services: RouteServices, doc: RouteDoc, handler: Handler): Handler {
+  if (doc.method !== "GET" || doc.memory === "own") return handler;
+  const mayWait = doc.query !== undefined && "consistency" in doc.query.entries;
+  assert(!mayWait, `${doc.id} must confirm its read before it calls asStep`);
+  return (call) => asStep(services, call, () => handler(call));
 }
 
 const noGate = (): undefined => undefined;

@@ -11,7 +11,7 @@
 // A lane is one kind of work of one scope. Its steps begin in the order of their arrival, and lanes take turns. So steps that
 // wait for a slow disk or bucket hold up only their like. Each thread has a gate, and all share their estimates.
 //
-// A step must not wait for a client, nor for another step of its lane.
+// A step must not wait for a client or for another step of its lane, and a read must not wait for a majority.
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import { collector } from "../../base/lib/collector.ts";
@@ -31,8 +31,10 @@ const LANE_STEPS_MAX = 16;
 const MUCH_RESERVES = 2;
 /** No step begins after this time in one pass of the event loop. */
 const PASS_MS = 10;
+/** A step waits so long at most. Once one has waited half of that, its lane refuses new ones at once. */
 const WAIT_MS_MAX = limits.BODY_DEADLINE_MS;
-/** A lane's pace is known after this time. A step without room waits as long for bodies and replies to go. */
+const LANE_WAITING_MAX = 10_000;
+/** A step without room waits so long for bodies and replies to go. */
 const PATIENCE_MS = 2000;
 const POLL_MS = 20;
 
@@ -56,9 +58,7 @@ interface Entry extends Step {
 class Lane {
   readonly waiting: Entry[] = [];
   running = 0;
-  /** Since when steps have been waiting, how many of them have begun, and when the last did. */
-  sinceMs = 0;
-  begun = 0;
+  /** When a step last left the line, or came to an empty one. */
   movedMs = 0;
 }
 
@@ -77,6 +77,8 @@ export class MemoryGate {
   readonly counts = { begun: 0, delayed: 0, refused: 0 };
   /** Ends the query processes whose memory a step needs. On other threads, the main thread's timer does that. */
   makeRoom = (): void => undefined;
+  /** What this thread's steps are about to take. A usual estimate is a guess, which most steps never need, and does not count. */
+  promisedBytes = 0;
   /** The private memory of the process. */
   measure = privateBytesReader();
   readonly #limitBytes: number;
@@ -179,7 +181,7 @@ export class MemoryGate {
     const step: Entry = { bytes, isWaiting: true, askedMs, onTurn, end };
     if (lane.waiting.length === 0) {
       if (askedMs < this.#passEndMs && this.#begin(lane, step)) return step;
-      Object.assign(lane, { sinceMs: askedMs, movedMs: askedMs, begun: 0 });
+      lane.movedMs = askedMs;
     }
     lane.waiting.push(step);
     this.counts.delayed += 1;
@@ -227,6 +229,7 @@ export class MemoryGate {
 
   #count(lane: Lane, { bytes }: Entry, sign: number): void {
     lane.running += sign;
+    if (bytes > this.usualBytes) this.promisedBytes += sign * Math.ceil(bytes);
     this.#numbers[this.#own] = (this.#numbers[this.#own] as number) + sign * Math.ceil(bytes);
   }
 
@@ -251,7 +254,6 @@ export class MemoryGate {
       if (step === undefined) continue;
       if (this.#begin(lane, step)) {
         lane.waiting.shift();
-        lane.begun += 1;
         lane.movedMs = performance.now();
         this.#lanes.delete(key);
         this.#lanes.set(key, lane);
@@ -264,17 +266,16 @@ export class MemoryGate {
     this.#poll = this.waiting > 0 ? setTimeout(this.#advance, POLL_MS) : undefined;
   };
 
-  /** Refuses the newest steps of a lane, if at its pace they would not begin in time. That also bounds its length. */
-  #refuseLate(lane: Lane): void {
-    const { waiting, sinceMs, begun } = lane;
-    const nowMs = performance.now();
-    const paceMs = nowMs - sinceMs < PATIENCE_MS ? 0 : (nowMs - sinceMs) / (begun + 1);
-    const isLate = (at: number): boolean =>
-      at < waiting.length && nowMs + at * paceMs > (waiting[at] as Entry).askedMs + WAIT_MS_MAX;
-    while (waiting.length > 0 && (isLate(waiting.length - 1) || isLate(0))) {
-      const message = `${waiting.length} large requests of this kind wait for memory, too many to begin within ${WAIT_MS_MAX} ms`;
-      this.#refuse(waiting.at(isLate(0) ? 0 : -1) as Entry, this.#refusal(message));
-    }
+  /** Refuses the steps of a lane that have waited too long, and those that have come to a line that is too slow or too long. */
+  #refuseLate({ waiting }: Lane): void {
+    const firstMs = (): number => waiting[0]?.askedMs ?? Infinity;
+    const refuseAt = (at: number): void => {
+      const message = `${waiting.length} requests of this kind wait for their turn, the first for ${Math.round(performance.now() - firstMs())} ms`;
+      this.#refuse(waiting.at(at) as Entry, this.#refusal(message));
+    };
+    const isHopeless = (): boolean => (waiting.at(-1)?.askedMs ?? 0) > firstMs() + WAIT_MS_MAX / 2;
+    while (waiting.length > LANE_WAITING_MAX || isHopeless()) refuseAt(-1);
+    while (performance.now() > firstMs() + WAIT_MS_MAX) refuseAt(0);
   }
 
   #refuse(step: Entry, refusal: Refusal): void {

@@ -1,7 +1,16 @@
 // Decompresses request bodies with a `Content-Encoding`, which log shippers send. Decompression runs in the runtime's
 // background threads, produces small chunks, and stops as soon as the receiver refuses a chunk.
 
-import { createGunzip, createInflate, createInflateRaw, createZstdDecompress } from "node:zlib";
+import {
+  createGunzip,
+  createInflate,
+  createInflateRaw,
+  createZstdDecompress,
+  gunzipSync,
+  inflateRawSync,
+  inflateSync,
+  zstdDecompressSync,
+} from "node:zlib";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { isWholeZstandard } from "../../../base/lib/zstandard.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
@@ -44,6 +53,28 @@ export function plainHeaders(headers: Headers, bodyBytes: number): Headers {
   plain.delete("transfer-encoding");
   plain.set("content-length", String(bodyBytes));
   return plain;
+}
+
+/** Decompresses a body at once, if that gives at most `bytesMax`. Undefined for any other, also a damaged one: `unpack` tells more. */
+export function unpackSmall(
+  bytes: Uint8Array,
+  packing: Packing,
+  bytesMax: number,
+): Uint8Array | undefined {
+  if (bytes.length > bytesMax || (packing === "zstd" && !isWholeZstandard(bytes))) return undefined;
+  const inflate = hasZlibHeader(bytes) ? inflateSync : inflateRawSync;
+  const now = { gzip: gunzipSync, zstd: zstdDecompressSync, deflate: inflate }[packing];
+  try {
+    // With `info` the result is not what its type says.
+    const { buffer, engine } = now(bytes, { maxOutputLength: bytesMax, info: true }) as unknown as {
+      readonly buffer: Buffer;
+      readonly engine: { readonly bytesWritten: number };
+    };
+    // A copy, because the output is a part of a larger buffer, which nobody would count.
+    return engine.bytesWritten === bytes.length ? new Uint8Array(buffer) : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 /** Decompresses a request body, and passes the chunks to `take` until `take` refuses one. On failure, returns the reason why decompression stopped. */

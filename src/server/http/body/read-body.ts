@@ -5,9 +5,9 @@ import { limits } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Account, Admission, Alarms, MemoryGate } from "../../serving/mod.ts";
-import { tooLarge } from "../../serving/mod.ts";
+import { LARGE_BYTES, tooLarge } from "../../serving/mod.ts";
 import { isIngest } from "../target.ts";
-import { type Packing, packingOf, unpack } from "./packed-body.ts";
+import { type Packing, packingOf, unpack, unpackSmall } from "./packed-body.ts";
 
 const EMPTY = new Uint8Array(0);
 /** The buffers of a decompressor. Its output is counted as it comes. */
@@ -121,9 +121,14 @@ export async function unpackBody(
   bytesMax: number,
   packing: Packing,
 ): Promise<Result<HeldBody, Refusal>> {
+  const pieces = new CountedPieces(account, bytesMax);
+  const small = unpackSmall(bytes, packing, LARGE_BYTES);
+  if (small !== undefined) {
+    const refusal = pieces.add(small);
+    return refusal === undefined ? succeed(pieces.held()) : fail(refusal);
+  }
   const workBytes = Math.min(memoryGate.usualBytes, UNPACKER_BYTES + USUAL_RATIO * bytes.length);
   return await memoryGate.run("decompression", account.scope, workBytes, async () => {
-    const pieces = new CountedPieces(account, bytesMax);
     const unpacked = await unpack(bytes, packing, pieces.add);
     if (unpacked.ok) return succeed(pieces.held());
     pieces.drop();

@@ -55,6 +55,7 @@ const STATE_HASH: RouteDoc = {
   method: "GET",
   path: "/admin/state-hash",
   id: "stateHash",
+  memory: "own",
   summary: "Show a hash of the replicated state",
   description:
     "`hash` covers topics, groups, keys and values; `log_checksum` covers every record that was ever stored. If two nodes with the same `applied_index` show different values, one of them has wrong data.",

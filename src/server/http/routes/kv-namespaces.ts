@@ -2,9 +2,9 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { succeed } from "../../../base/lib/result.ts";
-import { confirmed } from "../reply/key-page.ts";
+import { confirmed, readable } from "../reply/key-page.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import { asStep, type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { ListNamespacesQuery } from "../schemas/keys.ts";
 import { ListNamespacesReply } from "../schemas/replies.ts";
@@ -14,6 +14,7 @@ const DOC: RouteDoc = {
   method: "GET",
   path: "/kv",
   id: "listNamespaces",
+  memory: "own",
   summary: "List namespaces",
   description: "Lists the namespaces that have keys and that the token covers, by name, in pages.",
   tag: "keys",
@@ -26,11 +27,12 @@ const DOC: RouteDoc = {
 export const namespacesRoute = (services: HttpServices): Route =>
   guarded(services, DOC, (call) => list(services, call));
 
-function list(services: HttpServices, { request, grant }: Call): Outcome | Promise<Outcome> {
+function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
+  const { request, grant } = call;
   const query = checkQuery(ListNamespacesQuery, request.url);
   if (!query.ok) return query;
   const { after = "", limit = limits.KEY_LIST_DEFAULT } = query.value;
-  return confirmed(services, query.value, () => {
+  const page = (): Outcome => {
     const rest = services.broker
       .namespaces()
       .filter(({ name }) => name > after && grant.may("read", name))
@@ -38,5 +40,8 @@ function list(services: HttpServices, { request, grant }: Call): Outcome | Promi
     const namespaces = rest.slice(0, limit);
     const next = rest.length > limit ? namespaces.at(-1)?.name : null;
     return succeed(jsonReply({ ok: true, namespaces, count: namespaces.length, next_after: next }));
-  });
+  };
+  return confirmed(services, query.value, () =>
+    asStep(services, call, () => readable(services) ?? page()),
+  );
 }

@@ -20,6 +20,7 @@ import {
 } from "../reply/key-page.ts";
 import { jsonReply, keyAddedReply, keyDeletedReply, keyPutReply } from "../reply/replies.ts";
 import {
+  asStep,
   type Call,
   guarded,
   type Outcome,
@@ -312,7 +313,7 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   if (keys.length > 0 && (watch === true || prefix.length > 0 || (after ?? limit) !== undefined))
     return fail(invalidParameter("key", "set", "excludes watch, prefix, after and limit"));
   if (watch === true) return watchKeys(services, call, { namespace, prefix, from, encoding });
-  const [{ memoryGate }, { scope }] = [services, call.grant];
+  const { scope } = call.grant;
   const page = async (): Promise<Outcome> => {
     // The key listing includes all changes up to this batch id (log index), and may include later changes.
     const batchId = services.broker.appliedBatchId;
@@ -324,11 +325,6 @@ function list(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   return confirmed(services, query.value, () =>
     keys.length > 0
       ? namedKeysReply(services, scope, { namespace, names: keys }, query.value)
-      : memoryGate.run(
-          call.doc.id,
-          scope,
-          memoryGate.usualBytes,
-          () => readable(services) ?? page(),
-        ),
+      : asStep(services, call, () => readable(services) ?? page()),
   );
 }

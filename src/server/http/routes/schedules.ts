@@ -23,6 +23,7 @@ import { inByteOrder } from "../reply/group-page.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
 import {
+  asStep,
   type Call,
   guarded,
   type Outcome,
@@ -66,6 +67,7 @@ const LIST: RouteDoc = {
   method: "GET",
   path: "/broker/topics/:topic/schedules",
   id: "listSchedules",
+  memory: "own",
   summary: "List the schedules and timers of a topic",
   description:
     "Sorted by name, in pages. Timers that have fired are listed until they are forgotten, or shrink to make room.",
@@ -80,6 +82,7 @@ const LIST_ALL: RouteDoc = {
   method: "GET",
   path: "/broker/schedules",
   id: "listAllSchedules",
+  memory: "own",
   summary: "List the schedules and timers of all topics",
   description:
     "Those of the topics that the token may read, without their records. Sorted by topic and name, in pages.",
@@ -104,6 +107,7 @@ const GET: RouteDoc = {
   ...ONE,
   method: "GET",
   id: "getSchedule",
+  memory: "own",
   summary: "Show a schedule or a timer",
   access: "read",
   query: ScheduleQuery,
@@ -265,29 +269,19 @@ const shown = (topic: string, view: ScheduleView): object => ({
 type Broker = HttpServices["broker"];
 type Consistency = InferOutput<typeof ScheduleQuery>;
 
-/** The broker that is known to be up to date. A re-sync may replace the node's meanwhile. */
-async function brokerOf(
-  { broker, config }: HttpServices,
+/** Builds a reply with a broker that is known to be up to date. A re-sync may replace the node's meanwhile. */
+async function whenCurrent(
+  services: HttpServices,
+  call: Call,
   query: Consistency,
-): Promise<Result<Broker, Refusal>> {
+  build: (broker: Broker) => Outcome,
+): Promise<Outcome> {
+  const { broker, config } = services;
   if (query.consistency !== "local" || !broker.status().ready) {
     const confirmed = await broker.readBarrier(timeoutOf(query.timeout_ms, config));
     if (!confirmed.ok) return confirmed;
   }
-  return succeed(broker);
-}
-
-/** The id of a read's topic, and the broker that has it. */
-async function topicOf(
-  services: HttpServices,
-  name: string,
-  query: Consistency,
-): Promise<Result<{ readonly id: number; readonly broker: Broker }, Refusal>> {
-  const current = await brokerOf(services, query);
-  if (!current.ok) return current;
-  const broker = current.value;
-  const id = broker.topic(name)?.id;
-  return id === undefined ? fail(noSuchTopic(name)) : succeed({ id, broker });
+  return await asStep(services, call, () => build(broker));
 }
 
 async function show(services: HttpServices, call: Call): Promise<Outcome> {
@@ -296,11 +290,13 @@ async function show(services: HttpServices, call: Call): Promise<Outcome> {
   const query = checkQuery(ScheduleQuery, call.request.url);
   if (!query.ok) return query;
   const { topic, name } = path.value;
-  const held = await topicOf(services, topic, query.value);
-  if (!held.ok) return held;
-  const view = held.value.broker.schedules.get(held.value.id, name);
-  if (view === undefined) return fail(noSuchSchedule(topic, name));
-  return largeJsonReply(services, call.grant.scope, { ok: true, ...shown(topic, view) });
+  return await whenCurrent(services, call, query.value, (broker) => {
+    const id = broker.topic(topic)?.id;
+    if (id === undefined) return fail(noSuchTopic(topic));
+    const view = broker.schedules.get(id, name);
+    if (view === undefined) return fail(noSuchSchedule(topic, name));
+    return largeJsonReply(services, call.grant.scope, { ok: true, ...shown(topic, view) });
+  });
 }
 
 /** The schedules of a topic whose names have a prefix, and come after a name. */
@@ -320,50 +316,53 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   const query = checkQuery(SchedulesQuery, call.request.url);
   if (!query.ok) return query;
   const { topic } = path.value;
-  const held = await topicOf(services, topic, query.value);
-  if (!held.ok) return held;
-  const { id, broker } = held.value;
-  const { prefix = "", after = "", limit = 100 } = query.value;
-  const schedules: object[] = [];
-  let [bytes, last, next]: [number, string, string | null] = [0, "", null];
-  for (const view of viewsOf(broker, id, prefix, after)) {
-    if (schedules.length === limit || bytes >= PAGE_BYTES) {
-      next = last;
-      break;
+  return await whenCurrent(services, call, query.value, (broker) => {
+    const id = broker.topic(topic)?.id;
+    if (id === undefined) return fail(noSuchTopic(topic));
+    const { prefix = "", after = "", limit = 100 } = query.value;
+    const schedules: object[] = [];
+    let [bytes, last, next]: [number, string, string | null] = [0, "", null];
+    for (const view of viewsOf(broker, id, prefix, after)) {
+      if (schedules.length === limit || bytes >= PAGE_BYTES) {
+        next = last;
+        break;
+      }
+      schedules.push(shown(topic, view));
+      bytes += (view.record?.value.length ?? 0) + (view.record?.headers?.length ?? 0);
+      last = view.name;
     }
-    schedules.push(shown(topic, view));
-    bytes += (view.record?.value.length ?? 0) + (view.record?.headers?.length ?? 0);
-    last = view.name;
-  }
-  const page = { ok: true, schedules, total: broker.schedules.count(id), next_after: next };
-  return largeJsonReply(services, call.grant.scope, page);
+    const page = { ok: true, schedules, total: broker.schedules.count(id), next_after: next };
+    return largeJsonReply(services, call.grant.scope, page);
+  });
 }
 
 /** Costs a look at each topic and a seek in those with schedules, however many schedules there are. */
-async function listAll(services: HttpServices, { request, grant }: Call): Promise<Outcome> {
+async function listAll(services: HttpServices, call: Call): Promise<Outcome> {
+  const { request, grant } = call;
   const query = checkQuery(AllSchedulesQuery, request.url);
   if (!query.ok) return query;
-  const current = await brokerOf(services, query.value);
-  if (!current.ok) return current;
-  const broker = current.value;
-  const { prefix = "", after = "/", limit = 100 } = query.value;
-  const slash = after.indexOf("/");
-  const mark = { topic: after.slice(0, slash), name: after.slice(slash + 1) };
-  const topics = Array.from(broker.topics())
-    .filter(({ id, name }) => broker.schedules.count(id) > 0 && !topicRefusal(grant, "read", name))
-    .sort((left, right) => inByteOrder(left.name, right.name));
-  const total = topics.reduce((sum, { id }) => sum + broker.schedules.count(id), 0);
-  const schedules: object[] = [];
-  const page = (next: string | null): Outcome =>
-    largeJsonReply(services, grant.scope, { ok: true, schedules, total, next_after: next });
-  let last = "";
-  for (const { id, name: topic } of topics) {
-    if (inByteOrder(topic, mark.topic) < 0) continue;
-    for (const view of viewsOf(broker, id, prefix, topic === mark.topic ? mark.name : "")) {
-      if (schedules.length === limit) return page(last);
-      schedules.push(shownTiming(topic, view));
-      last = `${topic}/${view.name}`;
+  return await whenCurrent(services, call, query.value, (broker) => {
+    const { prefix = "", after = "/", limit = 100 } = query.value;
+    const slash = after.indexOf("/");
+    const mark = { topic: after.slice(0, slash), name: after.slice(slash + 1) };
+    const topics = Array.from(broker.topics())
+      .filter(
+        ({ id, name }) => broker.schedules.count(id) > 0 && !topicRefusal(grant, "read", name),
+      )
+      .sort((left, right) => inByteOrder(left.name, right.name));
+    const total = topics.reduce((sum, { id }) => sum + broker.schedules.count(id), 0);
+    const schedules: object[] = [];
+    const page = (next: string | null): Outcome =>
+      largeJsonReply(services, grant.scope, { ok: true, schedules, total, next_after: next });
+    let last = "";
+    for (const { id, name: topic } of topics) {
+      if (inByteOrder(topic, mark.topic) < 0) continue;
+      for (const view of viewsOf(broker, id, prefix, topic === mark.topic ? mark.name : "")) {
+        if (schedules.length === limit) return page(last);
+        schedules.push(shownTiming(topic, view));
+        last = `${topic}/${view.name}`;
+      }
     }
-  }
-  return page(null);
+    return page(null);
+  });
 }

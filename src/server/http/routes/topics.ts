@@ -19,7 +19,15 @@ import {
 import { groupsOf } from "../reply/group-page.ts";
 import { largeTextReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import {
+  asStep,
+  type Call,
+  guarded,
+  type Outcome,
+  type Route,
+  type RouteDoc,
+  withJson,
+} from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import {
   CreateTopicReply,
@@ -70,6 +78,7 @@ const GET: RouteDoc = {
   method: "GET",
   path: "/broker/topics/:topic",
   id: "getTopic",
+  memory: "own",
   summary: "Show a topic",
   tag: "topics",
   access: "read",
@@ -162,20 +171,7 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
       const confirmed = await services.broker.readBarrier(timeoutMs);
       if (!confirmed.ok) return confirmed;
     }
-    const refusal = readGate(services);
-    if (refusal !== undefined) return fail(refusal);
-    const { topic: name = "" } = call.params;
-    const topic = findTopic(services, call.grant, name);
-    if (!topic.ok) return topic;
-    // Only the leader knows the offsets of a rocket topic.
-    const elsewhere = recordsGate(services, topic.value);
-    if (elsewhere?.code === "redirect_to_leader" && services.forwarder?.takes(call.request))
-      return fail(elsewhere);
-    return largeTextReply(
-      services,
-      call.grant.scope,
-      `${describe(services, topic.value)},"ok":true}`,
-    );
+    return await asStep(services, call, () => showTopic(services, call));
   }),
   guarded(services, CONFIGURE, (call) =>
     withJson(services, call, TopicSettingsBody, async ({ settings }) => {
@@ -204,6 +200,23 @@ export const topicRoutes = (services: HttpServices): readonly Route[] => [
     );
   }),
 ];
+
+function showTopic(services: HttpServices, call: Call): Outcome {
+  const refusal = readGate(services);
+  if (refusal !== undefined) return fail(refusal);
+  const { topic: name = "" } = call.params;
+  const topic = findTopic(services, call.grant, name);
+  if (!topic.ok) return topic;
+  // Only the leader knows the offsets of a rocket topic.
+  const elsewhere = recordsGate(services, topic.value);
+  if (elsewhere?.code === "redirect_to_leader" && services.forwarder?.takes(call.request))
+    return fail(elsewhere);
+  return largeTextReply(
+    services,
+    call.grant.scope,
+    `${describe(services, topic.value)},"ok":true}`,
+  );
+}
 
 const changesOf = (settings: Readonly<Record<string, unknown>>): SettingChanges =>
   new Map(

@@ -7,7 +7,7 @@ import { unpackLz4 } from "../../../base/lib/lz4.ts";
 import { unpackSnappy } from "../../../base/lib/snappy.ts";
 import { Unpacked } from "../../../base/lib/unpacked.ts";
 import { isWholeZstandard } from "../../../base/lib/zstandard.ts";
-import { LARGE_BYTES, type MemoryGate, SLIGHT_BYTES } from "../../serving/mod.ts";
+import { type MemoryGate, SLIGHT_BYTES } from "../../serving/mod.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { BatchRefused, damaged, errorsOf, tooLarge } from "./refused.ts";
 
@@ -29,6 +29,8 @@ const ZSTD = {
 /** Large outputs are made one after the other, so that their memory does not grow with the number of connections. */
 let lastInLine: Promise<unknown> = Promise.resolve();
 
+/** No longer input of Snappy or LZ4 gives more than 4 MiB. */
+const SHORT_BYTES = 16_384;
 /** Output is in memory in pieces, whole, in the log's encoding, and as an entry. */
 const OUTPUT_COPIES = 4;
 
@@ -49,7 +51,7 @@ function allowance(bytesMax: number, gate?: Gate): [max: number, beyond: () => B
 }
 
 function outputFor(name: string, input: Uint8Array, bytesMax: number, gate?: Gate): Unpacked {
-  if (input.length <= LARGE_BYTES) return new Unpacked(errorsOf(name), input, bytesMax);
+  if (input.length <= SHORT_BYTES) return new Unpacked(errorsOf(name), input, bytesMax);
   const [max, beyond] = allowance(bytesMax, gate);
   return new Unpacked({ ...errorsOf(name), tooLarge: beyond }, input, max);
 }

@@ -1,11 +1,13 @@
 // The memory gate: its rules, its lanes, and how both protocols ask it.
 
 import { expect, spyOn, test } from "bun:test";
+import { deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
 import { loadConfig } from "../../../../src/base/config/mod.ts";
 import { silentLogger } from "../../../../src/base/lib/logger.ts";
 import { succeed } from "../../../../src/base/lib/result.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import { WAITING_BROKER } from "../../../../src/engine/broker/mod.ts";
+import { unpackBody } from "../../../../src/server/http/body/read-body.ts";
 import { readTransaction } from "../../../../src/server/http/body/transaction-reader.ts";
 import { withJson } from "../../../../src/server/http/route.ts";
 import { QueryBody } from "../../../../src/server/http/schemas/streams.ts";
@@ -112,20 +114,49 @@ test("a pass of the event loop has a time limit, and lanes take turns", async ()
   expect(order.join("")).toBe("aababa");
 });
 
-test("steps that cannot begin in time at their lane's pace are refused early, the newest first", async () => {
+test("a stall refuses nothing, a line that is 15 s old refuses new steps, and none waits beyond 30 s", async () => {
   using clock = frozenClock();
   const node = gateAt(430);
-  const steps = Array.from({ length: 100 }, () => node.ask(8));
-  for (let i = 0; i < 3; i++) {
-    steps[i].end();
-    await clock.after(0);
-    if (i < 2) clock.ms += 1500;
-  }
-  // Three steps have begun in 3 s, and 27 s are left.
-  expect(node.gate.waiting).toBeWithin(25, 40);
-  expect(node.turns.filter((turn) => turn === "overloaded").length).toBe(96 - node.gate.waiting);
-  await clock.after(30_000);
+  for (let i = 0; i < 100; i++) node.ask(8);
+  await clock.after(14_000);
+  node.ask(8);
+  await clock.after(2000);
+  expect([node.gate.waiting, node.turns]).toEqual([100, []]);
+  node.ask(8);
+  await clock.after(0);
+  expect([node.gate.waiting, node.turns]).toEqual([100, ["overloaded"]]);
+  await clock.after(15_000);
+  expect(node.gate.waiting).toBe(1);
+  await clock.after(15_000);
   expect(node.gate.waiting).toBe(0);
+});
+
+test("queries are promised only what a step has estimated itself", () => {
+  const { gate, ask } = gateAt(100);
+  const steps = [ask(8), ask(20, "b")];
+  expect(gate.promisedBytes).toBe(20 * MIB);
+  for (const step of steps) step.end();
+  expect(gate.promisedBytes).toBe(0);
+});
+
+test.each([
+  ["gzip", gzipSync],
+  ["deflate", deflateSync],
+  ["zstd", zstdCompressSync],
+])("a small body in %s does not come to the gate", async (packing, pack) => {
+  const { gate } = gateAt(100);
+  const account = { scope: "", admit: nothing, release: nothing };
+  const stepsFor = async (...texts) => {
+    const before = gate.counts.begun;
+    const bytes = Buffer.concat(texts.map((text) => pack(text)));
+    const held = await unpackBody({ memoryGate: gate }, bytes, account, MIB, packing);
+    if (held.ok) expect(Buffer.from(held.value.bytes).toString()).toBe(texts.join(""));
+    return held.ok ? gate.counts.begun - before : held.error.code;
+  };
+  expect([await stepsFor("x".repeat(65_536)), await stepsFor("x".repeat(65_537))]).toEqual([0, 1]);
+  expect(await stepsFor("a", "b")).toBeOneOf(
+    packing === "deflate" ? ["invalid_parameter"] : [0, 1],
+  );
 });
 
 test("a node that lives above its ceiling keeps room to be drained", () => {

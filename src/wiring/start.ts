@@ -42,10 +42,10 @@ import { die, say } from "./logging.ts";
 import { createNode, openTransport, tickMsOf, tickStrideOf } from "./node-options.ts";
 import { type OpenBucket, openBucket } from "./open-bucket.ts";
 import { openData, openNode, readyOrLate } from "./open-node.ts";
-import { memoryTicker } from "./process-meter.ts";
 import { handleSignals } from "./signals.ts";
 import { stopNode } from "./stop.ts";
 import { hasInspector, input, runningProgram } from "./surroundings.ts";
+import { startTicks } from "./ticks.ts";
 
 /** Milliseconds between two warnings about expiring certificates, and between two checks for renewed ones. */
 const CERTIFICATE_WARNING_MS = 24 * 3600 * 1000;
@@ -116,22 +116,10 @@ export async function startNode(
   const first = await openNode(node, serving.lifecycle, logger, startedMs);
   const sources = { http, kafka, bucket, every, disk };
   const metrics = lazyMetrics(serving, probeOf(node, disk), sources, () => renewal.certificates);
-  let isMeasured = false;
-  const tickMemory = memoryTicker(serving);
-  const endTicks = every(tickMsOf(config), () => {
-    trace.beat();
-    node.tick();
-    tickMemory();
-    for (const listener of listeners) listener.tick();
-    monitor.tick(performance.now(), Date.now());
-    const { live } = node;
-    // The metrics library is loaded once the node is ready, so that it does not delay startup.
-    if (!isMeasured && live?.replica.isReady === true) {
-      isMeasured = true;
-      metrics().catch((error: unknown) => die(logger, error));
-    }
-    if (!isStopping) live?.broker.retentionPass.tick(performance.now());
-  });
+  const endTicks = startTicks(
+    { node, serving, monitor, listeners, trace, every, metrics, logger },
+    () => isStopping,
+  );
   node.tick();
   isServing = true;
   if (waiting === undefined) await readyOrLate(first);

@@ -25,6 +25,8 @@ const REPLICA: Choices<ReplicaTuning> = {
   wokenPerTurnMax: [1, 3],
   // Keep the interval short enough for at least one round of background work per timer tick.
   upkeepIntervalMs: [0, 200],
+  sliceMs: [0, 1],
+  sliceWaitMs: [0, 50],
   idleFrameMs: [0, 500],
   restAfterMs: [0, 100],
   roomIntervalMs: [0, 100],

@@ -2,6 +2,7 @@
 // applied state. Holds no state of its own. A promise never rejects for a reason that a client can cause.
 
 import { encodeText } from "../../base/lib/bytes.ts";
+import { atOnce } from "../../base/lib/later.ts";
 import type { Result } from "../../base/lib/result.ts";
 import type { BatchRequest } from "../../base/model/batch.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
@@ -174,20 +175,26 @@ export class Broker {
       topicsWanted: (names, partitions) => this.wantedTopics.told(names, partitions),
       relayed: (nodeId, message) => relay.told(nodeId, message),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
-      tick: (isResting) => {
-        if (!isResting) this.shares.pool.look();
-        this.#keyValues.tick();
-        this.retentionPass.step();
-        this.groupRounds.tick();
-        members.tick();
-        if (!isResting) this.keyShares.tick();
-        queues.tick();
-        this.firings.tick();
-        this.sequences.tick();
-        this.hooks.tick();
-        this.kafkaTransactions.tick();
-        this.#numbers.tick();
-        relay.tick();
+      tick: (isResting, later = atOnce) => {
+        if (!isResting) later(() => this.shares.pool.look());
+        later(() => this.#keyValues.tick());
+        this.retentionPass.step(later);
+        later(() => {
+          this.groupRounds.tick();
+          members.tick();
+          if (!isResting) this.keyShares.tick();
+        });
+        later(() => {
+          queues.tick();
+          this.firings.tick();
+        });
+        later(() => {
+          this.sequences.tick();
+          this.hooks.tick();
+          this.kafkaTransactions.tick();
+          this.#numbers.tick();
+          relay.tick();
+        });
       },
     };
   }

@@ -4,6 +4,7 @@
 // Applying a log entry never compares record times with a clock.
 
 import type { Agenda } from "../../base/lib/agenda.ts";
+import { atOnce } from "../../base/lib/later.ts";
 import type { Result } from "../../base/lib/result.ts";
 import type { ControlCommand } from "../../base/model/command-codec.ts";
 import type { Refusal } from "../../base/model/errors.ts";
@@ -15,6 +16,9 @@ import { leavesPacks, type PackedJob, PackedRetention } from "./packed-retention
 import type { Queues } from "./queues/queues.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 import type { BrokerTuning } from "./tuning.ts";
+
+/** A step checks its partitions in so many parts, between which requests are served. */
+const LOOK_PARTS = 5;
 
 type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 
@@ -158,8 +162,17 @@ export class RetentionPass {
     };
   }
 
-  /** Continues the current retention pass for about a millisecond. */
-  step(): void {
+  /** Continues the current retention pass for about a millisecond, in parts. */
+  step(later = atOnce): void {
+    for (let part = 1; part < LOOK_PARTS && this.#pass !== undefined; part++)
+      later(() => {
+        const pass = this.#pass;
+        if (pass?.isWaiting === false && this.#replica.isLeading) this.#look(pass);
+      });
+    later(() => this.#lastPart());
+  }
+
+  #lastPart(): void {
     this.#packed.step();
     const pass = this.#pass;
     if (pass === undefined || pass.isWaiting) return;
@@ -196,8 +209,8 @@ export class RetentionPass {
   /** Checks the next partitions, and searches for a new start offset in those that may exceed their retention limits. */
   #look(pass: Pass): void {
     const nowMs = this.#replica.time.now();
-    const { partitionsPerStepMax } = this.#tuning;
-    for (let looked = 0; looked < partitionsPerStepMax; ) {
+    const partitionsMax = Math.ceil(this.#tuning.partitionsPerStepMax / LOOK_PARTS);
+    for (let looked = 0; looked < partitionsMax; ) {
       const topicId = pass.topicIds[pass.topicAt];
       if (topicId === undefined) return;
       const topic = this.#replica.state.byId(topicId);
@@ -207,7 +220,7 @@ export class RetentionPass {
         const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
         const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
         for (; !hasNone && pass.partitionAt < topic.partitions; looked++) {
-          if (looked >= partitionsPerStepMax) return;
+          if (looked >= partitionsMax) return;
           const partition = pass.partitionAt++;
           this.#lookAt(pass, topic, partition, common ?? pass.limitsOf(topic, partition), nowMs);
         }

@@ -1,12 +1,13 @@
 // What a replica tells its broker.
 
+import type { Later } from "../../base/lib/later.ts";
 import type { KafkaAddresses } from "../../base/model/cluster.ts";
 import type { RelayMessage } from "../../base/model/relayed.ts";
 
 /** Callbacks by which the replica notifies the broker. */
 export interface ReplicaEvents {
   /** Called periodically, so that the broker can do its background work. @param isResting True for an idle log, except once a second. */
-  readonly tick: (isResting: boolean) => void;
+  readonly tick: (isResting: boolean, later?: Later) => void;
   /** Called in each turn, after its entries are applied and before its write is submitted. */
   readonly turn: () => void;
   /** Called when an applied log entry has created, changed or deleted a topic; not for new records. */

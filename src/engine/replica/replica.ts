@@ -46,6 +46,7 @@ import type { UploadReport } from "./peer-codec.ts";
 import type { Clock, PeerHello } from "./ports.ts";
 import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
+import { Slices } from "./slices.ts";
 import { Transfers } from "./transfers.ts";
 import { TurnWatch } from "./turn-watch.ts";
 import { UpkeepTimes } from "./upkeep-times.ts";
@@ -90,6 +91,7 @@ export class Replica {
   readonly settings: ClusterSettings;
   readonly time: LogClock;
   readonly turns: TurnWatch;
+  readonly slices: Slices;
   readonly leadership = new Leadership(this);
   readonly callbacks = new EntryCallbacks();
   readonly readers = new WaitingReaders();
@@ -162,6 +164,7 @@ export class Replica {
     this.time = new LogClock(consensus, recovered.log.active.chain.timestampMs);
     this.writes = new Writes(consensus, this.time, recovered.log);
     this.batcher = this.writes.batcher;
+    this.slices = new Slices(consensus, this.turns, () => !this.writes.isDrained);
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
     this.diskWatch = new DiskWatch(consensus, this.writes, tickMs);
     this.leaderChange = new LeaderChange(consensus, this.gate, tickMs);
@@ -287,6 +290,8 @@ export class Replica {
     this.consensus.turnBegins();
     if (this.#isDetached) return;
     this.turns.begin("peers");
+    this.slices.runSome();
+    this.turns.enter("peers");
     this.#turn();
     this.turns.end();
   }
@@ -326,6 +331,7 @@ export class Replica {
     if (this.appliedIndex >= this.reads.dueIndex) this.reads.wake(this.appliedIndex);
     if (this.readers.wakeSome(this.consensus.tuning.wokenPerTurnMax)) this.consensus.wantTurn();
     this.leaderChange.turnEnds();
+    this.slices.turnEnds();
   }
 
   readonly #matchOf = (nodeId: string): number => this.raft.progress.get(nodeId)?.matchIndex ?? 0;
@@ -449,21 +455,23 @@ export class Replica {
     const now = this.clock.monotonicMs();
     this.diskWatch.tick(now);
     this.leaderChange.tick();
-    if (this.#times.takesRound(now)) this.#upkeep(now);
+    // What is left of the last round has waited long enough.
+    if (this.#times.takesRound(now)) {
+      this.slices.runAll();
+      this.#beginRound(now);
+    }
+    // Nobody waits for a log that rests, and each further turn would cost it time.
+    if (this.isResting) this.slices.runAll();
     this.reads.tick();
     this.turn();
     this.turns.end();
   }
 
-  #upkeep(now: number): void {
+  /** Adds one round of background work to the slices. */
+  #beginRound(now: number): void {
+    const { add } = this.slices;
     const checksRoom = this.#times.takesRoomCheck(now);
-    if (checksRoom) {
-      this.log.askRoom();
-      this.log.reader.shrink();
-      this.log.indexes.shrink();
-      this.disk.shrink();
-      this.settings.tellOutlook();
-    }
+    if (checksRoom) add("log upkeep", () => this.#checkRoom());
     this.isResting = this.#times.isResting(now, this.appliedIndex, this.healing.gaps.isSearching);
     const keepsFiles = !this.isResting || checksRoom;
     // The timeouts of peers run also while the log rests.
@@ -473,23 +481,31 @@ export class Replica {
       this.time.tick(now);
       this.#holds.tick(now);
     }
-    if (keepsFiles) this.#keepFiles(now);
-    this.turns.enter("keys");
-    this.events.tick(!keepsFiles);
-    if (keepsCluster) this.#keepCluster(now);
+    if (keepsFiles) {
+      add("log upkeep", () => this.log.maintain(this.appliedIndex, this.kv.deadBytes));
+      add("reclaiming", () => this.#reclaim());
+    }
+    this.events.tick(!keepsFiles, (work) => add("keys", work));
+    if (keepsCluster) add("upkeep", () => this.#keepCluster());
   }
 
-  #keepFiles(now: number): void {
-    this.turns.enter("log upkeep");
-    this.log.maintain(this.appliedIndex, this.kv.deadBytes);
-    this.turns.enter("reclaiming");
+  #checkRoom(): void {
+    this.log.askRoom();
+    this.log.reader.shrink();
+    this.log.indexes.shrink();
+    this.disk.shrink();
+    this.settings.tellOutlook();
+  }
+
+  #reclaim(): void {
+    const now = this.clock.monotonicMs();
     const floors = { floorOf: this.#offsets.floorOf, version: this.#floorsVersion };
     this.log.reclaim(now, floors, this.settings.fileForms);
     this.compaction.tick(now);
   }
 
-  #keepCluster(now: number): void {
-    this.turns.enter("upkeep");
+  #keepCluster(): void {
+    const now = this.clock.monotonicMs();
     if (this.gate.isEstablished) this.settings.raiseLevel(this.appliedIndex);
     this.writes.appendIdleFrame(now);
     this.members.tick();

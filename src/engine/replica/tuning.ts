@@ -15,6 +15,9 @@ export interface ReplicaTuning {
   readonly wokenPerTurnMax: number;
   /** Milliseconds between two rounds of the replica's background work. */
   readonly upkeepIntervalMs: number;
+  /** Background work pauses for requests after `sliceMs`. It waits up to `sliceWaitMs` for the writes in flight to end. */
+  readonly sliceMs: number;
+  readonly sliceWaitMs: number;
   /** Milliseconds without a write after which the log gets a write without entries, which records that the last write is durable. */
   readonly idleFrameMs: number;
   /** Milliseconds without entries and jobs after which the upkeep of the log's files runs only with each check of the free space. */
@@ -167,6 +170,8 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   slowTurnLogMs: 1000,
   wokenPerTurnMax: 200,
   upkeepIntervalMs: 50,
+  sliceMs: 0.05,
+  sliceWaitMs: 5,
   idleFrameMs: 50,
   marksIntervalMs: 250,
   marksPerStepMax: 256,

@@ -1,6 +1,7 @@
 // Joins this node's figures with the reports of the other nodes. What concerns the whole cluster comes from the leader; each node
 // works it out too, so that it is ready to lead and has something to show without a leader.
 
+import { atOnce, type Later } from "../../base/lib/later.ts";
 import type {
   ClusterView,
   MemberView,
@@ -88,7 +89,7 @@ export class Monitor {
   }
 
   /** Does a bounded step of work. Call it many times a second. */
-  tick(nowMs: number, wallMs: number): void {
+  tick(nowMs: number, wallMs: number, later = atOnce): void {
     this.#nowMs = nowMs;
     const broker = this.#sources.broker();
     if (broker !== this.#survey?.broker) {
@@ -104,13 +105,19 @@ export class Monitor {
       this.#rounds = undefined;
       survey?.agenda.wakeAll();
     }
-    const isNew = this.#rounds?.tick(nowMs, hasLeader) === true;
-    if (survey !== undefined && (isNew || nowMs - this.#reportedMs >= REPORT_MS_MAX))
-      this.#report(survey, wallMs);
-    broker?.noteMembers(this.#view?.members ?? []);
-    const step = Math.floor(wallMs / HISTORY_STEP_MS);
-    if (step !== this.#step) this.#addPoint(step * HISTORY_STEP_MS);
-    this.#step = step;
+    this.#rounds?.tick(nowMs, hasLeader, later, () => {
+      this.#reportedMs = -Infinity;
+    });
+    later(() => {
+      if (survey !== undefined && nowMs - this.#reportedMs >= REPORT_MS_MAX)
+        this.#report(survey, wallMs, later);
+      later(() => {
+        broker?.noteMembers(this.#view?.members ?? []);
+        const step = Math.floor(wallMs / HISTORY_STEP_MS);
+        if (step !== this.#step) this.#addPoint(step * HISTORY_STEP_MS);
+        this.#step = step;
+      });
+    });
   }
 
   /** The figures of the cluster; undefined while the node has no log. */
@@ -176,26 +183,23 @@ export class Monitor {
     return [...this.#reports.keys()].sort().flatMap((nodeId) => this.#fresh(nodeId) ?? []);
   }
 
-  #report(survey: Survey, wallMs: number): void {
-    const atMs = this.#nowMs;
-    this.#reportedMs = atMs;
-    const {
-      nodeId: node,
-      isLeading,
-      freeBytes,
-      reserveBytes,
-      reclaimableBytes,
-      lackingBytes,
-      damagedFiles,
-      hasTooManyKeys,
-    } = survey.own;
-    const {
-      writes = 0,
-      reads = 0,
-      lag = 0,
-      readyJobs = 0,
-      problems = [],
-    } = this.#rounds?.totals ?? {};
+  #report(survey: Survey, wallMs: number, later: Later): void {
+    this.#reportedMs = this.#nowMs;
+    const problems: Problem[] = [];
+    let resources: Resources;
+    later(() => this.#updateView(survey));
+    later(() => {
+      const { own } = survey;
+      resources = { ...this.#sources.resources(), diskFreeBytes: own.freeBytes };
+      problems.push(...problemsOfNode({ ...own, ...resources, node: own.nodeId, wallMs }));
+    });
+    later(() => problems.push(...this.#problemsOfState(survey)));
+    later(() => problems.push(...this.#problemsOfServices(survey, wallMs)));
+    later(() => this.#tell(survey, resources, problems));
+  }
+
+  #updateView(survey: Survey): void {
+    const { writes = 0, lag = 0, readyJobs = 0, problems = [] } = this.#rounds?.totals ?? {};
     const members = this.#membersOf(survey);
     const { latencyMs } = survey.own;
     const latency = latencySince(latencyMs, this.#latencyCounts[0]);
@@ -210,42 +214,39 @@ export class Monitor {
       members,
       problems,
     };
-    const resources = { ...this.#sources.resources(), diskFreeBytes: freeBytes };
-    const { bucket } = this.#sources;
+  }
+
+  #problemsOfState({ broker, leaderId = "", own: { nodeId: node } }: Survey): Problem[] {
+    return [
+      ...problemsOfMemory(node, broker.shares.pool, this.resourcesOf(leaderId)?.memoryBytesMax),
+      ...problemsOfIdempotency(node, broker),
+      ...this.#tables.problemsOf(node, broker, this.#nowMs),
+    ];
+  }
+
+  #problemsOfServices({ broker, own: { nodeId: node } }: Survey, wallMs: number): Problem[] {
+    const { bucket, hooks, issuer, refusals } = this.#sources;
+    return [
+      ...problemsOfDuplicates(node, broker),
+      ...problemsOfClock(node, broker),
+      ...problemsOfListeners(node, broker),
+      ...problemsOfHooks(node, hooks, broker, wallMs),
+      ...problemsOfRefusals(node, refusals?.review() ?? []),
+      ...problemsOfIssuer(node, issuer?.trouble),
+      ...(this.#access?.problemsOf(node) ?? []),
+      ...(bucket ? problemsOfBucket(node, bucket) : []),
+    ];
+  }
+
+  /** Sends this node's report to the others, and takes theirs into account. */
+  #tell(survey: Survey, resources: Resources, problems: readonly Problem[]): void {
+    const [atMs, { nodeId: node, isLeading }] = [this.#nowMs, survey.own];
+    const members = this.#ownView?.members ?? [];
     const vitals: Vitals = {
       resources,
-      readsPerSecond: reads,
+      readsPerSecond: this.#rounds?.totals.reads ?? 0,
       rates: this.#ownRates(),
-      problems: [
-        ...problemsOfNode({
-          ...resources,
-          node,
-          wallMs,
-          reserveBytes,
-          reclaimableBytes,
-          lackingBytes,
-          diskWaitMs: survey.own.diskWaitMs,
-          quarantinedBytes: survey.own.quarantinedBytes,
-          damagedFiles,
-          missingRecords: survey.own.missingRecords,
-          hasTooManyKeys,
-        }),
-        ...problemsOfMemory(
-          node,
-          survey.broker.shares.pool,
-          this.resourcesOf(survey.leaderId ?? "")?.memoryBytesMax,
-        ),
-        ...problemsOfIdempotency(node, survey.broker),
-        ...this.#tables.problemsOf(node, survey.broker, atMs),
-        ...problemsOfDuplicates(node, survey.broker),
-        ...problemsOfClock(node, survey.broker),
-        ...problemsOfListeners(node, survey.broker),
-        ...problemsOfHooks(node, this.#sources.hooks, survey.broker, wallMs),
-        ...problemsOfRefusals(node, this.#sources.refusals?.review() ?? []),
-        ...problemsOfIssuer(node, this.#sources.issuer?.trouble),
-        ...(this.#access?.problemsOf(node) ?? []),
-        ...(bucket ? problemsOfBucket(node, bucket) : []),
-      ],
+      problems,
       holders: this.#access?.digest,
       cluster: isLeading ? this.#ownView : undefined,
     };

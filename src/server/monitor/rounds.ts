@@ -3,6 +3,7 @@
 // a problem, or records that wait for a consumer. All other topics rest: their lag stays, and their rates fade.
 
 import { decodeText } from "../../base/lib/bytes.ts";
+import type { Later } from "../../base/lib/later.ts";
 import type { Problem } from "../../base/model/vitals.ts";
 import type {
   GroupFinding,
@@ -17,8 +18,9 @@ import { counted, PROBLEMS_MAX, problem, worstFirst } from "./problems.ts";
 import { deadLimitInWords, retainedInWords } from "./queue-problems.ts";
 
 const ROUND_MS_MIN = 1000;
-/** The work of one tick, which takes about a millisecond. */
-const LOOKS_PER_TICK = 2000;
+/** The work of one tick, which takes about a millisecond, is done in parts. */
+const PARTS_PER_TICK = 5;
+const LOOKS_PER_PART = 400;
 /** The time constant of the moving averages of rates. */
 const RATE_MS = 3000;
 const RATE_MIN = 0.05;
@@ -125,21 +127,23 @@ export class Rounds {
     this.#traffic = traffic;
   }
 
-  /** Does a bounded step. Returns whether it has completed a round. */
-  tick(nowMs: number, hasLeader: boolean): boolean {
+  /** Does a bounded step. Calls `onRound` if that completes a round. */
+  tick(nowMs: number, hasLeader: boolean, later: Later, onRound: () => void): void {
     if (hasLeader) this.#servedMs += Math.min(nowMs - this.#nowMs, ROUND_MS_MIN);
     this.#nowMs = nowMs;
-    if (this.#steps === undefined && nowMs - this.#beganMs < ROUND_MS_MIN) return false;
+    if (this.#steps === undefined && nowMs - this.#beganMs < ROUND_MS_MIN) return;
     this.#steps ??= this.#walk();
-    for (let looks = 0; looks < LOOKS_PER_TICK; ) {
+    for (let part = 0; part < PARTS_PER_TICK; part++) later(() => this.#goOn(onRound));
+  }
+
+  #goOn(onRound: () => void): void {
+    for (let looks = 0; this.#steps !== undefined && looks < LOOKS_PER_PART; ) {
       const step = this.#steps.next();
       if (step.done === true) {
         this.#steps = undefined;
-        return true;
-      }
-      looks += step.value;
+        onRound();
+      } else looks += step.value;
     }
-    return false;
   }
 
   /** One round. Yields the cost of each step. */

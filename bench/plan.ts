@@ -49,6 +49,8 @@ const PLAN: readonly Benchmark[] = [
   entry("kafka-disk", missingForKafka, "bench/kafka/disk.ts"),
   entry("peers", missingPeers, "bench/peers/run.ts --rounds 3 --seconds 2"),
   entry("tail", programs(), "bench/tail.ts"),
+  entry("floor", programs(), "bench/floor.ts"),
+  entry("ceiling", programs(), "bench/ceiling.ts"),
   entry("garbage", programs(), "bench/garbage.ts"),
   entry("published", programs(), "bench/published.ts"),
   entry("delay", programs(), "bench/cluster-delay.ts"),

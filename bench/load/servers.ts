@@ -119,9 +119,13 @@ async function startHttp(
 }
 
 /** Starts the no-op HTTP server of `noop.ts`, which stores nothing and is the baseline of benchmarks. */
-export function startNoop(environment?: Readonly<Record<string, string>>): Promise<RunningServer> {
+export function startNoop(
+  environment?: Readonly<Record<string, string>>,
+  file?: string,
+): Promise<RunningServer> {
   const port = freePort();
   const command = [BUN, join(import.meta.dir, "noop.ts"), "--port", String(port)];
+  if (file !== undefined) command.push("--file", file);
   return startHttp("noop", scratchDirectory("noop"), command, port, environment);
 }
 
@@ -129,11 +133,18 @@ export function startNoop(environment?: Readonly<Record<string, string>>): Promi
 export function startAyder(
   binary: string | undefined,
   environment?: Readonly<Record<string, string>>,
+  dataDir?: string,
 ): Promise<RunningServer> {
   const port = freePort();
   const directory = scratchDirectory("ayder");
   const program = binary === undefined ? [BUN, join(ROOT, "src/main.ts")] : [binary];
-  const command = [...program, "--port", String(port), "--data", join(directory, "data")];
+  const command = [
+    ...program,
+    "--port",
+    String(port),
+    "--data",
+    dataDir ?? join(directory, "data"),
+  ];
   return startHttp("ayder", directory, command, port, environment);
 }
 

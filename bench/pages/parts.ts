@@ -45,6 +45,16 @@ const tail = partOf<Rows>("tail", ({ settings, ...rows }) => [
   table(rows),
 ]);
 
+const floor = partOf<Rows>("floor", ({ settings, ...rows }) => [
+  `The floor is a server on Elysia that does only one write and one sync for each pass of its event loop. Both servers keep their data in memory, so that no disk hides their own delays. A client writes ${figure(Number(settings["rate"]))} records of 64 bytes a second, and its times count from the send. The figures are lower quartiles of ${counted(settings["rounds"], "interleaved round")} of ${settings["seconds"]} s.`,
+  table(rows),
+]);
+
+const ceiling = partOf<Rows>("ceiling", ({ settings, ...rows }) => [
+  `Three nodes take single records of 64 bytes on ${settings["connections"]} connections for ${settings["seconds"]} s, after as long a warm-up. More cores cannot help the leader's main thread, so its time per write limits the rate. In the last row it has the lowest priority, so its log entries grow as they would at its limit.`,
+  table(rows),
+]);
+
 const garbage = partOf<Rows>("garbage", ({ settings, ...rows }) => [
   `One client sends ${figure(Number(settings["requests"]))} requests, one at a time, after three times as many that warm the node up. Garbage is the growth of the node's private memory while its collector is off.`,
   table(rows),
@@ -193,6 +203,8 @@ const importing = partOf<Numbers<"fileMB" | "fileRows" | "seconds" | "peakMB">>(
 /** The parts, by the names in their markers. */
 export const SHORT_PARTS: Readonly<Record<string, Part>> = {
   tail,
+  floor,
+  ceiling,
   garbage,
   published,
   delay,

@@ -1,7 +1,7 @@
 // Measures what the process takes beyond the counts of the pool's owners: compiled code, threads, buffers and fragmentation.
 
 import { FRESH_BYTES } from "../base/config/mod.ts";
-import { collector } from "../base/lib/collector.ts";
+import { relieveMemory } from "../base/lib/collector.ts";
 import type { MemoryPool } from "../base/model/memory-pool.ts";
 import type { Serving } from "../server/serving/mod.ts";
 
@@ -61,8 +61,7 @@ export function memoryTicker(serving: Serving): () => void {
     chargedBytes: () => admission.bytes + memoryGate.heldBytes + replyMemory.bytes,
   });
   return () => {
-    collector()?.relieve();
-    collector()?.rest();
+    relieveMemory();
     meter.tick(performance.now());
     memoryGate.publish(pool.usedBytes + pool.measuredBytes, queries.recentBytes);
   };

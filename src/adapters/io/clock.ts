@@ -6,7 +6,7 @@ import { loadLibc } from "./ffi-libc.ts";
 /** Returns the clocks of this machine, all in milliseconds. */
 export const systemClock = () => ({
   wallMs: Date.now,
-  monotonicMs: performance.now.bind(performance),
+  monotonicMs: (): number => performance.now(),
   suspendedMs: suspensionClock(),
 });
 

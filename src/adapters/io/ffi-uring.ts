@@ -77,7 +77,7 @@ export class Ring {
   readonly #memory = new Uint8Array(new ArrayBuffer(RING_BYTES));
   readonly #pointer: Pointer;
   readonly #entriesAddress: number;
-  readonly #entries: DataView;
+  readonly #entries: Int32Array;
   readonly #completions: DataView;
   readonly #completionMask: number;
   readonly #head: Int32Array;
@@ -96,7 +96,7 @@ export class Ring {
     if (result < 0) throw new RingError(-result);
     const at = (offset: number): Pointer => read.ptr(this.#pointer, offset) as Pointer;
     this.#entriesAddress = at(OFFSET_ENTRIES);
-    this.#entries = new DataView(toArrayBuffer(at(OFFSET_ENTRIES), 0, entries * ENTRY_BYTES));
+    this.#entries = new Int32Array(toArrayBuffer(at(OFFSET_ENTRIES), 0, entries * ENTRY_BYTES));
     this.#completionMask = read.u32(at(OFFSET_COMPLETION_MASK), 0);
     const completionBytes = (this.#completionMask + 1) * COMPLETION_BYTES;
     this.#completions = new DataView(toArrayBuffer(at(OFFSET_COMPLETIONS), 0, completionBytes));
@@ -123,21 +123,20 @@ export class Ring {
   ): void {
     const entry = this.#library.io_uring_get_sqe(this.#pointer) as number | null;
     assert(entry !== null && entry !== 0, "The submission queue is full: its bound is wrong");
-    const at = entry - this.#entriesAddress;
-    const view = this.#entries;
+    // The difference of two addresses is a float. As an index, it would keep this function from being optimised.
+    const at = (entry - this.#entriesAddress) >> 2;
+    const words = this.#entries;
     // 64-bit fields are written as two 32-bit halves: a BigInt would cost one allocation per field.
-    view.setUint8(at, operation);
-    view.setUint8(at + 1, entryFlags);
-    view.setUint16(at + 2, 0, true);
-    view.setInt32(at + 4, descriptor, true);
-    view.setUint32(at + 8, position >>> 0, true);
-    view.setUint32(at + 12, (position / TWO_TO_32) >>> 0, true);
-    view.setUint32(at + 16, address >>> 0, true);
-    view.setUint32(at + 20, (address / TWO_TO_32) >>> 0, true);
-    view.setUint32(at + 24, length, true);
-    view.setUint32(at + 28, operationFlags, true);
-    view.setUint32(at + 32, tag, true);
-    for (let rest = at + 36; rest < at + ENTRY_BYTES; rest += 4) view.setUint32(rest, 0, true);
+    words[at] = operation | (entryFlags << 8);
+    words[at + 1] = descriptor;
+    words[at + 2] = position | 0;
+    words[at + 3] = (position / TWO_TO_32) | 0;
+    words[at + 4] = address | 0;
+    words[at + 5] = (address / TWO_TO_32) | 0;
+    words[at + 6] = length;
+    words[at + 7] = operationFlags;
+    words[at + 8] = tag | 0;
+    for (let rest = 9; rest < ENTRY_BYTES / 4; rest++) words[at + rest] = 0;
   }
 
   /** Submits all prepared io_uring entries to the kernel. Returns how many the kernel accepted, or the negated error number. */

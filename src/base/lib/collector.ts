@@ -1,6 +1,6 @@
 // Decides when a thread collects its garbage. The runtime sizes each heap by itself: it knows neither the other threads, nor a
 // limit that only a setting states. So each thread has a `Collector`, which goes by the memory of the whole process.
-// It collects for three reasons:
+// Bun's timer is off, and the runtime itself only collects young objects as they pile up. A collector has three reasons:
 //
 // - Work has left so much garbage that it would soon fill the free memory (`relieve`).
 // - The memory gate has no room for a step (`demand`).
@@ -22,7 +22,7 @@ const WORK_PER_PAUSE = 2;
 /** The process is idle if it has used less than this share of a processor for so long. */
 const IDLE_SHARE_MAX = 0.05;
 const IDLE_MS = 5000;
-const IDLE_GROWTH_BYTES = 16 << 20;
+const IDLE_GROWTH_BYTES = 8 << 20;
 /** Compiling the code again takes seconds of processor time. */
 const DROP_PAUSE_MS = 10_000;
 
@@ -81,11 +81,10 @@ export class Collector {
     if (this.#runtime.nowMs() >= this.#nextDemandMs) this.#collect(true);
   }
 
-  /** Returns the memory that an idle process no longer needs. Call it at least every few seconds. */
+  /** Returns the memory that an idle process no longer needs. Call it every `IDLE_MS`. */
   rest(): void {
     const [runtime, last] = [this.#runtime, this.#rested];
     const atMs = runtime.nowMs();
-    if (atMs < last.atMs + IDLE_MS) return;
     const [busyMs, bytes] = [runtime.busyMs(), runtime.usedBytes()];
     const isIdle = busyMs - last.busyMs < IDLE_SHARE_MAX * (atMs - last.atMs);
     const isDue = isIdle && bytes > last.bytes + IDLE_GROWTH_BYTES;
@@ -120,7 +119,7 @@ export class Collector {
 
 function collectorFor(limitBytes: unknown): Collector | undefined {
   if (typeof limitBytes !== "number") return undefined;
-  return new Collector(limitBytes, {
+  const made = new Collector(limitBytes, {
     nowMs: () => performance.now(),
     usedBytes: privateBytesReader(),
     busyMs: () => {
@@ -131,6 +130,8 @@ function collectorFor(limitBytes: unknown): Collector | undefined {
     // Bun marks `Bun.shrink` as deprecated, but has nothing else for this. The other threads run little code.
     dropCode: isMainThread ? () => Bun.shrink() : undefined,
   });
+  setInterval(() => made.rest(), IDLE_MS).unref();
+  return made;
 }
 
 let own = collectorFor(getEnvironmentData(LIMIT));

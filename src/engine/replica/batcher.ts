@@ -497,6 +497,8 @@ export class Batcher {
     this.#scratch ??= new Uint8Array(keptBytes);
     // Nobody counts this memory, so that of a large request must not stay.
     const scratch = bytes <= keptBytes ? this.#scratch : this.#tail.temporary(bytes);
+    // Within one buffer a run moves without a view of its own, which would cost more than the copy.
+    const hasRoom = 2 * bytes <= scratch.length;
     scratch.set(slab.bytes.subarray(dataStart, this.#dataEnd));
     const next: number[] = [];
     let at = dataStart;
@@ -509,9 +511,11 @@ export class Batcher {
       const start = (this.#runs[i + 1] as number) - dataStart;
       const end = (this.#runs[i + 2] as number) - dataStart;
       const to = next[chunk] as number;
-      slab.bytes.set(scratch.subarray(start, end), to);
+      if (hasRoom) scratch.copyWithin(bytes + to - dataStart, start, end);
+      else slab.bytes.set(scratch.subarray(start, end), to);
       next[chunk] = to + end - start;
     }
+    if (hasRoom) slab.bytes.set(scratch.subarray(bytes, 2 * bytes), dataStart);
   }
 
   /** Returns the next write for the disk. If no write is queued, first closes the log entry and the write that are being built. */

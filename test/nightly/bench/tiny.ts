@@ -26,6 +26,8 @@ export const TINY_RUNS = {
   alone: [
     [`run.ts --against-previous --rounds 1 --scale 0.25 --binary ${BINARY}`],
     ["tail.ts --rate 100 --seconds 1 --connections 8"],
+    ["floor.ts --rate 100 --seconds 1 --rounds 1"],
+    ["ceiling.ts --seconds 1 --connections 8"],
     ["garbage.ts --requests 50"],
     ["published.ts --rounds 1 --seconds 1 --connections 8"],
     [`cluster-delay.ts ${BRIEF} --delays 1 --in-flight 8`],

@@ -133,17 +133,18 @@ export function readProduce(
       ? undefined
       : new Int32Array(bytes.buffer, bytes.byteOffset + start, rangesBytes / 4);
   let from = start + rangesBytes;
-  const part = (length: number): Uint8Array | undefined => {
-    if (length < 0) return undefined;
-    from += length;
-    return bytes.subarray(from - length, from);
-  };
-  request.key = part(numbers[at + 7] as number);
-  request.idempotencyKey = part(numbers[at + 8] as number);
-  request.headers = part(numbers[at + 9] as number);
+  request.key = partAt(bytes, from, numbers[at + 7] as number);
+  from += request.key?.length ?? 0;
+  request.idempotencyKey = partAt(bytes, from, numbers[at + 8] as number);
+  from += request.idempotencyKey?.length ?? 0;
+  request.headers = partAt(bytes, from, numbers[at + 9] as number);
+  from += request.headers?.length ?? 0;
   request.traits = unpackTraits(numbers[at + 10] as number);
   request.body = bytes.subarray(from, start + byteCount);
 }
+
+const partAt = (bytes: Uint8Array, from: number, length: number): Uint8Array | undefined =>
+  length < 0 ? undefined : bytes.subarray(from, from + length);
 
 /** Writes a key-value put or deletion as one frame into the queue from an HTTP thread to the main thread. */
 export function writeKeyWrite(out: QueueWriter, waiter: number, write: KvWrite): void {

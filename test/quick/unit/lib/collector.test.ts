@@ -74,9 +74,9 @@ test.each([
 
 test("a process that has grown collects once when it is idle", () => {
   const node = processWith(100);
-  for (; node.ms < 60_000; node.ms += 100) {
+  for (; node.ms < 60_000; node.ms += 5000) {
     if (node.ms === 10_000) node.garbage = 30;
-    if (node.ms < 20_000) node.busyMs += 50;
+    if (node.ms <= 20_000) node.busyMs += 2500;
     node.collector.rest();
   }
   expect(node.collections).toEqual([25_000]);

@@ -5,7 +5,7 @@
 import { setPriority } from "node:os";
 import { parseArgs } from "node:util";
 import { produceWork, runLoad } from "../src/tools/load/mod.ts";
-import { produce } from "../test/support/process/node-client.ts";
+import { call } from "../test/support/process/node-client.ts";
 import { NODES, startMeasured, TARGET } from "./cluster-nodes.ts";
 import { threadMs } from "./load/proc.ts";
 import { circumstances, keepResult, printTable } from "./load/report.ts";
@@ -23,7 +23,13 @@ const LOWEST_PRIORITY = 19;
 const whole = (value: number): string => Math.round(value).toLocaleString("en-US");
 
 async function measure(name: string, url: string, pid: number): Promise<string[]> {
-  const lastEntry = async (): Promise<number> => (await produce(url, TARGET.topic, "x")).batch_id;
+  const lastEntry = async (): Promise<number> => {
+    const reply = await call(url, `/broker/topics/${TARGET.topic}/produce`, {
+      method: "POST",
+      body: "x",
+    });
+    return ((await reply.json()) as { batch_id: number }).batch_id;
+  };
   const [firstEntry, beforeMs] = [await lastEntry(), threadMs(pid)];
   const load = { url, work: produceWork(TARGET, 64), connections: Number(settings.connections) };
   const durationMs = 1000 * Number(settings.seconds);

@@ -216,7 +216,9 @@ export class MemoryGate {
   /** Begins a step if it may. */
   #begin(lane: Lane, step: Entry): boolean {
     const neededBytes = step.bytes + (this.#numbers[AT.queries] as number);
-    const hasMuch = this.roomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
+    // A slight step in an empty lane begins whatever the memory, so it saves the measurement.
+    const isSure = lane.running === 0 && step.bytes <= SLIGHT_BYTES;
+    const hasMuch = isSure || this.roomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
     if (lane.running >= (hasMuch ? LANE_STEPS_MAX : 1) || !this.hasRoom(step.bytes)) return false;
     step.isWaiting = false;
     this.#count(lane, step, 1);

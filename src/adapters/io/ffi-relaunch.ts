@@ -16,6 +16,11 @@ const AT_EXECFN = 31;
 /** What the runtime has opened for itself by now. */
 const OF_RUNTIME = /^(anon_inode:|\/proc\/|\/dev\/urandom$)/;
 
+/** The runtime has acted on these by now, and fails to do so twice: a debugger's port is taken, and the directory is changed. */
+const isUnrepeatable = (environment: string): boolean =>
+  /\0BUN_INSPECT\w*=[^\0]/.test(environment) ||
+  process.execArgv.some((word) => /^--(inspect|cwd)/.test(word));
+
 /** Lays out texts that each end in a zero byte for C: the list of their addresses, and then the texts. */
 function listOf(texts: Uint8Array): DataView {
   const starts = [...texts.keys()].filter((at) => at === 0 || texts[at - 1] === 0);
@@ -53,10 +58,9 @@ export function relaunchWith(variables: Readonly<Record<string, string>>): void 
   try {
     // The kernel's copies are exact, also where they are not UTF-8.
     const given = readFileSync("/proc/self/environ");
-    const isGiven = (name: string): boolean =>
-      `\0${given.toString("latin1")}`.includes(`\0${name}=`);
-    const missing = Object.entries(variables).filter(([name]) => !isGiven(name));
-    if (missing.length === 0) return;
+    const text = `\0${given.toString("latin1")}`;
+    const missing = Object.entries(variables).filter(([name]) => !text.includes(`\0${name}=`));
+    if (missing.length === 0 || isUnrepeatable(text)) return;
     const { execve, fcntl, getauxval } = openLibc(SYMBOLS);
     const path = String(getauxval(AT_EXECFN));
     // An upgrade has replaced the file, or an emulator or a loader runs it.

@@ -50,7 +50,8 @@ export class Collector {
   #nextMeasureMs = 0;
   #nextDemandMs = 0;
   #nextDropMs = 0;
-  #rested = { atMs: 0, busyMs: 0, bytes: Infinity };
+  /** It begins at no bytes, so that the first idle moment returns the garbage of the start. */
+  #rested = { atMs: 0, busyMs: 0, bytes: 0 };
 
   constructor(limitBytes: number, runtime: Runtime) {
     this.#limitBytes = limitBytes;

@@ -29,3 +29,12 @@ linux("a value that the operator has set stays", async () => {
   });
   expect(timerOf(node.pid)).toEqual(["BUN_GC_TIMER_DISABLE=0"]);
 });
+
+linux("a node with a debugger starts, and keeps the timer", async () => {
+  const free = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
+  const env = { BUN_INSPECT: `ws://127.0.0.1:${free.port}/debugger` };
+  free.stop(true);
+  await using node = await startNode({ dataDir: testDirectory(), env });
+  expect((await call(node.url, "/health")).status).toBe(200);
+  expect(timerOf(node.pid)).toEqual([]);
+});

@@ -82,6 +82,13 @@ test("a process that has grown collects once when it is idle", () => {
   expect(node.collections).toEqual([25_000]);
 });
 
+test("the garbage of the start is returned at the first idle moment", () => {
+  const node = processWith(100);
+  node.garbage = 30;
+  for (node.ms = 5000; node.ms < 60_000; node.ms += 5000) node.collector.rest();
+  expect(node.collections).toEqual([5000]);
+});
+
 test.if(process.platform === "linux")("the private memory is that of the kernel's status", () => {
   const read = privateBytesReader();
   const kib = Number(/RssAnon:\s+(\d+)/.exec(readFileSync("/proc/self/status", "latin1"))[1]);

@@ -132,3 +132,23 @@ export function exactNumber(source: string): Numeric | undefined {
     return double;
   return scale > 0 ? new Decimal(BigInt(digits), scale) : BigInt(digits) * 10n ** BigInt(-scale);
 }
+
+// An exponent needs its sign, because codes like 12E3 are more common than such numbers.
+const PLAIN_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]\d{1,2})?$/;
+/** A double keeps every decimal number of this many digits. */
+const EXACT_DIGITS = 15;
+
+/** The text, if it is a JSON number that a double keeps. Others may be codes, such as 007. */
+export function plainNumberIn(text: string): string | undefined {
+  if (!PLAIN_NUMBER.test(text)) return undefined;
+  if (text.length <= EXACT_DIGITS) return text;
+  const number = Number(text);
+  if (!/[.e]/i.test(text)) return Number.isSafeInteger(number) ? text : undefined;
+  const digits = text.replace(/e.*/i, "").replaceAll(/\D/g, "").replace(/^0+/, "");
+  return digits.length <= EXACT_DIGITS || shortestDigitsOf(number) === digits.replace(/0+$/, "")
+    ? text
+    : undefined;
+}
+
+const shortestDigitsOf = (number: number): string =>
+  number.toExponential().replaceAll(/e.*|\D/g, "");

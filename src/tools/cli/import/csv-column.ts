@@ -1,5 +1,6 @@
-// Decides from all values of a column whether it holds numbers, and writes its values as JSON.
+// Decides from all values of a column whether it holds numbers or booleans, and writes its values as JSON.
 
+import { plainNumberIn } from "../../../base/lib/decimal.ts";
 import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { nullOption } from "./csv-nulls.ts";
@@ -7,8 +8,6 @@ import { nullOption } from "./csv-nulls.ts";
 /** The sign between the whole part of a number and its fraction. */
 export type Decimal = "point" | "comma";
 
-// An exponent needs its sign, because codes like 12E3 are more common than such numbers.
-const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]\d{1,2})?$/;
 const GROUPED = {
   point: /^-?[1-9]\d{0,2}(?:[,' \u00a0\u202f]\d{3})+(?:\.\d+)?$/,
   comma: /^-?[1-9]\d{0,2}(?:[.' \u00a0\u202f]\d{3})+(?:,\d+)?$/,
@@ -21,8 +20,9 @@ const CURRENCY = /\p{Sc}/u;
 const NULL_LIKE = /^\s*(?:n\/?a|#n\/a|nan|null|none|nil|\\n|[-–—.?]+)?\s*$/i;
 /** Any spelling of a number: sign, whole part without leading zeros, fraction, exponent. */
 const LOOSE = /^([-+−]?)(?=\.?\d)0*(\d*)(?:\.(\d*))?(e[+-]?\d+)?$/i;
-/** A double keeps every decimal number of this many digits. */
-const EXACT_DIGITS = 15;
+/** The booleans that the user is told of, and all that `--boolean` reads. */
+const PLAIN_BOOLEAN = /^(?:true|false)$/i;
+const BOOLEAN = /^\s*(?:(true|t|yes|y|1)|false|f|no|n|0)\s*$/i;
 /** A column with more different words than this, or with longer ones, has text and not marks for missing numbers. */
 const MARKS_MAX = 4;
 const MARK_CHARS_MAX = 30;
@@ -33,6 +33,8 @@ export interface Reading {
   readonly decimal: Decimal | undefined;
   /** Whether the user has said that the column holds numbers, in whatever spelling. */
   readonly isNumbers: boolean;
+  /** Whether the user has said that it holds booleans. */
+  readonly isBooleans?: boolean;
 }
 
 /** A cell without the spaces around it, and without one currency sign before or after its digits. */
@@ -52,7 +54,7 @@ function numberOf(cell: string, decimal: Decimal, reading: Reading): string | un
     if (text.includes(".")) return undefined;
     text = text.replace(",", ".");
   }
-  return reading.isNumbers ? looseNumberOf(text) : exactNumberOf(text);
+  return reading.isNumbers ? looseNumberOf(text) : plainNumberIn(text);
 }
 
 function looseNumberOf(text: string): string | undefined {
@@ -61,20 +63,6 @@ function looseNumberOf(text: string): string | undefined {
   const number = `${/[-−]/.test(sign) ? "-" : ""}${whole || 0}${fraction ? `.${fraction}` : ""}${exponent}`;
   return Number.isFinite(Number(number)) ? number : undefined;
 }
-
-/** The text, if it is a JSON number that a double keeps. */
-function exactNumberOf(text: string): string | undefined {
-  if (!NUMBER.test(text)) return undefined;
-  if (text.length <= EXACT_DIGITS) return text;
-  const number = Number(text);
-  if (!/[.e]/i.test(text)) return Number.isSafeInteger(number) ? text : undefined;
-  const digits = text.replace(/e.*/i, "").replaceAll(/\D/g, "").replace(/^0+/, "");
-  return digits.length <= EXACT_DIGITS || digitsOf(number) === digits.replace(/0+$/, "")
-    ? text
-    : undefined;
-}
-
-const digitsOf = (number: number): string => number.toExponential().replaceAll(/e.*|\D/g, "");
 
 /** A value and its line, for a message. */
 interface Place {
@@ -105,6 +93,7 @@ export class Column {
   /** The first value with each currency sign. */
   readonly #currencies = new Map<string, Place>();
   #hasClearFraction = false;
+  #hasOnlyBooleans = true;
   /** Undefined: the column is text. */
   #decimal: Decimal | undefined;
 
@@ -117,7 +106,13 @@ export class Column {
     return this.#filled === 0;
   }
 
-  get type(): "number" | "text" {
+  /** Whether it is text, although all its values are `true` or `false`. */
+  get looksBoolean(): boolean {
+    return this.#hasOnlyBooleans && !this.isEmpty && this.type === "text";
+  }
+
+  get type(): "number" | "boolean" | "text" {
+    if (this.#reading.isBooleans) return "boolean";
     return this.#decimal === undefined ? "text" : "number";
   }
 
@@ -126,9 +121,14 @@ export class Column {
     return this.#hasClearFraction && this.#notNumber.comma === undefined;
   }
 
-  /** Takes a value that is not empty into account. */
+  /** Takes a value that is not empty into account. Throws `BadInput` if it should be a boolean, and is none. */
   see(cell: string, line: number): void {
     this.#filled += 1;
+    this.#hasOnlyBooleans &&= PLAIN_BOOLEAN.test(cell);
+    if (this.#reading.isBooleans && !BOOLEAN.test(cell))
+      throw new BadInput(
+        `--boolean ${this.#name}: ${placeOf({ cell, line })}; ${nullOption(this.#name, cell)} makes null of such cells, if they stand for no value`,
+      );
     const currency = CURRENCY.exec(cell)?.[0];
     if (currency !== undefined) this.#currencies.getOrInsert(currency, { cell, line });
     const is = (sign: Decimal): boolean =>
@@ -164,7 +164,7 @@ export class Column {
     readonly possible: readonly Decimal[];
   }): string | undefined {
     const { isNumbers, decimal: given } = this.#reading;
-    if (this.isEmpty && !isNumbers) return undefined;
+    if (this.type === "boolean" || (this.isEmpty && !isNumbers)) return undefined;
     const { point, comma } = this.#notNumber;
     const decimal = point === undefined ? "point" : "comma";
     let doubt: string | undefined;
@@ -204,8 +204,10 @@ export class Column {
     return `${CURRENCY.test(cell) ? `${number} ` : ""}--decimal ${sign} reads its thousands`;
   }
 
-  /** A value as JSON. An empty one is null among numbers. */
+  /** A value as JSON. An empty one is null among numbers and booleans. */
   write(cell: string): string {
+    if (this.#reading.isBooleans)
+      return cell === "" ? "null" : `${Boolean(BOOLEAN.exec(cell)?.[1])}`;
     if (this.#decimal === undefined) return JSON.stringify(cell);
     if (cell === "") return "null";
     return numberOf(cell, this.#decimal, this.#reading) ?? JSON.stringify(cell);

@@ -1,5 +1,6 @@
 // Reads the rows of a CSV or TSV table as JSON objects.
 
+import { typedWord } from "../escape.ts";
 import { BadInput, shown } from "./bad-input.ts";
 import { type Cells, cellsOf, type Dialect, headerOf, sampleOf, separatorOf } from "./csv-cells.ts";
 import { Column, type Decimal, NO_CURE } from "./csv-column.ts";
@@ -14,9 +15,11 @@ export interface TableOptions {
   readonly headerLine: number | undefined;
   readonly names: readonly string[] | undefined;
   readonly decimal: Decimal | undefined;
-  /** The columns that stay text, and those that must become numbers. */
+  /** The columns that stay text, and those that must become numbers or booleans. */
   readonly texts: readonly string[];
   readonly numbers: readonly string[];
+  /** Undefined rather than empty, since the options identify an import that is continued. */
+  readonly booleans: readonly string[] | undefined;
   readonly mayTrim: boolean;
   readonly keepsHeaders: boolean;
   /** The cells that stand for null, each as `TEXT` or `COLUMN=TEXT`. */
@@ -63,10 +66,20 @@ async function typedRows(
   const numbers = indexesOf(names, "--number", options.numbers);
   const both = numbers.find((at) => texts.includes(at));
   if (both !== undefined) throw new BadInput(`--number ${names[both]}: must not be in --text too`);
+  const booleans = indexesOf(names, "--boolean", options.booleans ?? []);
+  const twice = booleans.find((at) => texts.includes(at) || numbers.includes(at));
+  if (twice !== undefined)
+    throw new BadInput(`--boolean ${names[twice]}: must not be in --text or --number too`);
   const columns = names.map((name, at) => {
-    const reading = { decimal: options.decimal, isNumbers: numbers.includes(at) };
-    return { name, at, column: new Column(name, reading) };
+    const [isNumbers, isBooleans] = [numbers.includes(at), booleans.includes(at)];
+    return {
+      name,
+      at,
+      column: new Column(name, { decimal: options.decimal, isNumbers, isBooleans }),
+    };
   });
+  /** The columns with empty cells that `--null` does not cover. */
+  const gaps = new Set<number>();
   const nulls = new Nulls(options.nulls, names);
   let [count, keyless, longestSize] = [0, 0, -1];
   let longest: Cells | undefined;
@@ -76,8 +89,10 @@ async function typedRows(
       let chars = 0;
       for (const { at, column } of columns) {
         const cell = row.cells[at] ?? "";
-        if (cell !== "" && !nulls.match(at, cell)) column.see(cell, row.line);
         chars += cell.length;
+        if (row.cells[at] === undefined || nulls.match(at, cell)) continue;
+        if (cell === "") gaps.add(at);
+        else column.see(cell, row.line);
       }
       const size =
         chars < MEASURED_CHARS_MIN ? chars : Buffer.byteLength(JSON.stringify(row.cells));
@@ -98,8 +113,8 @@ async function typedRows(
     const isOpen = column.type === "text" && !remark?.includes(NO_CURE);
     if (remark !== undefined)
       note(`The column ${shown(name)} ${remark}`, isOpen ? "doubt" : undefined);
-    if (column.isEmpty && count > 0) note(`The column ${shown(name)} is empty in every row`);
   }
+  if (count > 0) for (const sentence of notesOfStrings(kept, texts, gaps)) note(sentence);
   const isText = (at: number): boolean =>
     columns[at]?.column.type === "text" && !columns[at].column.isEmpty;
   for (const sentence of nulls.notes(isText)) note(sentence);
@@ -134,6 +149,26 @@ async function typedRows(
       for await (const rows of dataOf(source, layout, options, note)) yield rows.map(rowOf);
     },
   };
+}
+
+/** One note each for the columns that are empty, and for those whose strings may be meant as booleans or as null. */
+function* notesOfStrings(
+  columns: readonly { name: string; at: number; column: Column }[],
+  texts: readonly number[],
+  gaps: ReadonlySet<number>,
+): Generator<string> {
+  const about = (some: typeof columns, one: string, several: string): string =>
+    `The column${some.length > 1 ? "s" : ""} ${some.map(({ name }) => shown(name)).join(", ")} ${some.length > 1 ? several : one}`;
+  const empty = columns.filter(({ column }) => column.isEmpty);
+  if (empty.length > 0) yield `${about(empty, "is", "are")} empty in every row`;
+  const open = columns.filter(({ at, column }) => !texts.includes(at) && !column.isEmpty);
+  const flags = open.filter(({ column }) => column.looksBoolean);
+  const option = `--boolean=${typedWord(flags.map(({ name }) => name).join())}`;
+  if (flags.length > 0)
+    yield `${about(flags, "has", "have")} true and false, which are stored as strings; ${option} makes booleans of them`;
+  const holed = open.filter(({ at, column }) => gaps.has(at) && column.type === "text");
+  if (holed.length > 0)
+    yield `${about(holed, "has", "have")} empty cells, which are stored as empty strings; --null '' makes null of them`;
 }
 
 function keyOf({ cells, line }: Cells, at: number, nulls: Nulls): string | undefined {

@@ -323,3 +323,21 @@ test("notes name an empty column, and one whose type differs between files", asy
   const { notes } = await preview("name,price\nBo,\n", other);
   expect(notes).toMatch(/"price" is empty.*\n.*"price" has the type number, but text in/);
 });
+
+test("booleans and empty cells get one note each, whose options convert them", async () => {
+  const table = "paid,note,a,b\nTRUE,x,,\nfalse,,,\n";
+  const plain = await preview(table);
+  expect(plain.rows[1]).toEqual({ paid: "false", note: "", a: "", b: "" });
+  expect(plain.notes.split("\n")).toEqual([
+    expect.stringContaining('The columns "a", "b" are empty in every row'),
+    expect.stringMatching(/"paid" has true and false.*--boolean=paid/),
+    expect.stringMatching(/"note" has empty cells.*--null ''/),
+  ]);
+  const { rows, notes } = await preview(table, "--boolean=paid", "--null", "");
+  expect(rows.map(({ paid, note }) => [paid, note])).toEqual([
+    [true, "x"],
+    [false, null],
+  ]);
+  expect(notes.split("\n")).toHaveLength(1);
+  await expect(preview(table, "--boolean=note")).rejects.toThrow('line 2 has "x"');
+});

@@ -13,6 +13,7 @@ import { compileOrder, type Order, type OrderField, type Rank } from "./order.ts
 import { type CompilePath, compilePaths, invalid, type Read, setField } from "./path.ts";
 import { type Condition, compileConditions, type Predicate } from "./predicate.ts";
 import type { StreamRecord } from "./record.ts";
+import { NewestTimes } from "./time.ts";
 import { Top } from "./top.ts";
 import { compileWindow, firstStart, type Window, type WindowSpec } from "./window.ts";
 
@@ -40,15 +41,16 @@ export interface Aggregation {
   readonly groupsMax: number;
 }
 
-/** Compiles the grouping and aggregation of a query, with or without time windows. */
+/** Compiles the grouping and aggregation of a query, with or without time windows. The filters of measures add to `warnings`. */
 export function compileAggregation(
   spec: AggregateSpec,
   windowSpec: WindowSpec | undefined,
+  warnings: string[],
 ): Result<Aggregation, Refusal> {
   const names = spec.group_by ?? [];
   const reads = compilePaths(names, "aggregate.group_by");
   if (!reads.ok) return reads;
-  const measures = compileMeasures(spec.measures ?? []);
+  const measures = compileMeasures(spec.measures ?? [], warnings);
   if (!measures.ok) return measures;
   const window = windowSpec === undefined ? undefined : compileWindow(windowSpec);
   if (window?.ok === false) return window;
@@ -109,7 +111,7 @@ interface Group {
   readonly values: readonly Value[];
   /** The group's aggregate state by window start time; without windows, one entry at 0. Not used for session windows. */
   readonly cells: Map<number, Cell>;
-  /** The group's session windows, sorted by time. The gap between two sessions is always longer than `gap_ms`. */
+  /** The group's session windows, sorted by time. The gap between two open sessions is longer than `gap_ms`. */
   readonly sessions: Cell[];
 }
 
@@ -132,7 +134,7 @@ export class Aggregates {
   readonly #cellBytes: number;
   #cells = 0;
   #bytes = 0;
-  #newestMs = Number.NEGATIVE_INFINITY;
+  readonly #newest = new NewestTimes();
   /** Number of late records, which were left out of a time window because it was already closed. */
   late = 0;
   /** Number of records without a valid timestamp, which belong to no time window. */
@@ -165,10 +167,12 @@ export class Aggregates {
       this.withoutTime += 1;
       return undefined;
     }
-    if (timeMs > this.#newestMs) this.#newestMs = timeMs;
     const { latenessMs } = window;
-    // The watermark: time windows that ended at or before this time are closed.
-    const closedMs = latenessMs === undefined ? undefined : this.#newestMs - latenessMs;
+    // The watermark: time windows that ended at or before this time are closed for the record's partition.
+    const closedMs =
+      latenessMs === undefined
+        ? undefined
+        : this.#newest.advance(record.partition, timeMs) - latenessMs;
     if (window.kind === "session") {
       const cell = this.#session(this.#group(record), window, timeMs, closedMs);
       if (cell === undefined) this.late += 1;
@@ -298,8 +302,10 @@ export class Aggregates {
     }
     found.firstMs = Math.min(found.firstMs, timeMs);
     found.lastMs = Math.max(found.lastMs, timeMs);
-    const next = sessions[low + 1];
-    if (next !== undefined && next.firstMs <= found.lastMs + gapMs) {
+    // Sessions that are closed for another partition can lie closer together than the gap.
+    for (let next = sessions[low + 1]; next !== undefined; next = sessions[low + 1]) {
+      if (next.firstMs > found.lastMs + gapMs) break;
+      found.firstMs = Math.min(found.firstMs, next.firstMs);
       found.lastMs = Math.max(found.lastMs, next.lastMs);
       for (const [i, accumulator] of found.accumulators.entries()) {
         const other = next.accumulators[i];

@@ -172,3 +172,11 @@ export function keyText(value: Value): string {
   if (typeof value === "string") return value;
   return value instanceof Decimal ? value.toString() : writeJson(value);
 }
+
+const EXCERPT_CHARS_MAX = 60;
+
+/** The start of a value as JSON, for a warning. */
+export function excerptOf(value: Value): string {
+  const text = writeJson(value);
+  return text.length > EXCERPT_CHARS_MAX ? `${text.slice(0, EXCERPT_CHARS_MAX)}…` : text;
+}

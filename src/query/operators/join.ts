@@ -5,12 +5,14 @@ import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { TimeUnit } from "../../base/lib/time-number.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { equals, type Fields, keyText, markOf, type Value } from "./compare.ts";
+import { Bucket } from "./join-bucket.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
+import { fieldsIn, MissingFields, warningsOfShares } from "./omissions.ts";
 import { compilePaths, invalid, type Read } from "./path.ts";
 import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
 import { compileProjection, type Project } from "./project.ts";
 import { memoryOf, type StreamRecord } from "./record.ts";
-import { TIME_MS_MAX, Times } from "./time.ts";
+import { NewestTimes, TIME_MS_MAX, Times } from "./time.ts";
 
 /** The supported types of joins, as in SQL. */
 export const JOIN_TYPES = ["inner", "left", "right", "full"] as const;
@@ -56,6 +58,7 @@ interface SidePlan {
   readonly keys: readonly Read[];
   readonly times: Times;
   readonly project: Project;
+  readonly missing: MissingFields;
   /** Whether the join returns the unmatched records of this side, as in an outer join. */
   readonly isOuter: boolean;
 }
@@ -107,6 +110,12 @@ function compileSide(spec: JoinSpec, side: SideName, isOuter: boolean): Result<S
     keys: keys.value,
     times: times.value,
     project: project.value,
+    missing: new MissingFields([
+      ...spec[`${side}_keys`],
+      spec[`${side}_field`],
+      ...fieldsIn(spec[`${side}_filter`]),
+      ...spec[`${side}_fields`],
+    ]),
     isOuter,
   });
 }
@@ -122,8 +131,6 @@ interface Member {
   readonly partition: number;
   readonly offset: number;
   isMatched: boolean;
-  /** The next record in the same bucket of the join's hash table: same side, same hash key (`markOfAll`). */
-  next: Member | undefined;
 }
 
 /** One row of the result of a join. */
@@ -143,6 +150,7 @@ class Side {
   readonly plan: SidePlan;
   readonly members: Member[] = [];
   newestMs = Number.NEGATIVE_INFINITY;
+  readonly newestByPartition = new NewestTimes();
   /** Number of records on this side of the join that passed its filter. */
   matched = 0;
   /** Number of records on this side of the join that lack one of the join keys. */
@@ -185,12 +193,14 @@ export class JoinRun {
     this.#rowsMax = Math.min(this.#rowsMax, this.rows);
   }
 
-  /** Warnings for the client about the timestamps of the joined records. */
+  /** Warnings for the client about the fields and times of the joined records. */
   get warnings(): readonly string[] {
-    const { left, right } = this.#plan;
-    const all = [left, right].flatMap(({ times, warnings }) =>
-      warnings.concat(times.warning ?? []),
-    );
+    const all = (["left", "right"] as const).flatMap((name) => {
+      const [side, records] = [this[name], `${name} records`];
+      const { missing, warnings, times } = side.plan;
+      const shares = warningsOfShares(side, side.matched, records);
+      return [...missing.warnings(records), ...warnings, ...times.warnings, ...shares];
+    });
     const ms = Math.abs(this.#missMs);
     if (ms > 0 && ms < Infinity)
       all.push(
@@ -209,7 +219,8 @@ export class JoinRun {
   /** Adds a record to the left or right side of the join. Returns a refusal when a limit is exceeded. */
   take(name: SideName, record: StreamRecord): Refusal | undefined {
     const side = this[name];
-    const { wants, times, keys: reads, project } = side.plan;
+    const { wants, times, keys: reads, project, missing } = side.plan;
+    missing.take(record);
     if (!wants(record)) return undefined;
     side.matched += 1;
     const timeMs = times.of(record);
@@ -219,8 +230,11 @@ export class JoinRun {
     }
     if (timeMs > side.newestMs) side.newestMs = timeMs;
     const { allowed_lateness_ms: allowedMs, size_ms: sizeMs } = this.#plan.spec;
-    const watermark = allowedMs === undefined ? undefined : this.watermarkMs;
-    if (watermark !== undefined && timeMs < watermark - sizeMs) {
+    const newestMs = Math.min(
+      side.newestByPartition.advance(record.partition, timeMs),
+      (name === "left" ? this.right : this.left).newestMs,
+    );
+    if (allowedMs !== undefined && timeMs < newestMs - allowedMs - sizeMs) {
       side.late += 1;
       return undefined;
     }
@@ -231,8 +245,7 @@ export class JoinRun {
     if (!hasKeys && !side.plan.isOuter) return undefined;
     const { partition, offset } = record;
     const shown = project(record);
-    const state = { isMatched: false, next: undefined };
-    side.members.push({ shown, keys, hasKeys, timeMs, partition, offset, ...state });
+    side.members.push({ shown, keys, hasKeys, timeMs, partition, offset, isMatched: false });
     this.#bytes += MEMBER_BYTES + memoryOf(shown) + memoryOf(keys);
     const { stateBytesMax } = this.#limits;
     return this.#bytes > stateBytesMax ? limitExceeded("state_bytes", stateBytesMax) : undefined;
@@ -245,21 +258,21 @@ export class JoinRun {
    */
   *pairs(): Generator<JoinRow | undefined, Refusal | undefined> {
     const { spec } = this.#plan;
-    const marks = new Map<string, Member>();
-    // Build the hash table backwards, so that each bucket's chain lists the right-side records in their original order.
-    for (let i = this.right.members.length - 1; i >= 0; i--) {
-      const member = this.right.members[i] as Member;
-      if (!member.hasKeys) continue;
-      const mark = markOfAll(member.keys);
-      member.next = marks.get(mark);
-      marks.set(mark, member);
-      if (i % STEPS_PER_YIELD === 0) yield undefined;
-    }
+    const buckets = new Map<string, Bucket<Member>>();
     let steps = 0;
+    for (const right of this.right.members) {
+      if (++steps % STEPS_PER_YIELD === 0) yield undefined;
+      if (right.hasKeys)
+        buckets.getOrInsertComputed(markOfAll(right.keys), () => new Bucket()).add(right);
+    }
     for (const left of this.left.members) {
       if (++steps % STEPS_PER_YIELD === 0) yield undefined;
-      const first = left.hasKeys ? marks.get(markOfAll(left.keys)) : undefined;
-      for (let right = first; right !== undefined; right = right.next) {
+      const bucket = left.hasKeys ? buckets.get(markOfAll(left.keys)) : undefined;
+      const fromMs = left.timeMs - (spec.left_first ? 0 : spec.size_ms);
+      const toMs = left.timeMs + spec.size_ms;
+      if (this.#missMs !== 0)
+        for (const right of bucket?.around(fromMs, toMs) ?? []) this.#noteMiss(left, right);
+      for (const right of bucket?.within(fromMs, toMs) ?? []) {
         this.#pairs += 1;
         if (this.#pairs > this.#limits.pairsMax)
           return limitExceeded("pairs", this.#limits.pairsMax);
@@ -293,24 +306,21 @@ export class JoinRun {
     return false;
   }
 
-  #doMatch(left: Member, right: Member): boolean {
-    const {
-      size_ms: sizeMs,
-      left_first: isLeftFirst,
-      dedupe,
-      keeps_ties: keepsTies,
-    } = this.#plan.spec;
+  #noteMiss(left: Member, right: Member | undefined): void {
+    if (right === undefined || !haveEqualKeys(left, right)) return;
     const distanceMs = right.timeMs - left.timeMs;
-    const isOutside = distanceMs > sizeMs || distanceMs < (isLeftFirst ? 0 : -sizeMs);
-    const missMs = isOutside ? distanceMs : 0;
-    if (Math.abs(missMs) < Math.abs(this.#missMs) && haveEqualKeys(left, right))
-      this.#missMs = missMs;
-    if (isOutside) return false;
+    if (Math.abs(distanceMs) < Math.abs(this.#missMs)) this.#missMs = distanceMs;
+  }
+
+  /** Whether two records within the window make a pair. */
+  #doMatch(left: Member, right: Member): boolean {
+    const { dedupe, keeps_ties: keepsTies } = this.#plan.spec;
+    if (!haveEqualKeys(left, right)) return false;
+    this.#missMs = 0;
     // With `dedupe: "once"`, a join keeps only one of the pairs (a, b) and (b, a). Any consistent order of the records can decide which.
     const order = left.offset - right.offset || left.partition - right.partition;
     if (dedupe === "once" && (order > 0 || (order === 0 && !keepsTies))) return false;
-    if (dedupe === "one_to_one" && right.isMatched) return false;
-    return haveEqualKeys(left, right);
+    return !(dedupe === "one_to_one" && right.isMatched);
   }
 
   #row(left: Member | undefined, right: Member | undefined): JoinRow {

@@ -58,6 +58,7 @@ const WITHOUT_FIELD: ReadonlySet<MeasureOp> = new Set(["count", "first", "last"]
 /** Compiles the aggregate functions of a query. Without any, the query counts records. */
 export function compileMeasures(
   specs: readonly MeasureSpec[],
+  warnings: string[],
 ): Result<readonly Measure[], Refusal> {
   if (specs.length > MEASURES_MAX)
     return fail(invalid("aggregate.measures", `must have at most ${MEASURES_MAX} items`));
@@ -70,7 +71,8 @@ export function compileMeasures(
       return fail(invalid(`${place}.field`, `is required for ${op}`));
     if ((op === "percentile") !== (percent !== undefined))
       return fail(invalid(`${place}.percent`, "is required for percentile, and only there"));
-    const wants = filter === undefined ? undefined : compileFilter(filter, `${place}.filter`);
+    const wants =
+      filter === undefined ? undefined : compileFilter(filter, `${place}.filter`, warnings);
     if (wants?.ok === false) return wants;
     // Without a field, the aggregates `first` and `last` return the whole value of the record.
     const read =

@@ -4,7 +4,7 @@
 // call it.
 
 export { GROUP_FIELDS_MAX } from "./aggregate.ts";
-export type { Fields, Value } from "./compare.ts";
+export { excerptOf, type Fields, type Value } from "./compare.ts";
 export type { Inflate } from "./decode/avro-file.ts";
 export type { PayloadReader } from "./decode/confluent.ts";
 export { hasConnectDecimals } from "./decode/conventions.ts";
@@ -23,6 +23,7 @@ export { FIELDS_MAX } from "./project.ts";
 export { compileQuery, QueryRun } from "./query.ts";
 export { READ_CHARS_MAX, type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
 export type { StreamRecord } from "./record.ts";
+export { datePart, dateTrunc, dayOf, isMidnight, sqlTime, truncatesToDays } from "./sql-times.ts";
 
 /** Loads the record decoders at their first use, because loading the Protobuf descriptors takes a tenth of the node's start time. */
 export const loadDecoders = (): Promise<typeof import("./decode/make.ts")> =>

@@ -54,9 +54,9 @@ export function compilePath(path: string, parameter: string): Result<Read, Refus
     if (part === undefined) return fail(invalid(parameter, unknownPart(path, first)));
     if (rest.length === 0) return succeed(part);
     const name = rest.join(".");
-    return succeed((record) => walk(part(record), rest, name));
+    return succeed((record) => valueAt(part(record), rest, name));
   }
-  if (rest.length > 0) return succeed((record) => walk(record.value, steps, path));
+  if (rest.length > 0) return succeed((record) => valueAt(record.value, steps, path));
   // Properties that every JavaScript object inherits are not fields of a record.
   return succeed(path in {} ? (record) => own(record.value, path) : (record) => record.value[path]);
 }
@@ -64,26 +64,41 @@ export function compilePath(path: string, parameter: string): Result<Read, Refus
 const unknownPart = (path: string, part: string): string =>
   `begins with $ and must be one of ${Object.keys(PARTS).join(", ")}; the nearest is ${nearestOf(part, Object.keys(PARTS))}. The field ${path} of the value is $value.${path}`;
 
+/** @param name The whole path, which has priority as the name of one field. */
+const valueAt = (
+  from: Value | undefined,
+  steps: readonly string[],
+  name: string,
+): Value | undefined =>
+  isFields(from) && Object.hasOwn(from, name) ? from[name] : walk(from, steps, 0);
+
+/** Whether a step of a path is a position in a list. */
+export const isIndex = (step: string): boolean => /^\d+$/.test(step);
+
 /**
- * Follows the steps of a field path into objects and lists. A step into a list that is not an index applies to all items, and the result is a list.
- * @param name The whole path, which can also be the name of one field.
+ * Follows the steps of a path from the one at `at` into objects and lists. A step into a list that is not an index applies to all
+ * items, and the result is a list. Where a step leads nowhere, it is tried with the next ones as one name with dots.
  */
-function walk(from: Value | undefined, steps: readonly string[], name: string): Value | undefined {
-  if (isFields(from) && Object.hasOwn(from, name)) return from[name];
-  let place: Value | undefined = from;
-  for (const [i, step] of steps.entries()) {
-    if (isFields(place)) place = own(place, step);
-    else if (!Array.isArray(place)) return undefined;
-    else if (/^\d+$/.test(step)) place = place[Number(step)];
-    else return ofAll(place, steps.slice(i));
+export function walk(
+  from: Value | undefined,
+  steps: readonly string[],
+  at: number,
+): Value | undefined {
+  let key = steps[at];
+  if (key === undefined) return from;
+  if (Array.isArray(from))
+    return isIndex(key) ? walk(from[Number(key)], steps, at + 1) : ofAll(from, steps.slice(at));
+  if (!isFields(from)) return undefined;
+  for (let next = at + 1; ; key += `.${steps[next++]}`) {
+    const found = walk(own(from, key), steps, next);
+    if (found !== undefined || next === steps.length) return found;
   }
-  return place;
 }
 
 /** The values at a field path in all items of a list; undefined when no item has the field. */
 function ofAll(items: readonly Value[], steps: readonly string[]): Value | undefined {
   const name = steps.join(".");
-  const found = items.flatMap((item) => walk(item, steps, name) ?? []);
+  const found = items.flatMap((item) => valueAt(item, steps, name) ?? []);
   return found.length === 0 ? undefined : found;
 }
 

@@ -4,9 +4,18 @@
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { isAmbiguousDate } from "../../base/lib/time-text.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import { compare, equals, isNumber, markOf, numberBeside, type Value } from "./compare.ts";
+import {
+  compare,
+  equals,
+  excerptOf,
+  isNumber,
+  markOf,
+  numberBeside,
+  type Value,
+} from "./compare.ts";
 import { type CompilePath, compilePath, invalid } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
+import { TIME_ADVICE } from "./time.ts";
 import { areTimes, compileTimeOrder, type Guessed, instantOf } from "./time-filter.ts";
 
 /** The comparison operators that a query's filter conditions can use. */
@@ -159,12 +168,11 @@ class Compiler<From> {
         `Parameter ${place}.value is compared as a text, not as a time: write a date with the year first, like 2025-06-01`,
       );
     let hasWarned = false;
-    const guessed: Guessed = (reading) => {
-      if (!hasWarned)
-        this.#warnings.push(`Numbers that ${place} compares with a time were read as ${reading}`);
+    const warn = (warning: string): void => {
+      if (!hasWarned) this.#warnings.push(warning);
       hasWarned = true;
     };
-    const test = compileOperator(op, ignoresCase ? lower(value) : value, place, guessed);
+    const test = compileOperator(op, ignoresCase ? lower(value) : value, place, warn);
     if (!test.ok) return test;
     const holds = test.value;
     return succeed((from) => {
@@ -186,12 +194,18 @@ function compileOperator(
   op: Exclude<Operator, "exists">,
   value: Value,
   place: string,
-  guessed: Guessed,
+  warn: (warning: string) => void,
 ): Result<Test, Refusal> {
+  const guessed: Guessed = (reading) =>
+    warn(`Numbers that ${place} compares with a time were read as ${reading}`);
   const beside = typeof value === "string" ? numberBeside(value) : undefined;
   const wanted = (found: Value): Value =>
     typeof found === "string" ? value : (beside?.(found) ?? value);
-  const timeOrder = compileTimeOrder(value, guessed);
+  const timeOrder = compileTimeOrder(value, guessed, (text) =>
+    warn(
+      `Strings that ${place} compares with a time cannot be read as times, such as ${excerptOf(text)}, and were compared as text: ${TIME_ADVICE}`,
+    ),
+  );
   const isEqual: Test = (found) => {
     const order = timeOrder?.(found);
     return order === undefined ? equals(found, wanted(found)) : order === 0;

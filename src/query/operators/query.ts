@@ -11,6 +11,7 @@ import {
 } from "./aggregate.ts";
 import type { Fields } from "./compare.ts";
 import { limitExceeded, type StreamLimits } from "./limits.ts";
+import { fieldsIn, MissingFields, warningsOfShares } from "./omissions.ts";
 import { compileOrder, type Order, type OrderField, type Rank } from "./order.ts";
 import { compilePath, invalid } from "./path.ts";
 import { type Condition, compileFilter, type Predicate } from "./predicate.ts";
@@ -43,6 +44,9 @@ export interface QueryPlan {
   /** The filter adds its warnings to this list while it runs. */
   readonly warnings: readonly string[];
   readonly watched: WatchedFields;
+  readonly missing: MissingFields;
+  /** Judged by the records before they are split. */
+  readonly missingList: MissingFields;
   readonly project: Project;
   /** The sort order of the query's rows; undefined when they stay in the order of the records. */
   readonly order: Order | undefined;
@@ -72,7 +76,7 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
   if (order?.ok === false) return order;
   const isAggregated = spec.aggregate !== undefined || spec.window !== undefined;
   const aggregation = isAggregated
-    ? compileAggregation(spec.aggregate ?? {}, spec.window)
+    ? compileAggregation(spec.aggregate ?? {}, spec.window, warnings)
     : undefined;
   if (aggregation?.ok === false) return aggregation;
   return succeed({
@@ -80,12 +84,23 @@ export function compileQuery(spec: QuerySpec): Result<QueryPlan, Refusal> {
     wants: wants.value,
     warnings,
     watched: new WatchedFields(spec.filter, spec.aggregate?.measures, orderBy),
+    missing: new MissingFields(fieldsOf(spec)),
+    missingList: new MissingFields([spec.unnest]),
     project: project.value,
     order: order?.value,
     rowsMax,
     aggregation: aggregation?.value,
   });
 }
+
+const fieldsOf = ({ filter, window, aggregate, transform }: QuerySpec): (string | undefined)[] => [
+  ...fieldsIn(filter),
+  window?.field,
+  ...(aggregate?.group_by ?? []),
+  ...(aggregate?.measures ?? []).flatMap((measure) => [measure.field, ...fieldsIn(measure.filter)]),
+  ...(transform?.left_fields ?? []),
+  ...(transform?.order_by ?? []).map(({ field }) => field),
+];
 
 /** Receives the results of a query. */
 export interface QueryOutput {
@@ -155,6 +170,7 @@ export class QueryRun {
   take(record: StreamRecord): Refusal | undefined {
     const { unnest } = this.#plan;
     if (unnest === undefined) return this.#takeOne(record);
+    this.#plan.missingList.take(record);
     let items = 0;
     for (const value of unnest(record.value)) {
       items += 1;
@@ -183,8 +199,15 @@ export class QueryRun {
 
   /** Warnings for the client about the times and values of the queried records. */
   get warnings(): readonly string[] {
-    const warning = this.#plan.aggregation?.window?.times.warning;
-    return this.#plan.warnings.concat(warning ?? [], this.#plan.watched.warnings);
+    const { warnings, aggregation, watched, missing, missingList } = this.#plan;
+    return [
+      ...missingList.warnings(),
+      ...missing.warnings(),
+      ...warnings,
+      ...(aggregation?.window?.times.warnings ?? []),
+      ...watched.warnings,
+      ...warningsOfShares(this.counts, this.matched),
+    ];
   }
 
   /** The counters for the `stats` field of the query's reply. */
@@ -201,6 +224,7 @@ export class QueryRun {
   #takeOne(record: StreamRecord): Refusal | undefined {
     const { wants, order, project, rowsMax } = this.#plan;
     this.#plan.watched.take(record);
+    this.#plan.missing.take(record);
     if (!wants(record)) return undefined;
     this.matched += 1;
     if (order !== undefined) {

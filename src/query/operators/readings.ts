@@ -98,21 +98,43 @@ export function toTime(value: Scalar, order?: unknown): string | undefined {
 }
 
 const MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split(" ");
-/** It leaves out versions such as 1.2.10. */
-const YEAR_LAST =
-  /^(?!(?:\d\.\d+|\d+\.\d)\.\d\d$)(\d\d?|[a-z]{3,9})[ ./-](\d\d?|[a-z]{3,9}),?[ ./-](\d{4}|\d\d)(?:,? (\d\d?)(:[\d:.]+) ?([ap]m)?)?$/i;
+const TIME_OF_DAY = String.raw`(?:(?:,? |T| at )(?<hour>\d\d?)(?<rest>:[\d:.]+) ?(?<half>[ap]m)?)?`;
+const ZONE = String.raw`(?: ?(?<zone>Z|UTC|GMT|[+-]\d\d(?::?\d\d)?))?`;
+const WEEKDAY = "(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]{0,6},? )?";
+/** Spellings of dates beyond those of queries. They leave out versions such as 1.2.10 and 2024.1.5. */
+const SPELLINGS = [
+  String.raw`(?!(?:\d\.\d+|\d+\.\d)\.\d\d$)${WEEKDAY}(?<first>\d\d?|[a-z]{3,9})[ ./-](?<second>\d\d?|[a-z]{3,9}),?[ ./-](?<year>\d{4}|\d\d)${TIME_OF_DAY}${ZONE}`,
+  String.raw`(?<year>\d{4})(?:[/-]|\.(?=\d\d\.\d\d))(?<month>\d\d?)[./-](?<second>\d\d?)${TIME_OF_DAY}${ZONE}`,
+  // As `date` and C's `ctime` print it.
+  String.raw`${WEEKDAY}(?<first>[a-z]{3}) +(?<second>\d\d?)${TIME_OF_DAY}${ZONE} (?<year>\d{4})`,
+].map((source) => new RegExp(`^${source}$`, "i"));
 
-/** Rewrites a date as spreadsheets show it, or a month, in ISO 8601. Other text stays. */
+/** Rewrites a date as spreadsheets and programs show it, or a month, in ISO 8601. Other text stays. */
 function yearFirst(text: string, order: unknown): string {
-  const [, first = "", second = "", year, hour, rest, half] = YEAR_LAST.exec(text) ?? [];
+  if (/^\d{4}-\d\d(?:-\d\d(?:$|[T ]\d\d:[^M]*$)|$)/i.test(text))
+    return text.replace(/^\d{4}-\d\d$/, "$&-01");
+  const found = SPELLINGS.reduce<RegExpExecArray | null>(
+    (one, next) => one ?? next.exec(text),
+    null,
+  );
+  const {
+    month: known,
+    first = "",
+    second = "",
+    year,
+    hour,
+    rest,
+    half,
+    zone = "",
+  } = found?.groups ?? {};
   const [one = 0, two = 0] = [first, second].map(
     (part) => MONTHS.indexOf(part.slice(0, 3).toLowerCase()) + 1,
   );
-  if (year === undefined || (one + two === 0 && order !== "dmy" && order !== "mdy"))
-    return text.replace(/^\d{4}-\d\d$/, "$&-01");
-  const date =
-    one > 0 || (two === 0 && order === "mdy") ? [one || first, second] : [two || second, first];
+  const isOpen = known === undefined && one + two === 0;
+  if (year === undefined || (isOpen && order !== "dmy" && order !== "mdy")) return text;
+  const isMonthFirst = known !== undefined || one > 0 || (two === 0 && order === "mdy");
+  const date = isMonthFirst ? [known ?? (one || first), second] : [two || second, first];
   const hours = half ? (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0) : hour;
   const [month, day, clock] = [...date, hours].map((part) => `${part}`.padStart(2, "0"));
-  return `${year.padStart(4, Number(year) < 69 ? "20" : "19")}-${month}-${day}${rest ? ` ${clock}${rest}` : ""}`;
+  return `${year.padStart(4, Number(year) < 69 ? "20" : "19")}-${month}-${day}${rest ? ` ${clock}${rest}${zone}` : ""}`;
 }

@@ -47,16 +47,20 @@ export function areTimes(a: Instant, b: Instant, guessed: Guessed): boolean {
 /**
  * Compiles the comparison of fields with a condition's value as instants. The result is undefined where the general
  * rules of `compare` apply; there is no function if the value cannot be a time.
+ * @param unread Is told of a string that is no time, although the value is written as one.
  */
 export function compileTimeOrder(
   value: Value,
   guessed: Guessed,
+  unread: (text: string) => void,
 ): ((found: Value) => number | undefined) | undefined {
   const wanted = instantOf(value);
   if (wanted === undefined || isMilliseconds(value, wanted)) return undefined;
   return (found) => {
     if (wanted.form !== "text" && typeof found !== "string") return undefined;
     const time = instantOf(found);
+    if (time === undefined && wanted.form === "text" && typeof found === "string" && found !== "")
+      unread(found);
     if (time === undefined || isMilliseconds(found, time) || !areTimes(time, wanted, guessed))
       return undefined;
     return compareNumbers(time.nanos, wanted.nanos);

@@ -5,7 +5,7 @@ import { type Result, succeed } from "../../base/lib/result.ts";
 import { likelyUnit, type TimeUnit, UNIT_NAMES } from "../../base/lib/time-number.ts";
 import { timeInDigits, timeInText } from "../../base/lib/time-text.ts";
 import type { Refusal } from "../../base/model/errors.ts";
-import { numberOf, type Value } from "./compare.ts";
+import { excerptOf, numberOf, type Value } from "./compare.ts";
 import { compilePath, type Read } from "./path.ts";
 import type { StreamRecord } from "./record.ts";
 
@@ -60,6 +60,9 @@ export class Times {
   /** How many texts, and how many numbers, spell a date like 20240501. */
   #dateTexts = 0;
   #dateNumbers = 0;
+  /** How many values are no time, and the first of them. */
+  #unread = 0;
+  #example: Value = null;
 
   private constructor(spec: TimeSpec, read: Read | undefined) {
     this.#spec = spec;
@@ -81,7 +84,11 @@ export class Times {
     const { unit } = this.#spec;
     const ms = timeOf(value, unit);
     const number = unit !== undefined || value === undefined ? undefined : numberOf(value);
-    if (number === undefined) return ms;
+    if (number === undefined) {
+      if (ms === undefined && (value ?? "") !== "" && this.#unread++ === 0)
+        this.#example = value ?? null;
+      return ms;
+    }
     const whole = ms ?? inMs(number, "ms");
     const dateMs = timeInDigits(whole);
     if (dateMs !== undefined && typeof value === "string") {
@@ -97,8 +104,15 @@ export class Times {
     return ms;
   }
 
-  /** Warns when timestamps are probably in another unit than the request assumes. */
-  get warning(): string | undefined {
+  get warnings(): string[] {
+    const unread = `${this.#unread} values of ${this.#spec.field} cannot be read as times, such as ${excerptOf(this.#example)}: ${TIME_ADVICE}`;
+    return [this.#unread > 0 ? unread : undefined, this.#unitWarning].filter(
+      (one) => one !== undefined,
+    );
+  }
+
+  /** Set when timestamps are probably in another unit than the request assumes. */
+  get #unitWarning(): string | undefined {
     const { field, unitParameter } = this.#spec;
     if (this.#odd > 0)
       return `${this.#odd} times in ${field} were read as milliseconds, but look like ${UNIT_NAMES[this.#likely]}. If they are, set ${unitParameter} to ${this.#likely}, otherwise to ms`;
@@ -107,6 +121,21 @@ export class Times {
     if (this.#dateNumbers > 0)
       return `${this.#dateNumbers} times in ${field} were read as milliseconds, but look like dates such as 20240501. If they are, store them as texts, otherwise set ${unitParameter} to ms`;
     return undefined;
+  }
+}
+
+/** What to do about times that queries cannot read. */
+export const TIME_ADVICE = "queries read times with the year first, and SQL reads more spellings";
+
+/** The newest time of each partition. Only a partition keeps its records in order, so lateness is judged within it. */
+export class NewestTimes {
+  readonly #byPartition: number[] = [];
+
+  /** Takes the time of a record, and returns the newest of its partition. */
+  advance(partition: number, timeMs: number): number {
+    const newestMs = Math.max(this.#byPartition[partition] ?? timeMs, timeMs);
+    this.#byPartition[partition] = newestMs;
+    return newestMs;
   }
 }
 

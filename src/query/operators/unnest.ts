@@ -1,10 +1,9 @@
-// The `unnest` step of a query: splits a record into one record per item of a list field.
+// The `unnest` step of a query: splits a record into one record per item of a list field, and of each list on the way to it.
 
-import { Decimal } from "../../base/lib/decimal.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Fields, Value } from "./compare.ts";
-import { compilePath, invalid, type Read } from "./path.ts";
+import { compilePath, invalid, isFields, isIndex, walk } from "./path.ts";
 
 /** Yields one copy of a record's value per item of a list field, with that item in place of the list. */
 export type Unnest = (value: Fields) => Iterable<Fields>;
@@ -13,23 +12,39 @@ export type Unnest = (value: Fields) => Iterable<Fields>;
 export function compileUnnest(path: string, parameter: string): Result<Unnest, Refusal> {
   if (path.startsWith("$")) return fail(invalid(parameter, "must name a field of the value"));
   const read = compilePath(path, parameter);
-  return read.ok ? succeed((value) => itemsOf(value, path, read.value)) : read;
+  const steps = path.split(".");
+  return read.ok ? succeed((value) => unfolded(value, steps, false) as Iterable<Fields>) : read;
 }
 
-function* itemsOf(value: Fields, path: string, read: Read): Generator<Fields> {
-  const items = read({ ...NOWHERE, value });
-  if (!Array.isArray(items)) return;
-  const steps = Object.hasOwn(value, path) ? [path] : path.split(".");
-  for (const item of items) yield replaced(value, steps, item);
+/**
+ * Yields copies of a value in which each list along a path is replaced by one of its items.
+ * @param isInList Whether a list has been unfolded on the way, after which the path may end at a single value.
+ */
+function* unfolded(value: Value, steps: readonly string[], isInList: boolean): Generator<Value> {
+  const [step] = steps;
+  if (step === undefined) {
+    if (Array.isArray(value)) yield* value;
+    else if (isInList && value !== null) yield value;
+  } else if (Array.isArray(value) && isIndex(step)) {
+    for (const inner of unfolded(value[Number(step)] ?? null, steps.slice(1), isInList))
+      yield value.with(Number(step), inner);
+  } else if (Array.isArray(value)) {
+    for (const item of value) yield* unfolded(item, steps, true);
+  } else if (isFields(value)) {
+    const count = stepsOfKey(value, steps);
+    const key = steps.slice(0, count).join(".");
+    if (!Object.hasOwn(value, key)) return;
+    for (const inner of unfolded(value[key] as Value, steps.slice(count), isInList))
+      yield { ...value, [key]: inner };
+  }
 }
 
-/** Placeholder record metadata for `unnest`. A field path into the record's value never reads the metadata. */
-const NOWHERE = { key: null, headers: {}, partition: 0, offset: 0, timeMs: 0 };
-
-/** Returns a copy of a record's value in which the field at a path is replaced. Copies only the objects along the path. */
-function replaced(fields: Fields, [step = "", ...rest]: readonly string[], item: Value): Fields {
-  const inner = fields[step];
-  const isObject = typeof inner === "object" && inner !== null && !(inner instanceof Decimal);
-  const value = rest.length === 0 || !isObject ? item : replaced(inner as Fields, rest, item);
-  return { ...fields, [step]: value };
+/** How many of the first steps of a path make the name of a field of an object. */
+function stepsOfKey(fields: Fields, steps: readonly string[]): number {
+  if (Object.hasOwn(fields, steps.join("."))) return steps.length;
+  const leadsOn = (_: string, i: number): boolean => {
+    const key = steps.slice(0, i + 1).join(".");
+    return Object.hasOwn(fields, key) && walk(fields[key], steps, i + 1) !== undefined;
+  };
+  return steps.findIndex(leadsOn) + 1 || steps.length;
 }

@@ -36,6 +36,8 @@ export interface TableSource {
   readonly sinceMs?: number;
   /** Whether the SQL table's offset ranges cover all readable records that the request asks for. */
   readonly isWhole: boolean;
+  /** Whether the topic has readable records outside these ranges, also by the request's own wish. */
+  readonly isPart: boolean;
   /** Approximate bytes of the records that are loaded into the SQL table. */
   readonly bytes: number;
   /** How to decode the record values for the SQL table. Undefined: they are loaded as they are. */

@@ -140,8 +140,8 @@ describe.if(hasTools("chromium"))("the console's decoded records, in Chromium", 
     open("sql", WIDE, async (page: Page) => {
       await page.getByLabel("Decode by registry").click();
       await page.getByRole("button", { name: "orders", exact: true }).click();
-      await page.getByTitle("Insert value->>'id'").waitFor();
-      await page.getByLabel("Statement").fill("select value->>'city' as city from orders limit 1");
+      await page.getByTitle("Insert id", { exact: true }).waitFor();
+      await page.getByLabel("Statement").fill("select city from orders limit 1");
       await page.keyboard.press("Control+Enter");
       await page.getByRole("cell", { name: "München" }).waitFor();
       await page.getByText("1 record of orders is left out").waitFor();

@@ -13,18 +13,18 @@ const PARTITIONS = 4;
 /** The example queries of the SQL page in DuckDB's dialect, keyed by the first words of their question. */
 const FOR_DUCKDB: Readonly<Record<string, string>> = {
   "How many events per minute":
-    "select strftime(make_timestamp(\"at\" * 1000), '%H:%M'), count(*) from visits group by 1 order by 1",
+    "select date_trunc('minute', \"at\")::timestamp::text, count(*) from visits group by 1 order by 1",
   "Which 2 users": 'select "user", count(*) from visits group by 1 order by 2 desc, 1 limit 2',
   "How many different users":
-    'select strftime(make_timestamp("at" * 1000), \'%H\'), count(distinct "user") from visits group by 1 order by 1',
+    'select (hour("at") + 2) % 24, count(distinct "user") from visits group by 1 order by 1',
   "How long do 95 %":
     "select type, round(quantile_cont(ms, 0.95)) from visits group by 1 order by 1",
   "What is the last event":
-    'select "user", type, "at" from visits qualify row_number() over (partition by "user" order by "at" desc) = 1 order by 1',
+    'select "user", type, "at"::timestamp::text from visits qualify row_number() over (partition by "user" order by "at" desc) = 1 order by 1',
   "How many users have viewed":
     'with steps as (select min("at") filter (type = \'view\') as viewed, max("at") filter (type = \'buy\') as bought from visits group by "user") select count(viewed), count(*) filter (bought > viewed) from steps',
   "How many sessions":
-    'with gaps as (select "user", "at" - lag("at") over (partition by "user" order by "at") as gap from visits) select "user", count(*) filter (gap is null or gap > 1800000) from gaps group by 1 order by 1',
+    'with gaps as (select "user", epoch("at") - lag(epoch("at")) over (partition by "user" order by "at") as gap from visits) select "user", count(*) filter (gap is null or gap > 1800) from gaps group by 1 order by 1',
   "Which share":
     "select type, avg(case when status >= 400 then 1 else 0 end) from visits group by 1 order by 1",
   "What was the turnover":
@@ -45,7 +45,7 @@ function eventOf(i: number): object {
     type,
     ms: mixed % 997,
     status: mixed % 11 === 0 ? 503 : 200,
-    at: i * 4001,
+    at: new Date(Date.UTC(2024, 4) + i * 4000).toISOString(),
     ...(type === "buy" && { items }),
   };
 }

@@ -176,7 +176,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       const rest = " as x from shop where json_valid(value) order by time_ms";
       await editor.fill("select ");
       await button(page, "shop").click();
-      await page.getByTitle("Insert value->>'id'").click();
+      await page.getByTitle("Insert id", { exact: true }).click();
       await page.keyboard.type(rest);
       await page.keyboard.press("Control+Enter");
       await page.getByRole("cell", { name: id }).waitFor();
@@ -186,7 +186,7 @@ describe.if(hasTools("chromium"))("the console, in Chromium", () => {
       ]);
       expect(await Bun.file(await file.path()).text()).toContain(`\r\n${id}\r\n`);
 
-      await page.getByTitle("Insert value->>'$.at.day'").waitFor();
+      await page.getByTitle("Insert at.day").waitFor();
       await editor.fill(
         "select value->>'$.at.day' as day, count(*) as n from shop where json_valid(value) group by 1",
       );

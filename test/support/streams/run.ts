@@ -22,6 +22,7 @@ export const WIDE: StreamLimits = {
 export interface TimedRecord {
   readonly record: Fields;
   readonly appendMs: number;
+  readonly partition?: number;
 }
 
 export const timed = (records: readonly Fields[], appendMs = 0): TimedRecord[] =>
@@ -52,9 +53,9 @@ export function runQuery(
     aggregate: (row) => aggregates.push(row),
   });
   let consumed = 0;
-  for (const { record, appendMs } of records) {
+  for (const { record, appendMs, partition = 0 } of records) {
     if (run.isFull) break;
-    const refusal = run.take(recordOf(record, appendMs, consumed));
+    const refusal = run.take({ ...recordOf(record, appendMs, consumed), partition });
     if (refusal !== undefined) throw refusal;
     consumed += 1;
   }
@@ -97,8 +98,11 @@ export function runJoin(
     const [a, b] = [left[l], right[r]];
     const isLeft = a !== undefined && (b === undefined || a.appendMs <= b.appendMs);
     const side = isLeft ? "left" : "right";
-    const { record, appendMs } = (isLeft ? a : b)!;
-    const refusal = run.take(side, recordOf(record, appendMs, isLeft ? l++ : r++));
+    const { record, appendMs, partition = 0 } = (isLeft ? a : b)!;
+    const refusal = run.take(side, {
+      ...recordOf(record, appendMs, isLeft ? l++ : r++),
+      partition,
+    });
     if (refusal !== undefined) throw refusal;
   }
   const pairs = run.pairs();

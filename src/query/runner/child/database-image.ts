@@ -4,6 +4,8 @@
 import { isUtf8 } from "node:buffer";
 import { encodeText, viewOf } from "../../../base/lib/bytes.ts";
 import { type RecordCursor, varintSize } from "../../../base/model/record.ts";
+import { putVarint, RowEncoder, TYPE } from "./row-encoder.ts";
+import type { Cell } from "./row-writer.ts";
 
 const PAGE_BYTES = 16_384;
 const DATABASE_HEADER_BYTES = 100;
@@ -22,8 +24,6 @@ const PAGES_MIN = 16;
 /** Maximum number of children of one interior page of an SQLite B-tree. More would fit. */
 const CHILDREN_MAX = 1000;
 
-/** SQLite's serial type codes, stored in each row's header. Blobs and texts add twice their length to the code. */
-const TYPE = { null: 0, int16: 2, int32: 4, int48: 5, int64: 6, blob: 12, text: 13 };
 const INT32_MAX = 0x7f_ff_ff_ff;
 const TWO_32 = 0x1_00_00_00_00;
 
@@ -35,12 +35,23 @@ export interface FurtherColumns {
   readonly isTyped?: boolean;
 }
 
-/** The SQL statement that creates the table for a topic's records. The type `text` lets `key = 42` find the key `42`. */
-export const tableSql = (name: string, { isWide, isTyped }: FurtherColumns): string =>
-  `create table "${name.replaceAll('"', '""')}" ("partition" integer, "offset" integer, time_ms integer, key text, value text, headers${isWide ? ", event_time_ms integer, header_list" : ""}${isTyped ? ", value_type text" : ""})`;
+/** The columns of every table, and then the further ones. */
+export const BUILT_IN_COLUMNS: readonly string[] =
+  "partition offset time_ms key value headers event_time_ms header_list value_type".split(" ");
+
+/**
+ * The SQL statement that creates the table for a topic's records. The type `text` lets `key = 42` find the key `42`.
+ * @param fields The definitions of more columns.
+ */
+export const tableSql = (
+  name: string,
+  { isWide, isTyped }: FurtherColumns,
+  fields: readonly string[] = [],
+): string =>
+  `create table "${name.replaceAll('"', '""')}" ("partition" integer, "offset" integer, time_ms integer, key text, value text, headers${isWide ? ", event_time_ms integer, header_list" : ""}${isTyped ? ", value_type text" : ""}${fields.map((one) => `, ${one}`).join("")})`;
 
 /** A range of a byte array. */
-interface Part {
+export interface Part {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
@@ -62,10 +73,12 @@ interface Child {
 export class DatabaseImage {
   readonly isWide: boolean;
   readonly isTyped: boolean;
+  readonly takesValue = true;
+  readonly takesHeaders = true;
   #bytes: Uint8Array;
   /** Number of SQLite pages in use. The first page holds the schema table. */
   #pages = 1;
-  readonly #tables: { readonly name: string; readonly root: number }[] = [];
+  readonly #tables: { readonly name: string; readonly sql: string; readonly root: number }[] = [];
   #leaves: Child[] = [];
   #rows = 0;
   /** The SQLite leaf page being filled: its position, its number of rows, and the start of its cell content area. */
@@ -170,10 +183,25 @@ export class DatabaseImage {
     if (isLarge) this.#addLarge(target);
   }
 
-  /** Completes the current table of the SQLite database, and gives it a name. */
-  endTable(name: string): void {
+  /** Adds rows to the current table. A column that ends early is null from there on. */
+  addRows(count: number, columns: readonly (readonly Cell[])[]): void {
+    const row = new RowEncoder(columns.length);
+    for (let i = 0; i < count; i++) {
+      for (const cells of columns) row.add(i < cells.length ? (cells[i] as Cell) : null);
+      const { bytes } = row;
+      if (bytes > LOCAL_BYTES_MAX) this.#addLarge(row.takeInto(new Uint8Array(bytes), 0));
+      else {
+        // A new page can replace the buffer.
+        const at = this.#openCell(bytes, bytes);
+        row.takeInto(this.#bytes, at);
+      }
+    }
+  }
+
+  /** Completes the current table of the SQLite database. @param sql The statement that creates it. */
+  endTable(name: string, sql = tableSql(name, this)): void {
     this.#closeLeaf();
-    this.#tables.push({ name, root: this.#rootOf(this.#leaves) });
+    this.#tables.push({ name, sql, root: this.#rootOf(this.#leaves) });
   }
 
   /** Completes the SQLite database and returns the bytes of its file. */
@@ -182,7 +210,7 @@ export class DatabaseImage {
     this.#rows = 0;
     this.#cells = 0;
     this.#free = PAGE_BYTES;
-    for (const { name, root } of this.#tables) this.#addSchemaRow(name, root);
+    for (const { name, sql, root } of this.#tables) this.#addSchemaRow(name, sql, root);
     this.#writeHeader(DATABASE_HEADER_BYTES);
     const view = viewOf(this.#bytes);
     this.#bytes.set(encodeText("SQLite format 3\0"));
@@ -199,8 +227,8 @@ export class DatabaseImage {
     return this.#bytes.subarray(0, this.size);
   }
 
-  #addSchemaRow(name: string, root: number): void {
-    const texts = ["table", name, name, tableSql(name, this)].map(encodeText);
+  #addSchemaRow(name: string, sql: string, root: number): void {
+    const texts = ["table", name, name, sql].map(encodeText);
     const types = texts.map(({ length }) => TYPE.text + 2 * length);
     types.splice(3, 0, TYPE.int32);
     const typeBytes = 1 + types.reduce((sum, type) => sum + varintSize(type), 0);
@@ -319,17 +347,6 @@ export class DatabaseImage {
 function putInteger(target: Uint8Array, at: number, size: number, value: number): number {
   for (let i = size - 1, rest = value; i >= 0; i--, rest >>>= 8) target[at + i] = rest;
   return at + size;
-}
-
-/** Writes a varint of SQLite, in which the highest bits come first. */
-function putVarint(target: Uint8Array, at: number, value: number): number {
-  const end = at + varintSize(value);
-  let rest = value;
-  for (let i = end - 1; i >= at; i--) {
-    target[i] = (rest % 128) | (i === end - 1 ? 0 : 128);
-    rest = Math.floor(rest / 128);
-  }
-  return end;
 }
 
 /**

@@ -94,16 +94,7 @@ function tailOf(
     without_time: withoutTime,
     ...failures,
   });
-  const missing = [left, right].flatMap(({ source }) =>
-    source.ranges.length === 0 ? `The topic ${source.topic} does not exist` : [],
-  );
-  const warnings = [
-    ...given,
-    ...new Set(missing),
-    ...join.warnings,
-    ...left.warnings,
-    ...right.warnings,
-  ];
+  const warnings = [...given, ...join.warnings, ...left.warnings, ...right.warnings];
   const stats: Value = {
     left_scanned: left.feed.consumed,
     right_scanned: right.feed.consumed,

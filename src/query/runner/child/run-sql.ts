@@ -1,66 +1,39 @@
-// Runs an SQL statement over records: finds its tables, loads them, and sends the rows to the node.
+// Runs an SQL statement over records: loads its tables, and sends the rows to the node.
 
+import type { DatabaseSync } from "node:sqlite";
 import { writeJson } from "../../../base/lib/json.ts";
 import { skippedNotes } from "../../../base/lib/skipped-notes.ts";
 import type { Coverage } from "../messages.ts";
-import type { SqlRequest, TableSource } from "../sql-request.ts";
-import { DatabaseImage } from "./database-image.ts";
-import type { HugeIntegers } from "./huge-integers.ts";
+import type { SqlRequest } from "../sql-request.ts";
+import { withAliasesFirst, withTypedComparisons } from "./fields/rewrites.ts";
+import { shownOf } from "./fields/tables.ts";
 import type { NodeChannel } from "./node-channel.ts";
 import { ReplyWriter } from "./reply-writer.ts";
-import { distinctNames, rowWriter } from "./row-writer.ts";
-import {
-  attempt,
-  checkParameters,
-  openDatabase,
-  prepare,
-  rowsOf,
-  tablesOf,
-} from "./sql-statement.ts";
+import { type Cell, distinctNames, rowWriter } from "./row-writer.ts";
+import { indexJoins } from "./sql-indexes.ts";
+import { warningsOfNulls } from "./sql-nulls.ts";
+import { attempt, checkParameters, openDatabase, prepare, rowsOf } from "./sql-statement.ts";
+import { type Loaded, loadTables } from "./sql-tables.ts";
 import { markTopics, unmarked } from "./sql-text.ts";
+import { FieldUses } from "./sql-uses.ts";
 import { warningsByValues } from "./sql-warnings.ts";
-import { TableLoader, type TableStats } from "./table-loader.ts";
-
-/** The tables of an SQL statement, loaded into an in-memory SQLite database file. */
-interface Loaded {
-  readonly image: Uint8Array | undefined;
-  readonly covers: "all" | "page";
-  readonly tables: Readonly<Record<string, TableStats>>;
-  readonly warnings: readonly string[];
-  readonly hugeIntegers?: HugeIntegers;
-}
+import { wordsOf } from "./sql-words.ts";
 
 /** Runs an SQL statement. The last rows stay in `node.body`, for the caller to send. */
 export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Coverage> {
   const startMs = performance.now();
-  const sql = markTopics(request.sql);
-  const read = tablesOf(sql);
-  const {
-    image,
-    covers,
-    tables,
-    hugeIntegers,
-    warnings: caveats,
-  } = await load(node, { ...request, sql }, read);
-  using database = openDatabase(image);
+  const loaded = await loadTables(node, markTopics(request.sql), request.tableBytesMax);
+  const { covers, stats: tables, hugeIntegers } = loaded;
+  const freeBytes = request.tableBytesMax - (loaded.image?.length ?? 0);
+  using database = openDatabase(loaded.image);
   const loadedMs = performance.now();
 
   const { params } = request;
-  // The columns are named after the statement as the client wrote it.
-  const written = prepare(database, sql);
-  checkParameters(database, sql, params.length);
-  const names = distinctNames(attempt(() => written.columns()).map(({ name }) => unmarked(name)));
-  const doubts = warningsByValues(database, { ...request, sql }, read.names);
-  const exact = hugeIntegers?.install(database, sql);
-  const statement = exact?.warning === undefined ? written : prepare(database, exact.sql);
-  const warnings = [
-    ...(request.warnings ?? []),
-    ...doubts,
-    ...caveats,
-    ...(exact?.warning ? [exact.warning] : []),
-  ];
+  const { names, shown } = columnsOf(database, loaded);
+  checkParameters(database, loaded.sql, params.length);
+  const { sql, warnings } = finalStatement(database, loaded, request, freeBytes);
   const writer = rowWriter(request, names);
-  const rows = rowsOf(statement, params);
+  const rows = rowsOf(prepare(database, sql), params);
 
   const skipped = Object.values(tables).reduce((sum, table) => sum + (table.skipped ?? 0), 0);
   const notes = request.form === "json" ? [] : [...skippedNotes(tables), ...warnings];
@@ -70,7 +43,7 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   for (;;) {
     const { done, value: cells } = attempt(() => rows.next());
     if (done === true) break;
-    reply.write(writer.row(hugeIntegers?.restore(cells) ?? cells, count === 0));
+    reply.write(writer.row(hugeIntegers.restore(shown(cells)), count === 0));
     count += 1;
   }
   const endMs = performance.now();
@@ -87,34 +60,49 @@ export async function runSql(node: NodeChannel, request: SqlRequest): Promise<Co
   return reply.end();
 }
 
-async function load(
-  node: NodeChannel,
-  { sql, tableBytesMax }: SqlRequest,
-  { names, further }: ReturnType<typeof tablesOf>,
-): Promise<Loaded> {
-  if (names.length === 0) return { image: undefined, covers: "all", tables: {}, warnings: [] };
-  const sources = node.ask({ ask: "tables", names: names.map(unmarked) })
-    .answer as readonly TableSource[];
-  const image = new DatabaseImage(
-    sources.reduce((sum, { bytes }) => sum + bytes, 0),
-    further,
-  );
-  const loader = new TableLoader(node, image, tableBytesMax);
-  // A topic can be named `__proto__`.
-  const tables: Record<string, TableStats> = Object.create(null);
-  const warnings: string[] = [];
-  for (const [i, source] of sources.entries()) {
-    const name = names[i] ?? "";
-    tables[unmarked(name)] = await loader.load(i, name, source);
-    warnings.push(...loader.warningsFor(sql, unmarked(name)));
+/** Names the result's columns after the statement as the client wrote it, and picks the cells of a row that are shown. */
+function columnsOf(database: DatabaseSync, { sql, written, columns }: Loaded) {
+  const all = attempt(() => prepare(database, sql).columns()).map(({ name }) => name);
+  const isShown = columns.size > 0 ? shownOf(all) : [];
+  const shown = <T>(cells: readonly T[]): readonly T[] =>
+    isShown.includes(false) ? cells.filter((_, i) => isShown[i]) : cells;
+  const asWritten = (name: string): string =>
+    written
+      .entries()
+      .reduce((text, [ours, theirs]) => text.replaceAll(ours, () => theirs), unmarked(name));
+  return { names: distinctNames(shown(all).map(asWritten)), shown: shown<Cell> };
+}
+
+/** Judges a statement by its tables, prepares these for it, and returns the text that is run. */
+function finalStatement(
+  database: DatabaseSync,
+  loaded: Loaded,
+  request: SqlRequest,
+  freeBytes: number,
+) {
+  const { columns, schema, values, hugeIntegers } = loaded;
+  const fields = new Set([...columns.values()].flat().map(({ name }) => name.toLowerCase()));
+  const aliased = withAliasesFirst(loaded.sql, (name) => fields.has(name));
+  const tables = [...values.keys()];
+  const uses = new FieldUses(aliased.sql, wordsOf(aliased.sql, request.params), tables, columns);
+  const compared = withTypedComparisons(aliased.sql, uses.all);
+  const doubts = [
+    ...warningsOfNulls(database, uses, values),
+    ...warningsByValues(database, aliased.sql, uses.all, tables),
+  ];
+  const exact = hugeIntegers.install(database, compared.sql);
+  // With huge integers, `->>` is another function than the one that an index would use.
+  if (exact.warning === undefined) {
+    const rowsIn = (table: string): number => values.get(table)?.rows ?? 0;
+    indexJoins(database, exact.sql, uses.all, { schema, rowsOf: rowsIn, freeBytes });
   }
-  const { hugeIntegers } = loader;
-  const isWhole = sources.every((source) => source.isWhole);
-  return {
-    image: image.finish(),
-    covers: isWhole ? "all" : "page",
-    tables,
-    hugeIntegers,
-    warnings,
-  };
+  const warnings = [
+    ...(request.warnings ?? []),
+    ...aliased.warnings,
+    ...compared.warnings,
+    ...doubts,
+    ...loaded.warnings,
+    ...(exact.warning ? [exact.warning] : []),
+  ];
+  return { sql: exact.sql, warnings };
 }

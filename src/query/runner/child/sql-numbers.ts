@@ -7,6 +7,12 @@ import { type Json, writeJson } from "../../../base/lib/json.ts";
 /** More than the 15 significant digits that every double keeps. */
 const LONG_DIGITS = /[1-9](?:\.?\d){14,}\.?[1-9]/;
 
+/** Whether a decimal has a fraction that SQLite rounds. */
+export function isRounded(value: Decimal): boolean {
+  const text = value.toString();
+  return text.length > 16 && text.includes(".") && LONG_DIGITS.test(text);
+}
+
 /** Gets the name of a field with a fraction that SQLite rounds. */
 type OnRounded = (field: string) => void;
 
@@ -21,9 +27,8 @@ const hasDecimal = (value: Json): boolean =>
 
 function writeDecimals(value: Json, field: string, onRounded: OnRounded | undefined): string {
   if (value instanceof Decimal) {
-    const text = value.toString();
-    if (text.length > 16 && text.includes(".") && LONG_DIGITS.test(text)) onRounded?.(field);
-    return text;
+    if (isRounded(value)) onRounded?.(field);
+    return value.toString();
   }
   if (typeof value !== "object" || value === null) return writeJson(value);
   if (Array.isArray(value))

@@ -1,5 +1,8 @@
 // Tells which fields of records stand behind a name in a statement. Tables, subqueries and `with` are all lists of columns.
 
+import { quoted, written } from "../../../base/lib/sql-name.ts";
+import { aliasAfter, isSourceAt } from "./fields/names.ts";
+import type { FieldColumn } from "./fields/tables.ts";
 import type { Word } from "./sql-words.ts";
 
 /** An expression over one column of a table, and otherwise only constants. */
@@ -10,16 +13,24 @@ export interface Field {
   readonly sql: string;
   readonly column: string;
   readonly table: string;
+  /** Set if it is a field's own column, or gives dates or times as one does. */
+  readonly type?: FieldColumn["type"] | undefined;
+  readonly order?: string | undefined;
 }
 
 /** It has several fields after `union` or `coalesce`, and none if it is computed in another way. */
 export interface Column {
   name?: string | undefined;
   readonly fields: Set<Field>;
+  /** Set for a built-in column of a table itself. */
+  readonly builtInOf?: string;
 }
 
 const STORED = ["partition", "offset", "time_ms", "key", "value", "headers"];
 const OF_JSON_EACH = ["key", "value"].map((name) => ({ name, fields: new Set<Field>() }));
+
+/** The columns that tables have for fields. */
+export type FieldColumns = ReadonlyMap<string, readonly FieldColumn[]>;
 
 /** What each `select` of a statement reads from. */
 export class Scopes {
@@ -31,30 +42,29 @@ export class Scopes {
     { readonly key: string | number; readonly alias: string | undefined }[]
   >();
 
-  constructor(words: readonly Word[], tables: readonly string[]) {
+  constructor(words: readonly Word[], tables: readonly string[], columns: FieldColumns) {
     this.#words = words;
     const names = words.some(({ name }) => name === "event_time_ms")
       ? [...STORED, "event_time_ms", "header_list"]
       : STORED;
-    for (const table of tables)
-      this.#relations.set(
-        table.toLowerCase(),
-        names.map((name) => ({
-          name,
-          fields: new Set(
-            /^(?:partition|offset)$/.test(name)
-              ? []
-              : [{ written: name, sql: name, column: name, table }],
-          ),
-        })),
-      );
-    for (const [i, { clause, select, name, text }] of words.entries()) {
-      if (clause !== "from" || !/^(?:from|join|,)$/.test(words[i - 1]?.text ?? "")) continue;
-      const open = [i, i + 1].find((at) => words[at]?.text === "(");
-      const next = (open === undefined ? i : (words[open + 1]?.group.close ?? i)) + 1;
-      const alias = words[words[next]?.text === "as" ? next + 1 : next]?.name;
-      this.#sources.getOrInsert(select, []).push({ key: text === "(" ? i : name, alias });
+    for (const table of tables) {
+      const builtIn = names.map((name) => {
+        const isPosition = name === "partition" || name === "offset";
+        const fields = isPosition ? [] : [{ written: name, sql: name, column: name, table }];
+        return { name, fields: new Set<Field>(fields), builtInOf: table };
+      });
+      const own = (columns.get(table) ?? []).map(({ name, type, order }) => {
+        const sql = quoted(name);
+        const field = { written: written(name), sql, column: sql, table, type, order };
+        return { name: name.toLowerCase(), fields: new Set([field]) };
+      });
+      this.#relations.set(table.toLowerCase(), [...builtIn, ...own]);
     }
+    for (const [i, { select, name, text }] of words.entries())
+      if (isSourceAt(words, i))
+        this.#sources
+          .getOrInsert(select, [])
+          .push({ key: text === "(" ? i : name, alias: aliasAfter(words, i) });
   }
 
   /** Takes the columns of the query in the parentheses that open at an index. */

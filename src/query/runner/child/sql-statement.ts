@@ -1,11 +1,12 @@
 // Prepares SQL statements. SQLite itself tells which tables a statement names and whether it only reads.
 
 import { constants, DatabaseSync, type StatementSync } from "node:sqlite";
+import { isSqlKeyword, quoted } from "../../../base/lib/sql-name.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import { toNumber, toTime } from "../../operators/mod.ts";
-import { type FurtherColumns, tableSql } from "./database-image.ts";
+import { BUILT_IN_COLUMNS, type FurtherColumns, tableSql } from "./database-image.ts";
 import { Refused } from "./refused.ts";
 import type { Cell } from "./row-writer.ts";
+import { defineFunctions } from "./sql-functions.ts";
 import { parametersOf, tokensOf } from "./sql-text.ts";
 
 /** Maximum number of tables in one SQL statement: their names must fit into the first page of the SQLite database. */
@@ -24,17 +25,6 @@ const SQLITE_AUTH = 23;
 
 const ONLY_READS = "Statement must read and change nothing: one select, with or values";
 
-/** A record's fields are no columns. */
-function fieldHint(quoted: string | undefined, bare = ""): string {
-  const field = (quoted ?? bare.slice(bare.lastIndexOf(".") + 1)).replaceAll("'", "''");
-  const hint = `For a field of a JSON value, write value->>'${field}'`;
-  // SQLite's own hint for a quoted name ends with a question mark.
-  if (quoted !== undefined) return ` ${hint}`;
-  if (!bare.includes(".")) return `. ${hint}`;
-  // The message does not tell a table from an outer field, and a wrong path gives null. So this does not guess.
-  return `. ${hint}, in a join TABLE.value->>'${field}', or if it is nested value->>'$.OUTER.${field}'`;
-}
-
 /** Converts an error of SQLite into a refusal for the client. */
 export function refusalOf(error: unknown): Refusal {
   const { message, errcode } = error as { readonly message: string; readonly errcode?: number };
@@ -51,8 +41,11 @@ export function refusalOf(error: unknown): Refusal {
     );
   if (/^near "[-.]"/.test(message))
     return refuse("invalid_sql", `${message}. Write a topic name with - or . in double quotes`);
-  const column = /^no such column: (?:"(.+)" - should this be .*|(.+))$/.exec(message);
-  if (column !== null) return refuse("invalid_sql", `${message}${fieldHint(column[1], column[2])}`);
+  if (isSqlKeyword(/^near "(\w+)": syntax error/.exec(message)?.[1] ?? ""))
+    return refuse(
+      "invalid_sql",
+      `${message}. If that is the name of a field, write it in double quotes`,
+    );
   if (message === "malformed JSON")
     return refuse(
       "invalid_sql",
@@ -82,12 +75,7 @@ export function openDatabase(image?: Uint8Array): DatabaseSync {
     // SQLite has copied the database image, so free the original.
     if (image.buffer instanceof ArrayBuffer) image.buffer.transfer(0);
   }
-  for (const [name, read] of Object.entries({ to_number: toNumber, to_time: toTime }))
-    database.function(
-      name,
-      { deterministic: true, varargs: true, useBigIntArguments: true },
-      (value = null, option) => (typeof value === "object" ? null : (read(value, option) ?? null)),
-    );
+  defineFunctions(database);
   // Keep temporary data in memory: by default SQLite writes large intermediate results to files.
   database.exec("pragma temp_store = memory");
   allowOnlyReads(database);
@@ -98,6 +86,16 @@ const allowOnlyReads = (database: DatabaseSync): void =>
   database.setAuthorizer((action) =>
     READING.has(action) ? constants.SQLITE_OK : constants.SQLITE_DENY,
   );
+
+/** Runs a statement of our own that changes a database. */
+export function write(database: DatabaseSync, sql: string): void {
+  database.setAuthorizer(null);
+  try {
+    attempt(() => database.exec(sql));
+  } finally {
+    allowOnlyReads(database);
+  }
+}
 
 /** Prepares the SQL text in `sql`, which must contain exactly one statement. */
 export function prepare(database: DatabaseSync, sql: string): StatementSync {
@@ -122,6 +120,35 @@ const LACKS_COLUMN = [
   ["isTyped", /\bcolumn\b.*\bvalue_type\b/i],
 ] as const;
 
+/** The further columns that may cure a complaint; undefined if none does. */
+export function furtherFor(
+  { message }: Refused,
+  further: FurtherColumns,
+): FurtherColumns | undefined {
+  const [cure] = LACKS_COLUMN.find(([flag, lack]) => !further[flag] && lack.test(message)) ?? [];
+  return cure && { ...further, [cure]: true };
+}
+
+const LACKS_NAME =
+  /^no such column: (?:"(.+)" - should this be .*|(.+))$|^cannot join using column (.+) - column not present/s;
+
+/** The name of the column that a complaint misses, with its table if the statement gives one. */
+export const lackedName = ({ message }: Refused): string | undefined =>
+  LACKS_NAME.exec(message)?.slice(1).find(Boolean);
+
+/** Why a statement is invalid beside some empty tables; undefined if it is valid. @param schema The statements that create them. */
+export function complaintAbout(sql: string, schema: Iterable<string>): Refused | undefined {
+  using database = openDatabase();
+  for (const table of schema) write(database, table);
+  try {
+    prepare(database, sql);
+    return undefined;
+  } catch (error) {
+    if (error instanceof Refused) return error;
+    throw error;
+  }
+}
+
 /**
  * The names of the tables that an SQL statement reads, spelled as in the statement. The tables get their further columns only
  * if the statement is invalid without them, so that they change neither `select *` nor an alias with the same name.
@@ -130,22 +157,33 @@ export function tablesOf(
   sql: string,
   further: FurtherColumns = {},
 ): { readonly names: readonly string[]; readonly further: FurtherColumns } {
-  try {
-    return { names: namesOf(sql, further), further };
-  } catch (error) {
-    const message = error instanceof Refused ? error.message : "";
-    const [cure] = LACKS_COLUMN.find(([flag, lack]) => !further[flag] && lack.test(message)) ?? [];
-    if (cure === undefined) throw error;
-    return tablesOf(sql, { ...further, [cure]: true });
-  }
+  const { names, complaint } = namesOf(sql, (name) => tableSql(name, further));
+  if (complaint === undefined) return { names, further };
+  const more = furtherFor(complaint, further);
+  if (more === undefined) throw complaint;
+  return tablesOf(sql, more);
 }
 
-function namesOf(sql: string, further: FurtherColumns): readonly string[] {
+/**
+ * The names of the tables of a statement that lacks columns. SQLite finds all tables before it looks for a column.
+ * @param shared The names after `using`, which it looks for earlier.
+ */
+export function tableNamesBeside(sql: string, shared: readonly string[]): readonly string[] {
+  const further = { isWide: true, isTyped: true };
+  const fields = shared.filter((name) => !BUILT_IN_COLUMNS.includes(name)).map(quoted);
+  const { names, complaint } = namesOf(sql, (name) => tableSql(name, further, fields));
+  if (complaint !== undefined && /syntax error|^Request has more/.test(complaint.message))
+    throw complaint;
+  return names;
+}
+
+/** Creates the tables that SQLite misses, one by one. Returns their names, and what it complains about then. */
+function namesOf(sql: string, create: (name: string) => string) {
   const names: string[] = [];
-  using database = openDatabase();
   for (;;) {
-    const missing = missingTable(database, sql);
-    if (missing === undefined) return names;
+    const complaint = complaintAbout(sql, names.map(create));
+    const missing = /^no such table: ([\s\S]+)$/.exec(complaint?.message ?? "")?.[1];
+    if (missing === undefined) return { names, complaint };
     if (names.includes(missing))
       throw new Refused(
         refuse(
@@ -155,22 +193,7 @@ function namesOf(sql: string, further: FurtherColumns): readonly string[] {
       );
     if (names.length === TABLES_MAX)
       throw new Refused(refuse("invalid_sql", `Statement reads more than ${TABLES_MAX} tables`));
-    database.setAuthorizer(null);
-    attempt(() => database.exec(tableSql(missing, further)));
-    allowOnlyReads(database);
     names.push(missing);
-  }
-}
-
-function missingTable(database: DatabaseSync, sql: string): string | undefined {
-  try {
-    prepare(database, sql);
-    return undefined;
-  } catch (error) {
-    const message = error instanceof Refused ? error.message : "";
-    const name = /^no such table: ([\s\S]+)$/.exec(message)?.[1];
-    if (name === undefined) throw error;
-    return name;
   }
 }
 

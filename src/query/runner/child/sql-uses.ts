@@ -1,7 +1,7 @@
 // Finds the fields that a statement names, and tells from their neighbouring words what it does with them.
 
-import type { Use } from "../../operators/mod.ts";
-import { type Column, type Field, Scopes } from "./sql-scopes.ts";
+import { truncatesToDays, type Use } from "../../operators/mod.ts";
+import { type Column, type Field, type FieldColumns, Scopes } from "./sql-scopes.ts";
 import { comparisonAt, type Operand, sqlOf, type Word } from "./sql-words.ts";
 
 /** A use of a field, with the sides of its comparison if it is one. */
@@ -15,11 +15,14 @@ type Span = readonly [first: number, last: number];
 const oneOf = (words: string): ReadonlySet<string> => new Set(words.split(" "));
 const ARITHMETIC = oneOf("+ - * / %");
 const COMPUTING = oneOf(
-  "sum total avg median percentile percentile_cont percentile_disc round abs ceil ceiling floor trunc sqrt pow power exp ln log log10 log2 mod sign",
+  "sum total avg stddev stddev_samp stddev_pop median percentile percentile_cont percentile_disc round abs ceil ceiling floor trunc sqrt pow power exp ln log log10 log2 mod sign",
 );
 /** With constants as their further arguments, these give a field again. */
 const PASSING = oneOf(
   "json_extract coalesce ifnull nullif replace trim ltrim rtrim substr substring lower upper",
+);
+const DATING = oneOf(
+  "date time datetime julianday unixepoch strftime to_time date_trunc date_part",
 );
 /** These give one of their arguments. */
 const CHOOSING = oneOf("min max coalesce ifnull");
@@ -33,6 +36,12 @@ const USES_MAX = 200;
 /** The uses of fields in one statement. */
 export class FieldUses {
   readonly all: FieldUse[] = [];
+  /** The paths into `value`, each with the SQL that reads it as JSON. */
+  readonly paths: { readonly table: string; readonly name: string; readonly sql: string }[] = [];
+  /** The calls of date functions whose other arguments are constants. */
+  readonly dateCalls: (Field & { readonly argument: Field })[] = [];
+  /** The built-in columns that are read as a whole, with their names as `sql`. */
+  readonly builtIns: Pick<Field, "table" | "sql">[] = [];
   readonly #sql: string;
   readonly #words: readonly Word[];
   readonly #scopes: Scopes;
@@ -40,10 +49,15 @@ export class FieldUses {
   #columns: Column[] = [];
   #place = 0;
 
-  constructor(sql: string, words: readonly Word[], tables: readonly string[]) {
+  constructor(
+    sql: string,
+    words: readonly Word[],
+    tables: readonly string[],
+    columns: FieldColumns,
+  ) {
     this.#sql = sql;
     this.#words = words;
-    this.#scopes = new Scopes(words, tables);
+    this.#scopes = new Scopes(words, tables, columns);
     // A subquery names its columns after the words that use them. Each `select` is read in the order of its end.
     const endOf = ({ select }: Word): number => (words[select]?.group.close ?? -1) >>> 0;
     const queries = Map.groupBy(words.keys(), (i) => endOf(words[i] as Word));
@@ -105,6 +119,11 @@ export class FieldUses {
       ? undefined
       : this.#columns.find((one, at) => (isName ? one.name === name : at + 1 === value));
     const column = (isSorted && own) || (this.#scopes.find(select, qualifier, name) ?? own);
+    const isWhole =
+      !this.#text(i + 1).startsWith("->") && !this.#text(group.open - 1).startsWith("json");
+    const isKeyword = this.#text(i + 1) === "by" || clause === "limit";
+    if (column?.builtInOf !== undefined && isWhole && !isKeyword)
+      this.builtIns.push({ table: column.builtInOf, sql: name });
     for (const field of [...(column?.fields ?? [])]) this.#follow(field, qualifier ? i - 2 : i, i);
   }
 
@@ -112,12 +131,33 @@ export class FieldUses {
     return this.#sql.slice(this.#words[from]?.at, this.#words[to]?.end);
   }
 
-  /** Makes the words around a field a part of it. */
-  #widen(field: Field, [from, to]: Span, [first, last]: Span): void {
+  /** Makes the words around a field a part of it; undefined if that is too long. */
+  #widened(field: Field, [from, to]: Span, [first, last]: Span): Field | undefined {
     const [before, after] = [this.#words.slice(first, from), this.#words.slice(to + 1, last + 1)];
     const sql = [...before.map(sqlOf), field.sql, ...after.map(sqlOf)].join(" ");
-    if (sql.length <= FIELD_CHARS_MAX)
-      this.#follow({ ...field, sql, written: this.#written(first, last) }, first, last);
+    const { column, table } = field;
+    return sql.length > FIELD_CHARS_MAX
+      ? undefined
+      : { column, table, sql, written: this.#written(first, last) };
+  }
+
+  #widen(field: Field, inner: Span, outer: Span): void {
+    const wide = this.#widened(field, inner, outer);
+    if (wide !== undefined) this.#follow(wide, ...outer);
+  }
+
+  #notePath({ sql, table }: Field, path: Word | undefined): void {
+    if (sql === "value" && typeof path?.value === "string")
+      this.paths.push({ table, name: path.value, sql: `value -> ${sqlOf(path)}` });
+  }
+
+  /** Notes a call of a date function. The result of `date_trunc` is compared as a time. */
+  #leaveDateCall(argument: Field, inner: Span, [first, last]: Span): void {
+    const call = this.#widened(argument, inner, [first, last]);
+    if (call === undefined) return;
+    this.dateCalls.push({ ...call, argument });
+    const type = truncatesToDays(this.#words[first + 2]?.value) ? "date" : "time";
+    if (this.#text(first) === "date_trunc") this.#follow({ ...call, type }, first, last);
   }
 
   /** Follows a field outwards, and notes its uses on the way. */
@@ -126,7 +166,8 @@ export class FieldUses {
     const isPath = after.startsWith("->");
     if (!isPath && (before === "||" || after === "||" || before.startsWith("->"))) return;
     if (isPath || ARITHMETIC.has(before) || ARITHMETIC.has(after)) {
-      if (!isPath) this.#note(field, "compute");
+      if (isPath) this.#notePath(field, this.#words[to + 2]);
+      else this.#note(field, "compute");
       const goesOn =
         (isPath || !ARITHMETIC.has(before)) && this.#words[to + 2]?.value !== undefined;
       if (goesOn) this.#widen(field, [from, to], [from, to + 2]);
@@ -163,6 +204,10 @@ export class FieldUses {
       this.#follow(field, open, close);
     else if (/^(?:[(,]|distinct) (?:[,)]|as)$/.test(`${before} ${after}`)) {
       const isConstant = ({ text, value }: Word): boolean => text === "," || value !== undefined;
+      const others = [...this.#words.slice(open + 1, from), ...this.#words.slice(to + 1, close)];
+      if (DATING.has(call) && others.every(isConstant))
+        this.#leaveDateCall(field, [from, to], [open - 1, close]);
+      if (call === "json_extract" && before === "(") this.#notePath(field, this.#words[to + 2]);
       if (call === "min" || call === "max") this.#note(field, "order");
       if (COMPUTING.has(call) || (call === "cast" && !/text|char|lob/.test(this.#text(to + 2))))
         this.#note(field, "compute");

@@ -1,6 +1,7 @@
 // Warns before the first row if the values of a field do not suit what the statement does with it.
 
 import type { DatabaseSync } from "node:sqlite";
+import { quoted } from "../../../base/lib/sql-name.ts";
 import {
   type Doubt,
   doubtAbout,
@@ -9,11 +10,10 @@ import {
   type Scalar,
   WHOLE_NUMBER,
 } from "../../operators/mod.ts";
-import type { SqlRequest } from "../sql-request.ts";
 import type { Field } from "./sql-scopes.ts";
 import { unmarked } from "./sql-text.ts";
-import { type FieldUse, FieldUses } from "./sql-uses.ts";
-import { type Operand, sqlOf, wordsOf } from "./sql-words.ts";
+import type { FieldUse } from "./sql-uses.ts";
+import { type Operand, sqlOf } from "./sql-words.ts";
 
 /** The rows of one table that are judged. */
 const SAMPLE_ROWS = 5000;
@@ -25,12 +25,12 @@ const GOLDEN_RATIO = 0.618_033_988_75;
 /** One warning at most for each field and table. */
 export function warningsByValues(
   database: DatabaseSync,
-  { sql, params }: SqlRequest,
+  sql: string,
+  all: readonly FieldUse[],
   tables: readonly string[],
 ): string[] {
-  const { all } = new FieldUses(sql, wordsOf(sql, params), tables);
   return tables.flatMap((table) => {
-    const own = all.filter(({ field }) => field.table === table);
+    const own = all.filter((use) => use.field.table === table && mayMislead(use));
     const byField = [...Map.groupBy(own, ({ field }) => field.sql).values()].slice(0, FIELDS_MAX);
     const samples = samplesOf(
       database,
@@ -44,7 +44,7 @@ export function warningsByValues(
           const value = test === undefined ? undefined : constantOf(database, words);
           return test === undefined || value === undefined
             ? []
-            : [[test, coerced(field, value)] as const];
+            : [[test, coerced(field, value, kind)] as const];
         });
         const doubt = doubtAbout(samples[i] as Sample, { kind, tests });
         if (doubt !== undefined)
@@ -55,8 +55,16 @@ export function warningsByValues(
   });
 }
 
+/** Times and booleans sort rightly, and what they are compared with is converted. */
+const mayMislead = ({ field: { type }, kind }: FieldUse): boolean =>
+  kind === "compute" || !(type === "time" || type === "date" || type === "boolean");
+
 /** Empty after an error, which the statement itself may never meet. */
-function firstRow(database: DatabaseSync, sql: string, ...values: string[]): readonly unknown[] {
+export function firstRow(
+  database: DatabaseSync,
+  sql: string,
+  ...values: string[]
+): readonly unknown[] {
   try {
     return Object.values(database.prepare(sql).get(...values) ?? []);
   } catch {
@@ -73,9 +81,11 @@ function constantOf(database: DatabaseSync, words: Operand["words"]): Scalar | u
 }
 
 /** A column itself has a type, to which SQLite converts a constant. */
-function coerced({ sql }: Field, value: Scalar): Scalar {
-  if (sql === "key" || sql === "value") return `${value}`;
-  return sql.endsWith("_ms") && WHOLE_NUMBER.test(`${value}`) ? Number(value) : value;
+function coerced({ sql, type }: Field, value: Scalar, kind: FieldUse["kind"]): Scalar {
+  if (sql === "key" || sql === "value" || (type === "text" && kind === "equal")) return `${value}`;
+  return (sql.endsWith("_ms") || type === "number") && WHOLE_NUMBER.test(`${value}`)
+    ? Number(value)
+    : value;
 }
 
 /** The whole comparison, if there is one, with the remedy around each side that needs it. */
@@ -97,26 +107,35 @@ function adviceOf(sql: string, { field, sides }: FieldUse, { around }: Doubt): s
   return isWhole && advice.length <= ADVICE_CHARS_MAX ? advice : around(field.written);
 }
 
+/** The clauses that select a sample from across a table, and their parameters. */
+export function sampleOf(
+  database: DatabaseSync,
+  table: string,
+): { from: string; parameters: string[] } {
+  const from = `from ${quoted(table)}`;
+  const rows = Number(firstRow(database, `select max(rowid) ${from}`)[0] ?? 0);
+  if (rows <= SAMPLE_ROWS) return { from, parameters: [] };
+  const rowOf = (_: unknown, i: number): number =>
+    1 + Math.floor(((i + ((i * GOLDEN_RATIO) % 1)) * rows) / SAMPLE_ROWS);
+  const chosen = `[${Array.from({ length: SAMPLE_ROWS }, rowOf)},${rows}]`;
+  return { from: `${from} where rowid in (select atom from json_each(?))`, parameters: [chosen] };
+}
+
+/** The SQL of a field, which is null where it would fail for a value that is no JSON. */
+export const guardedSql = ({ sql, column }: Field): string =>
+  /->|json_/.test(sql) ? `iif(json_valid(${column}), ${sql}, null)` : sql;
+
 /** One pass finds the kinds of all fields, since numbers sort first and strings last. */
 function samplesOf(database: DatabaseSync, table: string, fields: readonly Field[]): Sample[] {
   if (fields.length === 0) return [];
-  const from = `from "${table.replaceAll('"', '""')}"`;
-  const rows = Number(firstRow(database, `select max(rowid) ${from}`)[0] ?? 0);
-  const rowOf = (_: unknown, i: number): number =>
-    1 + Math.floor(((i + ((i * GOLDEN_RATIO) % 1)) * rows) / SAMPLE_ROWS);
-  const chosen =
-    rows > SAMPLE_ROWS ? [`[${Array.from({ length: SAMPLE_ROWS }, rowOf)},${rows}]`] : [];
-  const where = chosen.length > 0 ? "where rowid in (select atom from json_each(?))" : "";
+  const { from, parameters } = sampleOf(database, table);
   const select = (some: readonly Field[], result: (name: string) => string): readonly unknown[] => {
-    const values = some.map(
-      ({ sql, column }, i) =>
-        `${/->|json_/.test(sql) ? `iif(json_valid(${column}), ${sql}, null)` : sql} as v${i}`,
-    );
+    const values = some.map((field, i) => `${guardedSql(field)} as v${i}`);
     // With a limit, SQLite computes each value once.
     return firstRow(
       database,
-      `select ${some.map((_, i) => result(`v${i}`))} from (select ${values} ${from} ${where} limit -1)`,
-      ...chosen,
+      `select ${some.map((_, i) => result(`v${i}`))} from (select ${values} ${from} limit -1)`,
+      ...parameters,
     );
   };
   const endsOf = (name: string): string =>

@@ -83,8 +83,11 @@ export interface Operand {
 
 const COMPARING = /^(?:[<>=!]=|[<>=]|<>|is|in|between)$/;
 const BOUNDARY =
-  /^(?:,|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate)$/;
+  /^(?:,|and|or|not|when|then|else|as|on|by|select|from|where|group|having|order|limit|window|union|except|intersect|join|left|right|inner|cross|full|asc|desc|collate|natural|using|nulls|like|glob|regexp|isnull|notnull|escape)$/;
 const OPERAND_WORDS_MAX = 100;
+
+/** Whether the side of a comparison was read to its end. */
+export const isWholeOperand = (words: readonly Word[]): boolean => words.length < OPERAND_WORDS_MAX;
 
 /** The words from an index on, forwards or backwards, that bind more tightly than a comparison. */
 function operandAt(words: readonly Word[], first: number, step: 1 | -1): readonly Word[] {

@@ -83,8 +83,9 @@ export class StreamInput {
     return [`Only ${consumed} records were read: set ${this.#name}.limit to read more, or all`];
   }
 
-  /** Warnings about the decoded fields that a query or join names. */
+  /** Warnings about the topic, and about the decoded fields that a query or join names. */
   caveatsFor(spec: object): readonly string[] {
+    if (this.source.ranges.length === 0) return [`The topic ${this.source.topic} does not exist`];
     return this.#decoder.warningsFor(writeJson(spec as Json));
   }
 

@@ -7,7 +7,9 @@ import { RecordCursor } from "../../../base/model/record.ts";
 import { hasConnectDecimals, type Value } from "../../operators/mod.ts";
 import { type PartitionSlice, slicesOf } from "../record-chunk.ts";
 import type { TableSource } from "../sql-request.ts";
-import type { DatabaseImage, RowRecord } from "./database-image.ts";
+import { DatabaseImage, type RowRecord } from "./database-image.ts";
+import type { FieldType } from "./fields/types.ts";
+import { FieldValues } from "./fields/values.ts";
 import { HugeIntegers } from "./huge-integers.ts";
 import type { NodeChannel } from "./node-channel.ts";
 import { RecordDecoder, type SkippedRecords } from "./record-decoder.ts";
@@ -22,6 +24,14 @@ export interface TableStats extends Partial<SkippedRecords> {
   readonly next_offsets: readonly number[];
   /** Set if the record limit cut off older records: the SQL table has none before this Unix time. */
   readonly since_ms?: number;
+  /** The type of each field that the statement reads as a column. */
+  readonly columns?: Readonly<Record<string, FieldType>>;
+}
+
+/** Takes the rows of a table, with the columns that it says it takes. */
+export interface RowSink extends Pick<DatabaseImage, "addRow" | "size" | "isWide" | "isTyped"> {
+  readonly takesValue: boolean;
+  readonly takesHeaders: boolean;
 }
 
 const ROUNDED =
@@ -32,7 +42,10 @@ const CONNECT_DECIMALS =
 /** Loads the records of topics into SQLite tables, one table at a time. */
 export class TableLoader {
   readonly #node: NodeChannel;
-  readonly #image: DatabaseImage;
+  /** Where the rows and the fields of the current table go, and the bytes of what earlier tables keep elsewhere. */
+  #rows: RowSink = new DatabaseImage();
+  #fields = new FieldValues();
+  #earlierBytes = 0;
   readonly #bytesMax: number;
   readonly #cursor = new RecordCursor();
   /** Decodes the values of records for the SQL table. Undefined: the values are loaded as they are. */
@@ -43,23 +56,30 @@ export class TableLoader {
   readonly hugeIntegers = new HugeIntegers();
 
   /** @param bytesMax Maximum bytes that all tables of the SQL statement together may take. */
-  constructor(node: NodeChannel, image: DatabaseImage, bytesMax: number) {
+  constructor(node: NodeChannel, bytesMax: number) {
     this.#node = node;
-    this.#image = image;
     this.#bytesMax = bytesMax;
   }
 
   /** Loads a topic's records as an SQL table. @param number The table's index in the node's list of tables. */
-  async load(number: number, name: string, source: TableSource): Promise<TableStats> {
+  async load(
+    number: number,
+    name: string,
+    source: TableSource,
+    rows: RowSink,
+    fields: FieldValues,
+  ): Promise<TableStats> {
+    this.#earlierBytes +=
+      this.#fields.bytes + (rows === this.#rows || number === 0 ? 0 : this.#rows.size);
+    this.#rows = rows;
+    this.#fields = fields;
     const { topic, ranges, sinceMs, decode } = source;
     const parameter = `tables.${unmarked(name)}.decode`;
     this.#decoder = decode && (await RecordDecoder.open(this.#node, decode, topic, parameter));
     this.#sinceMs = sinceMs ?? 0;
     this.#records = 0;
     this.#hasConnectDecimals = false;
-    this.#image.beginTable();
     this.#read(number, source);
-    this.#image.endTable(name);
     const failures = this.#decoder?.failures;
     return {
       records: this.#records,
@@ -106,7 +126,7 @@ export class TableLoader {
 
   /** Adds those records of a fetched batch to the SQL table whose offsets are from `from` up to `to`. */
   #take(slice: PartitionSlice, from: number, to: number): void {
-    const cursor = this.#cursor.open(slice).skipTo(from);
+    const [cursor, rows] = [this.#cursor.open(slice).skipTo(from), this.#rows];
     while (cursor.next() && cursor.offset < to) {
       const { offset, timestampMs: timeMs } = cursor;
       if (timeMs < this.#sinceMs) continue;
@@ -117,20 +137,22 @@ export class TableLoader {
         this.#hasConnectDecimals = hasConnectDecimals(slice.bytes.subarray(value.start, value.end));
       const row = this.#rowOf(cursor);
       const add = (part: typeof value): void => {
-        this.hugeIntegers.collect(part.bytes, part.start, part.end);
-        const list = this.#image.isWide ? headerListTextOf(cursor) : undefined;
-        const name = this.#image.isTyped && !cursor.isNull ? this.#decoder?.valueType : undefined;
+        if (rows.takesValue) this.hugeIntegers.collect(part.bytes, part.start, part.end);
+        const list = rows.isWide ? headerListTextOf(cursor) : undefined;
+        const name = rows.isTyped && !cursor.isNull ? this.#decoder?.valueType : undefined;
         const type = name === undefined ? undefined : encodeText(name);
-        const headers = headersOf(cursor);
-        this.#image.addRow(slice.partition, offset, timeMs, row, part, headers, list, type);
+        const headers = rows.takesHeaders ? headersOf(cursor) : undefined;
+        rows.addRow(slice.partition, offset, timeMs, row, part, headers, list, type);
       };
       if (this.#decoder === undefined || cursor.isNull) {
+        this.#fields.takeBytes(cursor.isNull ? undefined : value);
         add(value);
         continue;
       }
       const bytes = slice.bytes.subarray(value.start, value.end);
       const addJson = (decoded: Value): void => {
-        const text = encodeText(writeForSql(decoded, this.#onRounded));
+        this.#fields.take(decoded);
+        const text = encodeText(rows.takesValue ? writeForSql(decoded, this.#onRounded) : "");
         add({ bytes: text, start: 0, end: text.length });
       };
       this.#decoder.decode(bytes, { partition: slice.partition, offset, cursor }, addJson, addJson);
@@ -149,8 +171,9 @@ export class TableLoader {
   }
 
   #checkSize(): void {
-    this.hugeIntegers.limitTo(this.#bytesMax - this.#image.size);
-    if (this.#image.size <= this.#bytesMax) return;
+    const bytes = this.#earlierBytes + this.#rows.size + this.#fields.bytes;
+    this.hugeIntegers.limitTo(this.#bytesMax - bytes);
+    if (bytes <= this.#bytesMax) return;
     throw new Refused(
       refuse(
         "limit_exceeded",

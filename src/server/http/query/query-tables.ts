@@ -131,6 +131,9 @@ async function sourceOf(
     isWhole: parts.every(
       ({ from, to, nextOffset }, i) => from === wanted.value[i]?.from && to >= nextOffset,
     ),
+    isPart: parts.some(
+      ({ from, to, startOffset, nextOffset }) => from > startOffset || to < nextOffset,
+    ),
     bytes: parts.reduce((sum, part) => sum + bytesOf(topic, part), 0),
     ...(decode !== undefined && { decode }),
   });

@@ -60,7 +60,7 @@ export const BODY_EXAMPLES: Readonly<Record<string, object>> = {
     window: { size_ms: 3_600_000 },
   },
   sql: {
-    sql: "SELECT value->>'region' AS region, sum(value->>'price') AS total FROM orders GROUP BY region",
+    sql: "SELECT region, sum(price) AS total FROM orders GROUP BY region",
   },
   decode: { topic: "orders", records: [{ value_b64: "AAAAAAECCE9zbG8=" }] },
   produceBatch: { records: [{ key: "16", value: { order_id: 16, amount: 5 } }] },

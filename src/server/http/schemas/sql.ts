@@ -133,6 +133,12 @@ export const SqlReply = v.strictObject({
         since_ms: v.optional(
           v.pipe(v.number(), v.description("The table had no records before this time.")),
         ),
+        columns: v.optional(
+          v.pipe(
+            v.record(v.string(), v.picklist(["number", "boolean", "time", "date", "text", "json"])),
+            v.description("The type of each field that the statement reads as a column."),
+          ),
+        ),
         skipped: v.optional(v.pipe(count, v.description("Records that could not be decoded."))),
         first_skipped: v.optional(
           v.strictObject({ offset: count, partition: count, reason: v.string() }),

@@ -156,6 +156,12 @@ export const CLIENT_COMMANDS = {
         value: "NAMES",
         repeats: "commas",
       },
+      boolean: {
+        summary:
+          "The columns that must become booleans, from true, yes, t, y or 1 and their opposites.",
+        value: "NAMES",
+        repeats: "commas",
+      },
       null: {
         summary: "A cell that stands for null: in one column, like gdp=NA, or in all, like NA.",
         value: "[COLUMN=]TEXT",
@@ -418,7 +424,7 @@ export const CLIENT_COMMANDS = {
     },
     examples: [
       `ayder sql "select key, count(*) as n from clicks group by key order by n desc"`,
-      `ayder sql "select value->>'page' as page from clicks" --since 15m`,
+      `ayder sql "select page from clicks" --since 15m`,
     ],
   },
   status: {

@@ -101,8 +101,10 @@ test(`sums, maximums and filters are right, or warn and say how (SEED=${SEED})`,
       const first = await run(part);
       const advice = /: use (.*?)(?:, which|$)/.exec(first.warnings[0])?.[1];
       const last = advice && !isClean ? await run(advice) : first;
+      // A date function tells of each value that it cannot read.
+      const warnings = last.warnings.filter((one) => !one.endsWith('such as "n/a"'));
       expect(
-        [isRight(last.cell), last.warnings],
+        [isRight(last.cell), warnings],
         JSON.stringify({ frame, part, given, cells, first, last }),
       ).toEqual([true, []]);
     }

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { written } from "../../../../../base/lib/sql-name.ts";
 import { useReply } from "../../loading.ts";
 import { type Fields, queryOf, withJson } from "../../node.ts";
 import { Search } from "../../parts/field.tsx";
@@ -22,7 +23,13 @@ const COLUMNS = {
 /** A topic's name as a statement must have it. */
 export const tableOf = (topic: string): string => `"${topic}"`;
 
-const textOf = (text: string): string => `'${text.replaceAll("'", "''")}'`;
+/** The SQL for a place such as `$.actor."first name"`. A built-in column hides a field of its name. */
+function fieldOf(place: string): string {
+  const name = place
+    .slice(2)
+    .replace(/"((?:[^"\\]|\\.)*)"/g, (_, key) => key.replace(/\\(.)/g, "$1"));
+  return Object.hasOwn(COLUMNS, name.toLowerCase()) ? `value->>'${name}'` : written(name);
+}
 
 const fieldsCall = (topic: string, isDecoded: boolean) =>
   withJson("/broker/sql", {
@@ -57,11 +64,7 @@ function FieldList({ topic, insert, isDecoded }: Props & { readonly topic: strin
       <Shown of={sample}>
         {({ rows }) =>
           rows.map(([place, type]: readonly [string, string]) =>
-            item(
-              place.slice(1),
-              type,
-              `value->>${textOf(/^\$\.\w+$/.test(place) ? place.slice(2) : place)}`,
-            ),
+            item(place.slice(1), type, fieldOf(place)),
           )
         }
       </Shown>

@@ -116,7 +116,7 @@ export function SqlView({ query: { q, decode } }: Address): VNode {
                 ref={editor}
                 rows={6}
                 aria-label="Statement"
-                placeholder="select value->>'item', count(*) from orders group by 1"
+                placeholder="select item, count(*) from orders group by 1"
                 spellcheck={false}
                 required
                 onKeyDown={(event) =>

@@ -1,0 +1,92 @@
+// Warns when an answer rests on fewer records than its request suggests: a field is in no record, or many records were left out.
+
+import { nearOf } from "../../base/lib/nearest.ts";
+import type { Value } from "./compare.ts";
+import { compilePath, isFields, type Read } from "./path.ts";
+import type { Condition } from "./predicate.ts";
+import type { StreamRecord } from "./record.ts";
+
+/** The names that are suggested come from so many records, and are at most so many. */
+const SAMPLE_RECORDS = 100;
+const NAMES_MAX = 1000;
+const DEPTH_MAX = 6;
+const LARGE_SHARE = 0.1;
+
+/** The fields that conditions test. */
+export const fieldsIn = (conditions: readonly Condition[] = []): string[] =>
+  conditions.flatMap(({ field, any = [], all = [], not }) =>
+    field === undefined ? fieldsIn([...any, ...all, ...(not ? [not] : [])]) : field,
+  );
+
+/** The fields of a request that no record has had so far. */
+export class MissingFields {
+  #missing: readonly (readonly [path: string, read: Read])[];
+  readonly #names = new Set<string>();
+  #records = 0;
+
+  constructor(paths: readonly (string | undefined)[]) {
+    this.#missing = [...new Set(paths)].flatMap((path = "") => {
+      const read = compilePath(path, "field");
+      return read.ok ? [[path, read.value] as const] : [];
+    });
+  }
+
+  take(record: StreamRecord): void {
+    if (this.#missing.length === 0) return;
+    if (this.#missing.some(([, read]) => read(record) !== undefined))
+      this.#missing = this.#missing.filter(([, read]) => read(record) === undefined);
+    if (this.#records++ < SAMPLE_RECORDS) this.#collect(record.value, "", DEPTH_MAX);
+  }
+
+  /** @param records What the records are called in a sentence. */
+  warnings(records = "records"): string[] {
+    if (this.#records === 0) return [];
+    return this.#missing.map(([path]) => {
+      const near = this.#nearest(path);
+      return `Field ${path} is in none of the ${records} that were read${near === undefined ? "" : `: did you mean ${near}?`}`;
+    });
+  }
+
+  #nearest(path: string): string | undefined {
+    // SQL spells `$.commits[0].sha` for `commits.0.sha`.
+    const plain = path.replace(/\[(\d+)\]/g, ".$1");
+    if (plain !== path) return plain;
+    const last = `.${path.split(".").at(-1)}`;
+    return (
+      nearOf(path, this.#names) ?? this.#names.values().find((one) => `.${one}`.endsWith(last))
+    );
+  }
+
+  #collect(value: Value | undefined, prefix: string, depth: number): void {
+    const fields = Array.isArray(value) ? value[0] : value;
+    if (depth === 0 || !isFields(fields)) return;
+    for (const [key, inner] of Object.entries(fields)) {
+      if (this.#names.size >= NAMES_MAX) return;
+      this.#names.add(prefix + key);
+      this.#collect(inner, `${prefix}${key}.`, depth - 1);
+    }
+  }
+}
+
+/** The numbers of records that were left out, by cause. */
+interface LeftOut {
+  readonly late: number;
+  readonly withoutTime: number;
+  readonly withoutKey?: number;
+}
+
+/** One warning for each cause that has left out a large share of the records. @param records What these are called. */
+export function warningsOfShares(
+  { late, withoutTime, withoutKey = 0 }: LeftOut,
+  total: number,
+  records = "records",
+): string[] {
+  const causes = [
+    [late, "came too late, and were left out: raise allowed_lateness_ms, or omit it"],
+    [withoutTime, "have no time, and were left out"],
+    [withoutKey, "lack a key, and match nothing"],
+  ] as const;
+  return causes
+    .filter(([count]) => count > 0 && count >= LARGE_SHARE * total)
+    .map(([count, cause]) => `${count} of ${total} ${records} ${cause}`);
+}

@@ -1,0 +1,169 @@
+// Rewrites a statement where SQLite would otherwise read its fields differently from other databases.
+
+import { excerptOf, sqlTime } from "../../../operators/mod.ts";
+import type { Field } from "../sql-scopes.ts";
+import { unmarked } from "../sql-text.ts";
+import type { FieldUse } from "../sql-uses.ts";
+import { isWholeOperand, type Word, wordsOf } from "../sql-words.ts";
+
+/** A statement, and what its author should know. */
+export interface Rewritten {
+  readonly sql: string;
+  readonly warnings: readonly string[];
+}
+
+/** Replaces the text from `at` to `end`. */
+interface Edit {
+  readonly at: number;
+  readonly end: number;
+  readonly text: string;
+}
+
+function edited(sql: string, edits: readonly Edit[]): string {
+  let [result, done] = ["", 0];
+  for (const { at, end, text } of edits.toSorted((one, other) => one.at - other.at)) {
+    result += sql.slice(done, at) + text;
+    done = end;
+  }
+  return result + sql.slice(done);
+}
+
+const isColumn = (words: readonly Word[]): boolean =>
+  words.length <= 3 &&
+  words.every(({ text, value }) => value === undefined && /^[\p{L}_"`[.]/u.test(text));
+
+/** Where a use's own side of its comparison stands. */
+const placeOf = (words: readonly Word[] = []): string => `${words[0]?.at} ${words.length}`;
+
+/** Reads what a time or a boolean is compared with as such a value, and warns where the two sides cannot be alike. */
+export function withTypedComparisons(sql: string, uses: readonly FieldUse[]): Rewritten {
+  const fields = new Map(
+    uses.map(({ field, sides }) => [placeOf(sides.find(({ test }) => !test)?.words), field]),
+  );
+  const edits = new Map<number, readonly Edit[]>();
+  const warnings = new Set<string>();
+  for (const { field, sides } of uses)
+    for (const { words, test } of sides) {
+      const [first, last] = [words[0], words.at(-1)];
+      if (!test || first === undefined || last === undefined || !isWholeOperand(words)) continue;
+      const [constant, other] = [
+        words.length === 1 ? first.value : undefined,
+        fields.get(placeOf(words)),
+      ];
+      const unlike = unlikeness(field, constant, other);
+      if (unlike !== undefined)
+        warnings.add(
+          `Field ${field.written} of ${unmarked(field.table)} is a ${field.type}, but is compared with ${unlike}`,
+        );
+      const [open, close] = conversionOf(field, constant, other) ?? [];
+      if (open !== undefined && close !== undefined)
+        edits.set(first.at, [
+          { at: first.at, end: first.at, text: open },
+          { at: last.end, end: last.end, text: close },
+        ]);
+    }
+  return { sql: edited(sql, [...edits.values()].flat()), warnings: [...warnings] };
+}
+
+/** The call around the other side of a field's comparison. A column of the same type needs none, so a join keeps its index. */
+function conversionOf(
+  { type, order = "" }: Field,
+  constant: Word["value"],
+  other: Field | undefined,
+): readonly [open: string, close: string] | undefined {
+  // `is true` has a meaning of its own.
+  if (type === "boolean")
+    return typeof constant === "string" ? [" compared_flag(", ")"] : undefined;
+  // Of a date and a time, the date is converted.
+  if ((type !== "time" && type !== "date") || other?.type === type || other?.type === "time")
+    return undefined;
+  return [" compared_time(", `, '${type}', '${order}')`];
+}
+
+/** Describes the other side of a field's comparison if it cannot be read as the field's type. */
+function unlikeness(
+  { type, order }: Field,
+  constant: Word["value"],
+  other: Field | undefined,
+): string | undefined {
+  if (type === "number" && (other?.type === "text" || other?.type === "json"))
+    return `${other.written} of ${unmarked(other.table)}, which is ${other.type}`;
+  if (constant === undefined || constant === "") return undefined;
+  const isRead =
+    type === "boolean"
+      ? typeof constant !== "string" || /^(?:true|false|[01])$/i.test(constant)
+      : (type !== "time" && type !== "date") || sqlTime(constant, order) !== undefined;
+  return isRead ? undefined : `${excerptOf(constant)}, which is none`;
+}
+
+const AGGREGATE =
+  /^(?:count|sum|total|avg|min|max|median|percentile\w*|stddev\w*|group_concat|string_agg|json_group_\w+)$/;
+
+/** The expression of each alias, by its `select` and its name. */
+function aliasesOf(words: readonly Word[]): Map<string, readonly Word[]> {
+  const aliases = new Map<string, readonly Word[]>();
+  const starts = new Map<number, number>();
+  for (const [i, { text, name, clause, select }] of words.entries()) {
+    if (clause !== "select") continue;
+    const before = words[i - 1]?.text ?? "";
+    if (/^(?:select|distinct|,)$/.test(text)) starts.set(select, i + 1);
+    else if (/^(?:as|\)|end)$/.test(before) && /^(?:,|from)$/.test(words[i + 1]?.text ?? ""))
+      aliases.set(
+        `${select} ${name}`,
+        words.slice(starts.get(select), before === "as" ? i - 1 : i),
+      );
+  }
+  return aliases;
+}
+
+function isInAggregate(words: readonly Word[], { group, select }: Word): boolean {
+  for (let { open } = group; open > select; open = words[open]?.group.open ?? -1)
+    if (AGGREGATE.test(words[open - 1]?.text ?? "") || words[open - 1]?.text === "filter")
+      return true;
+  return false;
+}
+
+/**
+ * Handles an alias with the name of a field, as in `sum(price) as price`. In `having` and `order by`, SQLite would take the field
+ * of some row of the group, so the alias's expression takes the name's place. In `group by` all databases take the field.
+ */
+export function withAliasesFirst(sql: string, isField: (name: string) => boolean): Rewritten {
+  const words = wordsOf(sql, []);
+  const aliases = aliasesOf(words);
+  const edits: Edit[] = [];
+  const warnings = new Set<string>();
+  for (const [i, word] of words.entries()) {
+    const expression = aliases.get(`${word.select} ${word.name}`);
+    const isBare =
+      word.value === undefined &&
+      words[i - 1]?.text !== "." &&
+      !/^[(.]$/.test(words[i + 1]?.text ?? "");
+    if (expression === undefined || !isBare || !isField(word.name)) continue;
+    if (isColumn(expression) && expression.at(-1)?.name === word.name) continue;
+    let outer = word;
+    while (outer.group.open > word.select) outer = words[outer.group.open] as Word;
+    const isTotal = expression.some(
+      ({ text }, at) => AGGREGATE.test(text) && expression[at + 1]?.text === "(",
+    );
+    const means = `In ${outer.clause === "having" ? "having" : `${outer.clause} by`}, ${word.name} means the field, not the alias of that name: rename the alias`;
+    if (outer.clause === "group") warnings.add(means);
+    if (!isTotal || !/^(?:having|order)$/.test(outer.clause) || isInAggregate(words, word))
+      continue;
+    // A whole term of `order by` means the alias already.
+    const isTerm =
+      outer === word &&
+      /^(?:by|,) (?:|[,)]|asc|desc|nulls|limit|collate)$/.test(
+        `${words[i - 1]?.text} ${words[i + 1]?.text ?? ""}`,
+      );
+    if (isTerm) continue;
+    // A copy of `?` would be another parameter.
+    if (expression.some(({ text }) => text === "?")) warnings.add(means);
+    else
+      edits.push({
+        at: word.at,
+        end: word.end,
+        text: `(${sql.slice(expression[0]?.at, expression.at(-1)?.end)})`,
+      });
+  }
+  return { sql: edited(sql, edits), warnings: [...warnings] };
+}

@@ -1,0 +1,178 @@
+// Collects the values of the wanted fields from the records of one table, and the names of all fields that it meets.
+//
+// Each key of a record is looked up in a tree of the paths seen so far. A path knows whether it is wanted, so letter case and
+// keys with dots cost nothing per record.
+
+import { Decimal } from "../../../../base/lib/decimal.ts";
+import { parseExactJson } from "../../../../base/lib/json.ts";
+import { nearOf } from "../../../../base/lib/nearest.ts";
+import type { Value } from "../../../operators/mod.ts";
+import type { Part } from "../database-image.ts";
+import { folded } from "./names.ts";
+
+/** The first records, and then one in so many, are searched whole for the names of their fields. */
+const SAMPLE_FIRST = 100;
+const SAMPLE_EVERY = 256;
+const SAMPLE_DEPTH_MAX = 6;
+/** Further paths are remembered only if they are wanted, since some records have ids as keys. */
+const PATHS_MAX = 10_000;
+/** Equal strings of a field share their memory until it has so many different ones. */
+const SHARED_STRINGS_MAX = 10_000;
+const CELL_BYTES = 8;
+const STRING_BYTES = 32;
+
+const decoder = new TextDecoder();
+
+/** The values of one spelling of a field, by row. Rows after the last that has it are missing. */
+class Values {
+  readonly all: Value[] = [];
+  readonly #strings = new Map<string, string>();
+
+  /** Returns about the bytes that this takes. */
+  set(row: number, value: Value): number {
+    const { all } = this;
+    let bytes = CELL_BYTES * (row + 1 - all.length);
+    while (all.length < row) all.push(null);
+    let kept = value;
+    if (typeof value === "string") {
+      const isShared = this.#strings.size < SHARED_STRINGS_MAX;
+      const known = isShared ? this.#strings.get(value) : undefined;
+      if (known !== undefined) kept = known;
+      else if (isShared) this.#strings.set(value, value);
+      if (known === undefined) bytes += STRING_BYTES + value.length;
+    }
+    all[row] = kept;
+    return bytes;
+  }
+}
+
+interface Path {
+  readonly name: string;
+  readonly children: Map<string, Path>;
+  /** Set if the path is wanted. */
+  readonly values: Values | undefined;
+  readonly leadsToWanted: boolean;
+}
+
+/** The fields of one table. */
+export class FieldValues {
+  rows = 0;
+  /** The rows whose value is no JSON object. */
+  others = 0;
+  /** About the memory of the values, apart from that of objects and lists. */
+  bytes = 0;
+  /** By folded name and by spelling. */
+  readonly #found = new Map<string, Map<string, Values>>();
+  readonly #wanted: ReadonlySet<string>;
+  readonly #prefixes = new Set<string>();
+  readonly #root: Path = { name: "", children: new Map(), values: undefined, leadsToWanted: true };
+  readonly #names = new Set<string>();
+  /** Whether the last record had a wanted value that `JSON.parse` may have rounded. */
+  #mayBeRounded = false;
+
+  /** @param wanted Folded names. */
+  constructor(wanted: Iterable<string> = []) {
+    this.#wanted = new Set(wanted);
+    for (const name of this.#wanted)
+      for (const { index } of name.matchAll(/\./g)) this.#prefixes.add(name.slice(0, index));
+  }
+
+  get #isSampled(): boolean {
+    return this.rows < SAMPLE_FIRST || this.rows % SAMPLE_EVERY === 0;
+  }
+
+  /** Takes the next row, whose value may be JSON. Undefined: it has none. */
+  takeBytes(value: Part | undefined): void {
+    if (value !== undefined && (this.#wanted.size > 0 || this.#isSampled)) {
+      const text = decoder.decode(value.bytes.subarray(value.start, value.end));
+      try {
+        this.#mayBeRounded = false;
+        this.#visitRecord(JSON.parse(text));
+        if (this.#mayBeRounded) this.#visitRecord(parseExactJson(text));
+      } catch {
+        // A number that is out of range leaves the record with the values of the first reading.
+        if (!this.#mayBeRounded) this.others += 1;
+      }
+    }
+    this.rows += 1;
+  }
+
+  /** Takes the next row, with its decoded value. */
+  take(value: Value): void {
+    if (this.#wanted.size > 0 || this.#isSampled) this.#visitRecord(value);
+    this.rows += 1;
+  }
+
+  /** The values of a wanted field by each spelling that records have. */
+  spellingsOf(name: string): ReadonlyMap<string, readonly Value[]> {
+    return new Map(
+      this.#found
+        .get(name)
+        ?.entries()
+        .map(([spelling, { all }]) => [spelling, all]),
+    );
+  }
+
+  /** Frees the values. The names stay. */
+  dropValues(): void {
+    for (const spellings of this.#found.values())
+      for (const { all } of spellings.values()) all.length = 0;
+  }
+
+  /** Whether a record that was looked at has a field at its top. */
+  has(name: string): boolean {
+    return this.#root.children.keys().some((key) => folded(key) === name);
+  }
+
+  /** The field whose name is most like another; undefined if none is alike. */
+  nearest(name: string): string | undefined {
+    const [names, wanted] = [[...this.#names], folded(name)];
+    const last = `.${wanted.slice(wanted.lastIndexOf(".") + 1)}`;
+    return (
+      names.find((one) => folded(one) === wanted) ??
+      nearOf(name, names) ??
+      names.find((one) => `.${folded(one)}`.endsWith(last))
+    );
+  }
+
+  /** The names of some fields at the top. */
+  examples(count: number): string[] {
+    return this.#root.children.keys().take(count).toArray();
+  }
+
+  #visitRecord(value: Value): void {
+    if (typeof value !== "object" || value === null || Array.isArray(value)) this.others += 1;
+    else this.#visit(value, this.#root, this.#isSampled ? SAMPLE_DEPTH_MAX : 0);
+  }
+
+  /** @param depth How much further to go where nothing is wanted. */
+  #visit(fields: object, parent: Path, depth: number): void {
+    for (const key of Object.keys(fields)) {
+      const path = parent.children.get(key) ?? this.#add(parent, key);
+      if (path.values === undefined && !path.leadsToWanted && depth === 0) continue;
+      const value = (fields as Record<string, Value>)[key] as Value;
+      const isNested = typeof value === "object" && value !== null && !(value instanceof Decimal);
+      if (path.values !== undefined) {
+        this.bytes += path.values.set(this.rows, value);
+        if (isNested || (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER))
+          this.#mayBeRounded = true;
+      }
+      if (isNested && (path.leadsToWanted || (depth > 0 && !Array.isArray(value))))
+        this.#visit(value, path, Math.max(0, depth - 1));
+    }
+  }
+
+  #add(parent: Path, key: string): Path {
+    const name = parent === this.#root ? key : `${parent.name}.${key}`;
+    const plain = folded(name);
+    const values = this.#wanted.has(plain)
+      ? this.#found.getOrInsert(plain, new Map()).getOrInsertComputed(name, () => new Values())
+      : undefined;
+    const path = { name, children: new Map(), values, leadsToWanted: this.#prefixes.has(plain) };
+    if (this.#names.size < PATHS_MAX || values !== undefined || path.leadsToWanted) {
+      parent.children.set(key, path);
+      this.#names.add(name);
+    }
+    return path;
+  }
+}

@@ -1,0 +1,250 @@
+// Statements that name fields as columns, over untidy records. Each answer equals that of DuckDB, is refused, or warns.
+//
+// The node gets each value in a drawn spelling, and DuckDB gets the value that is meant, in a typed column.
+
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { DuckDBInstance } from "@duckdb/node-api";
+import { Prng } from "../../../../src/base/lib/prng.ts";
+import { runs, SEED } from "../../../support/seeded.ts";
+import { startHttpNode } from "../../../support/sim/http-node.ts";
+
+setDefaultTimeout(300_000);
+const node = await startHttpNode();
+const duck = await (await DuckDBInstance.create()).connect();
+afterAll(() => node[Symbol.asyncDispose]());
+
+/** The differences that docs/reference/sql-dialect.md lists, as settings and macros that make DuckDB answer alike. */
+const DIFFERENCES = [
+  // Whole numbers divide without a fraction.
+  "set integer_division = true",
+  // Null sorts first.
+  "set default_null_order = 'nulls_first_on_asc_last_on_desc'",
+  // Times are strings, and dates have no time of day.
+  "create macro datetime(t) as strftime(t, '%Y-%m-%d %H:%M:%S')",
+];
+/** `like` ignores the case of ASCII letters. */
+const forDuckDb = (sql) => sql.replaceAll(" like ", " ilike ");
+for (const statement of DIFFERENCES) await duck.run(statement);
+
+const random = new Prng(SEED);
+const pick = (choices) => choices[random.below(choices.length)];
+const iso = (ms) => new Date(ms).toISOString();
+const drawTime = () =>
+  Date.UTC(2024, 2, 25) + random.below(20 * 24) * 3_600_000 + pick([0, 61_000]);
+const parts = (ms) => iso(ms).slice(0, 10).split("-");
+
+/** For each kind of value: its type in DuckDB, how to draw one, and its spellings. Those after `odd` may earn a warning. */
+const KINDS = {
+  whole: {
+    type: "bigint",
+    draw: () => random.below(12) - 2,
+    spellings: [(n) => n, String],
+    odd: [(n) => `${n} pcs`, (n) => [n]],
+  },
+  amount: {
+    type: "double",
+    draw: () => (2 * random.below(4000) - 199) / 4,
+    spellings: [(n) => n, String, (n) => n.toFixed(2)],
+    odd: [(n) => `$${n}`, (n) => `${n}`.replace(".", ",")],
+  },
+  flag: {
+    type: "boolean",
+    draw: () => random.chance(0.5),
+    spellings: [(is) => is, String, (is) => `${is}`.toUpperCase()],
+    odd: [],
+  },
+  time: {
+    type: "timestamp",
+    draw: drawTime,
+    meant: (ms) => iso(ms).slice(0, 19),
+    spellings: [
+      iso,
+      (ms) => iso(ms).slice(0, 19).replace("T", " "),
+      (ms) => iso(ms - 4 * 3_600_000).replace(".000Z", "-0400"),
+      (ms) => iso(ms).replace("T", " ").replace(".000Z", "+00"),
+      (ms) => new Date(ms).toUTCString(),
+      (ms) =>
+        new Date(ms)
+          .toUTCString()
+          .replace(/^(\w+), (\d+) (\w+) (\d+) (\S+) GMT/, "$1 $3 $2 $5 +0000 $4"),
+      (ms) => `${parts(ms).map(Number).join("/")} ${iso(ms).slice(11, 19)}`,
+    ],
+    odd: [],
+  },
+  day: {
+    type: "date",
+    draw: () => Math.floor(drawTime() / 86_400_000) * 86_400_000,
+    meant: (ms) => iso(ms).slice(0, 10),
+    spellings: [(ms) => iso(ms).slice(0, 10), iso, (ms) => parts(ms).join("/")],
+    odd: [
+      (ms) => parts(ms).reverse().join("."),
+      (ms) => [1, 2, 0].map((i) => parts(ms)[i]).join("/"),
+    ],
+  },
+  word: {
+    type: "varchar",
+    draw: () => pick(["Paris", "paris", "Łódź", "o'Fallon", "New York", "a,b"]),
+    spellings: [String],
+    odd: [],
+  },
+  code: {
+    type: "varchar",
+    draw: () => pick(["01067", "00501", "08540"]),
+    spellings: [String],
+    odd: [],
+  },
+};
+const FIELDS = {
+  id: "whole",
+  qty: "whole",
+  price: "amount",
+  paid: "flag",
+  created: "time",
+  due: "day",
+  city: "word",
+  zip: "code",
+  "actor.rank": "whole",
+};
+
+/** Stores drawn records as a topic and as a table of DuckDB. */
+async function fill(name, count) {
+  const isOdd = random.chance(0.3);
+  const writers = Object.entries(FIELDS).map(([field, kindName]) => {
+    const { spellings, odd, draw, meant = (value) => value, type } = KINDS[kindName];
+    const own = isOdd && odd.length > 0 && random.chance(0.3) ? [pick(odd)] : [pick(spellings)];
+    if (random.chance(0.4)) own.push(pick(spellings));
+    // In a column of text, an empty string is a value.
+    const gaps =
+      type === "varchar" || odd.includes(own[0]) ? [null, undefined] : [null, undefined, ""];
+    const gapShare = pick([0, 0.1, 0.6]);
+    return (row) => {
+      const value = draw();
+      // A column of nothing but lists, or of nothing but gaps, would mean just that.
+      if (row === 0 && (kindName === "whole" || !odd.includes(own[0])))
+        return [field, spellings[0](value), meant(value)];
+      return random.chance(gapShare)
+        ? [field, pick(gaps), null]
+        : [field, pick(own)(value), meant(value)];
+    };
+  });
+  const rows = Array.from({ length: count }, (_, row) => writers.map((write) => write(row)));
+  const recordOf = (row, at) => {
+    const { "actor.rank": rank, ...others } = Object.fromEntries(
+      row.map((one) => [one[0], one[at]]),
+    );
+    return { ...others, actor: { rank } };
+  };
+  await post(
+    `topics/${name}/produce-ndjson`,
+    rows.map((row) => JSON.stringify(recordOf(row, 1))).join("\n"),
+  );
+  const { "actor.rank": rank, ...types } = Object.fromEntries(
+    Object.entries(FIELDS).map(([field, kind]) => [field, KINDS[kind].type]),
+  );
+  await duck.run(
+    `create table ${name} as select unnest(from_json($1::json, '${JSON.stringify([{ ...types, actor: { rank } }])}'), max_depth := 2)`,
+    [JSON.stringify(rows.map((row) => recordOf(row, 2)))],
+  );
+}
+
+const post = (path, body) =>
+  fetch(`${node.url}/broker/${path}`, {
+    method: "POST",
+    headers: { authorization: "Bearer dev" },
+    body,
+  }).then((reply) => reply.json());
+
+const order = () => pick(["=", "<>", "<", "<=", ">", ">="]);
+const text = (value) => `'${value.replaceAll("'", "''")}'`;
+const timeLiteral = () => text(iso(drawTime()).slice(0, pick([10, 19, 24])));
+
+/** @param t The alias of a table with its dot, or nothing. */
+const condition = (t) =>
+  pick([
+    () => `${t}${pick(["qty", "QTY", "actor.rank"])} ${order()} ${KINDS.whole.draw()}`,
+    () => `${t}price between ${KINDS.amount.draw() - 900} and ${KINDS.amount.draw()}`,
+    () => `${t}qty in (1, '2', 3)`,
+    () => `${t}qty * ${t}price > 2000`,
+    () => pick([`${t}paid`, `not ${t}paid`, `${t}paid = true`, `${t}paid = 'false'`]),
+    () => `${t}created ${order()} ${timeLiteral()}`,
+    () => `${t}due ${order()} '${iso(drawTime()).slice(0, 10)}'`,
+    () => `${t}created between ${timeLiteral()} and '2024-04-10'`,
+    () => `${t}created ${order()} ${t}due`,
+    () => `date(${t}created) = ${t}due`,
+    () => `date_part('hour', ${t}created) between 7 and 12`,
+    () => `${t}city ${order()} ${text(KINDS.word.draw())}`,
+    () => `${t}city like 'p%'`,
+    () => `${t}zip = '01067'`,
+    () => `${t}${pick(Object.keys(FIELDS))} is ${pick(["", "not "])}null`,
+    () => `(${condition(t)} ${pick(["and", "or"])} ${condition(t)})`,
+  ])();
+const grouping = (t) =>
+  pick([
+    ...["city", "zip", "paid", "qty", "due", "actor.rank", "qty / 3"].map((name) => t + name),
+    `date(${t}created)`,
+    `date(date_trunc('${pick(["week", "month", "day", "quarter"])}', ${t}${pick(["created", "due"])}))`,
+    `datetime(date_trunc('hour', ${t}created))`,
+    `date_part('${pick(["dow", "isodow", "doy", "week", "month", "minute"])}', ${t}created)`,
+  ]);
+const measure = (t) =>
+  pick([
+    "count(*)",
+    `count(${pick(["", "distinct "])}${t}${pick(Object.keys(FIELDS))})`,
+    `${pick(["sum", "avg", "min", "max", "stddev", "median"])}(${t}${pick(["price", "qty", "actor.rank"])})`,
+    `sum(${t}qty * ${t}price)`,
+    `datetime(${pick(["min", "max"])}(${t}created))`,
+    `max(${t}${pick(["due", "zip"])})`,
+    `count(*) filter (where ${condition(t)})`,
+  ]);
+const joined = () => pick(["id", "id", "city", "due", "zip", "actor.rank"]);
+const statement = (a, b) =>
+  pick([
+    () => `select ${measure("")}, ${measure("")} from ${a} where ${condition("")}`,
+    () =>
+      `select ${grouping("")}, ${measure("")} from ${a} where ${condition("")} group by 1 order by 1`,
+    () =>
+      `select city, sum(price) as price from ${a} group by city having sum(price) > 500 order by 1`,
+    () => `select qty, price, due from ${a} where ${condition("")} order by 1 desc, 2, 3 limit 5`,
+    (on = joined()) =>
+      `select ${grouping("b.")}, ${measure("a.")} from ${a} a ${pick(["", "left "])}join ${b} b on a.${on} = b.${on} where ${condition("a.")} group by 1 order by 1`,
+    () => `select count(*) from ${a} join ${b} using (${pick(["id", "zip", "due"])})`,
+    () =>
+      `select ${measure("")} from ${a} where id in (select qty from ${b} where ${condition("")})`,
+    () =>
+      `select count(*) from ${a} a where not exists (select 1 from ${b} b where b.id = a.id and ${condition("b.")})`,
+    () =>
+      `with c as (select * from ${a} where ${condition("")}) select ${grouping("")}, ${measure("")} from c group by 1 order by 1`,
+    () =>
+      `select count(*) from (select created as t, due as d from ${a}) where t ${order()} ${timeLiteral()}`,
+  ])();
+
+/** Booleans are 1 and 0, and sums may differ in their last digits. */
+const plain = (rows) =>
+  rows.map((row) =>
+    row.map((cell) => {
+      const isNumber =
+        cell !== null && (typeof cell !== "string" || /^-?(?:0|[1-9]\d*)$/.test(cell));
+      return isNumber ? Number(Number(cell).toPrecision(9)) + 0 : cell;
+    }),
+  );
+
+test(`answers in the plain form equal DuckDB's, are refused, or warn (SEED=${SEED})`, async () => {
+  const counts = { equal: 0, all: 0 };
+  for (let round = 0; round < runs(20); round++) {
+    const [a, b] = [`a${round}`, `b${round}`];
+    await fill(a, pick([3, 40, 200]));
+    await fill(b, pick([5, 30]));
+    for (let i = 0; i < 40; i++) {
+      const sql = statement(a, b);
+      const { rows, stats, error } = await post("sql", sql);
+      const right = plain((await duck.runAndReadAll(forDuckDb(sql))).getRowsJson());
+      counts.all += 1;
+      if (error !== undefined) expect(error, sql).toBe("invalid_sql");
+      if (error !== undefined || stats.warnings !== undefined) continue;
+      expect(plain(rows), `${sql}\n${JSON.stringify(stats.tables)}`).toEqual(right);
+      counts.equal += 1;
+    }
+  }
+  // A node that warned of everything would pass otherwise.
+  expect(counts.equal / counts.all).toBeGreaterThan(0.6);
+});

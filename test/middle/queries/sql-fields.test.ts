@@ -1,0 +1,167 @@
+// The fields of records as columns of SQL: their names, their types, and the functions for them.
+
+import { afterAll, expect, setDefaultTimeout, test } from "bun:test";
+import { startHttpNode } from "../../support/sim/http-node.ts";
+
+setDefaultTimeout(60_000);
+const node = await startHttpNode();
+afterAll(() => node[Symbol.asyncDispose]());
+const post = async (path, body) => {
+  const reply = await fetch(`${node.url}/broker/${path}`, {
+    method: "POST",
+    headers: { authorization: "Bearer dev" },
+    body: typeof body === "string" ? body : JSON.stringify(body),
+  });
+  return reply.json();
+};
+const store = (topic, rows) =>
+  post(
+    `topics/${topic}/produce-ndjson?partition=0`,
+    rows.map((row) => (typeof row === "string" ? row : JSON.stringify(row))).join("\n"),
+  );
+const sql = (body) => post("sql", body);
+
+await store("orders", [
+  {
+    id: 1,
+    City: "Ulm",
+    price: "10.50",
+    paid: "TRUE",
+    zip: "01067",
+    day: "2024-05-01",
+    at: "2024-03-30T23:30:00Z",
+    actor: { login: "ann" },
+    tags: ["a"],
+    key: "k",
+  },
+  {
+    id: 2,
+    City: "Ulm",
+    price: "9",
+    paid: "false",
+    zip: "80331",
+    day: "2024-05-02",
+    at: "2024-03-31 22:30:00+00",
+    actor: { login: "bob" },
+    odd: 1,
+  },
+  {
+    id: 3,
+    City: "Rom",
+    price: "",
+    paid: "",
+    zip: "00100",
+    day: "",
+    at: "2024-04-01T08:00:00-0400",
+    odd: "n/a",
+    last: 1_714_557_600,
+    "a.b": 5,
+  },
+]);
+await store("users", [
+  { id: "1", login: "ann" },
+  { id: "3", login: "cat" },
+]);
+await post("topics", { name: "empty" });
+
+test.each([
+  [
+    "select city, sum(price) from orders group by city order by 1",
+    [
+      ["Rom", null],
+      ["Ulm", 19.5],
+    ],
+  ],
+  ["select o.actor.login from orders o where actor.login > 'b'", [["bob"]]],
+  ["select a.b, last from orders where last", [[5, 1_714_557_600]]],
+  ["select id from orders order by price desc limit 1", [[1]]],
+  ["select zip from orders where paid", [["01067"]]],
+  ["select id from orders where paid = 'false' or paid is null", [[2], [3]]],
+  [
+    "select day, at from orders where day = '2024-05-01T00:00Z'",
+    [["2024-05-01", "2024-03-30 23:30:00"]],
+  ],
+  ["select id from orders where at >= '2024-04-01T13:00+01:00'", [[3]]],
+  ["select tags->>0 from orders where tags is not null", [["a"]]],
+  ["select login from orders o join users u on o.id = u.id", [["ann"], ["cat"]]],
+  ["select login from orders join users using (id)", [["ann"], ["cat"]]],
+  ["select city, sum(price) as price from orders group by 1 having price > 15", [["Ulm", 19.5]]],
+  ["select anything from empty", []],
+  [
+    "select date_trunc('day', at, 'Europe/Berlin') from orders",
+    [["2024-03-31"], ["2024-04-01"], ["2024-04-01"]],
+  ],
+  [
+    "select date_part('hour', last), date_trunc('week', last * 1000) from orders where last",
+    [[10, "2024-04-29"]],
+  ],
+  ["select stddev(id), stddev_pop(1) from orders", [[1, 0]]],
+  ["select id from orders where city regexp '^R.m$'", [[3]]],
+])("%s", async (statement, rows) => {
+  const reply = await sql(statement);
+  expect([reply.message, reply.rows, reply.stats?.warnings]).toEqual([undefined, rows, undefined]);
+});
+
+test("a parameter beside a time is read as one, and the reply names the types", async () => {
+  const { columns, rows, stats } = await sql({
+    sql: "select actor.login, price, paid, zip, day, tags from orders where at < ?",
+    params: [Date.UTC(2024, 2, 31)],
+  });
+  expect(columns).toEqual(["actor.login", "price", "paid", "zip", "day", "tags"]);
+  expect(rows).toEqual([["ann", 10.5, 1, "01067", "2024-05-01", '["a"]']]);
+  expect(stats.tables.orders.columns).toEqual({
+    "actor.login": "text",
+    price: "number",
+    paid: "boolean",
+    zip: "text",
+    day: "date",
+    tags: "json",
+    at: "time",
+  });
+});
+
+test("* has no fields", async () => {
+  const { columns } = await sql("select *, id from (select * from orders where price > 1)");
+  expect(columns).toEqual(["partition", "offset", "time_ms", "key", "value", "headers", "id"]);
+});
+
+test.each([
+  ["select prise from orders", /did you mean price\?/],
+  ["select id, to from orders", /name of a field, write it in double quotes/],
+  ["select login from orders", /did you mean actor\.login\?/],
+  ["select id from orders, users", /field of orders and of users/],
+  ["select date_trunc('eon', at) from orders", /must be one of year/],
+])("%s is refused", async (statement, message) => {
+  expect(await sql(statement)).toMatchObject({
+    error: "invalid_sql",
+    message: expect.stringMatching(message),
+  });
+});
+
+test.each([
+  ["select odd from orders", /mixed values, such as 1 and "n\/a"/],
+  ["select key from orders", /built-in one, which hides the field/],
+  ["select value->>'city' from orders", /has the path city.*did you mean City/],
+  ["select date(value->>'at') from orders", /is null for values of orders such as "2024-03-31/],
+  [
+    "select 1 from orders o join users u on o.id = u.login",
+    /compared with login of users, which is text/,
+  ],
+  ["select 1 from orders where day = 'May'", /compared with "May", which is none/],
+  [{ sql: "select tags from orders", records_max: 1 }, /in none of the records that were loaded/],
+])("%j warns", async (body, warning) => {
+  expect((await sql(body)).stats.warnings.join("\n")).toMatch(warning);
+});
+
+test("a join by ->> keeps its rows and their order, also beside a record that is no JSON", async () => {
+  const rows = Array.from({ length: 50 }, (_, i) => ({ n: i, k: (i * 7) % 5 }));
+  await store("lefts", rows);
+  await store("rights", rows);
+  const pairs = (on) =>
+    sql(`select l.offset, r.offset from lefts l, rights r where json_valid(r.value) and ${on}`);
+  const scanned = await pairs("l.value->>'k' - (r.value->>'k') = 0");
+  expect(scanned.rows).toHaveLength(500);
+  expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
+  await post("topics/rights/produce?partition=0", "not JSON");
+  expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
+});

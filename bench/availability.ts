@@ -1,6 +1,6 @@
 // Measures three nodes with their defaults on modelled disks, beside etcd: the writes that fail during a fault, and the pause
 // after the loss of the leader. Each measurement has a new cluster, and the systems take turns.
-// Usage: bun bench/availability.ts [--only slow,stall,pause,restart,kcat,kill,slow-kill,silence] [--systems ayder,etcd]
+// Usage: bun bench/availability.ts [--only slow,stall,leader-stall,pause,restart,kcat,kill,slow-kill,silence] [--systems ayder,etcd]
 //          [--writes redirect|forward] [--binary A,B] [--rounds 3] [--seconds 3] [--mb 150] [--name availability]
 // Each binary gets a column. `--seconds` is the time between faults. With `--only` or `--systems`, only `--name` saves the result.
 

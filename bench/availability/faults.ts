@@ -56,6 +56,11 @@ export function faultsOf({ repeats, restMs, megabytes }: FaultSizes): readonly F
       run: repeated((_, { members }) => Promise.all(members.map(({ disk }) => disk.stall(1000)))),
     },
     {
+      name: "leader-stall",
+      title: `the leader's disk stalls for 3 s, ${times}`,
+      run: repeated((leader) => leader.disk.stall(3000)),
+    },
+    {
       name: "pause",
       title: `the leader is paused for 0.8 s, ${times}`,
       run: repeated(async (leader) => {

@@ -48,6 +48,7 @@ export function openTransport(config: Config, logger: Logger): Transport {
     tls: cluster.tls,
     secret: cluster.secret,
     otherSecret: cluster.otherSecret,
+    electionMs: cluster.electionTimeoutMs,
     logger: logger.component("cluster"),
   });
 }

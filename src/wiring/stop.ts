@@ -10,6 +10,8 @@ import type { NodeParts } from "./node-options.ts";
 /** On shutdown, the maximum milliseconds to wait for accepted writes to reach the disk, and the polling interval of that wait. */
 const STOP_DRAIN_MS = 5000;
 const STOP_POLL_MS = 5;
+/** The longest wait for hand-overs that seem to work. Each has its own limits, but a large cluster has many voters to try. */
+const STOP_HAND_OVER_MS = 10_000;
 /** Milliseconds for which a former leader keeps redirecting, once it knows its successor. */
 const STOP_REDIRECT_MS = 500;
 /** The maximum milliseconds to wait for each of the two last uploads to the bucket. */
@@ -21,11 +23,14 @@ async function waitFor(isDone: () => boolean, waitMsMax: number): Promise<void> 
 }
 
 /** Gives up the lead, and then stays for the writes that this node holds, and for those that other nodes have just sent here. */
-async function handOver({ live }: Node): Promise<void> {
-  if (live?.replica.isLeading !== true) return;
-  const { leaderChange, raft, transfers } = live.replica;
-  await transfers.handOverNow();
-  if (raft.role === "leader") return;
+async function retire({ live }: Node): Promise<void> {
+  if (live === undefined) return;
+  const { handOver, leaderChange, raft } = live.replica;
+  const leads = (): boolean => raft.role === "leader";
+  const hasLed = leads();
+  live.replica.retire();
+  await waitFor(() => !handOver.isOwed, STOP_HAND_OVER_MS);
+  if (!hasLed || leads()) return;
   await waitFor(() => !leaderChange.isUnderWay, STOP_DRAIN_MS);
   await Bun.sleep(STOP_REDIRECT_MS);
 }
@@ -49,7 +54,7 @@ export async function stopNode(
   // The next leader may be stopped too, or lack the bucket. Writes go on meanwhile.
   await waitFor(node.flushBucket(), STOP_UPLOAD_MS);
   // Leadership is handed over early: readers may take seconds to finish, and the cluster must accept writes meanwhile.
-  await handOver(node);
+  await retire(node);
   await serving.stop(listeners);
   // A node that still leads has nobody to leave its last writes to.
   await waitFor(node.flushBucket(), STOP_UPLOAD_MS);

@@ -53,6 +53,8 @@ const INBOX_BYTES_MAX = 16_777_216;
 /** Settings of the TCP transport between the nodes of a cluster. */
 export interface ClusterTransportOptions extends SocketsOptions {
   readonly logger: Logger;
+  /** No silent connection is closed before this has passed: its peer would take the close for a crash. */
+  readonly electionMs?: number;
   /** Defaults: handshake timeout 5 s, keep-alive interval 1 s, idle timeout 3 s, certificate retry 10 s, first start 10 min. */
   readonly times?: Partial<TransportTimes>;
 }
@@ -92,7 +94,9 @@ export class ClusterTransport implements Transport {
   constructor(options: ClusterTransportOptions) {
     this.#logger = options.logger;
     this.#complaints = new Complaints(options.logger);
-    this.#times = { ...TIMES, ...options.times };
+    // A leader counts its majority once per election timeout, so it bears silence for up to two.
+    const silenceMs = Math.max(TIMES.silenceMs, 2 * (options.electionMs ?? 0));
+    this.#times = { ...TIMES, silenceMs, ...options.times };
     this.#refusals = Object.fromEntries(REFUSAL_REASONS.map((reason) => [reason, 0])) as Record<
       RefusalReason,
       number
@@ -350,7 +354,12 @@ export class ClusterTransport implements Transport {
     if (from === undefined) return;
     // A peer without a cluster connects again when it has joined one. If it does not, it is reported as unreachable.
     const isExpected = reason === "let_go" || from.clusterId === "";
-    this.#announce({ kind: "disconnected", from, ...(isExpected && { isExpected }) });
+    this.#announce({
+      kind: "disconnected",
+      from,
+      ...(isExpected && { isExpected }),
+      ...(reason === "silent" && { isSilent: true }),
+    });
   }
 
   #report(link: Link, end: LinkEnd): void {

@@ -172,6 +172,8 @@ export interface ProduceSink {
   ): void;
   /** Reports that a produce request was refused, or that its outcome is unknown (`timeout`). */
   refused(waiter: number, refusal: Refusal): void;
+  /** Whether a request's client would rather hear at once that this node has lost the lead than wait for its outcome. */
+  isImpatient?(waiter: number): boolean;
 }
 
 /** How many voters must have synced a write before it is answered: a number, a majority, or all. */

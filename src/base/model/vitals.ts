@@ -44,6 +44,8 @@ export interface ClusterView {
 export interface Resources {
   readonly diskBytes: number;
   readonly diskFreeBytes?: number | undefined;
+  /** The mean time of its recent log writes. Versions up to 0.8.0 send none. */
+  readonly diskWriteMs?: number | undefined;
   readonly memoryBytes: number;
   readonly memoryBytesMax: number;
   /** When the first of its certificates expires. */
@@ -126,6 +128,7 @@ export const isVitals = shaped<Vitals>({
   resources: shaped<Resources>({
     diskBytes: isAmount,
     diskFreeBytes: optional(isAmount),
+    diskWriteMs: optional(isAmount),
     memoryBytes: isAmount,
     memoryBytesMax: isAmount,
     certificateEndsMs: optional(isAmount),

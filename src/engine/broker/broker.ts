@@ -243,7 +243,7 @@ export class Broker {
   }
 
   /** Whether a write that `writeGate` refuses should wait for the next leader. */
-  get leaderChange(): Pick<Replica["leaderChange"], "isUnderWay" | "onEnd"> {
+  get leaderChange(): Pick<Replica["leaderChange"], "isUnderWay" | "onEnd" | "hears"> {
     return this.replica.leaderChange;
   }
 
@@ -606,6 +606,6 @@ export class Broker {
 
   /** Transfers leadership to an up-to-date voter. Resolves once this node has stepped down. May fail with `not_found`. */
   transferLeadership(nodeId: string) {
-    return this.replica.transfers.request(nodeId);
+    return this.replica.handOver.request(nodeId);
   }
 }

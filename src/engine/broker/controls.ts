@@ -115,11 +115,15 @@ export class Controls {
           replica.confirm(() => this.#finish(() => resolve(answer)), lost);
           return;
         }
-        replica.callbacks.add(
-          replica.writes.propose(evaluated.commands),
-          () => this.#finish(() => resolve(evaluated.outcome())),
-          lost,
+        const index = replica.writes.propose(evaluated.commands);
+        replica.callbacks.answer(
+          index,
+          () => resolve(evaluated.outcome()),
+          (refusal) => resolve(fail(refusal)),
         );
+        // The queue does not wait for an outcome that comes after the lead.
+        const next = (): void => this.#finish(() => undefined);
+        replica.callbacks.add(index, next, next);
       });
       this.#next();
     });

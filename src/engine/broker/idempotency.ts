@@ -142,7 +142,7 @@ export class Idempotency {
       sink.produced(waiter, firstOffset, count, partition, NO_ENTRY, SYNCED.unknown, duplicate);
     // If the original request is committed, answer the retry at once: its outcome stays valid, whichever node is the leader.
     if (this.#foundIndex === 0) queueMicrotask(answer);
-    else callbacks.add(this.#foundIndex, answer, (refusal) => sink.refused(waiter, refusal));
+    else callbacks.answer(this.#foundIndex, answer, (refusal) => sink.refused(waiter, refusal));
   }
 
   /**

@@ -257,6 +257,7 @@ export class Survey {
       reserveBytes,
       reclaimableBytes,
       diskWaitMs: diskWatch.recentMs,
+      diskWriteMs: diskWatch.meanMs,
       lackingBytes: healing.shortage.lacking.count,
       quarantinedBytes: healing.shortage.quarantinedBytes,
       damagedFiles: healing.repairs.size,

@@ -34,7 +34,7 @@ export const WAITING_BROKER = {
   }),
   writeGate: refusal,
   leaderGate: refusal,
-  leaderChange: { isUnderWay: false, onEnd: nothing },
+  leaderChange: { isUnderWay: false, onEnd: nothing, hears: () => false },
   topic: nothing,
   topicById: nothing,
   topics: none,

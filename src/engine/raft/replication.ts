@@ -165,9 +165,9 @@ export function advanceCommit(state: RaftState, owed: Owed): boolean {
 }
 
 /** Notes that the connection to a peer broke: AppendEntries messages in flight may be lost. */
-export function noteUnreachable(state: RaftState, nodeId: string): void {
-  state.cutOff.add(nodeId);
-  if (nodeId === state.leaderId) state.isLeaderCutOff = true;
+export function noteUnreachable(state: RaftState, nodeId: string, isDead: boolean): void {
+  if (isDead) state.cutOff.add(nodeId);
+  if (isDead && nodeId === state.leaderId) state.isLeaderCutOff = true;
   const progress = state.progress.get(nodeId);
   if (progress?.state === "replicate") progress.becomeProbe();
 }

@@ -67,6 +67,7 @@ export class RaftState {
   isStateSaved = true;
   leaderId: string | undefined = undefined;
   isFenced: boolean;
+  isStopping = false;
 
   configuration: Configuration;
   configurationIndex: number;
@@ -96,7 +97,7 @@ export class RaftState {
   readonly votes = new Map<string, boolean>();
   /** On a pre-candidate: the replies about the next term. If it stood in this one, late `votes` can still elect it. */
   readonly preVotes = new Map<string, boolean>();
-  /** The peers whose connection has closed, and not opened again. */
+  /** The peers that have closed their connection, and not opened another. */
   readonly cutOff = new Set<string>();
   /** Whether the leader's connection has closed since its last message. A new one may be that of a restarted process. */
   isLeaderCutOff = false;
@@ -222,6 +223,7 @@ export const mayChangeConfiguration = (state: RaftState): boolean =>
 export const mayStand = (state: RaftState): boolean =>
   isVoter(state.configuration, state.nodeId) &&
   !state.isFenced &&
+  !state.isStopping &&
   state.appliedIndex >= state.commitIndex;
 
 /** Updates the leader's replication progress to the configuration's members. Members that stay keep theirs; new ones begin at `nextIndex`. */

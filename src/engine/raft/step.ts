@@ -51,6 +51,8 @@ export type RaftInput =
    */
   | { readonly kind: "transfer"; readonly to: string; readonly isAtOnce?: boolean }
   | { readonly kind: "abortTransfer" }
+  /** Raft input: this node is shutting down. It still votes and replicates, but becomes no leader. */
+  | { readonly kind: "stopping" }
   /** Raft input: an AppendEntries message that `nextAppend` allowed was passed to the transport. */
   | {
       readonly kind: "sent";
@@ -59,8 +61,12 @@ export type RaftInput =
       readonly lastIndex: number;
       readonly bytes: number;
     }
-  /** Raft input: the connection to a peer ended. */
-  | { readonly kind: "unreachable"; readonly nodeId: string }
+  /** Raft input: the connection to a peer ended. The peer counts as dead, unless this node closed it for its silence. */
+  | {
+      readonly kind: "unreachable";
+      readonly nodeId: string;
+      readonly isSilent?: boolean | undefined;
+    }
   | { readonly kind: "reachable"; readonly nodeId: string }
   /** Raft input on the leader: the files of the snapshot at `index` are ready for a follower. The step returns the message that offers them. */
   | { readonly kind: "snapshotStarted"; readonly to: string; readonly index: number }
@@ -134,11 +140,14 @@ function take(state: RaftState, owed: Owed, input: RaftInput): void {
     case "abortTransfer":
       state.transferee = undefined;
       break;
+    case "stopping":
+      state.isStopping = true;
+      break;
     case "sent":
       noteSent(state, input);
       break;
     case "unreachable":
-      noteUnreachable(state, input.nodeId);
+      noteUnreachable(state, input.nodeId, input.isSilent !== true);
       break;
     case "reachable":
       state.cutOff.delete(input.nodeId);

@@ -11,6 +11,7 @@ import { type ControlMessage, encodeControl, encodeRaft } from "./peer-codec.ts"
 import type { Clock, PeerHello, RequestTurn, Transport } from "./ports.ts";
 import { PeerPositions } from "./positions.ts";
 import type { RecoveredState } from "./recovered-state.ts";
+import { RunningClock } from "./running-clock.ts";
 import { REPLICA_TUNING, type ReplicaTuning } from "./tuning.ts";
 
 const NONE: readonly never[] = [];
@@ -37,6 +38,7 @@ export interface RaftEffects {
 export class Consensus {
   readonly tuning: ReplicaTuning;
   readonly clock: Clock;
+  readonly running: RunningClock;
   readonly logger: Logger;
   readonly transport: Transport;
   readonly identity: Identity;
@@ -46,8 +48,9 @@ export class Consensus {
   readonly raft: RaftState;
   /** The last durable log index of each other cluster member. */
   readonly positions: PeerPositions;
-  /** Index of the last log entry that this node has proposed as the leader. */
+  /** Index and term of the last log entry that this node has proposed as the leader. */
   proposedIndex = 0;
+  proposedTerm = 0;
   readonly #effects: RaftEffects;
   readonly #requestTurn: RequestTurn;
   /** By peer: when a refused message was last reported. */
@@ -63,6 +66,7 @@ export class Consensus {
     this.#requestTurn = options.requestTurn;
     this.tuning = { ...REPLICA_TUNING, ...tuning?.replica };
     this.clock = options.clock;
+    this.running = new RunningClock(this.clock, cluster.tickMs, this.tuning.tickLateMsMax);
     this.logger = options.logger;
     this.transport = options.transport;
     this.identity = { ...options.identity, meta };
@@ -155,7 +159,8 @@ export class Consensus {
   propose(isConfiguration: boolean): { readonly index: number; readonly term: number } {
     this.drive({ kind: "proposed", entries: 1, isConfiguration });
     this.proposedIndex = this.raft.lastIndex;
-    return { index: this.proposedIndex, term: this.raft.term };
+    this.proposedTerm = this.raft.term;
+    return { index: this.proposedIndex, term: this.proposedTerm };
   }
 
   /** Forgets which log entries a follower has acknowledged: it may not have those entries any more. */

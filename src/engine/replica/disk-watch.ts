@@ -1,8 +1,9 @@
-// Measures how long this node waits for its disk, whether the wait has ended or not. Time is added tick by tick, and a late
-// tick adds little. So a process that was paused collects what its disk has finished before it can blame the disk.
+// Measures how long this node waits for its disk, whether the wait has ended or not. It goes by the running clock.
 
 import type { Consensus } from "./consensus.ts";
 import type { Writes } from "./writes.ts";
+
+const MEAN_WRITES_MIN = 4;
 
 /** The waits of one node's log, and of its Raft state. */
 export class DiskWatch {
@@ -11,10 +12,11 @@ export class DiskWatch {
    * flight, or wait for a segment.
    */
   overdueMs = 0;
+  /** The mean time of the log's writes in the last period of `diskMeanMs`; undefined if it had too few. */
+  meanMs: number | undefined;
+  #mean = { periodMs: 0, busyMs: 0, syncs: 0 };
   readonly #consensus: Consensus;
   readonly #writes: Writes;
-  readonly #stepMsMax: number;
-  #tickedMs: number;
   #writeMs = 0;
   #stateMs = 0;
   #syncs = 0;
@@ -28,18 +30,14 @@ export class DiskWatch {
   #behindMs = 0;
   #wasBehind = false;
 
-  constructor(consensus: Consensus, writes: Writes, tickMs: number) {
+  constructor(consensus: Consensus, writes: Writes) {
     this.#consensus = consensus;
     this.#writes = writes;
-    this.#stepMsMax = tickMs + consensus.tuning.tickLateMsMax;
-    this.#tickedMs = consensus.clock.monotonicMs();
   }
 
-  tick(nowMs: number): void {
-    const { log, tuning } = this.#consensus;
-    const stepMs = Math.min(nowMs - this.#tickedMs, this.#stepMsMax);
-    this.#tickedMs = nowMs;
-
+  tick(): void {
+    const { log, running, tuning } = this.#consensus;
+    const { stepMs } = running;
     const isWriting = !log.isIdle || !this.#writes.batcher.isEmpty;
     this.#writeMs = isWriting && log.syncs === this.#syncs ? this.#writeMs + stepMs : 0;
     this.#syncs = log.syncs;
@@ -51,6 +49,7 @@ export class DiskWatch {
     this.#saves = saves;
 
     this.#remember(stepMs);
+    this.#average(stepMs);
     this.#pursue(isWriting ? stepMs : 0);
   }
 
@@ -67,6 +66,17 @@ export class DiskWatch {
       this.#worstMs = 0;
     }
     this.#worstMs = Math.max(this.#worstMs, this.#waitMs);
+  }
+
+  /** Each tick samples whether a write is in flight, so the writes themselves read no clock. */
+  #average(stepMs: number): void {
+    const [{ log, tuning }, mean] = [this.#consensus, this.#mean];
+    mean.periodMs += stepMs;
+    if (!log.isIdle) mean.busyMs += stepMs;
+    if (mean.periodMs < tuning.diskMeanMs) return;
+    const writes = log.syncs - mean.syncs;
+    this.meanMs = writes >= MEAN_WRITES_MIN ? mean.busyMs / writes : undefined;
+    this.#mean = { periodMs: 0, busyMs: 0, syncs: log.syncs };
   }
 
   #pursue(waitedMs: number): void {

@@ -26,14 +26,20 @@ export class Elections {
     this.#ticksLeft = cluster.quickTicks * TIMEOUTS_FOR_FOUNDER;
   }
 
-  /** Counts a tick towards the election timeout, unless this node starts an election at once or waits for the bootstrap node's election. */
+  /** Passes the elapsed time on to Raft. */
   tick(): void {
-    const { membership, raft, self, transport } = this.#consensus;
+    const { membership, raft, running, self, transport } = this.#consensus;
     // A leader that can have no peers sends no heartbeats, and cannot lose its quorum.
     if (transport.hasNoPeers && raft.role === "leader") return;
     // The only voter needs no other vote, and so does not wait for its election timeout.
-    const isAloneAndIdle = raft.role === "follower" && isAlone(membership, self.nodeId);
-    const next = isAloneAndIdle ? "stand" : raft.term > 0 ? "tick" : this.#beforeFirst();
+    if (raft.role === "follower" && isAlone(membership, self.nodeId))
+      this.#consensus.drive({ kind: "campaign" });
+    else for (let left = running.ticks; left > 0; left--) this.#count();
+  }
+
+  /** Counts a tick towards the election timeout, unless this node starts an election at once or waits for the bootstrap node's election. */
+  #count(): void {
+    const next = this.#consensus.raft.term > 0 ? "tick" : this.#beforeFirst();
     if (next === "stand") this.#consensus.drive({ kind: "campaign" });
     else if (next === "tick") this.#consensus.drive({ kind: "tick", random: this.#random() });
   }

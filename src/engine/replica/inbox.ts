@@ -10,13 +10,13 @@ import type { AppendMessage, RaftMessage } from "../raft/mod.ts";
 import type { Compaction } from "./compaction.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Healing } from "./healing/healing.ts";
+import type { Health } from "./health.ts";
 import type { Incarnations } from "./incarnations.ts";
 import type { Intake } from "./intake.ts";
 import type { LogClock } from "./log-clock.ts";
 import type { Members } from "./members.ts";
 import { decodePeer, type UploadReport } from "./peer-codec.ts";
 import type { PeerHello } from "./ports.ts";
-import type { Transfers } from "./transfers.ts";
 import type { Writes } from "./writes.ts";
 
 /** The components of a replica that handle messages from peers. */
@@ -24,7 +24,7 @@ interface Receivers {
   readonly consensus: Consensus;
   readonly time: LogClock;
   readonly writes: Writes;
-  readonly transfers: Transfers;
+  readonly health: Health;
   readonly members: Members;
   readonly healing: Healing;
   readonly compaction: Compaction;
@@ -67,14 +67,14 @@ export class Inbox {
         members.met(from);
       } else if (delivery.kind === "disconnected") {
         logger[delivery.isExpected ? "info" : "warn"]("peer_disconnected", { node: from.nodeId });
-        this.#to.transfers.peers.noteStalling(from.nodeId, false);
-        consensus.drive({ kind: "unreachable", nodeId: from.nodeId });
+        this.#to.health.noteDisconnected(from.nodeId);
+        consensus.drive({ kind: "unreachable", nodeId: from.nodeId, isSilent: delivery.isSilent });
       } else this.#message(from, delivery.bytes);
     }
   }
 
   #message(from: PeerHello, bytes: Uint8Array): void {
-    const { consensus, healing, time, transfers } = this.#to;
+    const { consensus, healing, health, time } = this.#to;
     const { logger, self } = consensus;
     const incarnations = this.#incarnations;
     const peer = decodePeer(bytes);
@@ -92,10 +92,10 @@ export class Inbox {
     if (peer.kind === "control" && peer.control.kind === "empty")
       incarnations.sendMembership(from.nodeId);
     if (from.clusterId !== self.clusterId) return;
+    health.noteHeard(from.nodeId);
     if (peer.kind === "control") {
-      if (peer.control.kind === "full") transfers.peers.noteFull(from.nodeId);
-      if (peer.control.kind === "position")
-        transfers.peers.noteStalling(from.nodeId, peer.control.isStalling === true);
+      if (peer.control.kind === "full") health.noteFull(from.nodeId);
+      if (peer.control.kind === "position") health.noteReport(from.nodeId, peer.control);
       if (peer.control.kind === "outlook") this.#to.settings.toldLevel = peer.control.level;
       if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
         this.#to.uploadReport = peer.control;

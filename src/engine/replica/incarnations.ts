@@ -5,6 +5,7 @@
 
 import type { Membership } from "../../base/model/cluster.ts";
 import type { Consensus } from "./consensus.ts";
+import type { Health } from "./health.ts";
 import type { ControlMessage } from "./peer-codec.ts";
 import type { PeerAddress, PeerHello } from "./ports.ts";
 
@@ -13,6 +14,7 @@ export class Incarnations {
   /** Whether a peer has reported that this node no longer has entries which it once acknowledged. Its data directory then needs a new id. */
   isOldCopy = false;
   readonly #consensus: Consensus;
+  readonly #health: Health;
   readonly #addresses: readonly PeerAddress[];
   /** The incarnation (data directory id) of each member, by node id, according to the current membership. */
   readonly #known = new Map<string, string>();
@@ -21,12 +23,12 @@ export class Incarnations {
   /** Epoch (version number) of the newest membership that a peer has sent and that does not include this node. */
   #removedEpoch = 0;
   #toldMs = 0;
-  #toldStalling = false;
   #toldIndex = 0;
 
   /** @param addresses The peer addresses from this node's configuration. */
-  constructor(consensus: Consensus, addresses: readonly PeerAddress[]) {
+  constructor(consensus: Consensus, health: Health, addresses: readonly PeerAddress[]) {
     this.#consensus = consensus;
+    this.#health = health;
     this.#addresses = addresses;
     this.#listedEpoch = consensus.configurationIndex > 0 ? 0 : Number.POSITIVE_INFINITY;
     this.configured(consensus.membership);
@@ -122,25 +124,24 @@ export class Incarnations {
     }
   }
 
-  /** Records the members' durable log indexes and reports this node's own, and whether its disk stalls. Call periodically. */
-  tick(now: number, isStalling: boolean): void {
+  /** Records the members' durable log indexes and reports this node's own. Call periodically. */
+  tick(now: number): void {
     const { durableCommit, tuning } = this.#consensus;
     this.noteAcknowledged();
     const isDue = now - this.#toldMs >= tuning.positionTellMs;
     // Tell all members a new durable index at once: otherwise a later leader could not detect that this node restarted
     // from an old copy of its data.
-    const isNews = durableCommit > this.#toldIndex || isStalling !== this.#toldStalling;
-    if (isDue || isNews) this.#sendPositions(durableCommit, isStalling);
-    this.#toldStalling = isStalling;
-    this.#toldIndex = durableCommit;
+    if (isDue || durableCommit > this.#toldIndex) this.sendPositions();
     if (!isDue) return;
     this.#toldMs = now;
     if (!this.isRemoved) this.#notifyRemoved();
   }
 
-  /** Tells every other member how far this node's log is durable. Tells a member with an old copy of its data how far its log once reached. */
-  #sendPositions(durableCommit: number, isStalling: boolean): void {
-    const { membership, transport } = this.#consensus;
+  /** Tells every other member this node's health, and how far its log is durable. Tells a member with an old copy of its data how far its log once reached. */
+  sendPositions(): void {
+    const { durableCommit, membership, transport } = this.#consensus;
+    this.#toldIndex = durableCommit;
+    this.#health.hasNews = false;
     for (const { nodeId } of membership.members) {
       const { isConnected, hello } = transport.link(nodeId);
       // Skip peers of version 0.1.0: they send no log index in their handshake, and do not know position messages.
@@ -149,7 +150,7 @@ export class Incarnations {
       this.#consensus.sendControl(
         nodeId,
         lost === undefined
-          ? { kind: "position", index: durableCommit, ...(isStalling && { isStalling }) }
+          ? { kind: "position", index: durableCommit, ...this.#health.reportFor(nodeId) }
           : { kind: "wentBack", index: lost, incarnation: hello.incarnation },
       );
     }

@@ -3,20 +3,23 @@
 import { isLeaderGone } from "../raft/mod.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Gate } from "./gate.ts";
+import type { Health } from "./health.ts";
 
 /** Whether one node expects a new leader at any moment. */
 export class LeaderChange {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
-  readonly #tickMs: number;
-  /** Ticks since this node last had a working leader. A node that has just started expects none. */
-  #ticks = Number.POSITIVE_INFINITY;
+  readonly #health: Health;
+  readonly #electionMs: number;
+  /** When this node last had a working leader, by the running clock. A node that has just started expects none. */
+  #settledMs = -Infinity;
   #onEnd: (() => void) | undefined;
 
-  constructor(consensus: Consensus, gate: Gate, tickMs: number) {
+  constructor(consensus: Consensus, gate: Gate, health: Health, electionMs: number) {
     this.#consensus = consensus;
     this.#gate = gate;
-    this.#tickMs = tickMs;
+    this.#health = health;
+    this.#electionMs = electionMs;
   }
 
   /** Whether this node accepts writes, or hears from a leader. */
@@ -29,13 +32,20 @@ export class LeaderChange {
   /** Whether the leader is changing, for no longer than an election takes on slow disks. */
   get isUnderWay(): boolean {
     if (this.#isSettled || this.#gate.isStopping) return false;
-    const { membership, raft, transport, tuning } = this.#consensus;
+    const { membership, raft, running, transport, tuning } = this.#consensus;
     const reached = membership.voters.filter(
       (nodeId) => nodeId === raft.nodeId || transport.link(nodeId).isConnected,
     );
     if (reached.length <= membership.voters.length / 2) return false;
     if (raft.role === "leader") return true;
-    return this.#ticks < raft.options.electionTicks + tuning.changeMs / this.#tickMs;
+    return running.nowMs - this.#settledMs < this.#electionMs + tuning.changeMs;
+  }
+
+  /** Whether the member with this HTTP address is neither dead nor silent. If it has led, it may still answer its writes. */
+  hears(httpUrl: string): boolean {
+    return this.#consensus.membership.members.some(
+      ({ nodeId }) => this.#gate.urlOf(nodeId) === httpUrl && this.#health.hears(nodeId),
+    );
   }
 
   /** Calls `listener` once, in the first turn that ends without a change under way. It replaces an earlier listener. */
@@ -44,8 +54,8 @@ export class LeaderChange {
   }
 
   tick(): void {
-    const leads = this.#consensus.raft.role === "leader";
-    this.#ticks = leads || this.#isSettled ? 0 : this.#ticks + 1;
+    const { raft, running } = this.#consensus;
+    if (raft.role === "leader" || this.#isSettled) this.#settledMs = running.nowMs;
   }
 
   turnEnds(): void {

@@ -15,7 +15,6 @@ import { overridingAddress } from "./addresses.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Gate } from "./gate.ts";
 import type { PeerAddress, PeerHello } from "./ports.ts";
-import { isHeard, type Transfers } from "./transfers.ts";
 import type { EntryCallbacks } from "./waiters.ts";
 import type { Writes } from "./writes.ts";
 
@@ -40,7 +39,6 @@ export class Members {
   readonly #consensus: Consensus;
   readonly #gate: Gate;
   readonly #writes: Writes;
-  readonly #transfers: Transfers;
   readonly #callbacks: EntryCallbacks;
   readonly #addresses: readonly PeerAddress[];
   /** A client's membership change that waits until the leader has finished its automatic changes. At most one waits. */
@@ -52,7 +50,6 @@ export class Members {
       readonly consensus: Consensus;
       readonly gate: Gate;
       readonly writes: Writes;
-      readonly transfers: Transfers;
       readonly callbacks: EntryCallbacks;
     },
     addresses: readonly PeerAddress[],
@@ -61,7 +58,6 @@ export class Members {
     this.#consensus = replica.consensus;
     this.#gate = replica.gate;
     this.#writes = replica.writes;
-    this.#transfers = replica.transfers;
     this.#callbacks = replica.callbacks;
   }
 
@@ -78,13 +74,11 @@ export class Members {
 
   /** Makes the membership changes that the leader decides by itself, at most one at a time. */
   tick(): void {
-    this.#transfers.answer();
     this.#beginAsked();
     const { raft, membership } = this.#consensus;
     if (raft.role !== "leader" || !this.#gate.isLeading) return;
     if (!mayChangeConfiguration(raft)) return;
     for (const member of membership.members) if (this.#mend(member)) return;
-    this.#transfers.offerByPriority();
   }
 
   /** Updates one member's record in the membership, if it is out of date. Returns whether a change was proposed. */
@@ -139,7 +133,8 @@ export class Members {
   missing(nodeId: string): string | undefined {
     const { raft } = this.#consensus;
     const progress = raft.progress.get(nodeId);
-    if (progress === undefined || !isHeard(progress))
+    // Each quorum check clears `isActive` of all members, so that flag alone may miss a healthy one.
+    if (progress === undefined || !(progress.isActive || progress.state === "replicate"))
       return "no message has arrived from it lately";
     if (progress.state !== "replicate") return "it is being re-synced";
     const behind = raft.lastIndex - progress.matchIndex;

@@ -57,6 +57,16 @@ export interface Outlook {
   readonly index: number;
 }
 
+/** What a node says of its health (`health.ts`). Version 0.8.0 knows only `isStalling`, and older ones ignore that too. */
+export interface HealthReport {
+  readonly isStalling?: true;
+  readonly isStopping?: true;
+  /** From a leader: the number of its last probe. */
+  readonly probe?: number;
+  /** The number of the receiver's last probe that the sender has answered. */
+  readonly proved?: number | undefined;
+}
+
 /** Control messages between nodes: everything outside of the Raft protocol. They are small and rare, so they are JSON. */
 export type ControlMessage =
   /** A node without a cluster reports its configured node list to its peers. */
@@ -136,8 +146,8 @@ export type ControlMessage =
       readonly epoch: string;
       readonly keys: readonly number[];
     }
-  /** Control message: the sender's log is committed and durable up to `index`. Versions up to 0.7.0 ignore whether its disk stalls. */
-  | { readonly kind: "position"; readonly index: number; readonly isStalling?: true }
+  /** Control message: the sender's log is committed and durable up to `index`. */
+  | ({ readonly kind: "position"; readonly index: number } & HealthReport)
   | Outlook
   /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
@@ -289,7 +299,7 @@ type Said = {
     | "file"
     | "position"
     | "isInstalled"
-    | "isStalling"
+    | keyof HealthReport
     | "key"
     | "cleanTo"
     | "wantedTo"
@@ -365,11 +375,9 @@ function readControl(said: Said): ControlMessage | undefined {
         : undefined;
     case "lacksEntries":
     case "lacksTombstones":
+      return isCount(index) ? { kind, index } : undefined;
     case "position":
-      if (!isCount(index)) return undefined;
-      return kind === "position" && said.isStalling === true
-        ? { kind, index, isStalling: true }
-        : { kind, index };
+      return isCount(index) ? { kind, index, ...readHealth(said) } : undefined;
     case "outlook": {
       const { level, bytes } = said;
       return isCount(level) && isCount(bytes) && isCount(index)
@@ -425,6 +433,13 @@ function readControl(said: Said): ControlMessage | undefined {
       return undefined;
   }
 }
+
+const readHealth = ({ isStalling, isStopping, probe, proved }: Said): HealthReport => ({
+  ...(isStalling === true && { isStalling }),
+  ...(isStopping === true && { isStopping }),
+  ...(isCount(probe) && { probe }),
+  ...(isCount(proved) && { proved }),
+});
 
 function readOfRecords(
   kind: "wantRecords" | "lacksRecords",

@@ -47,6 +47,8 @@ export type Delivery =
       readonly from: PeerHello;
       /** Set if the end is no sign of a fault: this node closed the connection, or the peer had no cluster yet. */
       readonly isExpected?: true;
+      /** Set if this node gave up on a silent connection. The peer may only be paused. */
+      readonly isSilent?: true;
     }
   /** One complete message from a peer. The receiver may keep the bytes. */
   | { readonly kind: "message"; readonly from: PeerHello; readonly bytes: Uint8Array };

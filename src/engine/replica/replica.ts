@@ -31,7 +31,9 @@ import { Elections } from "./elections.ts";
 import { NO_EVENTS, type ReplicaEvents } from "./events.ts";
 import { Followers } from "./followers.ts";
 import { Gate } from "./gate.ts";
+import { HandOver } from "./hand-over.ts";
 import { Healing } from "./healing/healing.ts";
+import { Health } from "./health.ts";
 import { Inbox } from "./inbox.ts";
 import { Incarnations } from "./incarnations.ts";
 import { Intake } from "./intake.ts";
@@ -41,13 +43,13 @@ import { LogClock } from "./log-clock.ts";
 import { MemberHolds } from "./member-holds.ts";
 import { Members } from "./members.ts";
 import type { ReplicaOptions } from "./options.ts";
+import { Orphans } from "./orphans.ts";
 import { PartitionOffsets } from "./partition-offsets.ts";
 import type { UploadReport } from "./peer-codec.ts";
 import type { Clock, PeerHello } from "./ports.ts";
 import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
 import { Slices } from "./slices.ts";
-import { Transfers } from "./transfers.ts";
 import { TurnWatch } from "./turn-watch.ts";
 import { UpkeepTimes } from "./upkeep-times.ts";
 import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
@@ -58,11 +60,6 @@ const READS_PER_MS = 1024;
 
 const REPLACED = refuse("not_ready", "The node has just been re-synced from another node");
 const STOPPING = refuse("not_ready", "The node is stopping");
-const UNKNOWN = refuse(
-  "timeout",
-  "The node stopped leading before the write was confirmed: it may have been stored or not",
-  { outcome: "unknown" },
-);
 
 const ignore = (): void => undefined;
 
@@ -82,7 +79,8 @@ export class Replica {
   readonly writes: Writes;
   readonly diskWatch: DiskWatch;
   readonly leaderChange: LeaderChange;
-  readonly transfers: Transfers;
+  readonly health: Health;
+  readonly handOver: HandOver;
   readonly members: Members;
   readonly healing: Healing;
   readonly compaction: Compaction;
@@ -116,6 +114,7 @@ export class Replica {
   readonly #followers: Followers;
   readonly #holds: MemberHolds;
   readonly #inbox: Inbox;
+  readonly #orphans: Orphans;
   readonly #elections: Elections;
   readonly #times: UpkeepTimes;
   #appliedChain: ChainEnd;
@@ -128,7 +127,7 @@ export class Replica {
   constructor(options: ReplicaOptions) {
     const { clock, cluster, limits, logger } = options;
     const disk = new PlainDisk(options.disk, { ...LOG_TUNING, ...limits });
-    const { addresses, tickMs } = cluster;
+    const { addresses, electionTicks, tickMs } = cluster;
     this.#options = options;
     this.disk = disk;
     this.clock = clock;
@@ -166,16 +165,18 @@ export class Replica {
     this.batcher = this.writes.batcher;
     this.slices = new Slices(consensus, this.turns, () => !this.writes.isDrained);
     this.gate = new Gate(consensus, this.writes.unapplied, addresses, options.requestBytesMax);
-    this.diskWatch = new DiskWatch(consensus, this.writes, tickMs);
-    this.leaderChange = new LeaderChange(consensus, this.gate, tickMs);
-    this.transfers = new Transfers(this, cluster.electionTicks * tickMs);
+    this.diskWatch = new DiskWatch(consensus, this.writes);
+    this.health = new Health(consensus, this.diskWatch, electionTicks * tickMs);
+    this.leaderChange = new LeaderChange(consensus, this.gate, this.health, electionTicks * tickMs);
+    this.handOver = new HandOver(this);
+    this.#orphans = new Orphans(consensus, this.gate);
     this.members = new Members(this, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);
     this.reads = new Reads(consensus, Math.floor(clock.wallMs()) * READS_PER_MS);
     const intake = new Intake();
     this.#offsets = new PartitionOffsets(this.state);
-    this.#incarnations = new Incarnations(consensus, addresses);
+    this.#incarnations = new Incarnations(consensus, this.health, addresses);
     this.healing = new Healing(consensus, disk, this.#offsets, intake, () => this.gate.isReady);
     this.compaction = new Compaction(this, options.randomId);
     this.#followers = new Followers(consensus, this.writes, this.healing, cluster.catchUpBytes);
@@ -318,6 +319,8 @@ export class Replica {
     this.#complete();
     this.turns.enter("apply");
     this.#applyCommitted();
+    this.#orphans.turn(this.appliedIndex);
+    this.handOver.turn();
     this.turns.enter("queues");
     this.events.turn();
     this.turns.enter("submit");
@@ -325,6 +328,8 @@ export class Replica {
     if (hasPeers) {
       this.turns.enter("followers");
       this.#followers.replicate();
+      this.health.turn();
+      if (this.health.hasNews) this.#incarnations.sendPositions();
     }
     this.turns.enter("readers");
     this.concerns.widened(this.membership, this.#matchOf, this.sink);
@@ -342,8 +347,7 @@ export class Replica {
     this.#complete();
     if (!this.log.isQuiet) return false;
     this.log.jobs.isEnding = true;
-    this.leadership.close();
-    this.#isDetached = true;
+    this.#close();
     // Wake the waiting readers, so that they retry on the replica that replaces this one.
     this.readers.wakeAll();
     this.healing.close();
@@ -451,9 +455,10 @@ export class Replica {
   tick(): void {
     if (this.#isDetached) return;
     this.turns.begin("elections");
+    this.consensus.running.tick();
     this.#elections.tick();
     const now = this.clock.monotonicMs();
-    this.diskWatch.tick(now);
+    this.diskWatch.tick();
     this.leaderChange.tick();
     // What is left of the last round has waited long enough.
     if (this.#times.takesRound(now)) {
@@ -509,13 +514,15 @@ export class Replica {
     if (this.gate.isEstablished) this.settings.raiseLevel(this.appliedIndex);
     this.writes.appendIdleFrame(now);
     this.members.tick();
-    this.#incarnations.tick(now, this.diskWatch.isStalling);
+    this.#incarnations.tick(now);
     this.healing.tick();
     if (this.#times.takesScrub(now)) this.log.scrub();
     // A vote would wait behind all saves that a slow disk has let pile up.
     if (!this.log.savedState.isSaving && this.#times.takesPositionSave(now))
       this.consensus.savePosition();
-    this.transfers.tick();
+    this.health.tick();
+    this.gate.fullVoters = this.health.fullQuorum();
+    this.handOver.tick();
     if (this.isRemoved) this.gate.isReady = false;
     else if (!this.isReady && !this.gate.isStopping && !this.#isAskingReady) this.#askReady();
   }
@@ -541,7 +548,7 @@ export class Replica {
     const { state, raft } = this;
     this.logger.info("became_leader", { term: raft.term, index: raft.lastIndex });
     state.dropPending();
-    this.transfers.lead();
+    this.handOver.reset();
     this.time.lead();
     this.batcher.addNoOp();
     this.settings.propose();
@@ -558,25 +565,34 @@ export class Replica {
     this.members.tick();
   }
 
-  /** Drops pending state because this node is no longer the leader. The node does not know the outcome of its uncommitted writes. */
+  /** Drops pending state because this node is no longer the leader. Its unanswered writes become orphans. */
   #lose(): void {
     this.logger.warn("lost_leadership", { term: this.raft.term });
     this.gate.isEstablished = false;
     this.batcher.dropOpen();
     const { proposedIndex } = this.consensus;
     const refusal = this.gate.refusalOfOthers;
-    // Requests without a log index were never stored, so clients may retry them on another node. Requests with an index
-    // may be stored already, and must not be repeated.
-    const refusalOf = (index: number): Refusal => (index > proposedIndex ? refusal : UNKNOWN);
     this.state.dropPending();
     this.leadership.end();
-    this.concerns.lost(refusalOf, this.sink);
-    this.callbacks.refuse(refusalOf);
+    this.concerns.lost(this.#orphans.adopt, proposedIndex, this.sink);
+    this.callbacks.lost(this.#orphans.adopt, proposedIndex, refusal);
     this.reads.close(refusal, "ofLeader");
+  }
+
+  /** Tells the peers that this node is about to stop. It stands in no more elections, and hands over if it leads. */
+  retire(): void {
+    if (this.health.isStopping) return;
+    this.health.isStopping = true;
+    this.health.hasNews = true;
+    this.consensus.drive({ kind: "stopping" });
+    this.handOver.reset();
+    this.handOver.tick();
+    this.consensus.wantTurn();
   }
 
   /** Stops accepting requests. Further calls of `turn` finish the requests in flight; `isIdle` tells when that is done. */
   stop(): void {
+    this.retire();
     this.#incarnations.noteAcknowledged();
     this.gate.isStopping = true;
     this.leadership.close();
@@ -586,7 +602,7 @@ export class Replica {
 
   /** Whether no write is in flight. A stopping leader must also have handed over leadership, if another voter can take it. */
   get isIdle(): boolean {
-    return this.writes.isDrained && !this.transfers.isOwed;
+    return this.writes.isDrained && !this.handOver.isOwed;
   }
 
   /**
@@ -596,7 +612,13 @@ export class Replica {
   detach(): void {
     this.consensus.savePosition();
     this.log.jobs.isEnding = true;
+    this.#close();
+  }
+
+  #close(): void {
     this.leadership.close();
     this.#isDetached = true;
+    this.#orphans.close();
+    this.handOver.close();
   }
 }

@@ -82,8 +82,8 @@ export interface ReplicaTuning {
   readonly positionSaveMs: number;
   /** Milliseconds after which a node tells its peers again how far its log is committed and durable, if that is unchanged. */
   readonly positionTellMs: number;
-  /** How many times a stopping node tries to hand over leadership. */
-  readonly handOversMax: number;
+  /** Milliseconds for which a former leader waits for the outcome of a write: the longest timeout that a client can ask for. */
+  readonly orphanMs: number;
   /** Milliseconds for which a member's disk is assumed to be full after the member has reported that. */
   readonly fullMs: number;
   /** A learner that lacks at most this many log entries counts as caught up. */
@@ -95,23 +95,25 @@ export interface ReplicaTuning {
   readonly formingSayMs: number;
 
   // -- thresholds for slow disks
-  /** What a tick is late by beyond this does not count as a wait for the disk: the process did not run. */
+  /** What a tick is late by beyond this counts for no timer: the process did not run. */
   readonly tickLateMsMax: number;
   /** A write is overdue only after the time that its bytes take at this rate. */
   readonly diskBytesPerSecondMin: number;
   /** A node remembers its longest wait for the disk for one to two times this long. */
   readonly diskMemoryMs: number;
+  /** The period over which a node averages the time of its writes. */
+  readonly diskMeanMs: number;
   /** With a write overdue for so long, a node tells the others that its disk stalls. */
   readonly stallMs: number;
   /**
-   * With a write overdue for so long, a leader yields to followers that have synced it. A request can wait for two writes,
+   * With a write overdue for so long, a leader hands over. A request can wait for two writes,
    * so this is below half of the default write timeout.
    */
   readonly yieldMs: number;
-  /** With a write overdue for so long, a leader yields without that proof. */
+  /** The same for a write that waits for a new segment. */
   readonly hungMs: number;
   /**
-   * What the fsyncs of a change of leader may take: a hand-over lasts so long at most, and writes wait so long for an election.
+   * What the fsyncs of a change of leader may take: each step of a hand-over lasts so long at most, and writes wait so long for an election.
    * It is below the default write timeout, so that the writes which a failed hand-over has held are still stored.
    */
   readonly changeMs: number;
@@ -204,7 +206,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   transferIntervalMs: 10_000,
   positionSaveMs: 10_000,
   positionTellMs: 1000,
-  handOversMax: 3,
+  orphanMs: 120_000,
   // A cluster member whose disk is full tells its peers so every second.
   fullMs: 5000,
   caughtUpEntriesMax: 1000,
@@ -215,6 +217,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   tickLateMsMax: 100,
   diskBytesPerSecondMin: 4 << 20,
   diskMemoryMs: 30_000,
+  diskMeanMs: 10_000,
   stallMs: 500,
   yieldMs: 2000,
   hungMs: 10_000,

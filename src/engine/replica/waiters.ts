@@ -6,6 +6,7 @@ import type { Membership } from "../../base/model/cluster.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { type Ack, type ProduceSink, SYNCED, type WriteConcern } from "../../base/model/produce.ts";
 import { partitionKey } from "../log/mod.ts";
+import { type Orphan, UNKNOWN } from "./orphans.ts";
 import type { ReplicaTuning } from "./tuning.ts";
 
 /** The parts of a node's Raft state that waiting produce requests read. */
@@ -127,13 +128,28 @@ export class Concerns {
     }
   }
 
-  /** Called when this node is no longer the leader. Uncommitted writes are answered with `refusalOf`, committed ones with their known outcome. */
-  lost(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
-    this.#leader.refuse(refusalOf, sink);
-    this.#majority.refuse(refusalOf, sink);
+  /** Called when this node is no longer the leader. Committed writes get their known outcome, and the others become orphans. */
+  lost(adopt: (orphan: Orphan) => void, proposedIndex: number, sink: ProduceSink): void {
+    const orphans: ProduceSink["produced"] = (
+      waiter,
+      first,
+      count,
+      partition,
+      index,
+      synced,
+      duplicate,
+    ) => {
+      const stored = () => sink.produced(waiter, first, count, partition, index, synced, duplicate);
+      const refused = (refusal: Refusal) => sink.refused(waiter, refusal);
+      if (index <= proposedIndex && sink.isImpatient?.(waiter)) refused(UNKNOWN);
+      else adopt({ index, needsState: false, isWhole: true, stored, refused });
+    };
+    // A commit proves a majority, and no more.
+    this.#leader.wake(Infinity, SYNCED.yes, { produced: orphans });
+    this.#majority.wake(Infinity, SYNCED.yes, { produced: orphans });
     for (const wide of this.#wides) {
-      wide.unapplied.refuse(refusalOf, sink);
-      wide.unconfirmed.wake(Number.MAX_SAFE_INTEGER, SYNCED.no, sink);
+      wide.unapplied.wake(Infinity, SYNCED.no, { produced: orphans });
+      wide.unconfirmed.wake(Infinity, SYNCED.no, sink);
     }
   }
 }
@@ -193,7 +209,12 @@ export class ProduceWaiters {
    * Answers all produce requests that wait for a log entry up to `index`: the entry is stored, and `synced` tells how widely it is synced.
    * @param into The list in which these requests go on waiting, until more nodes have synced the entry.
    */
-  wake(index: number, synced: number, sink: ProduceSink, into?: ProduceWaiters): void {
+  wake(
+    index: number,
+    synced: number,
+    sink: Pick<ProduceSink, "produced">,
+    into?: ProduceWaiters,
+  ): void {
     const mask = this.#waiter.length - 1;
     while (this.#size > 0 && (this.#entryIndex[this.#head] as number) <= index) {
       const at = this.#head;
@@ -207,17 +228,6 @@ export class ProduceWaiters {
       const duplicate = this.#duplicate[at] as number;
       into?.add(entryIndex, waiter, firstOffset, count, partition, duplicate);
       sink.produced(waiter, firstOffset, count, partition, entryIndex, synced, duplicate);
-    }
-  }
-
-  /** Refuses all waiting produce requests, each with the error that `refusalOf` returns for its log entry. */
-  refuse(refusalOf: (entryIndex: number) => Refusal, sink: ProduceSink): void {
-    const mask = this.#waiter.length - 1;
-    while (this.#size > 0) {
-      const at = this.#head;
-      this.#head = (at + 1) & mask;
-      this.#size -= 1;
-      sink.refused(this.#waiter[at] as number, refusalOf(this.#entryIndex[at] as number));
     }
   }
 
@@ -246,6 +256,8 @@ interface EntryCallback {
   readonly index: number;
   readonly run: () => void;
   readonly lost: (refusal: Refusal) => void;
+  /** Set if it outlasts the lead, as an orphan. */
+  readonly outlasts: Pick<Orphan, "isWhole"> | undefined;
 }
 
 /** Callbacks that wait until a log entry is applied, for requests that are less frequent than produce requests. */
@@ -259,21 +271,35 @@ export class EntryCallbacks {
 
   /** Calls `run` once the log entry at `index` is applied, or `lost` when this node is no longer the leader before that. */
   add(index: number, run: () => void, lost: (refusal: Refusal) => void): void {
+    this.#insert({ index, run, lost, outlasts: undefined });
+  }
+
+  /**
+   * Like `add`, for the answer to a client: it goes on waiting after this node has lost the lead. So `run` must not use what only
+   * a leader knows. @param isWhole See `Orphan`.
+   */
+  answer(index: number, run: () => void, lost: (refusal: Refusal) => void, isWhole = true): void {
+    this.#insert({ index, run, lost, outlasts: { isWhole } });
+  }
+
+  #insert(callback: EntryCallback): void {
+    const { index } = callback;
     let at = this.#waiting.length;
     while (at > 0 && (this.#waiting[at - 1]?.index ?? 0) > index) at -= 1;
-    this.#waiting.splice(at, 0, { index, run, lost });
+    this.#waiting.splice(at, 0, callback);
   }
 
   /**
    * Resolves with `answer` once the unapplied entry at `index` is applied. If this node loses the lead first, the refusal
    * tells whether the entry may be stored, which that of `Term.after` does not.
    */
-  wait<T>(index: number, answer: T): Promise<Result<T, Refusal>> {
+  wait<T>(index: number, answer: T, isWhole = true): Promise<Result<T, Refusal>> {
     return new Promise((resolve) =>
-      this.add(
+      this.answer(
         index,
         () => resolve(succeed(answer)),
         (refusal) => resolve(fail(refusal)),
+        isWhole,
       ),
     );
   }
@@ -287,9 +313,11 @@ export class EntryCallbacks {
     for (const { run } of this.#waiting.splice(0, count)) run();
   }
 
-  /** Fails all callbacks that wait for a log entry, by calling their `lost` function. */
-  refuse(refusalOf: (entryIndex: number) => Refusal): void {
-    for (const { index, lost } of this.#waiting.splice(0)) lost(refusalOf(index));
+  /** Called when this node is no longer the leader. @param refusal What a request gets whose entry has no index. */
+  lost(adopt: (orphan: Orphan) => void, proposedIndex: number, refusal: Refusal): void {
+    for (const { index, run, lost, outlasts } of this.#waiting.splice(0))
+      if (outlasts) adopt({ index, needsState: true, ...outlasts, stored: run, refused: lost });
+      else lost(index > proposedIndex ? refusal : UNKNOWN);
   }
 }
 

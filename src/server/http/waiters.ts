@@ -39,7 +39,12 @@ export interface Refused {
 /** A write, and the route that can bring it to another leader. */
 interface Kept extends Refused {
   readonly route: {
-    reroute(refusal: Refusal, write: Refused, startedNs: number): Promise<Response> | undefined;
+    reroute(
+      refusal: Refusal,
+      write: Refused,
+      startedNs: number,
+      leftMs?: number,
+    ): Promise<Response> | undefined;
   };
 }
 
@@ -259,7 +264,9 @@ export class Waiters implements WriteOwner {
       // A rerouted write reserves its body anew.
       this.accountOf(slot).release(this.#reserved[slot] as number);
       this.#reserved[slot] = 0;
-      const rerouted = kept?.route.reroute(refusal, kept, this.#startedNs[slot] as number);
+      const deadline = this.#isTaken[slot] ? this.#deadlines[slot] : 0;
+      const leftMs = deadline ? (deadline - Bun.nanoseconds()) / 1e6 : undefined;
+      const rerouted = kept?.route.reroute(refusal, kept, this.#startedNs[slot] as number, leftMs);
       if (rerouted === undefined)
         this.#answer(slot, this.#errors.reply(refusal, this.#requests[slot]));
       else resolve(rerouted);

@@ -139,10 +139,11 @@ class Writes {
     refusal: Refusal,
     { request, params, body }: Refused,
     startedNs: number,
+    leftMs?: number,
   ): Promise<Response> | undefined {
     const { rerouter } = this.#services;
     if (body !== undefined && isForLeader(refusal)) rerouter?.keep(request, body);
-    return rerouter?.send(refusal, request, "write")?.then((next) => {
+    return rerouter?.send(refusal, request, "write", leftMs)?.then((next) => {
       if (next instanceof Request) return this.serve(next, params, startedNs);
       this.#stats.count(next.status, startedNs);
       return next;

@@ -34,6 +34,8 @@ export interface ConnectionCall extends Call {
   readonly writes: Writes;
   readonly ranges: SharedRanges;
   readonly session: Login;
+  /** Since when requests have waited behind others on this connection without a break, as `performance.now()`. Undefined: this one has not. */
+  readonly queuedMs: number | undefined;
   /** Milliseconds for which the request has waited for its token's rate limit. */
   readonly throttleMs: number;
   /** Whether the connection has let go of the request and its memory. The requests of a client that has left get a moment more. */

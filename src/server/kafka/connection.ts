@@ -74,6 +74,8 @@ export class Connection implements Line {
   readonly clientHost: string;
   /** The scope for which the connection and its memory count. */
   scope: Scope = ALL_TOPICS;
+  /** See `ConnectionCall`. */
+  queuedMs: number | undefined;
   #hasSeat = false;
   readonly #socket: Socket<unknown>;
   readonly #input = new Input();
@@ -164,6 +166,7 @@ export class Connection implements Line {
     }
     this.#isPumping = false;
     this.#input.trim();
+    this.queuedMs = this.#input.isWhole ? (this.queuedMs ?? performance.now()) : undefined;
     this.#park();
     const isDone = this.#exchanges.length === 0 && this.#unsent === undefined;
     const hasNext = this.#deferred !== undefined || this.#input.isWhole;

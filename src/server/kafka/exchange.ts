@@ -25,6 +25,7 @@ export interface Line {
   readonly session: Session;
   readonly clientHost: string;
   readonly openedMs: number;
+  readonly queuedMs: number | undefined;
   readonly signal: AbortSignal;
   readonly isClosed: boolean;
   letNextBegin(exchange: Exchange, batches: number): void;
@@ -43,6 +44,7 @@ export class Exchange implements ConnectionCall {
   readonly correlationId: number;
   readonly clientId: string;
   readonly throttleMs: number;
+  readonly queuedMs: number | undefined;
   /** Undefined until the handler is done. */
   reply: unknown;
   hasReply = true;
@@ -59,6 +61,7 @@ export class Exchange implements ConnectionCall {
     this.correlationId = decoded.correlationId;
     this.clientId = decoded.clientId;
     this.throttleMs = throttleMs;
+    this.queuedMs = line.queuedMs;
   }
 
   get version(): number {

@@ -95,15 +95,25 @@ type TopicReply = Given<ValueOf<typeof TOPIC>>;
 
 /** Most topics that one request creates. A client asks again for the others. */
 const CREATED_MAX = 1000;
-/** Longest wait in milliseconds of a follower for the topics that it has asked the leader to create. */
-const LEADER_CREATES_MS = 500;
+/** How long after its arrival a request is answered from local state. Some clients drop their messages after a second. */
+const WAIT_MS_MAX = 200;
+/** A request that has used up its time behind others still gets one round to a working leader. */
+const WAIT_MS_MIN = 25;
 
-/** Creates the missing topics of a request, if it may. Returns the errors of those that it has tried. */
+/** Resolves with the result of `work`, or with undefined at `untilMs`. */
+async function by<T>(untilMs: number, work: Promise<T>): Promise<T | undefined> {
+  const { promise: late, resolve } = Promise.withResolvers<undefined>();
+  const timer = setTimeout(resolve, untilMs - performance.now());
+  return Promise.race([work, late]).finally(() => clearTimeout(timer));
+}
+
+/** Begins to create the missing topics of a request, if it may. Returns their errors as they are at `untilMs`. */
 async function createMissing(
   call: ConnectionCall,
   { topics, mayCreate }: Request,
+  untilMs: number,
 ): Promise<ReadonlyMap<string, number>> {
-  const { config, deadlines, longPolls } = call.serving;
+  const { config, longPolls } = call.serving;
   if (!mayCreate || !config.createsTopics) return new Map();
   const errors = new Map<string, number>();
   await new Pace().map(topics ?? [], ({ name }) => {
@@ -116,14 +126,12 @@ async function createMissing(
   const wanted = [...errors.keys().take(CREATED_MAX)];
   const creating = call.broker.wantedTopics.create(wanted, config.kafka?.partitions ?? 1);
   if (creating === undefined) {
-    const last = wanted.at(-1) ?? "";
-    await longPolls.pause(call.signal, LEADER_CREATES_MS, (wake) =>
-      call.broker.onTopic(last, wake),
-    );
+    const [last = "", waitMs] = [wanted.at(-1), Math.max(0, untilMs - performance.now())];
+    await longPolls.pause(call.signal, waitMs, (wake) => call.broker.onTopic(last, wake));
     return errors;
   }
-  const made = await deadlines.bound(creating);
-  for (const [i, outcome] of made.ok ? made.value.entries() : [])
+  const made = await by(untilMs, creating);
+  for (const [i, outcome] of made?.ok ? made.value.entries() : [])
     if (!outcome.ok) errors.set(wanted[i] ?? "", codeOf(outcome.error));
   return errors;
 }
@@ -229,10 +237,13 @@ export const METADATA = api({
     operations: since(8, until(10, operations)),
   }),
   handle: async (request, call: ConnectionCall) => {
-    const isCurrent = await catchUp(call);
+    const nowMs = performance.now();
+    const untilMs = Math.max((call.queuedMs ?? nowMs) + WAIT_MS_MAX, nowMs + WAIT_MS_MIN);
+    const isCurrent = await by(untilMs, catchUp(call));
+    const tried = await createMissing(call, request, untilMs);
     // A node that may be behind must not say that a topic is gone.
     const notCreated = isCurrent
-      ? await createMissing(call, request)
+      ? tried
       : new Map(request.topics?.map(({ name }) => [name ?? "", CODE.leaderNotAvailable]));
     const { brokers, leaderId } = liveBrokers(call);
     return {

@@ -72,6 +72,11 @@ export class Writes implements WriteOwner {
     return refusal;
   }
 
+  /** Kafka's clients look for the next leader only after an error, and their sequence numbers make a retry safe. */
+  isImpatient(): boolean {
+    return true;
+  }
+
   produced(
     id: number,
     firstOffset: number,

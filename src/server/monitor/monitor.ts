@@ -190,8 +190,17 @@ export class Monitor {
     later(() => this.#updateView(survey));
     later(() => {
       const { own } = survey;
-      resources = { ...this.#sources.resources(), diskFreeBytes: own.freeBytes };
-      problems.push(...problemsOfNode({ ...own, ...resources, node: own.nodeId, wallMs }));
+      resources = {
+        ...this.#sources.resources(),
+        diskFreeBytes: own.freeBytes,
+        diskWriteMs: own.diskWriteMs,
+      };
+      const peersWriteMs = [...this.#reports.keys()].flatMap((nodeId) =>
+        nodeId === own.nodeId ? [] : (this.resourcesOf(nodeId)?.diskWriteMs ?? []),
+      );
+      problems.push(
+        ...problemsOfNode({ ...own, ...resources, peersWriteMs, node: own.nodeId, wallMs }),
+      );
     });
     later(() => problems.push(...this.#problemsOfState(survey)));
     later(() => problems.push(...this.#problemsOfServices(survey, wallMs)));

@@ -107,6 +107,8 @@ export interface NodeFacts extends Resources {
   readonly quarantinedBytes?: number;
   /** Its longest recent wait for an fsync, finished or not. */
   readonly diskWaitMs?: number;
+  /** The `diskWriteMs` of its peers. */
+  readonly peersWriteMs?: readonly number[];
   readonly damagedFiles: number;
   readonly missingRecords?: number;
   /** Whether its keys exceed its own `RF_KV_BYTES` or `RF_SHARED_ENTRIES`. */
@@ -117,7 +119,25 @@ const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS_MIN = 14;
 const MEMORY_SHARE_MAX = 0.85;
 const DISK_WAIT_MS_MAX = 1000;
+/** A disk is slow if its writes take at least this long, and so many times as long as those of half of its peers. */
+const DISK_WRITE_MS_MAX = 100;
+const DISK_WRITE_FACTOR_MAX = 5;
 const FREE_SHARE_MIN = 0.05;
+
+/** Continues "The disk is slow:"; undefined if it is not. */
+function slownessOf({
+  diskWaitMs = 0,
+  diskWriteMs = 0,
+  peersWriteMs = [],
+}: NodeFacts): string | undefined {
+  if (diskWaitMs >= DISK_WAIT_MS_MAX)
+    return `a write has waited ${(diskWaitMs / 1000).toFixed(1)} s for it`;
+  const usualMs =
+    peersWriteMs.toSorted((a, b) => a - b)[(peersWriteMs.length - 1) >> 1] ?? Infinity;
+  return diskWriteMs >= Math.max(DISK_WRITE_MS_MAX, DISK_WRITE_FACTOR_MAX * usualMs)
+    ? `its writes take ${Math.round(diskWriteMs)} ms, and those of its peers ${Math.ceil(usualMs)} ms`
+    : undefined;
+}
 
 /** The problems that a node has by itself. Its report takes them to the other nodes. */
 export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
@@ -140,11 +160,9 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
     );
   else if (diskFreeBytes < Math.max(2 * reserveBytes, FREE_SHARE_MIN * facts.diskBytes))
     yield problem("disk_short", { node }, `The disk of ${node} has only ${free}.`);
-  const { diskWaitMs = 0 } = facts;
-  if (diskWaitMs >= DISK_WAIT_MS_MAX) {
-    const message = `The disk of ${node} is slow: a write has waited ${(diskWaitMs / 1000).toFixed(1)} s for it.`;
-    yield problem("disk_slow", { node }, message);
-  }
+  const slowness = slownessOf(facts);
+  if (slowness !== undefined)
+    yield problem("disk_slow", { node }, `The disk of ${node} is slow: ${slowness}.`);
   if (memoryBytes > MEMORY_SHARE_MAX * memoryBytesMax) {
     const used = `${size(memoryBytes)} of its ${size(memoryBytesMax)}`;
     yield problem("memory_short", { node }, `Node ${node} uses ${used} of memory.`);

@@ -61,6 +61,10 @@ export class Completions implements ProduceSink {
     );
   }
 
+  isImpatient(waiter: number): boolean {
+    return this.#owners[waiter >>> WAITER_BITS]?.isImpatient?.(waiter & WAITER_MASK) ?? false;
+  }
+
   refused(waiter: number, refusal: Refusal): void {
     (this.#owners[waiter >>> WAITER_BITS] as WriteOwner).refused(waiter & WAITER_MASK, refusal);
   }

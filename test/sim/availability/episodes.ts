@@ -81,9 +81,18 @@ export const EPISODES = {
     world.pass(15_000);
     world.claim(!leader.replica.isLeading, "A node that has stalled gets the lead back");
   },
+  stalled_leader(world, leader) {
+    const { unknown } = world;
+    stall([leader], () => world.pass(3000));
+    world.expectCommit(ROUNDS_MS, ELECTION_SYNCS);
+    world.claim(world.unknown === unknown, "A stall loses the outcome of a write");
+  },
   hand_over(world, leader) {
     const { unknown } = world;
-    void leader.replica.transfers.handOverNow();
+    void leader.replica.handOver.request();
+    // Writes go on while the successor proves its disk.
+    for (let ms = 0; ms < 5000 && leader.broker.writeGate() === undefined; ms += 100)
+      world.pass(100);
     world.expectCommit(0, ELECTION_SYNCS);
     world.claim(world.unknown === unknown, "A hand-over loses the outcome of a write");
   },

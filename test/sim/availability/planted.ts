@@ -1,9 +1,9 @@
 // Faults that make a cluster on slow disks unavailable, without losing a record.
 
 import { Consensus } from "../../../src/engine/replica/consensus.ts";
-import { PeerDisks } from "../../../src/engine/replica/peer-disks.ts";
+import { HandOver } from "../../../src/engine/replica/hand-over.ts";
+import { Health } from "../../../src/engine/replica/health.ts";
 import { Replica } from "../../../src/engine/replica/replica.ts";
-import { Yielding } from "../../../src/engine/replica/yielding.ts";
 import { DiskPace } from "../../support/sim/paced-disk.ts";
 import { replace } from "../listeners/replace.ts";
 
@@ -49,12 +49,12 @@ export const AVAILABILITY_PLANTED = {
   never_yields: {
     violation: /No write commits/,
     hint: 3,
-    plant: () => replace(Yielding.prototype, { successor: () => undefined }),
+    plant: () => replace(HandOver.prototype, { tick: () => undefined }),
   },
   priority_forgets_stalls: {
     violation: /gets the lead back/,
     hint: 3,
     features: { priorities: true },
-    plant: () => replace(PeerDisks.prototype, { isTrusted: () => true }),
+    plant: () => replace(Health.prototype, { isTrusted: () => true }),
   },
 };

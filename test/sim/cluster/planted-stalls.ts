@@ -26,6 +26,7 @@ import { BATCH_BUGS } from "./planted-batches.ts";
 import { COMPRESSION_BUGS } from "./planted-compression.ts";
 import { HOOK_BUGS } from "./planted-hooks.ts";
 import { INDEX_BUGS } from "./planted-indexes.ts";
+import { ORPHAN_BUGS } from "./planted-orphans.ts";
 import { READER_BUGS } from "./planted-readers.ts";
 import { SCHEDULE_BUGS } from "./planted-schedules.ts";
 import { SORTING_BUGS } from "./planted-sorting.ts";
@@ -137,6 +138,7 @@ export const STALLS = {
   ...READER_BUGS,
   ...STEERING_BUGS,
   ...WAKE_BUGS,
+  ...ORPHAN_BUGS,
   ...SCHEDULE_BUGS,
   ...HOOK_BUGS,
   ...COMPRESSION_BUGS,

@@ -153,6 +153,8 @@ const SIGHTINGS: Record<ClusterBug, Sighting> = {
   wake_by_time_forgotten: [7, DUE_JOB, ["queues"]],
   wake_by_rate_forgotten: [3, DUE_JOB, ["queues", "steering"]],
   wake_of_timer_late: [2, /Timer .* has been due for/, ["schedules"]],
+  orphan_by_index_alone: [1, /./],
+  orphan_sent_again: [1, /./],
   schedule_progress_apart: [2, /has \S+ due at .*, not at/, ["schedules"]],
   schedule_pending_ignored: [3, /fires \S+ for \d+ again/, ["schedules"]],
   schedule_survives_topic: [2, /has \d+ schedules, not/, ["schedules"]],

@@ -136,7 +136,7 @@ class Watch {
     const isOrderly = this.#prng.chance(0.5);
     this.#note("restart", `${leader.id}, in order: ${isOrderly}`);
     this.#trace.startNumber += 1;
-    if (isOrderly) cluster.wait(leader.replica.transfers.handOverNow());
+    if (isOrderly) cluster.wait(leader.replica.handOver.request());
     leader.restart();
     cluster.settle();
   }

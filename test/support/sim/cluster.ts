@@ -22,6 +22,7 @@ export interface SimClusterOptions {
   readonly spares?: number;
   readonly writeConcern?: WriteConcern;
   readonly catchUpBytes?: number;
+  readonly electionTicks?: number;
   readonly limits?: Partial<LogLimits>;
   readonly nodeTuning?: NodeTuning;
   /** Leadership priority of each simulated node, in the order of the nodes; default 100. */

@@ -216,7 +216,7 @@ export class SimMember {
         isBootstrap: options.bootstrap === this.id,
         writeConcern: options.writeConcern ?? "majority",
         tickMs: TICK_MS,
-        electionTicks: ELECTION_TICKS,
+        electionTicks: options.electionTicks ?? ELECTION_TICKS,
         quickTicks: QUICK_TICKS,
         heartbeatTicks: HEARTBEAT_TICKS,
         httpUrl: `http://${this.id}`,
@@ -238,6 +238,8 @@ export class SimMember {
       limits: { ...LIMITS, ...options.limits },
       tuning: {
         ...options.nodeTuning,
+        // A member has no listener, whose timeouts would end these waits.
+        replica: { orphanMs: 10_000, ...options.nodeTuning?.replica },
         broker: { queueAuditedMax: 1000, ...options.nodeTuning?.broker },
       },
       featureLevelMax: this.#featureLevelMax,

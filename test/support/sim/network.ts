@@ -58,6 +58,8 @@ interface Stream {
   receiverEndMs: number;
   isSenderOpen: boolean;
   isReceiverOpen: boolean;
+  /** Whether the machine of the sender has failed, so that nobody closes the connection. */
+  isSilent?: boolean;
   clogUntilMs: number;
   /** Simulated time at which the connection breaks because a network partition blocks one direction. */
   breakMs: number;
@@ -115,6 +117,7 @@ export class SimNetwork {
     for (const stream of this.#streams) {
       if (stream.from === node) {
         stream.isSenderOpen = false;
+        stream.isSilent = isSilent;
         this.#loseSome(stream);
         stream.receiverEndMs = Math.min(stream.receiverEndMs, this.#noticeMs(stream, isSilent));
       }
@@ -392,7 +395,12 @@ export class SimNetwork {
     this.#dropFlights(stream);
     stream.senderEndMs = Math.min(stream.senderEndMs, this.#noticeMs(stream, false));
     this.#touch(stream);
-    stream.to.receive({ kind: "disconnected", from: stream.fromHello });
+    const isSilent = (stream.isSilent || stream.isBlocked) && stream.receiverEndMs <= this.nowMs;
+    stream.to.receive({
+      kind: "disconnected",
+      from: stream.fromHello,
+      ...(isSilent && { isSilent }),
+    });
   }
 
   #dropFlights({ flights, bytes }: Stream): void {

@@ -87,7 +87,7 @@ export class Settling {
     return this.#giveUp(queue, read, outcomes).then((given) => {
       const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
       return isWritten
-        ? this.#replica.callbacks.wait(this.#replica.writes.pendingIndex, given)
+        ? this.#replica.callbacks.wait(this.#replica.writes.pendingIndex, given, false)
         : settled(this.#replica, () => Promise.resolve(succeed(given)));
     });
   }

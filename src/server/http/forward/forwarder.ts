@@ -5,7 +5,7 @@
 //   the leader cannot be reached               not_leader: nothing is stored, so the request can be repeated
 //   the receiver does not lead any more        the same: a forwarded request is not forwarded further
 //   the connection ends, the time is over,     504 timeout with an unknown outcome; a read gets 503
-//   or the leader changes before it replies
+//   or a former leader falls silent
 
 import { type Config, limits } from "../../../base/config/mod.ts";
 import { Complaints } from "../../../base/lib/complaints.ts";
@@ -34,7 +34,7 @@ const LONG_REQUEST =
   /^(POST \/broker\/(lease|sql|query|join|redrive)|DELETE \/kv\/[^/?]+)\/?(\?|$)/;
 /** Milliseconds added to the timeout of a forwarded request, to allow for the connection to the leader. */
 const GRACE_MS = 5000;
-/** Milliseconds for which a former leader may still reply. It answers a transfer of its leadership only afterwards. */
+/** Milliseconds that a former leader gets in any case, for replies that are on their way. */
 const FORMER_LEADER_MS = 1000;
 /** Longest wait in milliseconds until this node has applied a forwarded write. The write is stored, so the reply follows anyway. */
 const APPLY_MS_MAX = 2000;
@@ -58,9 +58,10 @@ interface ForwardServices {
 interface Flight {
   readonly leaderUrl: string;
   readonly exchange: LeaderExchange;
+  readonly isWrite: boolean;
   /** When the reply must have begun. */
   deadlineMs: number;
-  /** The last moment at which this node took the receiver for the leader. */
+  /** The last moment at which this node had a reason to expect the reply. */
   ledAtMs: number;
 }
 
@@ -112,7 +113,7 @@ export class Forwarder {
     bytes: Uint8Array | undefined,
     isWrite: boolean,
   ): Promise<Result<Response, Refusal>> {
-    const flight = this.#ask(leaderUrl, request, bytes);
+    const flight = this.#ask(leaderUrl, request, bytes, isWrite);
     const answer = await flight.exchange.reply;
     flight.deadlineMs = Infinity;
     if (!answer.ok) {
@@ -135,7 +136,12 @@ export class Forwarder {
     );
   }
 
-  #ask(leaderUrl: string, request: Request, body: Uint8Array | undefined): Flight {
+  #ask(
+    leaderUrl: string,
+    request: Request,
+    body: Uint8Array | undefined,
+    isWrite: boolean,
+  ): Flight {
     const { cluster, writeTimeoutMs } = this.#config;
     const { method, signal } = request;
     const target = targetOf(request.url);
@@ -143,7 +149,7 @@ export class Forwarder {
     const exchange = this.#connections.exchange(leaderUrl, { head, body });
     const ledAtMs = performance.now();
     const deadlineMs = ledAtMs + forwardTimeoutMs(method, target, writeTimeoutMs);
-    const flight = { leaderUrl, exchange, deadlineMs, ledAtMs };
+    const flight = { leaderUrl, exchange, isWrite, deadlineMs, ledAtMs };
     if (!exchange.hasEnded) this.#flights.add(flight);
     exchange.onEnd = () => this.#flights.delete(flight);
     this.#services.alarms.everyTick(this.#watch);
@@ -156,11 +162,14 @@ export class Forwarder {
   readonly #watch = (): boolean => {
     const broker = this.#services.broker();
     const leaderUrl = leaderUrlOf(broker.writeGate());
-    // A former leader holds a write until it knows the next one.
+    // A former leader holds a write until it knows its outcome, or the next leader.
     const { isUnderWay } = broker.leaderChange;
+    const hears = (url: string): boolean => broker.leaderChange.hears(url);
     const nowMs = performance.now();
     for (const flight of this.#flights) {
-      if (flight.leaderUrl === leaderUrl || isUnderWay) flight.ledAtMs = nowMs;
+      const isAwaited =
+        flight.leaderUrl === leaderUrl || isUnderWay || (flight.isWrite && hears(flight.leaderUrl));
+      if (isAwaited) flight.ledAtMs = nowMs;
       if (nowMs - flight.ledAtMs > FORMER_LEADER_MS)
         flight.exchange.abort(new Error("The leader has changed"));
       else if (nowMs > flight.deadlineMs) {

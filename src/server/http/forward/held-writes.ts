@@ -1,4 +1,4 @@
-// The line of writes that wait for the next leader. They leave it in the order of their arrival.
+// The line of writes that wait for the next leader.
 
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import type { Alarms } from "../../serving/mod.ts";
@@ -28,7 +28,7 @@ export class HeldWrites {
     });
   }
 
-  /** The line moves in the very turn that ends a change, so that no new request overtakes it. */
+  /** The line moves in the very turn that ends a change, so that held writes lose no time. */
   #listen(): void {
     const { leaderChange } = this.#broker();
     if (leaderChange.isUnderWay) leaderChange.onEnd(this.#look);

@@ -55,8 +55,13 @@ export class Rerouter {
     this.#bodies.set(request, body);
   }
 
-  /** Returns undefined if the refusal is the answer. */
-  send(refusal: Refusal, request: Request, kind: RequestKind): Promise<Rerouted> | undefined {
+  /** Returns undefined if the refusal is the answer. @param leftMs What is left of the timeout of a write that was in the log. */
+  send(
+    refusal: Refusal,
+    request: Request,
+    kind: RequestKind,
+    leftMs?: number,
+  ): Promise<Rerouted> | undefined {
     if (!isForLeader(refusal) || (request.bodyUsed && !this.#bodies.has(request))) return undefined;
     const { broker, forwarder } = this.#services;
     const isRedirect = leaderUrlOf(refusal) !== undefined;
@@ -64,17 +69,22 @@ export class Rerouter {
     const isStale = !isRedirect && leaderUrlOf(broker().writeGate()) !== undefined;
     const isHeld = kind === "write" && (isStale || broker().leaderChange.isUnderWay);
     if (!isHeld && !(isRedirect && forwarder.takes(request))) return undefined;
-    return this.#send(refusal, request, kind);
+    return this.#send(refusal, request, kind, leftMs);
   }
 
-  async #send(refusal: Refusal, request: Request, kind: RequestKind): Promise<Rerouted> {
+  async #send(
+    refusal: Refusal,
+    request: Request,
+    kind: RequestKind,
+    leftMs: number | undefined,
+  ): Promise<Rerouted> {
     const { accountOf, alarms, broker, errors, forwarder } = this.#services;
     const account = accountOf(request);
     const body = await this.#bodyOf(request, account);
     if (!body.ok) return afterBody(alarms, request, errors.reply(body.error, request));
     const bytes = body.value?.bytes;
     try {
-      if (kind === "write") return await this.#write(request, bytes, account);
+      if (kind === "write") return await this.#write(request, bytes, account, leftMs);
       // The leader may have changed while the body arrived.
       const leaderUrl = leaderUrlOf(broker().writeGate()) ?? leaderUrlOf(refusal) ?? "";
       const sent = await forwarder.forward(leaderUrl, request, bytes, kind === "steps");
@@ -88,10 +98,11 @@ export class Rerouter {
     request: Request,
     body: Uint8Array | undefined,
     account: Account,
+    leftMs: number | undefined,
   ): Promise<Rerouted> {
     const { broker, errors, forwarder, lifecycle } = this.#services;
     const timeoutMs = askedMs(request.url, "timeout_ms") || this.#config.writeTimeoutMs;
-    const deadlineMs = this.#deadlines.get(request) ?? performance.now() + timeoutMs;
+    const deadlineMs = this.#deadlines.get(request) ?? performance.now() + (leftMs ?? timeoutMs);
     /** The last node that was taken for the leader, and has stored nothing. */
     let tried: { readonly url: string; readonly atMs: number; readonly why: Refusal } | undefined;
     const mustWait = (): boolean => {

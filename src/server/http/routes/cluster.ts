@@ -69,7 +69,8 @@ const REMOVE = change("membership/remove", {
 const TRANSFER = change("transfer", {
   id: "transferLeadership",
   summary: "Transfer leadership to another node",
-  description: "The node must be a voter that is up to date.",
+  description:
+    "The node must be a voter that is up to date, with a working disk. The reply comes once it leads.",
   body: NodeBody,
   reply: NodeReply,
 });

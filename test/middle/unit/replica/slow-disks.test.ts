@@ -64,12 +64,12 @@ test("a leader whose disk hangs yields after two seconds, if its followers have 
   expect(cluster.leader()).not.toBe(leader);
 });
 
-test("without that proof it yields after ten", () => {
+test("an idle one yields as soon", () => {
   const { cluster, topic, leader } = pacedCluster();
   cluster.produce(topic, "a");
   // The write that hangs is the empty one that follows an entry.
   leader.pace.isStalled = true;
-  cluster.pass(9500);
+  cluster.pass(1900);
   expect(leader.replica.isLeading).toBe(true);
   cluster.pass(1000);
   expect(cluster.leader()).not.toBe(leader);
@@ -130,7 +130,7 @@ test("a node expects a leader only for as long as an election takes", () => {
 /** Hands over under writes. Returns how long that took, and the writes whose outcome is unknown. */
 function handOver({ cluster, topic, leader }) {
   const fromMs = cluster.nowMs;
-  void leader.replica.transfers.handOverNow();
+  void leader.replica.handOver.request();
   while (leader.replica.isLeading && cluster.nowMs < fromMs + 20_000) {
     leader.send(topic, "a");
     cluster.pass(10);
@@ -172,15 +172,34 @@ test("a transfer to a stopped node ends at once", () => {
   expect(cluster.nowMs - fromMs).toBeLessThan(200);
 });
 
-test("a hand-over outlasts a stall of all followers", () => {
+test("a stop does not wait for followers whose disks hang, but hands over if they return", () => {
   const { cluster, topic, leader } = pacedCluster();
   const followers = cluster.followers();
   for (const { pace } of followers) pace.isStalled = true;
   leader.send(topic, "a");
   cluster.pass(2800);
-  void leader.replica.transfers.handOverNow();
+  leader.replica.retire();
+  expect(leader.replica.handOver.isOwed).toBe(false);
   cluster.pass(1000);
   for (const { pace } of followers) pace.isStalled = false;
   cluster.pass(500);
   expect(followers.some(({ replica }) => replica.isLeading)).toBe(true);
+});
+
+test("a node knows how long its writes take", () => {
+  const { cluster, topic, leader } = pacedCluster();
+  leader.pace.syncMs = 400;
+  for (const untilMs = cluster.nowMs + 21_000; cluster.nowMs < untilMs; )
+    cluster.produce(topic, "a");
+  expect(leader.replica.diskWatch.meanMs).toBeWithin(350, 450);
+  for (const { replica } of cluster.followers()) expect(replica.diskWatch.meanMs).toBeLessThan(50);
+});
+
+test.each([1500, 15_000])("an election timeout of %d ms holds for a silent leader", (timeoutMs) => {
+  const { cluster, leader } = pacedCluster({ electionTicks: timeoutMs / 10 });
+  cluster.network.crash(leader.id, true);
+  leader.kill();
+  cluster.pass(timeoutMs - 200);
+  expect(cluster.live().map(({ replica }) => replica.raft.term)).toEqual([1, 1]);
+  cluster.until(() => cluster.live().some(({ replica }) => replica.isLeading), 2000);
 });

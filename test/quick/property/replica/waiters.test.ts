@@ -81,7 +81,7 @@ test("callbacks run in the order of their entries, also new ones, and callbacks 
   expect(ran).toEqual(["3", "5a", "5b", "4 later"]);
   expect(callbacks.size).toBe(1);
 
-  callbacks.refuse((index) => ({ code: index === 9 ? "timeout" : "not_leader" }));
+  callbacks.lost(() => undefined, 9, { code: "not_leader" });
 
   expect(lost).toEqual(["9 timeout"]);
   expect(callbacks.size).toBe(0);

@@ -32,13 +32,46 @@ function next(cluster: SimCluster, old: SimMember): SimMember {
   return cluster.leader();
 }
 
+test("a deposed leader redirects the writes whose entries another leader has replaced, or has not reached", () => {
+  const { cluster, topic, old } = cutOff();
+  const waiters = ["a", "b", "c"].map((text) => {
+    const waiter = old.send(topic, text);
+    cluster.pass(20);
+    return waiter;
+  });
+  next(cluster, old);
+  expect(waiters.some((waiter) => old.isAnswered(waiter))).toBe(false);
+  cluster.heal();
+  for (const waiter of waiters) expect(old.refused(waiter).code).toBe("redirect_to_leader");
+  cluster.settle();
+  expect(old.texts(topic)).toEqual(["first"]);
+});
+
+test("a deposed leader confirms the writes that the next one commits, and claims only a majority", () => {
+  const { cluster, topic, leader: old } = clusterWithTopic();
+  for (const other of cluster.followers()) cluster.network.block(other.id, old.id);
+  const waiters = ["majority", "all"].map((ack) => old.send(topic, ack, { ack }));
+  const created = old.broker.createTopic({
+    name: "u",
+    partitions: 1,
+    mode: "sealed",
+    ttlMs: 0,
+    maxBytes: 0,
+  });
+  next(cluster, old);
+  cluster.heal();
+  expect(waiters.map((waiter) => old.stored(waiter).synced)).toEqual([1, 0]);
+  cluster.good(created);
+  expect(old.broker.topic("u")).toBeDefined();
+});
+
 /** Hands over leadership to a node. */
 function handTo(cluster: SimCluster, to: SimMember): void {
   cluster.good(cluster.leader().broker.transferLeadership(to.id));
   cluster.until(() => to.replica.isLeading);
 }
 
-test("a write that is in the log of a deposed leader ends with an unknown outcome", () => {
+test("a write that is in the log of a deposed leader ends with an unknown outcome if that stays cut off", () => {
   const { cluster, topic, old } = cutOff();
   const waiter = old.send(topic, "sealed");
   cluster.until(() => old.replica.log.syncedIndex === old.replica.raft.lastIndex);

@@ -21,11 +21,12 @@ test("a leader hands over leadership on request, immediately, and no write is lo
   const waiters = Array.from({ length: 10 }, (_, i) => old.send(topic, `${i}`));
   const asked = cluster.nowMs;
   const answer = old.broker.transferLeadership(to.id);
+  cluster.until(() => old.broker.writeGate() !== undefined);
   const during = old.send(topic, "during");
   cluster.until(() => to.replica.isLeading);
 
   expect(cluster.nowMs - asked).toBeLessThan(BEFORE_TIMEOUT_MS);
-  cluster.good(answer);
+  expect(cluster.good(answer)).toBe(to.id);
   for (const waiter of waiters) old.stored(waiter);
   expect(["not_leader", "redirect_to_leader"]).toContain(old.refused(during).code);
   cluster.settle();
@@ -179,9 +180,9 @@ test("a leader whose disk does not respond hands over leadership, even with entr
   cluster.until(() => cluster.live().some((node) => node !== stuck && node.replica.isLeading));
   cluster.produce(topic, "y");
 
-  expect(cluster.refusal(answer)).toBe("timeout");
   expect(stuck.isAnswered(waiter)).toBe(true);
   stuck.disk.isStalled = false;
+  expect(cluster.refusal(answer)).toBe("redirect_to_leader");
   cluster.settle();
   for (const node of cluster.nodes) {
     expect(node.texts(topic).at(-1)).toBe("y");
@@ -197,7 +198,7 @@ test("a leader whose disk does not respond hands over to a node with a working d
   const leader = cluster.leader();
   leader.stored(leader.send(topic, "y"));
 
-  expect(stuck.refused(waiter).code).toBe("timeout");
+  expect(stuck.stored(waiter)).toMatchObject({ firstOffset: 0, synced: 1 });
   stuck.disk.isStalled = false;
   cluster.settle();
   for (const node of cluster.nodes) expect(node.texts(topic)).toEqual(leader.texts(topic));
@@ -210,4 +211,40 @@ test("an idle frame long after the last write does not count as a disk that does
 
   expect(leader.disk.appends).toBe(appends + 1);
   expect(leader.hasSaid("leadership_offered")).toBe(false);
+});
+
+test("a stopping node gets no lead, and stands in no election", () => {
+  const cluster = SimCluster.ready({ voters: 5 });
+  const old = cluster.leader();
+  const [first, second, ...others] = cluster.followers();
+  for (const node of [first, second, old]) node.replica.retire();
+  cluster.until(() => others.some(({ replica }) => replica.isLeading), BEFORE_TIMEOUT_MS);
+  for (const node of others) node.kill();
+  cluster.pass(10_000);
+  expect([old, first, second].map(({ replica }) => replica.raft.term)).toEqual([2, 2, 2]);
+});
+
+test("writes go on while a successor with a hung disk fails its proof", () => {
+  const { cluster, topic, leader } = clusterWithTopic({ isPaced: true });
+  const [hung] = cluster.followers();
+  cluster.settle();
+  hung.pace.isStalled = true;
+  const answer = leader.broker.transferLeadership(hung.id);
+  for (let i = 0; i < 30; i++) {
+    leader.stored(leader.send(topic, "x"));
+    cluster.pass(100);
+  }
+  expect(cluster.wait(answer).error.message).toBe(
+    `Node ${hung.id} cannot take over: it is stalling`,
+  );
+  expect(leader.hasSaid("leadership_offered")).toBe(false);
+});
+
+test("a transfer does not succeed if another node is elected", () => {
+  const { cluster, leader } = clusterWithTopic();
+  const [to] = cluster.followers();
+  const answer = leader.broker.transferLeadership(to.id);
+  cluster.until(() => leader.replica.raft.role !== "leader");
+  to.kill();
+  expect(cluster.wait(answer).error.message).toMatch(/was elected instead/);
 });

@@ -1,0 +1,90 @@
+// The writes that were in the log, but not answered, when this node lost the lead. It learns their outcome as a follower.
+//
+// An index and a term identify an entry. It is stored if the committed log has that term at that index. It can never be stored if
+// the committed log has another term there, or ends before it with a later term: terms never fall along a log.
+
+import { type Refusal, refuse } from "../../base/model/errors.ts";
+import { type RaftState, termAt } from "../raft/mod.ts";
+import type { RunningClock } from "./running-clock.ts";
+import type { ReplicaTuning } from "./tuning.ts";
+
+/** What orphans need of their replica. */
+interface Consensus {
+  readonly raft: RaftState;
+  readonly running: RunningClock;
+  readonly tuning: ReplicaTuning;
+  readonly proposedIndex: number;
+  readonly proposedTerm: number;
+}
+type Gate = { readonly refusalOfOthers: Refusal };
+
+/** The answer to a write whose outcome this node will not learn. */
+export const UNKNOWN: Refusal = refuse(
+  "timeout",
+  "The node stopped leading before the write was confirmed: it may have been stored or not",
+  { outcome: "unknown" },
+);
+
+/** A request that waits for an entry of a former term. */
+export interface Orphan {
+  readonly index: number;
+  /** Whether its answer reads the state, so that the entry must be applied here. */
+  readonly needsState: boolean;
+  /** False if parts of it may be in earlier entries. It is then never said to be unstored. */
+  readonly isWhole: boolean;
+  readonly stored: () => void;
+  readonly refused: (refusal: Refusal) => void;
+}
+
+/** The orphans of one replica. */
+export class Orphans {
+  readonly #consensus: Consensus;
+  readonly #gate: Gate;
+  readonly #waiting: {
+    readonly orphan: Orphan;
+    readonly term: number;
+    readonly untilMs: number;
+  }[] = [];
+  /** The sum of the commit index and the applied index when they were last judged. Both only grow. */
+  #judgedAt = -1;
+
+  constructor(consensus: Consensus, gate: Gate) {
+    this.#consensus = consensus;
+    this.#gate = gate;
+  }
+
+  /** Takes a request of the term that has just ended. One whose entry got no index is refused at once. */
+  readonly adopt = (orphan: Orphan): void => {
+    const { proposedIndex, proposedTerm: term, running, tuning } = this.#consensus;
+    if (orphan.index > proposedIndex) orphan.refused(this.#gate.refusalOfOthers);
+    else this.#waiting.push({ orphan, term, untilMs: running.nowMs + tuning.orphanMs });
+    this.#judgedAt = -1;
+  };
+
+  /** Answers those whose outcome is known by now, or whose clients have given up. */
+  turn(appliedIndex: number): void {
+    const [first] = this.#waiting;
+    if (first === undefined) return;
+    const { raft, running } = this.#consensus;
+    const { commitIndex } = raft;
+    if (this.#judgedAt === commitIndex + appliedIndex && running.nowMs < first.untilMs) return;
+    this.#judgedAt = commitIndex + appliedIndex;
+    for (const waiting of this.#waiting.splice(0)) {
+      const { orphan, term, untilMs } = waiting;
+      const committedTerm = termAt(raft, Math.min(orphan.index, commitIndex));
+      const isReached = orphan.index <= commitIndex;
+      const isStored = isReached && committedTerm === term;
+      const isDropped =
+        committedTerm !== undefined && (isReached ? !isStored : committedTerm > term);
+      if (isStored && (!orphan.needsState || orphan.index <= appliedIndex)) orphan.stored();
+      else if (isDropped) orphan.refused(orphan.isWhole ? this.#gate.refusalOfOthers : UNKNOWN);
+      else if (running.nowMs >= untilMs) orphan.refused(UNKNOWN);
+      else this.#waiting.push(waiting);
+    }
+  }
+
+  /** This replica closes, so it learns no more. */
+  close(): void {
+    for (const { orphan } of this.#waiting.splice(0)) orphan.refused(UNKNOWN);
+  }
+}

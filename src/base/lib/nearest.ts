@@ -40,6 +40,18 @@ export function nearOf(name: string, candidates: Iterable<string>): string | und
   return same ?? (nearestOf(name, all, distanceMax) || undefined);
 }
 
+/** The field of some records that a name most likely means: a like one, one with the same letters, or a nested one. */
+export function nearField(name: string, fields: readonly string[]): string | undefined {
+  const lettersOf = (text: string): string => [...plain(text)].sort().join("");
+  const [bare, letters, last] = [plain(name), lettersOf(name), plain(`.${name.split(".").at(-1)}`)];
+  return (
+    fields.find((one) => plain(one) === bare) ??
+    (nearestOf(name, fields, Math.max(1, name.length / 3)) || undefined) ??
+    fields.find((one) => lettersOf(one) === letters) ??
+    fields.find((one) => plain(`.${one}`).endsWith(last))
+  );
+}
+
 /** Infinite as soon as it is sure to exceed `max`. */
 function editDistance(source: string, target: string, max: number): number {
   if (Math.abs(source.length - target.length) > max) return Infinity;

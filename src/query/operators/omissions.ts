@@ -1,6 +1,6 @@
 // Warns when an answer rests on fewer records than its request suggests: a field is in no record, or many records were left out.
 
-import { nearOf } from "../../base/lib/nearest.ts";
+import { nearField } from "../../base/lib/nearest.ts";
 import type { Value } from "./compare.ts";
 import { compilePath, isFields, type Read } from "./path.ts";
 import type { Condition } from "./predicate.ts";
@@ -51,10 +51,8 @@ export class MissingFields {
     // SQL spells `$.commits[0].sha` for `commits.0.sha`.
     const plain = path.replace(/\[(\d+)\]/g, ".$1");
     if (plain !== path) return plain;
-    const last = `.${path.split(".").at(-1)}`;
-    return (
-      nearOf(path, this.#names) ?? this.#names.values().find((one) => `.${one}`.endsWith(last))
-    );
+    const near = nearField(path, [...this.#names]);
+    return near === path ? undefined : near;
   }
 
   #collect(value: Value | undefined, prefix: string, depth: number): void {

@@ -50,6 +50,10 @@ function inZone(time: string, zone: string | undefined): string {
   return timeAt(ms + lastOffset.ms);
 }
 
+/** A date without a time of day is the same in every zone. */
+const zoneFor = (value: Scalar, zone: string | undefined): string | undefined =>
+  typeof value === "string" && /^\d{4}-\d\d-\d\d$/.test(value) ? undefined : zone;
+
 const monthOf = (time: string): number => Number(time.slice(5, 7));
 /** From 0 for Sunday. 1970 began on a Thursday. */
 const weekdayOf = (time: string): number => (((Math.floor(msOf(time) / DAY_MS) + 4) % 7) + 7) % 7;
@@ -100,11 +104,13 @@ export const truncatesToDays = (unit: unknown): boolean =>
 /** SQL's `date_trunc`: the start of a time's year, day or other unit, as the clocks of a zone show it. Throws a `RangeError`. */
 export function dateTrunc(unit: unknown, value: Scalar, zone?: string): string | undefined {
   const [start, time] = [ruleOf(STARTS, "date_trunc", unit), sqlTime(value)];
-  return time && start(inZone(time, zone));
+  return time && start(inZone(time, zoneFor(value, zone)));
 }
 
 /** SQL's `date_part`. Throws a `RangeError`. */
 export function datePart(unit: unknown, value: Scalar, zone?: string): number | undefined {
   const [part, time] = [ruleOf(PARTS, "date_part", unit), sqlTime(value)];
-  return time === undefined ? undefined : part(part === PARTS["epoch"] ? time : inZone(time, zone));
+  return time === undefined
+    ? undefined
+    : part(part === PARTS["epoch"] ? time : inZone(time, zoneFor(value, zone)));
 }

@@ -125,7 +125,8 @@ export class Times {
 }
 
 /** What to do about times that queries cannot read. */
-export const TIME_ADVICE = "queries read times with the year first, and SQL reads more spellings";
+export const TIME_ADVICE =
+  "queries read ISO 8601 and the times of logs, and SQL reads more spellings";
 
 /** The newest time of each partition. Only a partition keeps its records in order, so lateness is judged within it. */
 export class NewestTimes {

@@ -63,6 +63,8 @@ await store("users", [
   { id: "3", login: "cat" },
 ]);
 await post("topics", { name: "empty" });
+const ODD = ['{"oid":"x","p":10.00,"q":4,"v":"1.10"}', '{"oid":"y","p":6.00,"q":3,"v":"1.1"}'];
+await store("odd", ODD);
 
 test.each([
   [
@@ -87,6 +89,41 @@ test.each([
   ["select login from orders join users using (id)", [["ann"], ["cat"]]],
   ["select city, sum(price) as price from orders group by 1 having price > 15", [["Ulm", 19.5]]],
   ["select anything from empty", []],
+  [
+    "select login as zip from users where login not in (select zip from orders)",
+    [["ann"], ["cat"]],
+  ],
+  [
+    "select date(at) as day, count(*) from orders where id < 3 group by day",
+    [
+      ["2024-03-30", 1],
+      ["2024-03-31", 1],
+    ],
+  ],
+  [
+    "select city, count(*) as id from orders where id > 1 group by 1",
+    [
+      ["Rom", 1],
+      ["Ulm", 1],
+    ],
+  ],
+  ["select actor.login from orders join users actor2 using (id) where id = 1", [["ann"]]],
+  [
+    "select oid, p / q from odd",
+    [
+      ["x", 2.5],
+      ["y", 2],
+    ],
+  ],
+  ["select id from orders where date(at) >= '2024-04-01T00:00:00Z'", [[3]]],
+  ["select id from orders where to_time(last) >= '2024-05-01 11:00:00'", []],
+  [
+    "select id from (select id, lag(at) over (order by id) as p from orders) where p > '2024-03-31T09:00Z'",
+    [[3]],
+  ],
+  ["select (select max(at) from orders) > '2024-04-01T11:00Z'", [[1]]],
+  ["select date_trunc('day', day, 'America/New_York') from orders limit 1", [["2024-05-01"]]],
+  ["select offset, value, headers from odd where q = 4", [[0, ODD[0], null]]],
   [
     "select date_trunc('day', at, 'Europe/Berlin') from orders",
     [["2024-03-31"], ["2024-04-01"], ["2024-04-01"]],
@@ -128,6 +165,11 @@ test("* has no fields", async () => {
 test.each([
   ["select prise from orders", /did you mean price\?/],
   ["select id, to from orders", /name of a field, write it in double quotes/],
+  ["select pirce from orders", /did you mean price\?/],
+  ["select tags.name from orders", /If tags is a list/],
+  ["select tags[1] from orders", /Write list->>1/],
+  ["select city from orders natural join users", /name the fields with using/],
+  ["select id from orders, json_each(tags)", /ambiguous column name: id/],
   ["select login from orders", /did you mean actor\.login\?/],
   ["select id from orders, users", /field of orders and of users/],
   ["select date_trunc('eon', at) from orders", /must be one of year/],
@@ -140,6 +182,15 @@ test.each([
 
 test.each([
   ["select odd from orders", /mixed values, such as 1 and "n\/a"/],
+  ["select v from odd", /"1.1" and "1.10", which count as one number/],
+  ["select oid from odd", /does not mean the field of odd/],
+  [
+    "with w(id) as (values (7)) select id from w where id not in (select id from users)",
+    /does not mean the field of users/,
+  ],
+  ["select price as id from orders where id > 1", /In where, id means the field/],
+  ["select id from orders where at > current_date - 7", /a date counts as its year/],
+  ["select prise from orders, empty", /did you mean price/],
   ["select key from orders", /built-in one, which hides the field/],
   ["select value->>'city' from orders", /has the path city.*did you mean City/],
   ["select date(value->>'at') from orders", /is null for values of orders such as "2024-03-31/],
@@ -164,4 +215,16 @@ test("a join by ->> keeps its rows and their order, also beside a record that is
   expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
   await post("topics/rights/produce?partition=0", "not JSON");
   expect((await pairs("l.value->>'k' = r.value->>'k'")).rows).toEqual(scanned.rows);
+});
+
+test("a subquery that looks a field up does not read all pairs", async () => {
+  for (const topic of ["many", "more"])
+    await store(
+      topic,
+      Array.from({ length: 40_000 }, (_, id) => ({ id: topic === "many" ? id : -id })),
+    );
+  const { rows } = await sql(
+    "select count(*) from many a where not exists (select 1 from more b where b.id = a.id)",
+  );
+  expect(rows).toEqual([[39_999]]);
 });

@@ -183,10 +183,15 @@ export class DatabaseImage {
     if (isLarge) this.#addLarge(target);
   }
 
-  /** Adds rows to the current table. A column that ends early is null from there on. */
-  addRows(count: number, columns: readonly (readonly Cell[])[]): void {
-    const row = new RowEncoder(columns.length);
+  /** Adds rows to the current table. A column that ends early is null from there on. @param begin Adds the built-in cells of a row. */
+  addRows(
+    count: number,
+    begin: (row: RowEncoder) => void,
+    columns: readonly (readonly Cell[])[],
+  ): void {
+    const row = new RowEncoder(BUILT_IN_COLUMNS.length + columns.length);
     for (let i = 0; i < count; i++) {
+      begin(row);
       for (const cells of columns) row.add(i < cells.length ? (cells[i] as Cell) : null);
       const { bytes } = row;
       if (bytes > LOCAL_BYTES_MAX) this.#addLarge(row.takeInto(new Uint8Array(bytes), 0));

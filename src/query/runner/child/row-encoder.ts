@@ -1,5 +1,6 @@
 // Encodes rows of any cells in SQLite's record format: a header with the type of each cell, and then their contents.
 
+import { isUtf8 } from "node:buffer";
 import { viewOf } from "../../../base/lib/bytes.ts";
 import { varintSize } from "../../../base/model/record.ts";
 import type { Cell } from "./row-writer.ts";
@@ -17,6 +18,7 @@ export const TYPE = {
 };
 /** Shorter texts are copied faster by a loop than by a call. */
 const SHORT_CHARS = 32;
+const PARKED_HEAD_BYTES = 5;
 const encoder = new TextEncoder();
 
 /** Writes a varint of SQLite, in which the highest bits come first. */
@@ -53,7 +55,40 @@ export class RowEncoder {
   }
 
   add(cell: Cell): void {
-    const type = cell === null ? TYPE.null : this.#put(cell);
+    this.#addType(cell === null ? TYPE.null : this.#put(cell));
+  }
+
+  /** Adds bytes as text where SQLite can hold them as such, and otherwise as a blob. */
+  addContent(bytes: Uint8Array): void {
+    this.#addType(this.#put(bytes) + Number(isUtf8(bytes) && !bytes.includes(0)));
+  }
+
+  /** What `park` needs. */
+  get parkedBytes(): number {
+    return PARKED_HEAD_BYTES + this.#typeBytes + this.#bodyBytes;
+  }
+
+  /** Moves the cells so far into a buffer, from which `resume` takes them. */
+  park(target: Buffer, start: number): void {
+    target.writeUInt8(this.#typeBytes, start);
+    const at = target.writeUInt32LE(this.#bodyBytes, start + 1);
+    target.set(this.#types.subarray(0, this.#typeBytes), at);
+    target.set(this.#body.subarray(0, this.#bodyBytes), at + this.#typeBytes);
+    this.#typeBytes = 0;
+    this.#bodyBytes = 0;
+  }
+
+  /** Begins a row with parked cells. Returns their end. */
+  resume(source: Buffer, start: number): number {
+    const [typesAt, bodyBytes] = [start + PARKED_HEAD_BYTES, source.readUInt32LE(start + 1)];
+    const bodyAt = typesAt + source.readUInt8(start);
+    this.#makeRoom(bodyBytes);
+    this.#typeBytes = source.copy(this.#types, 0, typesAt, bodyAt);
+    this.#bodyBytes = source.copy(this.#body, 0, bodyAt, bodyAt + bodyBytes);
+    return bodyAt + bodyBytes;
+  }
+
+  #addType(type: number): void {
     if (type < 128) this.#types[this.#typeBytes++] = type;
     else this.#typeBytes = putVarint(this.#types, this.#typeBytes, type);
   }

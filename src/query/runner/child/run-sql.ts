@@ -5,7 +5,7 @@ import { writeJson } from "../../../base/lib/json.ts";
 import { skippedNotes } from "../../../base/lib/skipped-notes.ts";
 import type { Coverage } from "../messages.ts";
 import type { SqlRequest } from "../sql-request.ts";
-import { withAliasesFirst, withTypedComparisons } from "./fields/rewrites.ts";
+import { withTypedComparisons } from "./fields/rewrites.ts";
 import { shownOf } from "./fields/tables.ts";
 import type { NodeChannel } from "./node-channel.ts";
 import { ReplyWriter } from "./reply-writer.ts";
@@ -80,15 +80,13 @@ function finalStatement(
   request: SqlRequest,
   freeBytes: number,
 ) {
-  const { columns, schema, values, hugeIntegers } = loaded;
-  const fields = new Set([...columns.values()].flat().map(({ name }) => name.toLowerCase()));
-  const aliased = withAliasesFirst(loaded.sql, (name) => fields.has(name));
+  const { sql, columns, schema, values, hugeIntegers } = loaded;
   const tables = [...values.keys()];
-  const uses = new FieldUses(aliased.sql, wordsOf(aliased.sql, request.params), tables, columns);
-  const compared = withTypedComparisons(aliased.sql, uses.all);
+  const uses = new FieldUses(sql, wordsOf(sql, request.params), tables, columns);
+  const compared = withTypedComparisons(sql, uses.all);
   const doubts = [
     ...warningsOfNulls(database, uses, values),
-    ...warningsByValues(database, aliased.sql, uses.all, tables),
+    ...warningsByValues(database, sql, uses.all, tables),
   ];
   const exact = hugeIntegers.install(database, compared.sql);
   // With huge integers, `->>` is another function than the one that an index would use.
@@ -98,7 +96,6 @@ function finalStatement(
   }
   const warnings = [
     ...(request.warnings ?? []),
-    ...aliased.warnings,
     ...compared.warnings,
     ...doubts,
     ...loaded.warnings,

@@ -26,6 +26,7 @@ const whole = (number: number | undefined): Scalar | undefined =>
 
 /** What a comparison with a column of times makes of its other side. A value that is no time stays. */
 function comparedTime(value: Scalar, form: unknown, order: unknown): Scalar {
+  if (form === "instant") return toTime(value, order) ?? value;
   const time = sqlTime(value, order);
   return time !== undefined && form === "date" && isMidnight(time) ? dayOf(time) : (time ?? value);
 }

@@ -1,4 +1,5 @@
-// Indexes the expressions such as `value->>'id'` by which a statement joins tables. SQLite does that by itself only for columns.
+// Indexes the expressions such as `value->>'id'` by which a statement joins tables, and the fields that a subquery looks up.
+// SQLite builds an index by itself only for the columns of a join.
 //
 // An index must not change the order of the rows. So it is tried on empty tables first, for which SQLite makes the same plan,
 // and is built only if all that it changes is that an inner loop searches instead of scanning.
@@ -30,7 +31,7 @@ function keepsOrder(before: readonly Step[], after: readonly Step[]): boolean {
   const isSearchNow = (step: Step): boolean =>
     step[3].startsWith("SCAN") &&
     after[before.indexOf(step)]?.[3].replace(
-      /^SEARCH(.*) USING (?:COVERING )?INDEX \w+ \(<expr>=\?\)/,
+      /^SEARCH(.*) USING (?:COVERING )?INDEX \w+ \(.+?=\?\)/,
       "SCAN$1",
     ) === step[3];
   return (
@@ -57,7 +58,7 @@ export function indexJoins(
 ): void {
   const joined = uses.filter(
     ({ field, sides }) =>
-      field.sql !== field.column &&
+      (field.sql !== field.column || field.type !== undefined) &&
       sides.some(
         ({ test, words }) =>
           /^==?$/.test(test ?? "") && words.some(({ text }) => /^[\p{L}_"`[]/u.test(text)),

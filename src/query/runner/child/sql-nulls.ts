@@ -1,5 +1,5 @@
 // Warns of nulls that a statement's author will not expect: from a path that no record has, from a date function that cannot read
-// a value, and of a built-in column that is read in place of a field.
+// a value, and of a column that is read in place of a field.
 
 import type { DatabaseSync } from "node:sqlite";
 import { quoted, written } from "../../../base/lib/sql-name.ts";
@@ -65,6 +65,10 @@ export function warningsOfNulls(
     ...hiding.map(
       ({ table, sql }) =>
         `Column ${sql} of ${unmarked(table)} is the built-in one, which hides the field of that name: read the field with value->>'${sql}'`,
+    ),
+    ...distinct(uses.foreign.filter(({ table, sql }) => tables.get(table)?.has(sql))).map(
+      ({ table, sql }) =>
+        `Name ${sql} does not mean the field of ${unmarked(table)} here, but another column: read the field with value->>'${sql}'`,
     ),
     ...distinct(uses.paths).flatMap((path) => ofPath(database, path, tables.get(path.table))),
     ...distinct(uses.dateCalls).flatMap((call) => ofDateCall(database, call)),

@@ -13,8 +13,8 @@ export interface Field {
   readonly sql: string;
   readonly column: string;
   readonly table: string;
-  /** Set if it is a field's own column, or gives dates or times as one does. */
-  readonly type?: FieldColumn["type"] | undefined;
+  /** Set if it is a field's own column, or gives dates or times as one does. `instant`: as `to_time` does. */
+  readonly type?: FieldColumn["type"] | "instant" | undefined;
   readonly order?: string | undefined;
 }
 
@@ -53,7 +53,8 @@ export class Scopes {
         const fields = isPosition ? [] : [{ written: name, sql: name, column: name, table }];
         return { name, fields: new Set<Field>(fields), builtInOf: table };
       });
-      const own = (columns.get(table) ?? []).map(({ name, type, order }) => {
+      const own = (columns.get(table) ?? []).map(({ name, type: inferred, isBlank, order }) => {
+        const type = isBlank ? undefined : inferred;
         const sql = quoted(name);
         const field = { written: written(name), sql, column: sql, table, type, order };
         return { name: name.toLowerCase(), fields: new Set([field]) };

@@ -82,10 +82,13 @@ export function openDatabase(image?: Uint8Array): DatabaseSync {
   return database;
 }
 
-const allowOnlyReads = (database: DatabaseSync): void =>
-  database.setAuthorizer((action) =>
-    READING.has(action) ? constants.SQLITE_OK : constants.SQLITE_DENY,
-  );
+type OnRead = (table: string, column: string) => void;
+
+const allowOnlyReads = (database: DatabaseSync, onRead?: OnRead): void =>
+  database.setAuthorizer((action, table, column) => {
+    if (action === SQLITE_READ) onRead?.(table ?? "", column ?? "");
+    return READING.has(action) ? constants.SQLITE_OK : constants.SQLITE_DENY;
+  });
 
 /** Runs a statement of our own that changes a database. */
 export function write(database: DatabaseSync, sql: string): void {
@@ -121,10 +124,7 @@ const LACKS_COLUMN = [
 ] as const;
 
 /** The further columns that may cure a complaint; undefined if none does. */
-export function furtherFor(
-  { message }: Refused,
-  further: FurtherColumns,
-): FurtherColumns | undefined {
+function furtherFor({ message }: Refused, further: FurtherColumns): FurtherColumns | undefined {
   const [cure] = LACKS_COLUMN.find(([flag, lack]) => !further[flag] && lack.test(message)) ?? [];
   return cure && { ...further, [cure]: true };
 }
@@ -136,10 +136,18 @@ const LACKS_NAME =
 export const lackedName = ({ message }: Refused): string | undefined =>
   LACKS_NAME.exec(message)?.slice(1).find(Boolean);
 
-/** Why a statement is invalid beside some empty tables; undefined if it is valid. @param schema The statements that create them. */
-export function complaintAbout(sql: string, schema: Iterable<string>): Refused | undefined {
+/**
+ * Why a statement is invalid beside some empty tables; undefined if it is valid.
+ * @param schema The statements that create them. @param onRead Is told of each column that the statement reads.
+ */
+export function complaintAbout(
+  sql: string,
+  schema: Iterable<string>,
+  onRead?: OnRead,
+): Refused | undefined {
   using database = openDatabase();
   for (const table of schema) write(database, table);
+  allowOnlyReads(database, onRead);
   try {
     prepare(database, sql);
     return undefined;

@@ -4,6 +4,7 @@
 import type { TableSource } from "../sql-request.ts";
 import { DatabaseImage, type FurtherColumns, tableSql } from "./database-image.ts";
 import { type Names, namesIn, withPathsQuoted } from "./fields/names.ts";
+import { withAliasesFirst } from "./fields/rewrites.ts";
 import { KeptRows } from "./fields/rows.ts";
 import { type FieldColumn, fieldTablesOf, type LoadedTable } from "./fields/tables.ts";
 import { FieldValues } from "./fields/values.ts";
@@ -104,12 +105,20 @@ export async function loadTables(
       warnings,
     };
   }
-  const withFields = fieldTablesOf(sql, names, loaded, further);
+  const aliased = withAliasesFirst(sql, (name) =>
+    loaded.some((one) => one.values.spellingsOf(name).size > 0),
+  );
+  const withFields = fieldTablesOf(aliased.sql, names, loaded);
   for (const fields of values.values()) fields.dropValues();
   for (const [name, columns] of withFields.columns)
     if (columns.length > 0) {
       const types = columns.map((one) => [one.name, one.type] as const);
       Object.assign(stats[unmarked(name)] ?? {}, { columns: Object.fromEntries(types) });
     }
-  return { ...common, ...withFields, warnings: [...withFields.warnings, ...warnings] };
+  return {
+    ...common,
+    ...withFields,
+    sql: aliased.sql,
+    warnings: [...aliased.warnings, ...withFields.warnings, ...warnings],
+  };
 }

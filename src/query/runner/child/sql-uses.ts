@@ -24,6 +24,13 @@ const PASSING = oneOf(
 const DATING = oneOf(
   "date time datetime julianday unixepoch strftime to_time date_trunc date_part",
 );
+const RESULTS = new Map<string, Field["type"]>([
+  ["date", "date"],
+  ["datetime", "time"],
+  ["to_time", "instant"],
+]);
+/** Over a window, these give a value of their first argument. */
+const PICKING = oneOf("lag lead first_value last_value nth_value min max");
 /** These give one of their arguments. */
 const CHOOSING = oneOf("min max coalesce ifnull");
 /** After these, parentheses are no call. */
@@ -42,6 +49,8 @@ export class FieldUses {
   readonly dateCalls: (Field & { readonly argument: Field })[] = [];
   /** The built-in columns that are read as a whole, with their names as `sql`. */
   readonly builtIns: Pick<Field, "table" | "sql">[] = [];
+  /** The names that are no column of the tables in their `select`, with each of these tables. */
+  readonly foreign: Pick<Field, "table" | "sql">[] = [];
   readonly #sql: string;
   readonly #words: readonly Word[];
   readonly #scopes: Scopes;
@@ -119,12 +128,22 @@ export class FieldUses {
       ? undefined
       : this.#columns.find((one, at) => (isName ? one.name === name : at + 1 === value));
     const column = (isSorted && own) || (this.#scopes.find(select, qualifier, name) ?? own);
-    const isWhole =
-      !this.#text(i + 1).startsWith("->") && !this.#text(group.open - 1).startsWith("json");
+    const isRead =
+      this.#text(i + 1).startsWith("->") || this.#text(group.open - 1).startsWith("json");
+    const isWhole = name !== "value" || !isRead;
+    if (isName && !qualifier && !own && BEFORE_OPERAND.test(this.#text(i - 1)))
+      this.#noteForeign(select, name);
     const isKeyword = this.#text(i + 1) === "by" || clause === "limit";
     if (column?.builtInOf !== undefined && isWhole && !isKeyword)
       this.builtIns.push({ table: column.builtInOf, sql: name });
     for (const field of [...(column?.fields ?? [])]) this.#follow(field, qualifier ? i - 2 : i, i);
+  }
+
+  #noteForeign(select: number, name: string): void {
+    const columns = this.#scopes.all(select, undefined);
+    if (columns.some((one) => one.name === name)) return;
+    for (const table of new Set(columns.flatMap(({ builtInOf }) => builtInOf ?? [])))
+      this.foreign.push({ table, sql: name });
   }
 
   #written(from: number, to: number): string {
@@ -151,13 +170,15 @@ export class FieldUses {
       this.paths.push({ table, name: path.value, sql: `value -> ${sqlOf(path)}` });
   }
 
-  /** Notes a call of a date function. The result of `date_trunc` is compared as a time. */
+  /** Notes a call of a date function. Its result is compared as a time, unless statements without fields rely on its text. */
   #leaveDateCall(argument: Field, inner: Span, [first, last]: Span): void {
     const call = this.#widened(argument, inner, [first, last]);
     if (call === undefined) return;
     this.dateCalls.push({ ...call, argument });
-    const type = truncatesToDays(this.#words[first + 2]?.value) ? "date" : "time";
-    if (this.#text(first) === "date_trunc") this.#follow({ ...call, type }, first, last);
+    const name = this.#text(first);
+    const ofTrunc = truncatesToDays(this.#words[first + 2]?.value) ? "date" : "time";
+    const type = name === "date_trunc" ? ofTrunc : argument.type && RESULTS.get(name);
+    if (type !== undefined) this.#follow({ ...call, type }, first, last);
   }
 
   /** Follows a field outwards, and notes its uses on the way. */
@@ -194,6 +215,13 @@ export class FieldUses {
     if (clause !== "") {
       if (!this.#isItem(from, to)) return;
       if (clause === "select" && this.#text(select - 1) !== "except") this.#add([field]);
+      // A subquery in an expression gives the value of its one column.
+      const isValue =
+        clause === "select" &&
+        open === select - 1 &&
+        this.#words[open]?.clause !== "from" &&
+        BEFORE_OPERAND.test(call);
+      if (isValue && open >= 0 && field.type !== undefined) this.#follow(field, open, close);
       if (
         clause === "select"
           ? this.#text(select + 1) === "distinct"
@@ -218,11 +246,21 @@ export class FieldUses {
         this.#words.slice(to + 1, close).every(isConstant)
       )
         this.#widen(field, [from, to], [open - 1, close]);
+      else if (PICKING.has(call) && before === "(" && field.type !== undefined)
+        this.#follow(field, open - 1, this.#endOfCall(close));
       else if (CHOOSING.has(call) || (call === "iif" && before === ","))
         this.#follow(field, open - 1, close);
       else if (before + after === "()" && BEFORE_OPERAND.test(call))
         this.#follow(field, open, close);
     }
+  }
+
+  /** The last word of a call with its `filter` and its `over`. */
+  #endOfCall(close: number): number {
+    if (!/^(?:filter|over)$/.test(this.#text(close + 1))) return close;
+    return this.#text(close + 2) === "("
+      ? this.#endOfCall(this.#words[close + 3]?.group.close ?? close + 3)
+      : close + 2;
   }
 
   #note(field: Field, kind: Use["kind"], sides: readonly Operand[] = []): void {

@@ -57,7 +57,8 @@ export function warningsByValues(
 
 /** Times and booleans sort rightly, and what they are compared with is converted. */
 const mayMislead = ({ field: { type }, kind }: FieldUse): boolean =>
-  kind === "compute" || !(type === "time" || type === "date" || type === "boolean");
+  kind === "compute" ||
+  !(type === "time" || type === "date" || type === "instant" || type === "boolean");
 
 /** Empty after an error, which the statement itself may never meet. */
 export function firstRow(

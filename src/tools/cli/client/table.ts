@@ -410,7 +410,7 @@ export const CLIENT_COMMANDS = {
   sql: {
     summary: "Run an SQL statement that reads: every topic is a table.",
     details:
-      "The columns are partition, offset, time_ms, key, value and headers. On a terminal the command prints a table.",
+      "The fields of the records are columns, besides partition, offset, time_ms, key, value and headers. On a terminal the command prints a table.",
     arguments: [{ name: "statement", summary: "The statement: select, with or values." }],
     options: {
       since: {

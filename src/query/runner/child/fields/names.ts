@@ -1,6 +1,7 @@
 // Finds the names in a statement that may be fields of records. Which of them are is known only once the records are loaded.
 
 import { isSqlKeyword, quoted } from "../../../../base/lib/sql-name.ts";
+import type { FurtherColumns } from "../database-image.ts";
 import { type Word, wordsOf } from "../sql-words.ts";
 
 /** SQLite ignores the case of ASCII letters in names. */
@@ -21,11 +22,14 @@ function spellingOf(sql: string, { at, end, text }: Word): string {
 export const isSourceAt = (words: readonly Word[], i: number): boolean =>
   words[i]?.clause === "from" && /^(?:from|join|,)$/.test(words[i - 1]?.text ?? "");
 
-/** The name that follows the source at a word, if there is one. It may also be a keyword. */
+const AFTER_SOURCE = /^(?:left|right|full|inner|cross|natural|window|indexed)$/;
+
+/** The name that follows the source at a word, if there is one. */
 export function aliasAfter(words: readonly Word[], i: number): string | undefined {
   const open = [i, i + 1].find((at) => words[at]?.text === "(");
   const next = (open === undefined ? i : (words[open + 1]?.group.close ?? i)) + 1;
-  return words[words[next]?.text === "as" ? next + 1 : next]?.name;
+  const alias = words[words[next]?.text === "as" ? next + 1 : next];
+  return isName(alias) && !AFTER_SOURCE.test(alias.text) ? alias.name : undefined;
 }
 
 /** A statement whose nested fields are single names. */
@@ -39,7 +43,7 @@ export interface QuotedPaths {
 export function withPathsQuoted(sql: string): QuotedPaths {
   const words = wordsOf(sql, []);
   const sources = [...words.keys()].filter((i) => isSourceAt(words, i));
-  const tables = new Set(sources.flatMap((i) => [words[i]?.name, aliasAfter(words, i)]));
+  const tables = new Set(sources.map((i) => aliasAfter(words, i) ?? words[i]?.name));
   const written = new Map<string, string>();
   let [result, done] = ["", 0];
   for (let i = 0; i < words.length; i++) {
@@ -66,9 +70,11 @@ export interface Names {
   readonly spellings: ReadonlyMap<string, ReadonlySet<string>>;
   /** Those in the lists after `using`. */
   readonly shared: readonly string[];
-  /** Whether a `*` stands for columns, and whether a column's number counts past one. */
+  readonly further: FurtherColumns;
+  /** Whether a `*` stands for columns. */
   readonly hasStar: boolean;
-  readonly countsPastStar: boolean;
+  /** Why SQLite would misread the statement beside fields, if it would. */
+  readonly objection: string | undefined;
 }
 
 /** The columns that every table shows in `*`. */
@@ -99,5 +105,20 @@ export function namesIn(sql: string): Names {
       /^(?:by|,)$/.test(textAt(i - 1)) &&
       Number(text) > STAR_COLUMNS,
   );
-  return { spellings, shared: [...shared], hasStar: starred.size > 0, countsPastStar };
+  const further = {
+    isWide: spellings.has("event_time_ms") || spellings.has("header_list"),
+    isTyped: spellings.has("value_type"),
+  };
+  const objection = countsPastStar
+    ? "Beside fields, a column that follows * must be named in group by and order by, not numbered"
+    : objectionTo(words);
+  return { spellings, shared: [...shared], further, hasStar: starred.size > 0, objection };
+}
+
+function objectionTo(words: readonly Word[]): string | undefined {
+  if (words.some(({ text }, i) => text === "natural" && words[i]?.clause === "from"))
+    return "A natural join would compare the built-in columns too: name the fields with using";
+  // SQLite takes the brackets for the quotes of an alias.
+  const item = words.find(({ text, at }, i) => /^\[\d+\]$/.test(text) && words[i - 1]?.end === at);
+  return item && `Write list->>${item.name} for an item of a list. The first has the number 0`;
 }

@@ -50,10 +50,10 @@ export function withTypedComparisons(sql: string, uses: readonly FieldUse[]): Re
         words.length === 1 ? first.value : undefined,
         fields.get(placeOf(words)),
       ];
-      const unlike = unlikeness(field, constant, other);
+      const unlike = isDateSum(field, words) ? DATE_SUM : unlikeness(field, constant, other);
       if (unlike !== undefined)
         warnings.add(
-          `Field ${field.written} of ${unmarked(field.table)} is a ${field.type}, but is compared with ${unlike}`,
+          `Field ${field.written} of ${unmarked(field.table)} is a ${field.type === "instant" ? "time" : field.type}, but is compared with ${unlike}`,
         );
       const [open, close] = conversionOf(field, constant, other) ?? [];
       if (open !== undefined && close !== undefined)
@@ -65,18 +65,29 @@ export function withTypedComparisons(sql: string, uses: readonly FieldUse[]): Re
   return { sql: edited(sql, [...edits.values()].flat()), warnings: [...warnings] };
 }
 
+const DATE_SUM = "a sum, in which a date counts as its year: write date('now', '-7 days')";
+const isTime = ({ type }: Field): boolean =>
+  type === "time" || type === "date" || type === "instant";
+
+const isDateSum = (field: Field, [first, ...others]: readonly Word[]): boolean =>
+  isTime(field) &&
+  /^(?:current_date|current_timestamp|date|datetime|date_trunc|'.*)$/.test(first?.text ?? "") &&
+  others.some(({ text, group }) => group === first?.group && /^[-+]$/.test(text));
+
 /** The call around the other side of a field's comparison. A column of the same type needs none, so a join keeps its index. */
 function conversionOf(
-  { type, order = "" }: Field,
+  field: Field,
   constant: Word["value"],
   other: Field | undefined,
 ): readonly [open: string, close: string] | undefined {
+  const { type, order = "" } = field;
   // `is true` has a meaning of its own.
   if (type === "boolean")
     return typeof constant === "string" ? [" compared_flag(", ")"] : undefined;
-  // Of a date and a time, the date is converted.
-  if ((type !== "time" && type !== "date") || other?.type === type || other?.type === "time")
-    return undefined;
+  // Of two spellings of times, the shorter is converted.
+  const rankOf = (one: Field | undefined): number =>
+    ["date", "time", "instant"].indexOf(one?.type ?? "");
+  if (rankOf(field) <= rankOf(other)) return undefined;
   return [" compared_time(", `, '${type}', '${order}')`];
 }
 
@@ -86,6 +97,7 @@ function unlikeness(
   constant: Word["value"],
   other: Field | undefined,
 ): string | undefined {
+  if (type === "instant") return undefined;
   if (type === "number" && (other?.type === "text" || other?.type === "json"))
     return `${other.written} of ${unmarked(other.table)}, which is ${other.type}`;
   if (constant === undefined || constant === "") return undefined;
@@ -124,8 +136,9 @@ function isInAggregate(words: readonly Word[], { group, select }: Word): boolean
 }
 
 /**
- * Handles an alias with the name of a field, as in `sum(price) as price`. In `having` and `order by`, SQLite would take the field
- * of some row of the group, so the alias's expression takes the name's place. In `group by` all databases take the field.
+ * Handles an alias with the name of a field, as in `sum(price) as price`, for which SQLite would take the field. In `having`,
+ * `order by` and `group by`, the alias's expression takes the name's place. In `where`, and in a `group by` of a field's own
+ * transformation, all databases take the field.
  */
 export function withAliasesFirst(sql: string, isField: (name: string) => boolean): Rewritten {
   const words = wordsOf(sql, []);
@@ -138,26 +151,32 @@ export function withAliasesFirst(sql: string, isField: (name: string) => boolean
       word.value === undefined &&
       words[i - 1]?.text !== "." &&
       !/^[(.]$/.test(words[i + 1]?.text ?? "");
-    if (expression === undefined || !isBare || !isField(word.name)) continue;
+    if (expression === undefined || !isBare || !isField(word.name) || isInAggregate(words, word))
+      continue;
     if (isColumn(expression) && expression.at(-1)?.name === word.name) continue;
     let outer = word;
     while (outer.group.open > word.select) outer = words[outer.group.open] as Word;
+    const { clause } = outer;
     const isTotal = expression.some(
       ({ text }, at) => AGGREGATE.test(text) && expression[at + 1]?.text === "(",
     );
-    const means = `In ${outer.clause === "having" ? "having" : `${outer.clause} by`}, ${word.name} means the field, not the alias of that name: rename the alias`;
-    if (outer.clause === "group") warnings.add(means);
-    if (!isTotal || !/^(?:having|order)$/.test(outer.clause) || isInAggregate(words, word))
-      continue;
+    const isOfField = expression.some(({ name }) => name === word.name);
+    const meansField =
+      clause === "where" || (clause === "group" ? isTotal || isOfField : isOfField && !isTotal);
     // A whole term of `order by` means the alias already.
+    const around = `${words[i - 1]?.text} ${words[i + 1]?.text ?? ""}`;
     const isTerm =
       outer === word &&
-      /^(?:by|,) (?:|[,)]|asc|desc|nulls|limit|collate)$/.test(
-        `${words[i - 1]?.text} ${words[i + 1]?.text ?? ""}`,
-      );
-    if (isTerm) continue;
+      clause === "order" &&
+      /^(?:by|,) (?:|[,)]|asc|desc|nulls|limit|collate)$/.test(around);
+    // No aggregate can be meant in `where`.
+    if (isTerm || !/^(?:where|group|having|order)$/.test(clause) || (clause === "where" && isTotal))
+      continue;
     // A copy of `?` would be another parameter.
-    if (expression.some(({ text }) => text === "?")) warnings.add(means);
+    if (meansField || expression.some(({ text }) => text === "?"))
+      warnings.add(
+        `In ${clause.replace(/group|order/, "$& by")}, ${word.name} means the field, not the alias of that name: rename the alias`,
+      );
     else
       edits.push({
         at: word.at,

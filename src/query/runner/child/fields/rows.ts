@@ -1,45 +1,39 @@
-// Keeps the built-in columns that a statement with fields uses. Its rows can be written only when the types of its fields are known.
+// Keeps the built-in columns that a statement with fields uses, encoded. Its rows can be written only when the types of its
+// fields are known.
 
-import { isUtf8 } from "node:buffer";
-import {
-  BUILT_IN_COLUMNS,
-  type FurtherColumns,
-  type Part,
-  type RowRecord,
-} from "../database-image.ts";
-import type { Cell } from "../row-writer.ts";
+import { BUILT_IN_COLUMNS, type Part, type RowRecord } from "../database-image.ts";
+import { RowEncoder } from "../row-encoder.ts";
 import type { RowSink } from "../table-loader.ts";
 import type { Names } from "./names.ts";
 
-const CELL_BYTES = 32;
-const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const BUFFER_BYTES = 1 << 20;
 
-/** Text where SQLite can hold it as such, and otherwise a copy of the bytes. */
-const contentOf = (bytes: Uint8Array): Cell =>
-  isUtf8(bytes) && !bytes.includes(0) ? decoder.decode(bytes) : bytes.slice();
-const textOf = (bytes: Uint8Array | undefined): Cell => (bytes ? decoder.decode(bytes) : null);
-
-/** The built-in columns of one table. */
+/** The built-in columns of one table. Those that nobody reads are null. */
 export class KeptRows implements RowSink {
   readonly isWide: boolean;
   readonly isTyped: boolean;
   readonly takesValue: boolean;
   readonly takesHeaders: boolean;
   size = 0;
-  readonly #columns = new Map<string, Cell[]>();
-  /** The columns in their order; undefined for those that nobody reads. */
-  readonly #all: readonly (Cell[] | undefined)[];
+  /** For each column of the table, whether the statement reads it. */
+  readonly #reads: readonly boolean[];
+  readonly #isUnread: boolean;
+  readonly #row = new RowEncoder(BUILT_IN_COLUMNS.length);
+  readonly #buffers: { readonly bytes: Buffer<ArrayBuffer>; end: number }[] = [];
+  /** The start of the next row to resume, in the first buffer. */
+  #at = 0;
 
-  constructor({ spellings, hasStar }: Names) {
-    this.isWide = spellings.has("event_time_ms") || spellings.has("header_list");
-    this.isTyped = spellings.has("value_type");
-    const isRead = (name: string, i: number): boolean =>
-      spellings.has(name) || (hasStar && (i < 6 || (i < 8 && this.isWide)));
-    this.#all = BUILT_IN_COLUMNS.map((name, i) =>
-      isRead(name, i) ? this.#columns.getOrInsert(name, []) : undefined,
+  constructor({ further, hasStar, spellings }: Names) {
+    const { isWide = false, isTyped = false } = further;
+    const isRead = (name: string): boolean => hasStar || spellings.has(name);
+    this.isWide = isWide;
+    this.isTyped = isTyped;
+    this.takesValue = isRead("value");
+    this.takesHeaders = isRead("headers");
+    this.#reads = BUILT_IN_COLUMNS.filter((_, i) => i < 6 || (i < 8 ? isWide : isTyped)).map(
+      isRead,
     );
-    this.takesValue = this.#columns.has("value");
-    this.takesHeaders = this.#columns.has("headers");
+    this.#isUnread = !this.#reads.includes(true);
   }
 
   addRow(
@@ -52,27 +46,43 @@ export class KeptRows implements RowSink {
     headerList?: Uint8Array,
     typeName?: Uint8Array,
   ): void {
-    const all = this.#all;
-    all[0]?.push(partition);
-    all[1]?.push(offset);
-    all[2]?.push(timeMs);
-    all[3]?.push(keyStart < 0 ? null : this.#counted(bytes.subarray(keyStart, keyEnd)));
-    all[4]?.push(isNull ? null : this.#counted(value.bytes.subarray(value.start, value.end)));
-    all[5]?.push(textOf(headers));
-    all[6]?.push(eventTimeMs === -1 ? null : eventTimeMs);
-    all[7]?.push(textOf(headerList));
-    all[8]?.push(textOf(typeName));
-    this.size +=
-      CELL_BYTES * this.#columns.size + (headers?.length ?? 0) + (headerList?.length ?? 0);
+    if (this.#isUnread) return;
+    const cells = [
+      partition,
+      offset,
+      timeMs,
+      keyStart < 0 ? undefined : bytes.subarray(keyStart, keyEnd),
+      isNull ? undefined : value.bytes.subarray(value.start, value.end),
+      headers,
+      ...(this.isWide ? [eventTimeMs === -1 ? undefined : eventTimeMs, headerList] : []),
+      typeName,
+    ];
+    for (const [i, isRead] of this.#reads.entries()) {
+      const cell = isRead ? cells[i] : undefined;
+      if (typeof cell === "object") this.#row.addContent(cell);
+      else this.#row.add(cell ?? null);
+    }
+    const { parkedBytes } = this.#row;
+    let last = this.#buffers.at(-1);
+    if (last === undefined || last.end + parkedBytes > last.bytes.length) {
+      last = { bytes: Buffer.from(new ArrayBuffer(Math.max(BUFFER_BYTES, parkedBytes))), end: 0 };
+      this.#buffers.push(last);
+    }
+    this.#row.park(last.bytes, last.end);
+    last.end += parkedBytes;
+    this.size += parkedBytes;
   }
 
-  /** The columns of a table that has these further ones. A column that nobody reads is empty. */
-  columnsWith({ isWide, isTyped }: FurtherColumns): (readonly Cell[])[] {
-    return this.#all.filter((_, i) => i < 6 || (i < 8 ? isWide : isTyped)).map((one) => one ?? []);
-  }
-
-  #counted(bytes: Uint8Array): Cell {
-    this.size += bytes.length;
-    return contentOf(bytes);
-  }
+  /** Begins a row with the cells of the next record, and frees the memory behind it. */
+  readonly begin = (row: RowEncoder): void => {
+    const [first] = this.#buffers;
+    if (first === undefined) {
+      for (const _ of this.#reads) row.add(null);
+      return;
+    }
+    this.#at = row.resume(first.bytes, this.#at);
+    if (this.#at < first.end) return;
+    this.#buffers.shift()?.bytes.buffer.transfer(0);
+    this.#at = 0;
+  };
 }

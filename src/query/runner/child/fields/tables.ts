@@ -1,27 +1,20 @@
 // Turns the fields that a statement lacks into columns of its tables.
 //
-// SQLite decides what a name means. The statement is prepared against empty tables, and each name that SQLite misses is added
-// to the tables whose records have such a field, until the statement is valid. So a field never takes the place of an alias or
-// a built-in column that would have served, and a name that two tables have is ambiguous as in any database.
+// Each table gets those names of the statement that its records have, and SQLite then resolves them as in any database: the
+// nearest table wins, and a name that two tables have is ambiguous. Fields that turn out not to be read are left out.
 //
 // SQLite has no hidden columns, so the fields stand between two marks, which only `*` selects. `shownOf` drops what lies between.
 
 import { quoted, written } from "../../../../base/lib/sql-name.ts";
 import { refuse } from "../../../../base/model/errors.ts";
-import type { Value } from "../../../operators/mod.ts";
-import {
-  BUILT_IN_COLUMNS,
-  DatabaseImage,
-  type FurtherColumns,
-  tableSql,
-} from "../database-image.ts";
+import { BUILT_IN_COLUMNS, DatabaseImage, tableSql } from "../database-image.ts";
 import { Refused } from "../refused.ts";
-import { complaintAbout, furtherFor, lackedName } from "../sql-statement.ts";
+import { complaintAbout, lackedName } from "../sql-statement.ts";
 import { unmarked } from "../sql-text.ts";
 import { folded, type Names } from "./names.ts";
 import type { KeptRows } from "./rows.ts";
 import { type Typed, typed } from "./types.ts";
-import type { FieldValues } from "./values.ts";
+import type { FieldValues, Found } from "./values.ts";
 
 const [FIRST_MARK, LAST_MARK] = ["<fields>", "</fields>"];
 /** The definitions of all tables must fit into the first page of the database. */
@@ -38,7 +31,7 @@ export interface LoadedTable {
 }
 
 /** A field as a column, without its cells. */
-export interface FieldColumn extends Pick<Typed, "type" | "declared" | "order"> {
+export interface FieldColumn extends Pick<Typed, "type" | "isBlank" | "order"> {
   readonly name: string;
 }
 
@@ -66,39 +59,44 @@ export function shownOf(names: readonly string[]): boolean[] {
 
 /** The choice of each table's fields. */
 class Choice {
-  further: FurtherColumns;
   /** The folded names by table. */
   readonly fields: ReadonlyMap<LoadedTable, Set<string>>;
   readonly #sql: string;
   readonly #names: Names;
 
-  constructor(sql: string, names: Names, tables: readonly LoadedTable[], further: FurtherColumns) {
+  constructor(sql: string, names: Names, tables: readonly LoadedTable[]) {
     this.#sql = sql;
     this.#names = names;
-    this.further = further;
-    this.fields = new Map(tables.map((table) => [table, new Set()]));
+    const wanted = [...names.spellings.keys()].filter((name) => !BUILT_IN_COLUMNS.includes(name));
+    this.fields = new Map(
+      tables.map((table) => [
+        table,
+        new Set(wanted.filter((name) => table.values.spellingsOf(name).size > 0)),
+      ]),
+    );
   }
 
-  #complaint(): Refused | undefined {
+  #complaint(onRead?: Parameters<typeof complaintAbout>[2]): Refused | undefined {
     const schema = this.fields
       .entries()
-      .map(([{ name }, own]) => tableSql(name, this.further, [...own].map(quoted)));
-    return complaintAbout(this.#sql, schema);
+      .map(([{ name }, own]) => tableSql(name, this.#names.further, [...own].map(quoted)));
+    return complaintAbout(this.#sql, schema, onRead);
   }
 
-  /** Adds fields until the statement is valid. Throws `Refused`. */
+  /** Makes the statement valid, and keeps the fields that it reads. Throws `Refused`. */
   settle(): void {
-    for (
-      let complaint = this.#complaint();
-      complaint !== undefined;
-      complaint = this.#complaint()
-    ) {
-      const further = furtherFor(complaint, this.further);
+    const read = new Set<string>();
+    for (;;) {
+      const complaint = this.#complaint((table, column) => read.add(`${table} ${column}`));
+      if (complaint === undefined) break;
       const lacked = lackedName(complaint);
-      if (further !== undefined) this.further = further;
-      else if (lacked === undefined) throw this.#explained(complaint);
-      else if (!this.#add(lacked, complaint)) throw this.#unknown(lacked, complaint);
+      if (lacked === undefined) throw this.#explained(complaint);
+      if (!this.#assume(lacked, complaint)) throw this.#unknown(lacked, complaint);
     }
+    for (const [table, own] of this.fields)
+      for (const name of own)
+        if (!read.has(`${table.name} ${name}`) && !this.#names.shared.includes(name))
+          own.delete(name);
   }
 
   /** SQLite's message has the table before the name, and both may have dots. */
@@ -109,18 +107,13 @@ class Choice {
       .filter((name) => this.#names.spellings.has(name));
   }
 
-  #add(lacked: string, { message }: Refused): boolean {
+  /** The records that a table lacks may have any field. Returns whether such a table can take a name. */
+  #assume(lacked: string, { message }: Refused): boolean {
     const without = (name: string) =>
       this.fields
         .entries()
         .filter(([, own]) => !own.has(name) && !BUILT_IN_COLUMNS.includes(name))
         .toArray();
-    for (const name of this.#namesIn(lacked)) {
-      const owners = without(name).filter(([{ values }]) => values.spellingsOf(name).size > 0);
-      for (const [, own] of owners) own.add(name);
-      if (owners.length > 0) return true;
-    }
-    // The records that a table lacks may have any field.
     for (const name of this.#namesIn(lacked)) {
       const open = without(name).filter(([{ isPart, values }]) => isPart || values.rows === 0);
       // `using` needs the name in two tables.
@@ -152,7 +145,8 @@ class Choice {
     );
     const tables = [...this.fields.keys()];
     const owner = tables.find(({ values }) => values.spellingsOf(folded(name)).size > 0);
-    const start = message.endsWith("?") ? message : `${message}.`;
+    const isQuoted = message.endsWith("?") && !name.includes(".");
+    const start = isQuoted ? message : `no such column: ${lacked}.`;
     if (owner !== undefined)
       return invalid(
         `${start} It is a field of ${unmarked(owner.name)}, but the table or subquery that is read there does not have it`,
@@ -169,6 +163,12 @@ function adviceFor(
   name: string,
 ): { isNear: boolean; text: string } {
   const [near, examples] = [values.nearest(name), values.examples(EXAMPLES_MAX)];
+  const [outer = "", inner] = name.split(".");
+  if (near === undefined && inner !== undefined && values.has(folded(outer)))
+    return {
+      isNear: true,
+      text: `. If ${outer} is a list, read its items with json_each(${written(outer)})`,
+    };
   if (near !== undefined) return { isNear: true, text: `: did you mean ${written(near)}?` };
   const text =
     examples.length > 0
@@ -183,7 +183,7 @@ function valuesOf(
   name: string,
   names: Names,
   warnings: string[],
-): [string, readonly Value[]] {
+): [string, Found | undefined] {
   const [found, asked] = [
     table.values.spellingsOf(name),
     [...(names.spellings.get(name) ?? [name])],
@@ -196,7 +196,7 @@ function valuesOf(
       warnings.push(
         `Field ${written(first)} is in none of the records that were loaded of ${topic}, so it is null${isNear ? text : ""}`,
       );
-    return [first, []];
+    return [first, undefined];
   }
   if (another === undefined) return only;
   const exact = asked.filter((one) => found.has(one));
@@ -207,13 +207,29 @@ function valuesOf(
       `Records of ${topic} have the fields ${all}, which differ only in case. Spell one of them exactly, and read others with ->>`,
     );
   warnings.push(`Records of ${topic} have the fields ${all}: only ${written(meant)} is read`);
-  return [meant, found.get(meant) ?? []];
+  return [meant, found.get(meant)];
+}
+
+/** An empty table takes any name, also a misspelt field of another table. */
+function warningOfEmpty(
+  empty: LoadedTable,
+  name: string,
+  tables: readonly LoadedTable[],
+): string[] {
+  const [near] = tables.flatMap(({ values }) => values.nearest(name) ?? []);
+  return near === undefined || folded(near) === folded(name)
+    ? []
+    : [
+        `${written(name)} is taken for a field of ${unmarked(empty.name)}, which has no records: did you mean ${written(near)}?`,
+      ];
 }
 
 /** `using` compares its columns as they are, so their types must agree. */
 function warningOfUsing(name: string, columns: FieldTables["columns"]): string[] {
   const types = new Set(
-    [...columns.values()].flat().flatMap((one) => (folded(one.name) === name ? one.type : [])),
+    [...columns.values()]
+      .flat()
+      .flatMap((one) => (folded(one.name) === name && !one.isBlank ? one.type : [])),
   );
   return types.size > 1
     ? [
@@ -227,14 +243,10 @@ export function fieldTablesOf(
   sql: string,
   names: Names,
   tables: readonly LoadedTable[],
-  further: FurtherColumns,
 ): FieldTables {
-  const choice = new Choice(sql, names, tables, further);
+  if (names.objection !== undefined) throw invalid(names.objection);
+  const choice = new Choice(sql, names, tables);
   choice.settle();
-  if (names.countsPastStar)
-    throw invalid(
-      "Beside fields, a column that follows * must be named in group by and order by, not numbered",
-    );
   const image = new DatabaseImage(
     tables.reduce(
       (sum, { rows, values }) => sum + rows.size + 2 * values.bytes + 16 * values.rows,
@@ -246,8 +258,9 @@ export function fieldTablesOf(
   for (const [table, own] of choice.fields) {
     const topic = unmarked(table.name);
     const fields = Array.from(own, (plain) => {
-      const [name, values] = valuesOf(table, plain, names, warnings);
-      return { name, ...typed(values) };
+      const [name, found] = valuesOf(table, plain, names, warnings);
+      if (table.values.rows === 0) warnings.push(...warningOfEmpty(table, name, tables));
+      return { name, ...typed(found?.all ?? [], found?.hasFraction) };
     });
     for (const { name, caveat } of fields)
       if (caveat) warnings.push(`Field ${written(name)} of ${topic} ${caveat}`);
@@ -257,7 +270,7 @@ export function fieldTablesOf(
       );
     const definitions = fields.map(({ name, declared }) => `${quoted(name)} ${declared}`);
     schema.push(
-      tableSql(table.name, choice.further, [quoted(FIRST_MARK), ...definitions, quoted(LAST_MARK)]),
+      tableSql(table.name, names.further, [quoted(FIRST_MARK), ...definitions, quoted(LAST_MARK)]),
     );
     if (
       Buffer.byteLength(schema.join() + tables.map(({ name }) => name + name).join()) >
@@ -265,8 +278,7 @@ export function fieldTablesOf(
     )
       throw invalid(`The names of the statement's fields take more than ${SCHEMA_BYTES_MAX} bytes`);
     image.beginTable();
-    image.addRows(table.values.rows, [
-      ...table.rows.columnsWith(choice.further),
+    image.addRows(table.values.rows, table.rows.begin, [
       [],
       ...fields.map(({ cells }) => cells),
       [],
@@ -274,7 +286,7 @@ export function fieldTablesOf(
     image.endTable(table.name, schema.at(-1));
     columns.set(
       table.name,
-      fields.map(({ name, type, declared, order }) => ({ name, type, declared, order })),
+      fields.map(({ name, type, isBlank, order }) => ({ name, type, isBlank, order })),
     );
   }
   warnings.push(...names.shared.flatMap((name) => warningOfUsing(name, columns)));

@@ -17,6 +17,8 @@ export interface Typed {
   readonly declared: "integer" | "real" | "numeric" | "text";
   /** For times with the year last: `dmy` or `mdy`. */
   readonly order?: string | undefined;
+  /** Set if no value tells the type. */
+  readonly isBlank?: true | undefined;
   readonly cells: readonly Cell[];
   /** What a reader should know. It continues the name of the field. */
   readonly caveat?: string | undefined;
@@ -76,10 +78,29 @@ function converted(values: readonly Value[], convert: Convert): Cell[] | undefin
   return cells;
 }
 
-function numbers(values: readonly Value[]): Typed | undefined {
+/** Versions such as 1.1 and 1.10 look like numbers. */
+function caveatOfMerged(values: readonly Value[]): string | undefined {
+  const padded = new Map<string, string>();
+  for (const value of values)
+    if (
+      typeof value === "string" &&
+      value.endsWith("0") &&
+      value.includes(".") &&
+      padded.size < JUDGED_MAX
+    )
+      padded.set(`${Number(value)}`, value);
+  const short =
+    padded.size > 0 && values.find((value) => typeof value === "string" && padded.has(value));
+  return short
+    ? `has the strings ${excerptOf(short)} and ${excerptOf(padded.get(`${short}`) ?? null)}, which count as one number: ->> keeps them apart`
+    : undefined;
+}
+
+function numbers(values: readonly Value[], isReal: boolean): Typed | undefined {
   const cells = converted(values, asNumber);
   if (cells === undefined) return undefined;
   const hasFraction =
+    isReal ||
     cells.some((cell) => typeof cell === "number" && !Number.isSafeInteger(cell)) ||
     values.some((value) => typeof value === "string" && value.includes("."));
   // A column of type `real` would round long integers.
@@ -90,7 +111,7 @@ function numbers(values: readonly Value[]): Typed | undefined {
     type: "number",
     declared: hasFraction ? real : "integer",
     cells,
-    caveat: caveat as string | undefined,
+    caveat: (caveat as string | undefined) ?? caveatOfMerged(values),
   };
 }
 
@@ -139,20 +160,20 @@ function caveatOfText(filled: readonly Value[]): string | undefined {
 const mixed = (one: Value, other: Value): string =>
   `has mixed values, such as ${excerptOf(one)} and ${excerptOf(other)}, so it is text`;
 
-/** Makes a column of the values of a field. */
-export function typed(values: readonly Value[]): Typed {
+/** Makes a column of the values of a field. @param isReal Whether whole numbers are written with a fraction. */
+export function typed(values: readonly Value[], isReal = false): Typed {
   const text = (type: FieldType, caveat?: string): Typed => ({
     type,
     declared: "text",
     cells: values.map(asText),
     caveat,
   });
-  if (values.every(isEmpty)) return text("text");
+  if (values.every(isEmpty)) return { ...text("text"), isBlank: true };
   if (values.every((value) => value === null || isNested(value))) return text("json");
   const flags = converted(values, asFlag);
   if (flags !== undefined) return { type: "boolean", declared: "integer", cells: flags };
   return (
-    numbers(values) ??
+    numbers(values, isReal) ??
     times(values) ??
     text("text", caveatOfText(values.filter((value) => !isEmpty(value))))
   );

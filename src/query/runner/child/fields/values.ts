@@ -5,7 +5,7 @@
 
 import { Decimal } from "../../../../base/lib/decimal.ts";
 import { parseExactJson } from "../../../../base/lib/json.ts";
-import { nearOf } from "../../../../base/lib/nearest.ts";
+import { nearField } from "../../../../base/lib/nearest.ts";
 import type { Value } from "../../../operators/mod.ts";
 import type { Part } from "../database-image.ts";
 import { folded } from "./names.ts";
@@ -23,9 +23,14 @@ const STRING_BYTES = 32;
 
 const decoder = new TextDecoder();
 
+/** What the records have for one spelling of a field. */
+export type Found = Pick<Values, "hasFraction"> & { readonly all: readonly Value[] };
+
 /** The values of one spelling of a field, by row. Rows after the last that has it are missing. */
 class Values {
   readonly all: Value[] = [];
+  /** Whether a record spells a whole number as `10.0`, which parsing forgets. */
+  hasFraction = false;
   readonly #strings = new Map<string, string>();
 
   /** Returns about the bytes that this takes. */
@@ -88,6 +93,7 @@ export class FieldValues {
       try {
         this.#mayBeRounded = false;
         this.#visitRecord(JSON.parse(text));
+        if (this.#isSampled) this.#noteFractions(text);
         if (this.#mayBeRounded) this.#visitRecord(parseExactJson(text));
       } catch {
         // A number that is out of range leaves the record with the values of the first reading.
@@ -104,13 +110,8 @@ export class FieldValues {
   }
 
   /** The values of a wanted field by each spelling that records have. */
-  spellingsOf(name: string): ReadonlyMap<string, readonly Value[]> {
-    return new Map(
-      this.#found
-        .get(name)
-        ?.entries()
-        .map(([spelling, { all }]) => [spelling, all]),
-    );
+  spellingsOf(name: string): ReadonlyMap<string, Found> {
+    return this.#found.get(name) ?? new Map();
   }
 
   /** Frees the values. The names stay. */
@@ -126,18 +127,20 @@ export class FieldValues {
 
   /** The field whose name is most like another; undefined if none is alike. */
   nearest(name: string): string | undefined {
-    const [names, wanted] = [[...this.#names], folded(name)];
-    const last = `.${wanted.slice(wanted.lastIndexOf(".") + 1)}`;
-    return (
-      names.find((one) => folded(one) === wanted) ??
-      nearOf(name, names) ??
-      names.find((one) => `.${folded(one)}`.endsWith(last))
-    );
+    return nearField(name, [...this.#names]);
   }
 
   /** The names of some fields at the top. */
   examples(count: number): string[] {
     return this.#root.children.keys().take(count).toArray();
+  }
+
+  #noteFractions(text: string): void {
+    if (this.#found.size === 0) return;
+    const keys = new Set(text.matchAll(/"([^"]*)"\s*:\s*-?\d+\.0/g).map(([, key]) => key));
+    for (const spellings of this.#found.values())
+      for (const [name, values] of spellings)
+        values.hasFraction ||= keys.has(name) || keys.has(name.slice(name.lastIndexOf(".") + 1));
   }
 
   #visitRecord(value: Value): void {

@@ -20,7 +20,7 @@ from celery import VERSION, chord, group
 from celery.app.task import Context
 from celery.exceptions import ChordError, ImproperlyConfigured, TaskRevokedError
 from celery_app import create
-from kombu import Exchange, Queue
+from kombu import Exchange, Producer, Queue
 from kombu.exceptions import EncodeError, OperationalError
 
 from ayder._cluster import Cluster
@@ -441,6 +441,36 @@ def test_twenty_attempts_take_an_hour_unless_the_queue_has_a_backoff(shop, ayder
     ayder.queues.put(topic, "celery", backoff=[5])
     site.run(lambda: site.set_up(topic))
     assert leases.backoff_of(19) == {}
+
+
+def test_a_busy_solo_worker_holds_no_new_tasks(shop, until):
+    it = shop(query="")
+    it.work("-P", "solo")
+    it.task("note", "long", 600).delay()
+    until(it.notes, 60)
+    for n in range(10):
+        it.task("note", n).delay()
+
+    it.work("-P", "solo")
+
+    until(lambda: len(it.notes()) == 11, 60)
+
+
+@pytest.mark.skipif(not hasattr(Producer, "batch"), reason="Needs Kombu 5.7")
+def test_a_send_in_a_batch_keeps_retrying(shop):
+    with start_node() as own:
+        it = shop(own, "timeout=4", broker_transport_options={"socket_timeout": 0.5})
+        it.task("note", 1).delay()
+    began = time.monotonic()
+
+    with (
+        pytest.raises(OperationalError),
+        it.app.producer_or_acquire() as producer,
+        producer.batch(),
+    ):
+        it.task("note", 1).apply_async(producer=producer)
+
+    assert time.monotonic() - began > 3
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -87,3 +88,22 @@ def test_a_patched_program(node, name, library, order):
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=45)
 
     assert done.stdout == b"3\n", done.stderr.decode()
+
+
+# The tests that wait for an abort, a stop or a time limit.
+FILES = ("test_handlers.py", "test_queues.py", "test_tasks.py")
+CHOSEN = "stop or cancelled or timeout or time_limit or lease"
+
+
+@pytest.mark.parametrize("imports", ["", "import ayder"])
+@pytest.mark.parametrize("library", PATCHES)
+def test_aborts_stops_and_time_limits_in_a_patched_program(library, imports):
+    arguments = ["-q", "-x", "-p", "no:cacheprovider", "-k", CHOSEN, *FILES]
+    program = f"{imports}\n{PATCHES[library].format('')}\n"
+    program += f"import pytest; raise SystemExit(pytest.main({arguments!r}))"
+
+    done = subprocess.run(
+        [sys.executable, "-c", program], capture_output=True, timeout=200, cwd=Path(__file__).parent
+    )
+
+    assert done.returncode == 0, done.stdout.decode()[-4000:] + done.stderr.decode()[-2000:]

@@ -96,6 +96,22 @@ def test_a_stop_with_a_timeout_gives_the_job_back_without_an_attempt(ayder, name
     assert attempts == [1]
 
 
+def test_a_handler_that_polls_sees_its_stop_and_its_abort(ayder, name, until):
+    ayder.produce(name, 1)
+    seen = []
+
+    def handler(job, _):
+        seen.append(isinstance(job.aborted, threading.Event))
+        seen.append(until(job.stopping.is_set, 10))
+        seen.append(until(job.aborted.is_set, 10))
+
+    worker = ayder.work(name, "q", handler)
+    until(lambda: seen)
+    worker.stop(timeout=0.1)
+
+    until(lambda: seen == [True] * 3, 10)
+
+
 def test_a_handler_may_stop_its_worker(ayder, name):
     ayder.queues.put(name, "q")
     worker = ayder.work(name, "q", lambda *_: worker.stop())

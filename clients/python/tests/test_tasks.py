@@ -38,6 +38,12 @@ def error_of(handle):
     return raised.value
 
 
+def test_a_handle_has_the_address_of_its_task(tasks):
+    handle = tasks.task(name="job")(lambda: None).using(id="a", priority="high").send()
+
+    assert (handle.address, tasks.get(handle.address).id) == ("high:0", "a")
+
+
 def test_a_task_is_a_record_and_its_result_a_key(ayder, name, tasks):
     @tasks.task(result_ttl=3600)
     def welcome(user, greeting="Hi"):

@@ -148,7 +148,7 @@ export class Broker {
     const keyValues = this.#keyValues;
     const schedules = new Schedules(replica, shares, limits.scheduleBytesMax, tuning);
     this.schedules = schedules;
-    this.firings = new Firings(replica, schedules, rules, tuning);
+    this.firings = new Firings(replica, schedules, rules, queues.firingRetries, tuning);
     this.#transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];

@@ -66,6 +66,48 @@ const errorsOf = (set) => Array.fromAsync(ayder.keys.list(`${set}.results/e/`));
 const numbersOf = ({ tasks }) => tasks.map(({ args }) => args.n).sort();
 const NO_PASSWORD = expect.stringContaining("No password");
 
+test("a firing's retry waits no longer than its schedule, and the failures still count", async () => {
+  const [tasks, attempts] = [ayder.tasks("outage"), []];
+  const fail = (_, job) => {
+    attempts.push(job.attempt);
+    throw new Error("The service is down");
+  };
+  await tasks
+    .define("sync", fail, { attempts: 3, backoffMs: 600_000 })
+    .schedule("often", { everyMs: 200 });
+  const worker = tasks.work({ onError: quiet });
+  await waitUntil("a run has died, and the next has begun", () => attempts.length > 3);
+  await worker.stop();
+  await ayder.schedules.cancel("outage.normal", "sync/often");
+  expect(attempts.slice(0, 4)).toEqual([1, 2, 3, 1]);
+});
+
+test("a handle has the address of its task, whose key a consume can read alone", async () => {
+  const tasks = ayder.tasks("placed");
+  const { address } = await tasks.send("job", { n: 1 }, { id: "a", priority: "high" });
+  expect([address, (await tasks.get(address)).id]).toEqual(["high:0", "a"]);
+  const { messages } = await ayder.cluster.json({
+    path: "/broker/consume/placed.high/g/0?only=keys",
+  });
+  expect(messages).toEqual([
+    { offset: 0, partition: 0, timestamp_ms: expect.any(Number), key: "job/a" },
+  ]);
+});
+
+test("a bulk retry says why the user's rights leave tasks out", async () => {
+  const [folder, warnings] = [testDirectory(), []];
+  const user = (name) => `[users.${name}]\nsecret = "${name}-secret-of-some-length"\nadmin = ["*"]\n`;
+  await Bun.write(`${folder}/ayder.toml`, `${user("all")}${user("narrow")}groups = ["other"]\n`);
+  await using own = await startNode({ dataDir: `${folder}/data`, args: ["--config", `${folder}/ayder.toml`] });
+  const [all, narrow] = ["all", "narrow"].map((name) =>
+    new Ayder({ nodes: [own.url], token: `${name}-secret-of-some-length`, onWarning: (one) => warnings.push(`${one}`) }).tasks("app"),
+  );
+  await all.define("job", () => Promise.reject(new Error("No")), { attempts: 1 }).send({});
+  await all.work({ untilEmpty: true, onError: quiet }).done;
+  expect(await narrow.retry({})).toEqual({ retried: 0, superseded: 0 });
+  expect(warnings).toEqual([expect.stringContaining("rights exclude their topic or the group")]);
+});
+
 for (const [title, open, isThere] of [
   ["JavaScript", inJavaScript, true],
   ["Python", inPython, PYTHON[0].isAvailable],

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from queue import Empty
 from time import monotonic
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
 
 from ._green import own_courier, system_lock, system_rlock
 
@@ -54,10 +54,20 @@ class _Sleepers(deque[Callable[[], None]]):
         wake()
 
 
-class Event(threading.Event):
+class _Event:
+    """Like `threading.Event`. It must not inherit from that class, which a patch replaces."""
+
     def __init__(self) -> None:
         self._flag = False
         self._sleepers = _Sleepers()
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type[threading.Event]:  # type: ignore[override]
+        """Keeps `isinstance(job.aborted, threading.Event)` true."""
+        return threading.Event
+
+    def is_set(self) -> bool:
+        return self._flag
 
     def set(self) -> None:
         self._flag = True
@@ -71,6 +81,12 @@ class Event(threading.Event):
         if not self._flag:
             self._sleepers.sleep(self.is_set, timeout)
         return self._flag
+
+
+if TYPE_CHECKING:
+    Event = threading.Event
+else:
+    Event = _Event
 
 
 class Queue(Generic[T]):

@@ -6,7 +6,14 @@ import { Handle } from "../tasks/handle.ts";
 import { idOf, PRIORITIES, type Priority, stemOf, type TaskId } from "../tasks/record.ts";
 import type { Shared } from "../tasks/steering.ts";
 import { type Counted, searchCauses } from "./causes.ts";
-import { discardDead, type RetryOptions, retryCauses, retryTask } from "./dead.ts";
+import {
+  discardDead,
+  type Retried,
+  type RetryOptions,
+  retryCauses,
+  retryTask,
+  WHY_SKIPPED,
+} from "./dead.ts";
 import { readTask, type TaskDetail } from "./detail.ts";
 import { type ListedTask, refIn, refText } from "./listed.ts";
 import { searchTasks, stepsOf, TABS, type Tab, type TaskFilter } from "./search.ts";
@@ -223,16 +230,23 @@ export async function retry(
   shared: Shared,
   which: TaskAddress | TaskRetryOptions,
 ): Promise<TasksRetried> {
+  const { redriven = 0, superseded = 0, skipped = 0 } = (await retryChosen(shared, which)) ?? {};
+  if (skipped > 0)
+    shared.ayder.cluster.warn(`Dead tasks of ${shared.set} were left out, ${WHY_SKIPPED}`);
+  return { retried: redriven, superseded };
+}
+
+async function retryChosen(
+  shared: Shared,
+  which: TaskAddress | TaskRetryOptions,
+): Promise<Retried | undefined> {
   const { ayder, set } = shared;
   if (!isChoice(which)) {
     const letter = (await detailOf(shared, which))?.letter;
-    return { retried: letter ? (await retryTask(ayder, set, letter)).redriven : 0, superseded: 0 };
+    return letter && retryTask(ayder, set, letter);
   }
   const { includeSuperseded, ...choice } = which as TaskRetryOptions;
-  const { redriven, superseded } = await retryCauses(ayder, set, await deadOf(shared, choice), {
-    includeSuperseded,
-  });
-  return { retried: redriven, superseded };
+  return retryCauses(ayder, set, await deadOf(shared, choice), { includeSuperseded });
 }
 
 /** For `tasks.discardDead`. */

@@ -1,4 +1,4 @@
-// Finds the dead tasks that are not the newest send of their id. Nothing indexes ids, so it reads all sends since the oldest of them.
+// Finds the dead tasks that are not the newest send of their id. Nothing indexes ids, so it reads the keys of all sends since the oldest of them.
 
 import { unless } from "../errors.ts";
 import { queryOf } from "../paths.ts";
@@ -88,7 +88,8 @@ export class DeadSends {
   async #readPage(cursor: Cursor): Promise<boolean> {
     const from =
       cursor.offset === undefined ? { since_ms: this.#sinceMs } : { offset: cursor.offset };
-    const query = queryOf({ ...from, limit: 1000, consistency: "linearizable" });
+    // Nodes up to 0.8.0 ignore `only`, and send the values too.
+    const query = queryOf({ ...from, only: "keys", limit: 1000, consistency: "linearizable" });
     const path = `/broker/consume/${this.#set}.${cursor.priority}/${GROUP}/${cursor.partition}${query}`;
     const page = await this.#ayder.cluster.json<Page>({ path });
     for (const { key = "", offset, timestamp_ms: sentMs } of page.messages) {

@@ -9,6 +9,9 @@ import type { Letter } from "./listed.ts";
 /** The most letters of one request. */
 const STEP = 1000;
 
+/** Why a retry skips tasks. */
+export const WHY_SKIPPED = `because this user's rights exclude their topic or the group ${GROUP}, or because they are damaged or cancelled`;
+
 /** Gets the number of tasks that an action has taken so far. */
 export type OnCount = (count: number) => void;
 
@@ -99,7 +102,7 @@ export function retriedText({ redriven, copied, skipped, superseded, exact }: Re
   return [
     `${exact ? "" : "A request was repeated, so at least "}${tasks} back in the queue`,
     ...(copied > 0 ? [`${copied} under a new address`] : []),
-    ...(skipped > 0 ? [`${skipped} skipped`] : []),
+    ...(skipped > 0 ? [`${skipped} skipped, ${WHY_SKIPPED}`] : []),
     ...(superseded > 0
       ? [`${superseded} left dead, because a later send of the same id may have replaced them`]
       : []),

@@ -1,6 +1,7 @@
 // What the sender of a task can learn of it, and do to it.
 
 import { cancelAt } from "../board/cancel.ts";
+import { refText } from "../board/listed.ts";
 import type { CallOptions } from "../cluster.ts";
 import { AyderError, isTransient } from "../errors.ts";
 import type { JobState } from "../listed-jobs.ts";
@@ -24,6 +25,8 @@ export type { TaskState };
 
 /** One send of a task. `String(handle)` is what `tasks.handle` takes, in any process and either language. */
 export interface TaskHandle<Result = unknown> {
+  /** Its place in the task set, such as `normal:17`, which `tasks.get` and `tasks.retry` take. */
+  readonly address: string;
   state(): Promise<TaskState>;
   /** The last value of `job.progress`; undefined if there is none. */
   progress<T = unknown>(): Promise<T | undefined>;
@@ -58,6 +61,10 @@ export class Handle<Result> implements TaskHandle<Result> {
     this.#seen = seen;
     this.#shared = shared;
     this.#place = place;
+  }
+
+  get address(): string {
+    return refText(this.#place);
   }
 
   get #topic(): string {

@@ -79,6 +79,7 @@ export async function runInline<Result>(
   const ended = outcome;
   return {
     txn,
+    address: `${topic.slice(topic.lastIndexOf(".") + 1)}:0`,
     state: async () => stateOf(ended),
     progress: async <T>() => shown as T,
     result: async () => resultOf(ended) as Result,

@@ -27,6 +27,7 @@ import { Cancellations } from "./cancellations.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { DeletedLetters } from "./deleted-letters.ts";
 import { Discard } from "./discard.ts";
+import { FiringRetries } from "./firing-retries.ts";
 import { HandOut } from "./hand-out.ts";
 import { oldestOffsetOf } from "./job-retention.ts";
 import {
@@ -125,6 +126,7 @@ export class Queues {
   readonly #statuses: QueueStatuses;
   readonly #workers: WaitingWorkers;
   readonly #sweeper: QueueSweeper;
+  readonly firingRetries: FiringRetries;
   readonly #settling: Settling;
   readonly #redrive: Redrive;
   readonly #search: JobSearch;
@@ -180,6 +182,7 @@ export class Queues {
     const deleted = new DeletedLetters(replica, this.#search);
     this.#deleted = deleted;
     this.#statuses = new QueueStatuses({ ...watched, changes, deadLetters, deleted }, tuning);
+    this.firingRetries = new FiringRetries(replica, changes, grace);
     this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
     const discard = new Discard(
       { ...parts, handOut, cancellations, grace, counts: this.#counts, read },

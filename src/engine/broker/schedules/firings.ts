@@ -11,6 +11,7 @@ import { decodeRow, encodeRow, type ScheduleRow } from "../../../base/model/sche
 import { Batcher, type Replica } from "../../replica/mod.ts";
 import type { StoredSchedule, Topic } from "../../topics/mod.ts";
 import { nextPartition } from "../produce.ts";
+import type { FiringRetries } from "../queues/firing-retries.ts";
 import type { RecordRules } from "../record-rules.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { entryBytesOf, firingOf, type Schedules } from "./schedules.ts";
@@ -29,16 +30,24 @@ export class Firings {
   readonly #replica: Replica;
   readonly #schedules: Schedules;
   readonly #rules: RecordRules;
+  readonly #retries: FiringRetries;
   readonly #tuning: BrokerTuning;
   readonly #refused = new WeakMap<Topic, RefusedFiring>();
   /** Topics take turns, in case the work of one tick does not reach them all. */
   #turn = 0;
   #work = 0;
 
-  constructor(replica: Replica, schedules: Schedules, rules: RecordRules, tuning: BrokerTuning) {
+  constructor(
+    replica: Replica,
+    schedules: Schedules,
+    rules: RecordRules,
+    retries: FiringRetries,
+    tuning: BrokerTuning,
+  ) {
     this.#replica = replica;
     this.#schedules = schedules;
     this.#rules = rules;
+    this.#retries = retries;
     this.#tuning = tuning;
   }
 
@@ -104,9 +113,14 @@ export class Firings {
       this.#work < workEnd && gate.sizeRefusal(rowBytes + count * recordBytes) === undefined;
     const { times, next } = this.#step(row, after.value, nowMs, recordBytes, fits);
     const progress = { ...place, after: encodeRow(next) };
+    const { key } = record;
+    const partitionOf = (): number =>
+      row.partition >= 0 ? row.partition : nextPartition(topic, key);
+    if (key !== undefined && decodeText(key) === name)
+      this.#retries.hasten(topic.id, partitionOf(), key);
     writes.together(entryBytesOf(progress) + times.length * recordBytes, () => {
       for (const [i, dueMs] of times.entries()) {
-        const partition = row.partition >= 0 ? row.partition : nextPartition(topic, record.key);
+        const partition = partitionOf();
         const firing = this.#schedules.firing(name, record, dueMs, times[i - 1] ?? row.lastMs);
         const request = requestFor(topic.id, partition, firing);
         this.#rules.append(topic, partition, request);

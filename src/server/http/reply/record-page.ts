@@ -20,6 +20,7 @@ interface PageLimits {
   readonly limit?: number | undefined;
   readonly max_bytes?: number | undefined;
   readonly encoding?: Encoding | undefined;
+  readonly only?: "keys" | undefined;
 }
 
 /**
@@ -30,14 +31,14 @@ export function replyWithPage(
   services: HttpServices,
   scope: Scope,
   { topic, parts }: Fetched,
-  { limit, max_bytes: maxBytes, encoding = "text" }: PageLimits,
+  { limit, max_bytes: maxBytes, encoding = "text", only }: PageLimits,
   endOf: () => string,
 ): Outcome | Promise<Outcome> {
   const max = {
     records: limit ?? limits.CONSUME_RECORDS_DEFAULT,
     bytes: maxBytes ?? limits.CONSUME_BYTES_DEFAULT,
   };
-  const json = new JsonPage(services, scope, parts, encoding, endOf);
+  const json = new JsonPage(services, scope, parts, encoding, only === "keys", endOf);
   return new FairPage(services, topic, parts, max, json).read();
 }
 
@@ -47,6 +48,7 @@ class JsonPage implements PageVisitor<Outcome> {
   readonly #scope: Scope;
   readonly #parts: readonly PagePart[];
   readonly #endOf: () => string;
+  readonly #isKeysOnly: boolean;
   readonly #writer: RecordWriter;
   /** The finished chunks of JSON, if the page of records is too large for one chunk. */
   readonly #pieces: Uint8Array[] = [];
@@ -58,12 +60,14 @@ class JsonPage implements PageVisitor<Outcome> {
     scope: Scope,
     parts: readonly PagePart[],
     encoding: Encoding,
+    isKeysOnly: boolean,
     endOf: () => string,
   ) {
     this.#services = services;
     this.#scope = scope;
     this.#parts = parts;
     this.#endOf = endOf;
+    this.#isKeysOnly = isKeysOnly;
     this.#writer = new RecordWriter().reset(0, encoding);
   }
 
@@ -75,7 +79,8 @@ class JsonPage implements PageVisitor<Outcome> {
     const writer = this.#writer;
     if (index > 0) writer.comma();
     else writer.text(BEGINNING);
-    writer.record(cursor.offset, cursor.timestampMs, cursor);
+    if (this.#isKeysOnly) writer.keyRecord(cursor);
+    else writer.record(cursor.offset, cursor.timestampMs, cursor);
   }
 
   hasRoom(): boolean {

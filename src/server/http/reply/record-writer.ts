@@ -129,6 +129,17 @@ export class RecordWriter {
     this.bytes[this.length++] = CLOSE;
   }
 
+  /** Writes only the place, the time and the key of the record at the cursor. */
+  keyRecord({ bytes, keyStart, keyEnd, offset, timestampMs }: RecordCursor): void {
+    this.text(`{"offset":${offset},"partition":${this.#partition},"timestamp_ms":${timestampMs}`);
+    this.#ensure(FRAME_BYTES + 6 * Math.max(0, keyEnd - keyStart));
+    if (keyStart >= 0) {
+      this.#copy(this.#isBase64 ? KEY_B64 : KEY);
+      this.#content(bytes, keyStart, keyEnd);
+    }
+    this.bytes[this.length++] = CLOSE;
+  }
+
   /** Sets the partition number for the records that are written next. */
   ofPartition(partition: number): this {
     if (partition !== this.#partition) this.#timestampMs = -1;

@@ -172,6 +172,7 @@ const consumed = {
     "Maximum number of records in the reply, up to 1000. Default 100.",
   ),
   encoding: word(["b64"], "`b64`: values and keys as base64. Default: as text."),
+  only: word(["keys"], "`keys`: records without their values, headers and event times."),
   wait_ms: integer(
     0,
     limits.WAIT_MS_MAX,

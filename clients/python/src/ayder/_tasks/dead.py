@@ -15,6 +15,8 @@ from .definition import GROUP, Place
 from .space import Space
 
 STEP = 1000
+# Nodes up to 0.8.0 ignore `only`, and send the values too.
+KEYS_PAGE: Wire = {"only": "keys", "limit": STEP, "consistency": "linearizable"}
 
 
 @dataclass(frozen=True)
@@ -64,7 +66,7 @@ class NewestSends:
             f"/broker/consume/{topic}/{GROUP}/{partition}",
             self._cursors[topic, partition],
         )
-        page = await self._space.cluster.get(path, limit=STEP, consistency="linearizable", **start)
+        page = await self._space.cluster.get(path, **KEYS_PAGE, **start)
         for record in page["messages"]:
             key, sent_ms = record.get("key"), record["timestamp_ms"]
             if key not in self._newest or sent_ms < self._newest[key][0]:
@@ -113,6 +115,11 @@ async def _post(space: Space, verb: str, which: Wire) -> int:
         if error.code != "route_not_found":
             raise
         raise AyderError("unsupported", "Discarding dead tasks needs nodes of 0.8.0") from error
+    if reply.get("skipped"):
+        space.cluster.warn(
+            f"Dead tasks of {space.name} were left out, because this user's rights exclude their "
+            f"topic or the group {GROUP}, or because they are damaged or cancelled"
+        )
     return int(reply["redriven" if verb == "redrive" else "discarded"])
 
 

@@ -27,6 +27,8 @@ class _Handle(Generic[R_co]):
         self._inline = sent if isinstance(sent, Inline) else None
         self._place = sent.place if isinstance(sent, Inline) else sent
         self.name, self.id = self._place.name, self._place.id
+        self.address = self._place.address
+        """Its place in the task set, such as `normal:17`, which `tasks.get` and `retry` take."""
         self.txn = self._inline.txn if self._inline else None
         """In the inline mode: the changes that the task, or its `on_dead`, would have stored."""
         self._final = self._inline.status if self._inline else None

@@ -188,7 +188,9 @@ class Channel(virtual.Channel):
             if intake := self._own_intake:
                 self._tell(intake)
                 for item in [it for it in list(intake.arrived) if it[0] == queue]:
-                    intake.arrived.remove(item)
+                    # The private loop may have given it back meanwhile.
+                    with suppress(ValueError, IndexError):
+                        intake.arrived.remove(item)
                     self._end(item[1]["properties"]["delivery_tag"], "release")
 
     def _tell(self, intake: Intake) -> None:
@@ -201,15 +203,20 @@ class Channel(virtual.Channel):
             if mailbox.unread:
                 self.connection._deliver(mailbox.unread.popleft(), queue)
                 return True
-        intake = self._own_intake
-        while intake and intake.arrived:
+        if (intake := self._own_intake) is None:
+            return False
+        intake.deliveries += 1
+        while True:
             intake.is_delivering = True
             try:
-                if self._hand_over(intake, *intake.arrived.popleft()):
+                try:
+                    queue, message = intake.arrived.popleft()
+                except IndexError:
+                    return False
+                if self._hand_over(intake, queue, message):
                     return True
             finally:
                 intake.is_delivering = False
-        return False
 
     def _hand_over(self, intake: Intake, queue: str, message: Wire) -> bool:
         held = intake.leases.held.get(tag := message["properties"]["delivery_tag"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import Any
 
 from .._records import Wire
@@ -20,6 +21,8 @@ TASKS_PER_TURN = 16
 # Short, since a request is never cut off: the tasks in its reply would wait for a whole lease.
 POLL_SECONDS = 1
 FULL_SECONDS = 0.05
+# After so long without a turn, Celery's loop is inside a task, as with the solo pool.
+BLOCKED_SECONDS = 0.5
 
 
 class Intake:
@@ -30,12 +33,18 @@ class Intake:
         self.owner, self.leases = runtime(), Leases(broker.site)
         self.arrived: deque[tuple[str, Wire]] = deque()
         self.is_delivering = False
+        self.deliveries = 0
+        """How often Celery's loop has asked for a task."""
+        self._blocked_at: int | None = None
+        self._watch: asyncio.TimerHandle | None = None
         self._turns = Turns([], order)
         self._fetches: set[asyncio.Task[None]] = set()
         self._changed = self.owner.loop.create_future()
 
     @property
     def room(self) -> int:
+        if self._blocked_at == self.deliveries:
+            return 0
         # `worker_disable_prefetch` replaces this method, which then answers for one task.
         if "can_consume" in vars(self._qos):
             return int(not self.arrived and not self.is_delivering and self._qos.can_consume())
@@ -97,8 +106,26 @@ class Intake:
                     self.end(message["properties"]["delivery_tag"], "release")
         self._turns.count(served)
         if self.arrived:
+            if self._watch is None:
+                self._watch_from_now()
             self._ring()
         return bool(served)
+
+    def _watch_from_now(self) -> None:
+        self._watch = self.owner.loop.call_later(BLOCKED_SECONDS, self._give_back, self.deliveries)
+
+    def _give_back(self, deliveries: int) -> None:
+        """Frees the arrived tasks for other workers, if Celery's loop has taken no turn."""
+        self._watch = None
+        if not self.arrived:
+            return
+        if deliveries != self.deliveries:
+            self._watch_from_now()
+            return
+        self._blocked_at = deliveries
+        with suppress(IndexError):
+            while True:
+                self.end(self.arrived.popleft()[1]["properties"]["delivery_tag"], "release")
 
     async def _pause(self) -> None:
         if self._changed.done():

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import inspect
 import math
 import sys
 from collections.abc import Iterator
 from types import FrameType
 from typing import Any
+
+from kombu import Producer
 
 from .._cluster import Haste
 from ._messages import band_of_step
@@ -120,9 +123,11 @@ def haste_of(connection: Any) -> Haste | None:
 
 def _arguments_of_send() -> dict[str, Any] | None:
     """Those of `Producer.publish`, from the stack: Kombu tells no transport whether to retry."""
+    # Tracers wrap that method. If one hides it, no frame matches, and the send keeps retrying.
+    code = getattr(inspect.unwrap(Producer.publish), "__code__", None)
     frame: FrameType | None = sys._getframe()
     while frame is not None:
-        if frame.f_code.co_name == "publish" and frame.f_globals["__name__"] == "kombu.messaging":
-            return frame.f_locals
+        if frame.f_code is code:
+            return frame.f_locals if "retry" in frame.f_locals else None
         frame = frame.f_back
     return None

@@ -63,7 +63,10 @@ await store("users", [
   { id: "3", login: "cat" },
 ]);
 await post("topics", { name: "empty" });
-const ODD = ['{"oid":"x","p":10.00,"q":4,"v":"1.10"}', '{"oid":"y","p":6.00,"q":3,"v":"1.1"}'];
+const ODD = [
+  '{"oid":"x","p":10.00,"q":4,"v":"1.10","t":"2024-05-02T00:00:00Z","n":7,"d":{"n":2.0}}',
+  '{"oid":"y","p":6.00,"q":3,"v":"1.1"}',
+];
 await store("odd", ODD);
 
 test.each([
@@ -89,16 +92,15 @@ test.each([
   ["select login from orders join users using (id)", [["ann"], ["cat"]]],
   ["select city, sum(price) as price from orders group by 1 having price > 15", [["Ulm", 19.5]]],
   ["select anything from empty", []],
+  ["select round(price) as price from orders where price > 10", [[11]]],
+  ["select date_part('hour', t, 'America/New_York'), n / 2 from odd where q = 4", [[20, 3]]],
+  [
+    "with a as (select id from orders), b as (select id from users) select count(*) from a natural join b",
+    [[2]],
+  ],
   [
     "select login as zip from users where login not in (select zip from orders)",
     [["ann"], ["cat"]],
-  ],
-  [
-    "select date(at) as day, count(*) from orders where id < 3 group by day",
-    [
-      ["2024-03-30", 1],
-      ["2024-03-31", 1],
-    ],
   ],
   [
     "select city, count(*) as id from orders where id > 1 group by 1",
@@ -182,6 +184,8 @@ test.each([
 
 test.each([
   ["select odd from orders", /mixed values, such as 1 and "n\/a"/],
+  ["select date(at) as day, count(*) from orders group by day", /day means the alias/],
+  ["select city as id, id as own from orders group by city, id", /id means the field/],
   ["select v from odd", /"1.1" and "1.10", which count as one number/],
   ["select oid from odd", /does not mean the field of odd/],
   [
@@ -227,4 +231,8 @@ test("a subquery that looks a field up does not read all pairs", async () => {
     "select count(*) from many a where not exists (select 1 from more b where b.id = a.id)",
   );
   expect(rows).toEqual([[39_999]]);
+  const most = await sql(
+    "select count((select max(b.offset) from more b where b.id = a.id)) from many a",
+  );
+  expect(most.rows).toEqual([[1]]);
 });

@@ -28,12 +28,12 @@ function keepsOrder(before: readonly Step[], after: readonly Step[]): boolean {
         ? text.startsWith("CORRELATED")
         : other < id && itsParent === parent && /^(?:SCAN|SEARCH)/.test(text),
     );
+  // For `min` and `max`, SQLite calls a scan a search too.
   const isSearchNow = (step: Step): boolean =>
-    step[3].startsWith("SCAN") &&
     after[before.indexOf(step)]?.[3].replace(
       /^SEARCH(.*) USING (?:COVERING )?INDEX \w+ \(.+?=\?\)/,
-      "SCAN$1",
-    ) === step[3];
+      "$1",
+    ) === step[3].replace(/^(?:SCAN|SEARCH)/, "");
   return (
     before.length === after.length &&
     changed.length > 0 &&

@@ -75,7 +75,7 @@ const KINDS = {
     type: "date",
     draw: () => Math.floor(drawTime() / 86_400_000) * 86_400_000,
     meant: (ms) => iso(ms).slice(0, 10),
-    spellings: [(ms) => iso(ms).slice(0, 10), iso, (ms) => parts(ms).join("/")],
+    spellings: [(ms) => iso(ms).slice(0, 10), (ms) => parts(ms).join("/")],
     odd: [
       (ms) => parts(ms).reverse().join("."),
       (ms) => [1, 2, 0].map((i) => parts(ms)[i]).join("/"),

@@ -136,9 +136,9 @@ function isInAggregate(words: readonly Word[], { group, select }: Word): boolean
 }
 
 /**
- * Handles an alias with the name of a field, as in `sum(price) as price`, for which SQLite would take the field. In `having`,
- * `order by` and `group by`, the alias's expression takes the name's place. In `where`, and in a `group by` of a field's own
- * transformation, all databases take the field.
+ * Handles an alias with the name of a field, for which SQLite would take the field. The alias's expression takes the name's place
+ * where the field cannot be meant: an aggregate after the grouping, and a `group by` of a field that is not selected. Wherever both
+ * could be meant, the reply says which one is.
  */
 export function withAliasesFirst(sql: string, isField: (name: string) => boolean): Rewritten {
   const words = wordsOf(sql, []);
@@ -153,31 +153,31 @@ export function withAliasesFirst(sql: string, isField: (name: string) => boolean
       !/^[(.]$/.test(words[i + 1]?.text ?? "");
     if (expression === undefined || !isBare || !isField(word.name) || isInAggregate(words, word))
       continue;
-    if (isColumn(expression) && expression.at(-1)?.name === word.name) continue;
-    let outer = word;
-    while (outer.group.open > word.select) outer = words[outer.group.open] as Word;
-    const { clause } = outer;
+    if (isFieldItself(expression, word.name)) continue;
+    const clause = clauseOf(words, word);
     const isTotal = expression.some(
       ({ text }, at) => AGGREGATE.test(text) && expression[at + 1]?.text === "(",
     );
-    const isOfField = expression.some(({ name }) => name === word.name);
-    const meansField =
-      clause === "where" || (clause === "group" ? isTotal || isOfField : isOfField && !isTotal);
+    const isNamed = (one: Word): boolean => one.name === word.name;
     // A whole term of `order by` means the alias already.
     const around = `${words[i - 1]?.text} ${words[i + 1]?.text ?? ""}`;
     const isTerm =
-      outer === word &&
-      clause === "order" &&
-      /^(?:by|,) (?:|[,)]|asc|desc|nulls|limit|collate)$/.test(around);
-    // No aggregate can be meant in `where`.
-    if (isTerm || !/^(?:where|group|having|order)$/.test(clause) || (clause === "where" && isTotal))
-      continue;
+      word.clause === "order" && /^(?:by|,) (?:|[,)]|asc|desc|nulls|limit|collate)$/.test(around);
+    if (isTerm || !/^(?:where|group|having|order)$/.test(clause)) continue;
+    if (clause === "where" && (isTotal || expression.some(isNamed))) continue;
+    const selected = words.filter(
+      (one) => isNamed(one) && one.select === word.select && clauseOf(words, one) === "select",
+    );
     // A copy of `?` would be another parameter.
-    if (meansField || expression.some(({ text }) => text === "?"))
+    const isAlias =
+      (clause === "group" ? !isTotal && selected.length === 1 : isTotal) &&
+      expression.every(({ text }) => text !== "?");
+    const means = isAlias ? "the alias, not the field" : "the field, not the alias";
+    if (!isAlias || !isTotal)
       warnings.add(
-        `In ${clause.replace(/group|order/, "$& by")}, ${word.name} means the field, not the alias of that name: rename the alias`,
+        `In ${clause.replace(/group|order/, "$& by")}, ${word.name} means ${means} of that name: rename the alias`,
       );
-    else
+    if (isAlias)
       edits.push({
         at: word.at,
         end: word.end,
@@ -185,4 +185,15 @@ export function withAliasesFirst(sql: string, isField: (name: string) => boolean
       });
   }
   return { sql: edited(sql, edits), warnings: [...warnings] };
+}
+
+/** As in `o.city as city` and `value->>'city' as city`. */
+const isFieldItself = (expression: readonly Word[], name: string): boolean =>
+  expression.at(-1)?.name === name && (isColumn(expression) || expression.at(-2)?.text === "->>");
+
+/** The clause of a word's own `select`, whatever parentheses are around the word. */
+function clauseOf(words: readonly Word[], word: Word): string {
+  let outer = word;
+  while (outer.group.open > word.select) outer = words[outer.group.open] as Word;
+  return outer.clause;
 }

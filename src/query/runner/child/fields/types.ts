@@ -3,11 +3,11 @@
 import { Decimal, plainNumberIn } from "../../../../base/lib/decimal.ts";
 import { writeJson } from "../../../../base/lib/json.ts";
 import { isAmbiguousDate } from "../../../../base/lib/time-text.ts";
-import { dayOf, excerptOf, isMidnight, sqlTime, type Value } from "../../../operators/mod.ts";
+import { dayOf, excerptOf, sqlTime, type Value } from "../../../operators/mod.ts";
 import type { Cell } from "../row-writer.ts";
 import { isRounded } from "../sql-numbers.ts";
 
-/** The type of a field's column. `date` is a time that is always the start of a day. */
+/** The type of a field's column. `date` is a time without a time of day. */
 export type FieldType = "number" | "boolean" | "time" | "date" | "text" | "json";
 
 /** The values of a field as a column. */
@@ -126,7 +126,7 @@ function times(values: readonly Value[]): Typed | undefined {
   if (first?.cells === undefined) return undefined;
   // Both orders fit, which matters unless day and month are always equal.
   if (other?.cells?.some((cell, row) => cell !== first.cells?.[row])) return undefined;
-  const isDays = first.cells.every((cell) => cell === null || isMidnight(cell as string));
+  const isDays = values.every((value) => !/:|\dT\d/.test(`${value}`));
   const cells = isDays ? first.cells.map((cell) => cell && dayOf(cell as string)) : first.cells;
   return { type: isDays ? "date" : "time", declared: "text", order: first.order, cells };
 }

@@ -59,6 +59,13 @@ interface Path {
   readonly leadsToWanted: boolean;
 }
 
+function zeroFractionAfter(names: readonly string[]): RegExp | undefined {
+  const keys = names.map((name) => RegExp.escape(name.slice(name.lastIndexOf(".") + 1)));
+  return keys.length > 0
+    ? new RegExp(`[".](?:${keys.join("|")})"\\s*:\\s*-?\\d+\\.0+(?![\\de])`, "i")
+    : undefined;
+}
+
 /** The fields of one table. */
 export class FieldValues {
   rows = 0;
@@ -75,9 +82,15 @@ export class FieldValues {
   /** Whether the last record had a wanted value that `JSON.parse` may have rounded. */
   #mayBeRounded = false;
 
+  /** Finds a number such as `10.0` after a key that may be that of a wanted field without a known fraction. */
+  #zeroFraction: RegExp | undefined;
+  /** Whether a record is read once more, in which such numbers have got a fraction. */
+  #isMarked = false;
+
   /** @param wanted Folded names. */
   constructor(wanted: Iterable<string> = []) {
     this.#wanted = new Set(wanted);
+    this.#zeroFraction = zeroFractionAfter([...this.#wanted]);
     for (const name of this.#wanted)
       for (const { index } of name.matchAll(/\./g)) this.#prefixes.add(name.slice(0, index));
   }
@@ -93,7 +106,7 @@ export class FieldValues {
       try {
         this.#mayBeRounded = false;
         this.#visitRecord(JSON.parse(text));
-        if (this.#isSampled) this.#noteFractions(text);
+        if (this.#zeroFraction?.test(text)) this.#noteFractions(text, this.#zeroFraction);
         if (this.#mayBeRounded) this.#visitRecord(parseExactJson(text));
       } catch {
         // A number that is out of range leaves the record with the values of the first reading.
@@ -135,12 +148,18 @@ export class FieldValues {
     return this.#root.children.keys().take(count).toArray();
   }
 
-  #noteFractions(text: string): void {
-    if (this.#found.size === 0) return;
-    const keys = new Set(text.matchAll(/"([^"]*)"\s*:\s*-?\d+\.0/g).map(([, key]) => key));
-    for (const spellings of this.#found.values())
-      for (const [name, values] of spellings)
-        values.hasFraction ||= keys.has(name) || keys.has(name.slice(name.lastIndexOf(".") + 1));
+  #noteFractions(text: string, pattern: RegExp): void {
+    this.#isMarked = true;
+    const marked: Value = JSON.parse(text.replaceAll(new RegExp(pattern, "gi"), "$&5"));
+    if (typeof marked === "object" && marked !== null) this.#visit(marked, this.#root, 0);
+    this.#isMarked = false;
+    const isOpen = (name: string): boolean =>
+      !this.#found
+        .get(name)
+        ?.values()
+        .some((one) => one.hasFraction);
+    if (![...this.#wanted].every(isOpen))
+      this.#zeroFraction = zeroFractionAfter([...this.#wanted].filter(isOpen));
   }
 
   #visitRecord(value: Value): void {
@@ -155,7 +174,9 @@ export class FieldValues {
       if (path.values === undefined && !path.leadsToWanted && depth === 0) continue;
       const value = (fields as Record<string, Value>)[key] as Value;
       const isNested = typeof value === "object" && value !== null && !(value instanceof Decimal);
-      if (path.values !== undefined) {
+      if (path.values !== undefined && this.#isMarked)
+        path.values.hasFraction ||= typeof value === "number" && !Number.isInteger(value);
+      else if (path.values !== undefined) {
         this.bytes += path.values.set(this.rows, value);
         if (isNested || (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER))
           this.#mayBeRounded = true;

@@ -120,6 +120,7 @@ export class Controls {
           index,
           () => resolve(evaluated.outcome()),
           (refusal) => resolve(fail(refusal)),
+          { needsState: true },
         );
         // The queue does not wait for an outcome that comes after the lead.
         const next = (): void => this.#finish(() => undefined);

@@ -110,7 +110,8 @@ export class HandOver {
       if (attempt?.cause !== "stop" && this.isOwed) this.#begin("stop");
     } else if (log.isFull && gate.isEstablished) {
       // A new leader must first hear which of its peers are full.
-      if (attempt?.cause !== "full" && restedMs >= tuning.fullIntervalMs) this.#begin("full");
+      const isDue = attempt?.cause !== "full" && restedMs >= tuning.fullIntervalMs;
+      if (isDue && this.#mayWork({ cause: "full", wanted: undefined })) this.#begin("full");
     } else if (this.#untilStuckMs <= tuning.yieldMs / 2) {
       if (attempt?.cause !== "stall") this.#begin("stall");
     } else if (attempt?.cause === "full" || attempt?.cause === "stall") this.#attempt = undefined;
@@ -211,8 +212,11 @@ export class HandOver {
       this.#failed.add(offer.to);
       return `Node ${offer.to} did not take over in time`;
     }
-    // Nobody waits for these, and they last as long as their cause.
-    if (cause === "full" || cause === "stall") return undefined;
+    // Nobody waits for these. They begin again while their cause lasts, so that no proof gets old.
+    if (cause === "full" || cause === "stall")
+      return running.nowMs - attempt.beganMs > 2 * tuning.changeMs
+        ? "No voter is better off"
+        : undefined;
     if (!this.#mayWork(attempt))
       return wanted === undefined || health.mayBeFitSoon(wanted)
         ? "Too few voters are fit to elect another leader"

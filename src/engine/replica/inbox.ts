@@ -15,6 +15,7 @@ import type { Incarnations } from "./incarnations.ts";
 import type { Intake } from "./intake.ts";
 import type { LogClock } from "./log-clock.ts";
 import type { Members } from "./members.ts";
+import type { Orphans } from "./orphans.ts";
 import { decodePeer, type UploadReport } from "./peer-codec.ts";
 import type { PeerHello } from "./ports.ts";
 import type { Writes } from "./writes.ts";
@@ -25,6 +26,7 @@ interface Receivers {
   readonly time: LogClock;
   readonly writes: Writes;
   readonly health: Health;
+  readonly orphans: Orphans;
   readonly members: Members;
   readonly healing: Healing;
   readonly compaction: Compaction;
@@ -95,7 +97,11 @@ export class Inbox {
     health.noteHeard(from.nodeId);
     if (peer.kind === "control") {
       if (peer.control.kind === "full") health.noteFull(from.nodeId);
-      if (peer.control.kind === "position") health.noteReport(from.nodeId, peer.control);
+      if (peer.control.kind === "position") {
+        const [index = 0, term = 0] = peer.control.termStart ?? [];
+        health.noteReport(from.nodeId, peer.control);
+        this.#to.orphans.noteTermStart(index, term);
+      }
       if (peer.control.kind === "outlook") this.#to.settings.toldLevel = peer.control.level;
       if (peer.control.kind === "uploaded" && from.nodeId === consensus.raft.leaderId)
         this.#to.uploadReport = peer.control;

@@ -139,7 +139,9 @@ export class Incarnations {
 
   /** Tells every other member this node's health, and how far its log is durable. Tells a member with an old copy of its data how far its log once reached. */
   sendPositions(): void {
-    const { durableCommit, membership, transport } = this.#consensus;
+    const { durableCommit, membership, raft, transport } = this.#consensus;
+    const hasBegun = raft.role === "leader" && raft.commitIndex >= raft.termStartIndex;
+    const termStart = hasBegun ? [raft.termStartIndex, raft.term] : undefined;
     this.#toldIndex = durableCommit;
     this.#health.hasNews = false;
     for (const { nodeId } of membership.members) {
@@ -150,7 +152,7 @@ export class Incarnations {
       this.#consensus.sendControl(
         nodeId,
         lost === undefined
-          ? { kind: "position", index: durableCommit, ...this.#health.reportFor(nodeId) }
+          ? { kind: "position", index: durableCommit, termStart, ...this.#health.reportFor(nodeId) }
           : { kind: "wentBack", index: lost, incarnation: hello.incarnation },
       );
     }

@@ -2,6 +2,7 @@
 //
 // An index and a term identify an entry. It is stored if the committed log has that term at that index. It can never be stored if
 // the committed log has another term there, or ends before it with a later term: terms never fall along a log.
+// A node whose disk hangs cannot answer the new leader, and so hears of no commit. So each leader also tells where its term begins.
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { type RaftState, termAt } from "../raft/mod.ts";
@@ -28,7 +29,7 @@ export const UNKNOWN: Refusal = refuse(
 /** A request that waits for an entry of a former term. */
 export interface Orphan {
   readonly index: number;
-  /** Whether its answer reads the state, so that the entry must be applied here. */
+  /** Whether its caller goes on with the state, so that the entry must be applied here whatever the disk does. */
   readonly needsState: boolean;
   /** False if parts of it may be in earlier entries. It is then never said to be unstored. */
   readonly isWhole: boolean;
@@ -45,8 +46,10 @@ export class Orphans {
     readonly term: number;
     readonly untilMs: number;
   }[] = [];
-  /** The sum of the commit index and the applied index when they were last judged. Both only grow. */
-  #judgedAt = -1;
+  /** What they were last judged by. */
+  #judgedBy = "";
+  /** The first entry of the newest term that is known to be committed. */
+  #termStart = { index: 0, term: 0 };
 
   constructor(consensus: Consensus, gate: Gate) {
     this.#consensus = consensus;
@@ -58,25 +61,41 @@ export class Orphans {
     const { proposedIndex, proposedTerm: term, running, tuning } = this.#consensus;
     if (orphan.index > proposedIndex) orphan.refused(this.#gate.refusalOfOthers);
     else this.#waiting.push({ orphan, term, untilMs: running.nowMs + tuning.orphanMs });
-    this.#judgedAt = -1;
+    this.#judgedBy = "";
   };
 
-  /** Answers those whose outcome is known by now, or whose clients have given up. */
-  turn(appliedIndex: number): void {
+  /** Takes a leader's report of the committed entry with which its term begins. */
+  noteTermStart(index: number, term: number): void {
+    if (term > this.#termStart.term) this.#termStart = { index, term };
+  }
+
+  /**
+   * Answers those whose outcome is known by now, or whose clients have given up.
+   * @param isLagging Whether this node's disk has kept it waiting too long to let a client read its own write here.
+   */
+  turn(appliedIndex: number, isLagging: boolean): void {
     const [first] = this.#waiting;
     if (first === undefined) return;
     const { raft, running } = this.#consensus;
-    const { commitIndex } = raft;
-    if (this.#judgedAt === commitIndex + appliedIndex && running.nowMs < first.untilMs) return;
-    this.#judgedAt = commitIndex + appliedIndex;
+    const start = this.#termStart;
+    // Logs that share an entry are equal up to it.
+    const commitIndex = Math.max(
+      raft.commitIndex,
+      termAt(raft, start.index) === start.term ? start.index : 0,
+    );
+    const judgedBy = [commitIndex, appliedIndex, start.term, isLagging].join();
+    if (this.#judgedBy === judgedBy && running.nowMs < first.untilMs) return;
+    this.#judgedBy = judgedBy;
     for (const waiting of this.#waiting.splice(0)) {
       const { orphan, term, untilMs } = waiting;
       const committedTerm = termAt(raft, Math.min(orphan.index, commitIndex));
       const isReached = orphan.index <= commitIndex;
       const isStored = isReached && committedTerm === term;
-      const isDropped =
+      const isReplaced =
         committedTerm !== undefined && (isReached ? !isStored : committedTerm > term);
-      if (isStored && (!orphan.needsState || orphan.index <= appliedIndex)) orphan.stored();
+      const isDropped = isReplaced || (start.term > term && start.index <= orphan.index);
+      const mayAnswer = orphan.index <= appliedIndex || (isLagging && !orphan.needsState);
+      if (isStored && mayAnswer) orphan.stored();
       else if (isDropped) orphan.refused(orphan.isWhole ? this.#gate.refusalOfOthers : UNKNOWN);
       else if (running.nowMs >= untilMs) orphan.refused(UNKNOWN);
       else this.#waiting.push(waiting);

@@ -146,8 +146,12 @@ export type ControlMessage =
       readonly epoch: string;
       readonly keys: readonly number[];
     }
-  /** Control message: the sender's log is committed and durable up to `index`. */
-  | ({ readonly kind: "position"; readonly index: number } & HealthReport)
+  /** Control message: the sender's log is committed and durable up to `index`. A leader adds index and term of its first committed entry. */
+  | ({
+      readonly kind: "position";
+      readonly index: number;
+      readonly termStart?: readonly number[] | undefined;
+    } & HealthReport)
   | Outlook
   /** Control message: the receiver had acknowledged log entries up to `index` from the data directory with this id, and no longer has them. */
   | { readonly kind: "wentBack"; readonly index: number; readonly incarnation: string };
@@ -300,6 +304,7 @@ type Said = {
     | "position"
     | "isInstalled"
     | keyof HealthReport
+    | "termStart"
     | "key"
     | "cleanTo"
     | "wantedTo"
@@ -377,7 +382,7 @@ function readControl(said: Said): ControlMessage | undefined {
     case "lacksTombstones":
       return isCount(index) ? { kind, index } : undefined;
     case "position":
-      return isCount(index) ? { kind, index, ...readHealth(said) } : undefined;
+      return isCount(index) ? { kind, index, ...readStanding(said) } : undefined;
     case "outlook": {
       const { level, bytes } = said;
       return isCount(level) && isCount(bytes) && isCount(index)
@@ -434,7 +439,14 @@ function readControl(said: Said): ControlMessage | undefined {
   }
 }
 
-const readHealth = ({ isStalling, isStopping, probe, proved }: Said): HealthReport => ({
+const readStanding = ({
+  isStalling,
+  isStopping,
+  probe,
+  proved,
+  termStart,
+}: Said): HealthReport => ({
+  ...(areCounts(termStart) && termStart.length === 2 && { termStart }),
   ...(isStalling === true && { isStalling }),
   ...(isStopping === true && { isStopping }),
   ...(isCount(probe) && { probe }),

@@ -81,6 +81,7 @@ export class Replica {
   readonly leaderChange: LeaderChange;
   readonly health: Health;
   readonly handOver: HandOver;
+  readonly orphans: Orphans;
   readonly members: Members;
   readonly healing: Healing;
   readonly compaction: Compaction;
@@ -114,7 +115,6 @@ export class Replica {
   readonly #followers: Followers;
   readonly #holds: MemberHolds;
   readonly #inbox: Inbox;
-  readonly #orphans: Orphans;
   readonly #elections: Elections;
   readonly #times: UpkeepTimes;
   #appliedChain: ChainEnd;
@@ -169,7 +169,7 @@ export class Replica {
     this.health = new Health(consensus, this.diskWatch, electionTicks * tickMs);
     this.leaderChange = new LeaderChange(consensus, this.gate, this.health, electionTicks * tickMs);
     this.handOver = new HandOver(this);
-    this.#orphans = new Orphans(consensus, this.gate);
+    this.orphans = new Orphans(consensus, this.gate);
     this.members = new Members(this, addresses);
     this.settings = new ClusterSettings(consensus, this.state, this.writes, options.settings);
     this.concerns = new Concerns(consensus, cluster.writeConcern);
@@ -319,7 +319,7 @@ export class Replica {
     this.#complete();
     this.turns.enter("apply");
     this.#applyCommitted();
-    this.#orphans.turn(this.appliedIndex);
+    this.orphans.turn(this.appliedIndex, this.diskWatch.overdueMs >= this.consensus.tuning.yieldMs);
     this.handOver.turn();
     this.turns.enter("queues");
     this.events.turn();
@@ -574,8 +574,8 @@ export class Replica {
     const refusal = this.gate.refusalOfOthers;
     this.state.dropPending();
     this.leadership.end();
-    this.concerns.lost(this.#orphans.adopt, proposedIndex, this.sink);
-    this.callbacks.lost(this.#orphans.adopt, proposedIndex, refusal);
+    this.concerns.lost(this.orphans.adopt, proposedIndex, this.sink);
+    this.callbacks.lost(this.orphans.adopt, proposedIndex, refusal);
     this.reads.close(refusal, "ofLeader");
   }
 
@@ -618,7 +618,7 @@ export class Replica {
   #close(): void {
     this.leadership.close();
     this.#isDetached = true;
-    this.#orphans.close();
+    this.orphans.close();
     this.handOver.close();
   }
 }

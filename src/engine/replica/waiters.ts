@@ -257,7 +257,7 @@ interface EntryCallback {
   readonly run: () => void;
   readonly lost: (refusal: Refusal) => void;
   /** Set if it outlasts the lead, as an orphan. */
-  readonly outlasts: Pick<Orphan, "isWhole"> | undefined;
+  readonly outlasts: Pick<Orphan, "isWhole" | "needsState"> | undefined;
 }
 
 /** Callbacks that wait until a log entry is applied, for requests that are less frequent than produce requests. */
@@ -276,10 +276,15 @@ export class EntryCallbacks {
 
   /**
    * Like `add`, for the answer to a client: it goes on waiting after this node has lost the lead. So `run` must not use what only
-   * a leader knows. @param isWhole See `Orphan`.
+   * a leader knows.
    */
-  answer(index: number, run: () => void, lost: (refusal: Refusal) => void, isWhole = true): void {
-    this.#insert({ index, run, lost, outlasts: { isWhole } });
+  answer(
+    index: number,
+    run: () => void,
+    lost: (refusal: Refusal) => void,
+    { isWhole = true, needsState = false } = {},
+  ): void {
+    this.#insert({ index, run, lost, outlasts: { isWhole, needsState } });
   }
 
   #insert(callback: EntryCallback): void {
@@ -299,7 +304,7 @@ export class EntryCallbacks {
         index,
         () => resolve(succeed(answer)),
         (refusal) => resolve(fail(refusal)),
-        isWhole,
+        { isWhole },
       ),
     );
   }
@@ -316,7 +321,7 @@ export class EntryCallbacks {
   /** Called when this node is no longer the leader. @param refusal What a request gets whose entry has no index. */
   lost(adopt: (orphan: Orphan) => void, proposedIndex: number, refusal: Refusal): void {
     for (const { index, run, lost, outlasts } of this.#waiting.splice(0))
-      if (outlasts) adopt({ index, needsState: true, ...outlasts, stored: run, refused: lost });
+      if (outlasts) adopt({ index, ...outlasts, stored: run, refused: lost });
       else lost(index > proposedIndex ? refusal : UNKNOWN);
   }
 }

@@ -103,7 +103,7 @@ const WAIT_MS_MIN = 25;
 /** Resolves with the result of `work`, or with undefined at `untilMs`. */
 async function by<T>(untilMs: number, work: Promise<T>): Promise<T | undefined> {
   const { promise: late, resolve } = Promise.withResolvers<undefined>();
-  const timer = setTimeout(resolve, untilMs - performance.now());
+  const timer = setTimeout(resolve, Math.max(0, untilMs - performance.now()));
   return Promise.race([work, late]).finally(() => clearTimeout(timer));
 }
 

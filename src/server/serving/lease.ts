@@ -67,12 +67,13 @@ export async function leaseMessages<T>(
   // The worker's acknowledgements and its request for more messages are submitted together, so they share a log entry.
   const settling = acks.map(({ topic, group, leases }) => {
     const settlements = leases.map((lease) => ({ kind: "ack" as const, lease }));
-    return broker.queues.settle({ topic, group, settlements });
+    return deadlines.bound(broker.queues.settle({ topic, group, settlements }));
   });
   const leasing = leaseOrWait(services, request);
   const answer = await leasing.leased.finally(permit?.release);
-  const settled = [];
-  for (const one of settling) settled.push(await deadlines.bound(one));
+  const settled = await Promise.all(answer.ok ? settling : []);
+  // A refused lease is answered without waiting for its acknowledgements.
+  if (!answer.ok) void Promise.allSettled(settling);
   const unsent: Unsent = new Map();
   let visitor: LeaseVisitor<T> | undefined;
   try {

@@ -78,6 +78,7 @@ export class Settling {
       return settled(this.#replica, () => this.settle(queue, settlements));
     /** A settle request may name the same lease twice, so remember the outcome for each lease. */
     const decided = new Map<string, SettlementOutcome | "later">();
+    const firstIndex = this.#replica.writes.openIndex;
     const outcomes = read.map((one) => {
       const name = `${one.settlement.kind} ${one.settlement.lease}`;
       const outcome = decided.get(name) ?? this.#decide(queue, one);
@@ -86,8 +87,9 @@ export class Settling {
     });
     return this.#giveUp(queue, read, outcomes).then((given) => {
       const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
+      const { pendingIndex } = this.#replica.writes;
       return isWritten
-        ? this.#replica.callbacks.wait(this.#replica.writes.pendingIndex, given, false)
+        ? this.#replica.callbacks.wait(pendingIndex, given, pendingIndex === firstIndex)
         : settled(this.#replica, () => Promise.resolve(succeed(given)));
     });
   }

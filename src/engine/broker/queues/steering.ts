@@ -89,7 +89,10 @@ export class Steering {
       const set = { kind: "queueSet", queueId, topicId, group, settings: changed.value } as const;
       return { commands: [set], outcome: () => changed };
     }, request.topic);
-    return paused.then((done) => (done.ok ? settled(replica, () => Promise.resolve(done)) : done));
+    // The change is stored, so a lost lead must not refuse it. The workers of those leases then get no jobs.
+    return paused.then((done) =>
+      done.ok ? settled(replica, () => Promise.resolve(done)).then(() => done) : done,
+    );
   }
 
   discard(request: DiscardRequest): Outcome<Discarded> {

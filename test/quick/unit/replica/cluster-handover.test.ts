@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { clusterWithTopic, SimCluster } from "../../../support/sim/cluster.ts";
+import { commitOne } from "../../../support/sim/commit.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 
 /** A time in milliseconds that is too short for an election timeout to expire. */
@@ -247,4 +248,41 @@ test("a transfer does not succeed if another node is elected", () => {
   cluster.until(() => leader.replica.raft.role !== "leader");
   to.kill();
   expect(cluster.wait(answer).error.message).toMatch(/was elected instead/);
+});
+
+test("a former leader answers all its writes while its disk still hangs", () => {
+  const { cluster, topic, leader } = clusterWithTopic({ isPaced: true });
+  cluster.produce(topic, "first");
+  cluster.pass(500);
+  leader.pace.isStalled = true;
+  const committed = commitOne(leader.broker, { topic: "t", group: "g", partition: 0, offset: 0 });
+  cluster.pass(100);
+  const unsent = leader.send(topic, "unsent");
+  // It closes the entry before it, which so gets an index.
+  const created = leader.broker.createTopic({
+    name: "u",
+    partitions: 1,
+    mode: "sealed",
+    ttlMs: 0,
+    maxBytes: 0,
+  });
+  cluster.pass(2500);
+  expect(leader.isAnswered(unsent)).toBe(true);
+  expect([leader.refused(unsent).code, cluster.refusal(created)]).toEqual([
+    "redirect_to_leader",
+    "redirect_to_leader",
+  ]);
+  cluster.good(committed);
+});
+
+test("a pause that is stored is not refused by a former leader", () => {
+  const { cluster, leader } = clusterWithTopic({ isPaced: true });
+  const queue = { topic: "t", group: "q" };
+  cluster.good(leader.broker.queues.set({ ...queue, settings: {} }));
+  cluster.pass(500);
+  leader.pace.isStalled = true;
+  const paused = leader.broker.queues.steering.pause({ ...queue, key: undefined, isPaused: true });
+  cluster.pass(3000);
+  leader.pace.isStalled = false;
+  expect(cluster.good(paused).isPaused).toBe(true);
 });

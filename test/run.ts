@@ -108,7 +108,7 @@ if (given.includes("--list")) {
 const isNight = isAll || files.some((file) => file.startsWith("test/nightly/"));
 const limitMs = Number(process.env["FILE_MINUTES"] ?? (isNight ? 40 : 10)) * 60_000;
 
-const checks = Object.entries(named.length > 0 ? {} : { lint: "format", types: "types" }).map(
+const checks = Object.entries(named.length > 0 ? {} : { lint: "lint", types: "types" }).map(
   ([name, script]) => step(name, "run", "--silent", script),
 );
 let isPassed = true;

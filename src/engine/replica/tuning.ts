@@ -168,8 +168,9 @@ export interface ReplicaTuning {
 
 /** The replica's thresholds in production. */
 export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
-  turnBudgetMs: 10,
-  slowTurnLogMs: 1000,
+  // A shorter pause causes no election and fails no request.
+  turnBudgetMs: 250,
+  slowTurnLogMs: 10_000,
   wokenPerTurnMax: 200,
   upkeepIntervalMs: 50,
   sliceMs: 0.05,

@@ -67,7 +67,7 @@ export class TurnWatch {
     this.#trace.part(part);
   }
 
-  /** Ends the timing of a loop iteration. If it exceeded its time budget, logs it with its longest phase, at most once a second. */
+  /** Ends the timing of a loop iteration. If it exceeded its time budget, logs it with its longest phase, at a limited rate. */
   end(): void {
     this.#depth -= 1;
     if (this.#depth > 0) return;

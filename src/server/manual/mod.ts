@@ -4,3 +4,4 @@ export { anchor } from "./anchor.ts";
 export { manualFile } from "./files.ts";
 export { indexPage, page, pagePaths, searchPage } from "./html.ts";
 export { MANUAL, MOVED, PAGES_BY_NAME } from "./pages.ts";
+export { search } from "./search.ts";

@@ -46,6 +46,8 @@ export interface Argument {
   readonly summary: string;
   readonly isOptional?: true;
   readonly choices?: readonly string[];
+  /** Set if other words than the `choices` are allowed too. */
+  readonly isOpen?: true;
   /** Set if the argument takes all remaining words of the command line. Words that begin with a dash must come after `--`. */
   readonly isList?: true;
   /** Set if the command-line argument is the URL of a node. */

@@ -247,11 +247,11 @@ function wrongOf({ choices, range }: Option, text: string): string | undefined {
 
 function wrongWords(facts: CommandFacts, words: readonly string[]): readonly string[] {
   const problems: string[] = [];
-  for (const [i, { name, isOptional, choices, isUrl }] of facts.arguments.entries()) {
+  for (const [i, { name, isOptional, isOpen, choices, isUrl }] of facts.arguments.entries()) {
     const word = words[i];
     if (word === undefined) {
       if (!isOptional) problems.push(`<${name}> is missing`);
-    } else if (choices !== undefined && !choices.includes(word)) {
+    } else if (choices !== undefined && !isOpen && !choices.includes(word)) {
       problems.push(`<${name}> ${word}: must be ${listOf(choices)}`);
     } else if (isUrl && !/^https?:$/.test(URL.parse(word)?.protocol ?? "")) {
       problems.push(`<${name}> ${word}: must be an http or https address`);

@@ -1,9 +1,8 @@
 // Runs any CLI command other than the server.
 
-import { type ConfigInput, describeConfig, describeSettings } from "../../base/config/mod.ts";
+import type { ConfigInput } from "../../base/config/mod.ts";
 import { assert, assertNever } from "../../base/lib/assert.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
-import { PAGES_BY_NAME } from "../../server/manual/mod.ts";
 import { backup, verify } from "./backup.ts";
 import { bench } from "./bench.ts";
 import { certs } from "./certs.ts";
@@ -23,6 +22,7 @@ import { task } from "./client/task.ts";
 import { topics } from "./client/topics.ts";
 import { transactions } from "./client/transactions.ts";
 import { completionOf, isShell } from "./completion.ts";
+import { docs } from "./docs.ts";
 import { exportRecords } from "./export.ts";
 import { reportFailure } from "./failure.ts";
 import { withOwnToken } from "./generated-token.ts";
@@ -40,7 +40,6 @@ import {
   partArguments,
 } from "./parse.ts";
 import { proveCommand } from "./prove.ts";
-import { describeCommands } from "./reference.ts";
 import { reload } from "./reload/command.ts";
 import { repair } from "./repair.ts";
 import { restore, type StateOf } from "./restore.ts";
@@ -211,28 +210,6 @@ function help({ values, words: [word] }: Given<"help">, voice: Voice): number {
   if (values.json)
     voice.print(JSON.stringify(inSnakeCase(about === undefined ? COMMANDS : COMMANDS[about])));
   else voice.print(about === undefined ? overview(style) : helpOf(about, style));
-  return EXIT_CODES.ok;
-}
-
-/** The documentation pages that are generated from code, each as text and as data for `--json`. */
-const GENERATED: Readonly<
-  Record<string, { readonly text: () => string; readonly facts: () => object }>
-> = {
-  configuration: { text: describeConfig, facts: describeSettings },
-  "command-line": { text: describeCommands, facts: () => COMMANDS },
-};
-
-function docs(
-  { values, words: [name = "configuration"] }: Given<"docs">,
-  { print, isTerminal }: Voice,
-): number {
-  const markdown = PAGES_BY_NAME.get(name)?.markdown ?? "";
-  const { text, facts } = GENERATED[name] ?? {
-    text: () => markdown,
-    facts: () => ({ text: markdown }),
-  };
-  if (values.json) print(JSON.stringify(inSnakeCase(facts())));
-  else print(isTerminal ? Bun.markdown.ansi(text()).trimEnd() : text().trimEnd());
   return EXIT_CODES.ok;
 }
 

@@ -403,17 +403,19 @@ export const COMMANDS = {
   },
   docs: {
     summary:
-      "Print a page of the documentation. For a node that does not start, is not ready or has lost data: recovery.",
+      "Print a page of the documentation, or search it. For a node that does not start, is not ready or has lost data: recovery.",
     arguments: [
       {
         name: "page",
-        summary: "The page to print. Default: configuration.",
+        summary: "The page to print, or words to search for. Default: configuration.",
         isOptional: true,
+        isOpen: true,
+        isList: true,
         choices: [...PAGES_BY_NAME.keys()],
       },
     ],
     options: { json: JSON_OPTION },
-    examples: ["ayder docs start", "ayder docs recovery"],
+    examples: ["ayder docs start", "ayder docs recovery", "ayder docs disk full"],
   },
   completion: {
     summary: "Print a completion script for a shell.",

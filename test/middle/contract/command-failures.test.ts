@@ -86,7 +86,7 @@ test("an unknown command, page or shell and an invalid address or id are invalid
   for (const [args, says] of [
     [["bakcup"], "did you mean backup?"],
     [["help", "bakcup"], "did you mean backup?"],
-    [["docs", "nothing"], "must be model, start, how-to, "],
+    [["docs", "xyzzyq"], "No page has the name or the words"],
     [["completion", "tcsh"], "bash, zsh or fish"],
     [["backup", "nowhere", "file"], "an http or https address"],
     [["bench", "nowhere"], "an http or https address"],

@@ -114,6 +114,7 @@ test.each([
   [["help", "bench"]],
   [["docs"]],
   [["docs", "command-line"]],
+  [["docs", "disk", "full"]],
   [["version", "--verbose"]],
   [["check-config", "--workers", "4"]],
 ])("%j prints JSON with names in snake_case", async (args) => {

@@ -6,7 +6,7 @@ import { REPLICA_TUNING } from "../../../../src/engine/replica/tuning.ts";
 import { TurnWatch } from "../../../../src/engine/replica/turn-watch.ts";
 import { TestClock } from "../../../support/sim/node.ts";
 
-test("a turn that exceeds its budget is logged with its longest part, at most once per second", () => {
+test("a turn that exceeds its budget is logged with its longest part, at most once in ten seconds", () => {
   const clock = new TestClock();
   const said: unknown[] = [];
   const logger = {
@@ -22,14 +22,14 @@ test("a turn that exceeds its budget is logged with its longest part, at most on
     watch.end();
   };
 
-  for (const applyMs of [1, 30, 40]) turn(applyMs);
-  clock.pass(1000);
-  turn(50);
+  for (const applyMs of [100, 300, 400]) turn(applyMs);
+  clock.pass(10_000);
+  turn(500);
 
   expect(said).toEqual([
-    ["slow_turn", { turn_ms: 32, part: "apply", part_ms: 30 }],
-    ["slow_turn", { turn_ms: 52, part: "apply", part_ms: 50 }],
+    ["slow_turn", { turn_ms: 302, part: "apply", part_ms: 300 }],
+    ["slow_turn", { turn_ms: 502, part: "apply", part_ms: 500 }],
   ]);
   expect(watch.micros.count).toBe(4);
-  expect([watch.takeWorst(), watch.takeWorst()]).toEqual([52, 0]);
+  expect([watch.takeWorst(), watch.takeWorst()]).toEqual([502, 0]);
 });

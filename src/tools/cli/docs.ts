@@ -1,0 +1,53 @@
+// `ayder docs`: prints a page of the manual, or the sections that a search finds.
+
+import { describeConfig, describeSettings } from "../../base/config/mod.ts";
+import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
+import { PAGES_BY_NAME, search } from "../../server/manual/mod.ts";
+import type { Given } from "./parse.ts";
+import { describeCommands } from "./reference.ts";
+import { COMMANDS } from "./table.ts";
+import type { Voice } from "./terminal.ts";
+import { inSnakeCase } from "./wire.ts";
+
+const SECTIONS_SHOWN = 8;
+
+/** The documentation pages that are generated from code, each as text and as data for `--json`. */
+const GENERATED: Readonly<
+  Record<string, { readonly text: () => string; readonly facts: () => object }>
+> = {
+  configuration: { text: describeConfig, facts: describeSettings },
+  "command-line": { text: describeCommands, facts: () => COMMANDS },
+};
+
+/** Runs the command. Throws `FatalError` if the words name no page, and no section has them. */
+export function docs({ values, words }: Given<"docs">, { print, isTerminal }: Voice): number {
+  const name = words.join(" ") || "configuration";
+  const markdown = PAGES_BY_NAME.get(name)?.markdown;
+  const { text, facts } =
+    markdown === undefined
+      ? found(name)
+      : (GENERATED[name] ?? { text: () => markdown, facts: () => ({ text: markdown }) });
+  if (values.json) print(JSON.stringify(inSnakeCase(facts())));
+  else print(isTerminal ? Bun.markdown.ansi(text()).trimEnd() : text().trimEnd());
+  return EXIT_CODES.ok;
+}
+
+/** The best sections for some words, each with the name by which the command prints its page. */
+function found(words: string): (typeof GENERATED)[string] {
+  const sections = search(words)
+    .slice(0, SECTIONS_SHOWN)
+    .map(({ link, heading, excerpt }) => ({
+      page: link.replace(/^\/docs\/[^/]+\/|#.*/g, ""),
+      heading,
+      excerpt,
+    }));
+  if (sections.length === 0)
+    throw new FatalError(
+      "invalid_arguments",
+      `No page has the name or the words "${words}". ayder help docs lists the pages`,
+    );
+  const texts = sections.map(
+    ({ page, heading, excerpt }) => `**${heading}** (\`ayder docs ${page}\`)\n${excerpt}`,
+  );
+  return { text: () => texts.join("\n\n"), facts: () => ({ sections }) };
+}

@@ -8,6 +8,7 @@ export { Deposed, type Term } from "./leadership.ts";
 export type { Members } from "./members.ts";
 export { ALONE, noPeers } from "./no-peers.ts";
 export type { ClusterOptions, Joining, ReplicaOptions } from "./options.ts";
+export { UNKNOWN } from "./orphans.ts";
 export type { Pending } from "./pending.ts";
 export type { Clock, Delivery, PeerAddress, PeerHello, PeerLink, Transport } from "./ports.ts";
 export { Replica } from "./replica.ts";

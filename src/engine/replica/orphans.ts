@@ -59,7 +59,7 @@ export class Orphans {
   /** Takes a request of the term that has just ended. One whose entry got no index is refused at once. */
   readonly adopt = (orphan: Orphan): void => {
     const { proposedIndex, proposedTerm: term, running, tuning } = this.#consensus;
-    if (orphan.index > proposedIndex) orphan.refused(this.#gate.refusalOfOthers);
+    if (orphan.index > proposedIndex) this.#drop(orphan);
     else this.#waiting.push({ orphan, term, untilMs: running.nowMs + tuning.orphanMs });
     this.#judgedBy = "";
   };
@@ -96,10 +96,14 @@ export class Orphans {
       const isDropped = isReplaced || (start.term > term && start.index <= orphan.index);
       const mayAnswer = orphan.index <= appliedIndex || (isLagging && !orphan.needsState);
       if (isStored && mayAnswer) orphan.stored();
-      else if (isDropped) orphan.refused(orphan.isWhole ? this.#gate.refusalOfOthers : UNKNOWN);
+      else if (isDropped) this.#drop(orphan);
       else if (running.nowMs >= untilMs) orphan.refused(UNKNOWN);
       else this.#waiting.push(waiting);
     }
+  }
+
+  #drop(orphan: Orphan): void {
+    orphan.refused(orphan.isWhole ? this.#gate.refusalOfOthers : UNKNOWN);
   }
 
   /** This replica closes, so it learns no more. */

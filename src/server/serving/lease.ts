@@ -15,6 +15,7 @@ import type { ClientSignal } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
 import type { Claim } from "./permits.ts";
 import { holdTopic } from "./topic-access.ts";
+import { notConfirmed } from "./write-deadlines.ts";
 
 /** A worker's request for messages. */
 export interface LeaseRequest {
@@ -71,15 +72,18 @@ export async function leaseMessages<T>(
   });
   const leasing = leaseOrWait(services, request);
   const answer = await leasing.leased.finally(permit?.release);
-  const settled = await Promise.all(answer.ok ? settling : []);
-  // A refused lease is answered without waiting for its acknowledgements.
-  if (!answer.ok) void Promise.allSettled(settling);
+  // The worker must not be sent to another leader with acknowledgements that are stored.
+  const needsAcks = answer.ok || isForLeader(answer.error);
+  const settled = await Promise.all(needsAcks ? settling : []);
+  if (!needsAcks) void Promise.allSettled(settling);
+  const mayBeStored = settled.some((one) => one.ok || !isForLeader(one.error));
   const unsent: Unsent = new Map();
   let visitor: LeaseVisitor<T> | undefined;
   try {
-    if (!answer.ok) return answer;
+    if (!answer.ok && !mayBeStored) return answer;
     const refusal = permit?.refusal ?? settled.find((one) => !one.ok)?.error;
-    if (refusal !== undefined) return fail(refusal);
+    if (refusal !== undefined)
+      return fail(mayBeStored && isForLeader(refusal) ? notConfirmed() : refusal);
     visitor = begin(settled.map((one) => (one.ok ? one.value : [])));
     const portions = portionsOf(queues, answer);
     // A worker that has disconnected gets no messages.

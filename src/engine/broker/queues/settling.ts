@@ -11,7 +11,7 @@ import {
   MESSAGE_HELD_BYTES,
   SETTLED,
 } from "../../../base/model/queue-codec.ts";
-import type { Replica } from "../../replica/mod.ts";
+import { type Replica, UNKNOWN } from "../../replica/mod.ts";
 import type { Queue } from "../../topics/mod.ts";
 import { settled } from "../settled.ts";
 import type { DeadLetters } from "./dead-letters.ts";
@@ -88,9 +88,13 @@ export class Settling {
     return this.#giveUp(queue, read, outcomes).then((given) => {
       const isWritten = read.some(({ id }) => this.#changes.isBusy(queue, id));
       const { pendingIndex } = this.#replica.writes;
-      return isWritten
-        ? this.#replica.callbacks.wait(pendingIndex, given, pendingIndex === firstIndex)
-        : settled(this.#replica, () => Promise.resolve(succeed(given)));
+      if (isWritten)
+        return this.#replica.callbacks.wait(pendingIndex, given, pendingIndex === firstIndex);
+      // The wait for a dead letter may have outlasted the lead, with some of the changes in the log.
+      const mayBeStored = outcomes.includes("later");
+      return settled(this.#replica, () => Promise.resolve(succeed(given))).then((done) =>
+        done.ok || !mayBeStored ? done : fail(UNKNOWN),
+      );
     });
   }
 

@@ -286,3 +286,15 @@ test("a pause that is stored is not refused by a former leader", () => {
   leader.pace.isStalled = false;
   expect(cluster.good(paused).isPaused).toBe(true);
 });
+
+test("a request with parts in earlier entries is not said to be unstored", () => {
+  const { cluster, topic, leader } = clusterWithTopic({ isPaced: true });
+  const { callbacks, writes } = leader.replica;
+  leader.pace.isStalled = true;
+  leader.send(topic, "x");
+  cluster.pass(100);
+  const [whole, partly] = [true, false].map((isWhole) =>
+    callbacks.wait(writes.openIndex, "done", isWhole),
+  );
+  expect([cluster.refusal(whole), cluster.refusal(partly)]).toEqual(["not_leader", "timeout"]);
+});

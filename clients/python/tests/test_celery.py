@@ -456,6 +456,31 @@ def test_a_busy_solo_worker_holds_no_new_tasks(shop, until):
     until(lambda: len(it.notes()) == 11, 60)
 
 
+def test_a_solo_worker_runs_slow_tasks_in_order(shop, until):
+    it = shop(query="")
+    for n in range(6):
+        it.task("note", n, 0.7).delay()
+
+    it.work("-P", "solo")
+
+    until(lambda: len(it.notes()) == 6, 60)
+    assert it.notes() == sorted(it.notes())
+
+
+def test_a_send_fails_fast_behind_a_tracer(shop, monkeypatch):
+    publish = Producer.publish
+    monkeypatch.setattr(Producer, "publish", lambda *args, **more: publish(*args, **more))
+    with start_node() as own:
+        it = shop(own, "timeout=20", broker_transport_options={"socket_timeout": 0.5})
+        it.task("note", 1).delay()
+    began = time.monotonic()
+
+    with pytest.raises(OperationalError):
+        it.task("note", 1).apply_async(retry=False)
+
+    assert time.monotonic() - began < 10
+
+
 @pytest.mark.skipif(not hasattr(Producer, "batch"), reason="Needs Kombu 5.7")
 def test_a_send_in_a_batch_keeps_retrying(shop):
     with start_node() as own:

@@ -188,9 +188,7 @@ class Channel(virtual.Channel):
             if intake := self._own_intake:
                 self._tell(intake)
                 for item in [it for it in list(intake.arrived) if it[0] == queue]:
-                    # The private loop may have given it back meanwhile.
-                    with suppress(ValueError, IndexError):
-                        intake.arrived.remove(item)
+                    intake.arrived.remove(item)
                     self._end(item[1]["properties"]["delivery_tag"], "release")
 
     def _tell(self, intake: Intake) -> None:
@@ -203,20 +201,17 @@ class Channel(virtual.Channel):
             if mailbox.unread:
                 self.connection._deliver(mailbox.unread.popleft(), queue)
                 return True
-        if (intake := self._own_intake) is None:
-            return False
-        intake.deliveries += 1
-        while True:
+        intake = self._own_intake
+        while intake and intake.arrived:
             intake.is_delivering = True
             try:
-                try:
-                    queue, message = intake.arrived.popleft()
-                except IndexError:
-                    return False
-                if self._hand_over(intake, queue, message):
+                if self._hand_over(intake, *intake.arrived.popleft()):
                     return True
             finally:
                 intake.is_delivering = False
+                if intake.takes_one:
+                    intake.owner.loop.call_soon_threadsafe(intake.wake)
+        return False
 
     def _hand_over(self, intake: Intake, queue: str, message: Wire) -> bool:
         held = intake.leases.held.get(tag := message["properties"]["delivery_tag"])

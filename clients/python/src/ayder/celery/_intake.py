@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
-from contextlib import suppress
 from typing import Any
+
+from celery import signals
+from celery.concurrency import get_implementation
 
 from .._records import Wire
 from .._runtime import ends_within, runtime
@@ -21,8 +23,17 @@ TASKS_PER_TURN = 16
 # Short, since a request is never cut off: the tasks in its reply would wait for a whole lease.
 POLL_SECONDS = 1
 FULL_SECONDS = 0.05
-# After so long without a turn, Celery's loop is inside a task, as with the solo pool.
-BLOCKED_SECONDS = 0.5
+
+_is_solo = False
+
+
+def _note_pool(sender: Any, **_: object) -> None:
+    global _is_solo
+    kinds = getattr(get_implementation(sender.pool_cls), "__mro__", ())
+    _is_solo = any(kind.__module__ == "celery.concurrency.solo" for kind in kinds)
+
+
+signals.worker_init.connect(_note_pool)
 
 
 class Intake:
@@ -33,20 +44,20 @@ class Intake:
         self.owner, self.leases = runtime(), Leases(broker.site)
         self.arrived: deque[tuple[str, Wire]] = deque()
         self.is_delivering = False
-        self.deliveries = 0
-        """How often Celery's loop has asked for a task."""
-        self._blocked_at: int | None = None
-        self._watch: asyncio.TimerHandle | None = None
         self._turns = Turns([], order)
         self._fetches: set[asyncio.Task[None]] = set()
         self._changed = self.owner.loop.create_future()
 
     @property
+    def takes_one(self) -> bool:
+        """Whether the worker must not prefetch."""
+        # A solo pool runs a task inside its delivery, so a second one would wait beside idle
+        # workers. `worker_disable_prefetch` replaces this method, which then answers for one task.
+        return _is_solo or "can_consume" in vars(self._qos)
+
+    @property
     def room(self) -> int:
-        if self._blocked_at == self.deliveries:
-            return 0
-        # `worker_disable_prefetch` replaces this method, which then answers for one task.
-        if "can_consume" in vars(self._qos):
+        if self.takes_one:
             return int(not self.arrived and not self.is_delivering and self._qos.can_consume())
         count: int = self._qos.prefetch_count
         return count - len(self.leases.held) if count else JOBS_MAX - len(self.arrived)
@@ -64,6 +75,10 @@ class Intake:
 
     def end(self, tag: str, verb: str, **more: object) -> None:
         self.leases.end(tag, verb, **more)
+        self.wake()
+
+    def wake(self) -> None:
+        """Makes a fetch that waits for room look again."""
         if not self._changed.done():
             self._changed.set_result(None)
 
@@ -106,26 +121,8 @@ class Intake:
                     self.end(message["properties"]["delivery_tag"], "release")
         self._turns.count(served)
         if self.arrived:
-            if self._watch is None:
-                self._watch_from_now()
             self._ring()
         return bool(served)
-
-    def _watch_from_now(self) -> None:
-        self._watch = self.owner.loop.call_later(BLOCKED_SECONDS, self._give_back, self.deliveries)
-
-    def _give_back(self, deliveries: int) -> None:
-        """Frees the arrived tasks for other workers, if Celery's loop has taken no turn."""
-        self._watch = None
-        if not self.arrived:
-            return
-        if deliveries != self.deliveries:
-            self._watch_from_now()
-            return
-        self._blocked_at = deliveries
-        with suppress(IndexError):
-            while True:
-                self.end(self.arrived.popleft()[1]["properties"]["delivery_tag"], "release")
 
     async def _pause(self) -> None:
         if self._changed.done():

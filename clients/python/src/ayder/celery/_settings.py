@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import math
 import sys
 from collections.abc import Iterator
@@ -123,11 +122,15 @@ def haste_of(connection: Any) -> Haste | None:
 
 def _arguments_of_send() -> dict[str, Any] | None:
     """Those of `Producer.publish`, from the stack: Kombu tells no transport whether to retry."""
-    # Tracers wrap that method. If one hides it, no frame matches, and the send keeps retrying.
-    code = getattr(inspect.unwrap(Producer.publish), "__code__", None)
+    # Tracers replace that attribute, so its code object is no use. Without a match, the send keeps
+    # retrying.
     frame: FrameType | None = sys._getframe()
     while frame is not None:
-        if frame.f_code is code:
+        if (
+            frame.f_globals.get("__name__") == "kombu.messaging"
+            and frame.f_code.co_name == "publish"
+            and isinstance(frame.f_locals.get("self"), Producer)
+        ):
             return frame.f_locals if "retry" in frame.f_locals else None
         frame = frame.f_back
     return None

@@ -19,7 +19,9 @@ import { type ReadRecords, rangeOf } from "./record-range.ts";
 /** What one request has found out while it waits for a merge. */
 export interface MergeSearch {
   /** The ends of the partitions when it began. Later jobs are not waited for, or a busy topic would never get a lease. */
-  readonly ends: number[];
+  ends: number[];
+  /** When `ends` were taken, by the log's clock. */
+  beganMs: number;
   /** By partition and offset, the key of each job that was read; undefined if the job must not be merged. */
   readonly keys: Map<string, { readonly text: string; readonly isFiring: boolean } | undefined>;
 }
@@ -36,6 +38,13 @@ interface Parts {
   readonly backlogs: KeyBacklogs;
   readonly read: ReadRecords;
 }
+
+/** Begins the search of one request. It includes the writes under way, since a firing and the end of its key's backoff are one write. */
+export const mergeSearch = (topic: Topic, beganMs: number): MergeSearch => ({
+  ends: [...topic.reservedOffset],
+  beganMs,
+  keys: new Map(),
+});
 
 const windowOf = ({ partitions }: Topic, tuning: BrokerTuning): number =>
   Math.ceil(tuning.queueMergeWindow / partitions);
@@ -77,7 +86,10 @@ export class Merging {
     // A due job further on shares the window of the fresh ones. With its own, each retry could track one more.
     const offset = Math.min(first.offset, queue.tracked.firstFreshOffset(partition));
     const window = windowOf(topic, this.#tuning);
-    const end = search.ends[partition] ?? 0;
+    // A job that became due during the search must see what was written before that.
+    if (first.readyMs >= search.beganMs && search.beganMs < replica.writes.entryMs)
+      [search.ends, search.beganMs] = [[...topic.reservedOffset], replica.writes.entryMs];
+    const end = Math.min(search.ends[partition] ?? 0, topic.nextOffset[partition] ?? 0);
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
     if (isBehind && changes.roomAheadFor(queue) > queueStepJobsMax)
       return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };

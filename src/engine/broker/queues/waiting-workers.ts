@@ -11,7 +11,7 @@ import type { BrokerTuning } from "../tuning.ts";
 import type { HandOut } from "./hand-out.ts";
 import type { Stop } from "./job-choice.ts";
 import type { LeaseGrace } from "./lease-grace.ts";
-import type { MergeSearch } from "./merging.ts";
+import { type MergeSearch, mergeSearch } from "./merging.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import { Rates } from "./rates.ts";
 import type { Wakeups } from "./wakeups.ts";
@@ -196,8 +196,7 @@ export class WaitingWorkers {
     if (isBare && topic.reservedOffset.every((end, partition) => queue.nextOf(partition) >= end))
       return "empty";
     if (known === undefined && this.#prefetch(queue, topic, worker)) return "blocking";
-    const merge =
-      queue.settings.isCoalescing && (known ?? { ends: [...topic.nextOffset], keys: new Map() });
+    const merge = queue.settings.isCoalescing && (known ?? mergeSearch(topic, writes.entryMs));
     const attempt = this.#handOut.lease(queue, topic, { limit, merge }, leaseMs);
     const { kind } = attempt.kind === "leased" ? attempt.stop : attempt;
     const lack = this.#changes.isFreeing(queue) ? "blocking" : LACKS[kind];

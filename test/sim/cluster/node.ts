@@ -84,6 +84,8 @@ export class ClusterNode {
   /** Whether this node may have lost synced data because of an injected fault. */
   isLossy = false;
   hasRot = false;
+  /** Why its last repair failed. */
+  repairFailure = "";
   /** Whether the node has detected a loss of its data and has not repaired it yet. */
   hasFoundLoss = false;
   /** A log file that an injected fault has deleted. The node must detect the loss at its next start. */

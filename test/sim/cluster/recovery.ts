@@ -201,7 +201,17 @@ export class Recovery {
       node.hasRot = true;
       return node.replica?.healing.gaps.isKnown === true && node.replica.healing.gaps.isEmpty;
     };
-    world.until(isFilled, RETURN_MS_MAX, `${node.id} does not fill its gap under load`);
+    // If all peers have purged its tombstones, a gap must stay, and the manual says to re-sync the member.
+    const peers = world.voters().filter((id) => id !== node.id);
+    const mustStay = (): boolean =>
+      peers.every((id) => node.repairFailure.includes(`${id} has removed tombstones`));
+    node.repairFailure = "";
+    const isOver = (): boolean => isFilled() || mustStay();
+    world.until(isOver, RETURN_MS_MAX, `${node.id} does not fill its gap under load`);
+    if (isFilled()) return;
+    world.wipe(node);
+    world.until(() => node.isUp, RETURN_MS_MAX, "Time stands still");
+    this.#awaitVoter(node, true, 1);
   }
 
   /** Waits until a node is a ready voter. Each new leader may begin one more copy than `copiesMax`. */

@@ -144,6 +144,7 @@ export class ClusterWorld {
       (level) => this.#memberBelow(level),
       new OutageSigns(this.plan.tuning.broker ?? {}, () => this.now),
     );
+    this.ledger.sizes.hasDamage = () => this.nodes.some(({ hasRot }) => hasRot);
     const clocks = prng.fork("clocks");
     this.nodes = this.addresses.map(({ nodeId }, i) => {
       const prngs = { node: prng.fork(`node ${nodeId}`), disk: prng.fork(`disk ${nodeId}`) };
@@ -296,6 +297,7 @@ export class ClusterWorld {
     // A transfer that keeps the files of the one before continues that copy.
     if (event === "receiving_files" && fields?.["kept"] === 0) node.copies += 1;
     if (event === "backup_gap") this.sorts.noteGap(Number(fields?.["last_index"]));
+    if (event === "repair_failed") node.repairFailure = String(fields?.["message"]);
     if (event === "log_dropped") this.#dropsLog(node);
     if (event === "log_damaged") this.foundLoss(node, String(fields?.["what"]));
     // If a crash prevents the node from moving its corrupt data to quarantine, its next start detects the same data loss again.

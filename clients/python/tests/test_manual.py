@@ -72,13 +72,3 @@ def test_the_examples_pass_a_type_checker(checker, tmp_path):
     env = os.environ | {"PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}
 
     run(sys.executable, "-m", *checker, *python, "page.py", "readme.py", cwd=tmp_path, env=env)
-
-
-def test_the_job_of_the_readme_runs(ayder_node):
-    readme = (PACKAGE.parents[1] / "README.md").read_text()
-    [program] = re.findall(r"```python\n(.*?)```", readme, re.DOTALL)
-
-    done = run(sys.executable, "-c", program.replace("http://localhost:1109", ayder_node.url))
-
-    assert done.stdout == "{'item': 'ink'}\n"
-    assert ayder_node.client.keys.get("stats/mailed").json() == 1

@@ -23,12 +23,6 @@ const NOT_RUN: readonly (readonly [page: string, beginning: string, reason: stri
   ["CONTRIBUTING.md", "npm run build", "it runs the tests of the Python client"],
   ["docs/concepts/senders.md", "", "test/nightly/outside/senders.test.ts runs them"],
   ["RELEASING.md", "", "the commands build and publish a release"],
-  [
-    "README.md",
-    "npm start -- prove",
-    "it runs all tests; docs/operating/prove.md has the first line",
-  ],
-  ["README.md", "from ayder import", "clients/python/tests/test_manual.py runs it"],
   ["README.md", "import { Ayder }", "test/middle/client/readme.test.ts runs it"],
   ["docs/concepts/javascript.md", "", "test/nightly/client/package.test.ts runs the program"],
   ["docs/concepts/celery.md", "", "clients/python/tests/test_celery.py has these settings"],

@@ -67,10 +67,11 @@ test("a difference within the range of the rounds is a tie, in the full table an
     [
       "| Kafka client writes 1 KB, records/s | 1,950 | Kafka: 4,000 | loss |",
       "| the same, records/s | 1,950 | Kafka with fsync: 2,000 | tie |",
-      "| reads 100 B, records/s | 5,000 | Kafka: 4,000 | win |",
     ].join("\n"),
   );
-  expect(renderPage(marked("headline", ""), results)).toContain("p50 ms | 6 | BullMQ: 2 | loss |");
+  expect(renderPage(marked("headline", ""), results)).toContain(
+    "tasks/s | 900 | BullMQ: 800 | win |",
+  );
 });
 
 test("the table shows background work, a read that stops, and a load without Kafka with fsync", () => {

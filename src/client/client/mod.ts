@@ -1,5 +1,7 @@
 // The client library, `ayder/client`. It runs on Node 20, Bun and in browsers, so it uses only what all of them have, and
 // imports nothing of the server but types. Only `deliver` needs sockets, which it asks the runtime for when it is called.
+//
+// tasks/DESIGN.md explains how tasks are built from queues, keys and schedules.
 
 export { Ayder, type AyderOptions } from "./ayder.ts";
 export type {

@@ -1,6 +1,8 @@
 // The broker decides on the leader whether a request may change topics, records, keys, consumer groups or transactions,
 // and which commands to log for it. It answers reads from applied state. Every refusal is based on committed data. The
 // `replica` module handles everything that concerns the log, consensus and time.
+//
+// queues/DESIGN.md explains work queues, and kafka/DESIGN.md Kafka's groups and transactions.
 
 export type { KeyEntry } from "../kv/mod.ts";
 export type { HeldFiles, ReadLimits } from "../log/mod.ts";

@@ -1,6 +1,8 @@
 // Backups and history in a bucket: uploads the log and checkpoints, moves old records to packs, reads them back, and deletes
 // what is no longer needed. It reaches the bucket only through a port, and reads no clock of its own. It never delays a write
 // or a local read. `wiring` loads it only if a bucket is set.
+//
+// DESIGN.md has the design.
 
 export { foldersOf, listClusters, type NamedPacks, packsOf } from "./backup/catalog.ts";
 export {

@@ -2,6 +2,8 @@
 // interpret commands and never acknowledges a write: it only reports what is durable. It guarantees: no byte of a segment is
 // written twice; one write is in flight; entries that were synced are found again, or the node stops. Called by `replica/`;
 // the disks are in `io/`. Format: docs/format.md. Design decisions: docs/adr.
+//
+// DESIGN.md has the design, and CRASHES.md what each crash leaves behind.
 
 export { BackupCheck } from "./backup/check.ts";
 export type { LeftOut } from "./backup/cut.ts";

@@ -2,6 +2,8 @@
 // await, which a test checks. It guarantees: a term has at most one leader; the commit index never decreases; only entries
 // of the leader's own term commit by counting replicas; no message is sent before the state it depends on is durable. It
 // knows the indexes and terms of entries, never their bytes. Called by `replica/` and by `test/sim`.
+//
+// DESIGN.md has the design.
 
 export {
   type Configuration,

@@ -1,6 +1,8 @@
 // The engine of one node: drives Raft, log and state in synchronous turns of a loop, batches requests, and wakes waiting
 // readers. Never speaks HTTP, never touches a file. Invariants: a request is answered only once its entry is committed and
 // as durable as asked; state is derived from the log alone. Driven by `lifecycle/`.
+//
+// DESIGN.md has the design.
 
 export { Batcher } from "./batcher.ts";
 export { Forming, type ListedNode } from "./forming.ts";

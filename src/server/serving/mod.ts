@@ -1,5 +1,7 @@
 // What every listener of a node needs, whatever its protocol: access, budgets of memory and time, the completion of writes, and
 // the rules of fetching, leasing and creating topics. It calls the broker, and knows no protocol. `wiring` creates it.
+//
+// DESIGN.md explains how a node controls its memory.
 
 export {
   type Account,

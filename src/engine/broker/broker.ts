@@ -1,5 +1,17 @@
-// The broker as the HTTP API sees it: passes writes to the module that decides them, and answers reads from committed and
-// applied state. Holds no state of its own. A promise never rejects for a reason that a client can cause.
+// The broker as the listeners see it: passes writes to the service that decides them, and answers
+// reads from committed and applied state. A promise never rejects for a reason that a client can
+// cause.
+//
+// This file decides nothing and has no state of its own. The constructor creates the services, and
+// `#eventsFor` passes the replica's turns and ticks on to them. The methods have three forms:
+//
+// - Frequent writes (`produce`, `writeKey`, `transact`) return a refusal or undefined at once.
+//   Their outcome goes to the `ProduceSink` under the number `waiter`, which saves a promise per
+//   request.
+// - Most other changes return a promise of their result.
+// - Reads return their result directly, and a promise only if they must wait, as for the disk.
+//
+// A re-sync replaces the replica, and with it the broker. `waiting-broker.ts` stands in meanwhile.
 
 import { encodeText } from "../../base/lib/bytes.ts";
 import { atOnce } from "../../base/lib/later.ts";

@@ -1,7 +1,19 @@
-// Protects idempotency keys from eviction by the writes of others. Every node evicts the oldest key first; this file does not
-// change that rule. But before a key is evicted, the leader logs it again with its original time, if its topic has less than half
-// of a fair share of the keys, or if it is within the reserve of its scope. With scopes, each request with a key does a part of that
-// work first, so that no burst outruns it. When the memory pool is full, the leader lowers the limit of keys through the log.
+// Protects idempotency keys from eviction by the writes of others.
+//
+// The table of keys has a limit, and every node evicts the oldest key first. So a busy topic would
+// push out the keys of a quiet one, whose retries would then be stored twice. The rule of eviction
+// must be the same on all nodes, so the leader works only through the log:
+//
+// 1. At each tick, `#protect` scans the keys that are close to eviction. It logs a key again, with
+//    its original time, if its topic has less than half of an equal share of the table, or if the
+//    key is within the reserve of its tenant (scope). The copy is then the newest key.
+// 2. With tenants, each request with keys does a part of that scan first (`beforeKeys`), so that no
+//    burst outruns it.
+// 3. When the memory pool is short, the leader logs a lower limit, but only after step 1 has
+//    renewed the keys that this limit would evict. It raises the limit again when there is memory.
+//
+// A renewal keeps the key's time, so it never delays the expiry. Keys younger than `youngKeysMs`
+// are not evicted to make space for other tables.
 
 import { newRemembered, putRemembered } from "../../base/model/command-codec.ts";
 import { ALL_TOPICS } from "../../base/model/scopes.ts";

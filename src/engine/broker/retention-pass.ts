@@ -1,7 +1,19 @@
-// Enforces retention rules on the leader. Once a second, a retention pass finds partitions whose oldest records exceed
-// their limits, and proposes higher start offsets. It visits only the topics that have changed, or whose oldest record has
-// reached its age. A pass runs in short steps, so that it never blocks the thread, however many partitions there are.
-// Applying a log entry never compares record times with a clock.
+// Enforces retention rules on the leader. Once a second, a retention pass finds partitions whose
+// oldest records exceed their limits, and proposes higher start offsets. It visits only the topics
+// that have changed, or whose oldest record has reached its age. A pass runs in short steps, so
+// that it never blocks the thread, however many partitions there are. Applying a log entry never
+// compares record times with a clock.
+//
+// A pass has three phases:
+//
+// 1. `#look` compares each partition with its limits. `#oldest` caches the time of its oldest
+//    batch, so most partitions need no read. The others get a search, which stops at the first
+//    record that a work queue keeps. A search that ends in the bucket goes to `PackedRetention`.
+// 2. `#walk` runs all searches in one walk over the log.
+// 3. `#raise` writes the new start offsets. It checks each again first, because a limit may have
+//    been loosened, or a queue may have begun to keep records.
+//
+// The pass only makes records unreadable. Each node frees their space later (`log/reclaim/`).
 
 import type { Agenda } from "../../base/lib/agenda.ts";
 import { atOnce } from "../../base/lib/later.ts";

@@ -1,6 +1,19 @@
-// Decides transactions on the leader. Checks a transaction's preconditions and changes against the applied state and the
-// unapplied log entries. Then writes all of its changes into one log entry, or none. An entry is synced, committed and
-// applied as a whole.
+// Decides transactions on the leader. Checks a transaction's preconditions and changes against the
+// applied state and the unapplied log entries. Then writes all of its changes into one log entry,
+// or none. An entry is synced, committed and applied as a whole.
+//
+// These are the transactions of the HTTP API. Those of Kafka are in `kafka/`. `transact` is
+// synchronous, so nothing changes between its checks and its write:
+//
+// 1. A known idempotency key gets the outcome of the first request.
+// 2. It checks the preconditions, and then each section: schedules, records, offset commits,
+//    acknowledgements and keys. Records get their offsets here, and additions become puts.
+// 3. It checks the limits of memory, and the size of the entry.
+// 4. `#write` adds all changes, and the idempotency key with the outcome. It cannot refuse any
+//    more.
+//
+// A refusal that depends on the state waits for a quorum, because that state may include
+// uncommitted entries, or be that of a deposed leader.
 
 import { decodeLatin1, decodeText, encodeText } from "../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";

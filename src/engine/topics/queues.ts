@@ -1,6 +1,20 @@
-// Work queues, as the log defines them: settings, positions and jobs. A queue is a consumer group that delivers
-// jobs one by one. Each job below a queue's position (`nextOf`) is tracked, counted in its key's backlog, or settled; the
-// later ones are unread. So a settled job takes no memory, however many there are.
+// Work queues, as the log defines them: settings, positions and jobs. A queue is a consumer group
+// that delivers jobs one by one. Each job below a queue's position (`nextOf`) is tracked, counted
+// in its key's backlog, or settled; the later ones are unread. So a settled job takes no memory,
+// however many there are.
+//
+// Every node builds this state by applying the leader's commands, and decides nothing:
+//
+// - `queueSet` and `queueDeleted` create, change and delete a queue.
+// - `messageHeld` stores the whole new state of a tracked job, and `messageSettled` removes the
+//   job.
+// - `queueAdvanced` moves the position in a partition, which never decreases.
+// - Keyed commands set and remove dead jobs and cancel marks.
+//
+// Applying asserts that a record becomes a job only once, and that it is settled under only one
+// lease. Saved state is exempt, because it has only the last change of each job. `Settlements` and
+// `mergedFrom` are caches for replies: they are neither saved nor part of the state hash.
+// `broker/queues/DESIGN.md` has the design.
 
 import { assert } from "../../base/lib/assert.ts";
 import type { PrintSum } from "../../base/lib/checksum.ts";

@@ -1,6 +1,19 @@
-// The state of topics, consumer groups and idempotency keys, and how commands change it. `apply` handles commands of log
-// entries, in log order; `fold` loads items of saved state (snapshots and deltas), which describe the same changes without
-// the records.
+// The state of topics, consumer groups and idempotency keys, and how commands change it. `apply`
+// handles commands of log entries, in log order; `fold` loads items of saved state (snapshots and
+// deltas), which describe the same changes without the records.
+//
+// Both ways must give the same state on every node, so nothing here reads a clock or refuses a
+// command. The leader has decided, and `apply` only asserts that the decision fits. `fold` checks
+// less, because saved state has only the last change of each item.
+//
+// A partition has four offsets, which `applyChunk` and the control commands move:
+//
+// - `startOffset` is the first record that is not deleted.
+// - `nextOffset` is where readers stop: at the oldest open transaction, or else at the end.
+// - `writtenOffset` is the end of the applied records.
+// - `reservedOffset` also counts the leader's unapplied entries. `dropPending` resets it.
+//
+// A change also calls `touch`, by which retention and the monitor learn which topics to visit.
 
 import { Agenda } from "../../base/lib/agenda.ts";
 import { assert } from "../../base/lib/assert.ts";

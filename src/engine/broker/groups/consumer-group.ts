@@ -1,8 +1,20 @@
-// One group of Kafka's consumer protocol (KIP-848). A pure state machine, like `ClassicGroup`. A change of the members, their
-// subscriptions or their topics raises the group's epoch. An assignor then gives each member a target, and each member moves
-// towards its own with its heartbeats, without waiting for the others.
+// One group of Kafka's consumer protocol (KIP-848). A pure state machine, like `ClassicGroup`. A
+// change of the members, their subscriptions or their topics raises the group's epoch. An assignor
+// then gives each member a target, and each member moves towards its own with its heartbeats,
+// without waiting for the others.  While a group moves from one protocol to the other, it also
+// serves classic members: their join counts as a heartbeat.
 //
-// While a group moves from one protocol to the other, it also serves classic members: their join counts as a heartbeat.
+// `beat` takes these steps for each heartbeat:
+//
+// 1. It checks the member's epoch. The previous one is accepted from a member that missed an
+//    answer.
+// 2. It stores the member's subscription, and tests some more topics against its pattern.
+// 3. `#assign` computes new targets if the group's epoch is ahead of theirs, or a topic has
+//    changed.
+// 4. `ConsumerRoster.reconcile` moves the member towards its target. A partition goes to its new
+//    owner only when the old one has given it up, or has been removed.
+//
+// `image` and `restore` carry the group to the next leader, with all epochs and targets.
 
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
 import { crc32 } from "../../../base/lib/checksum.ts";

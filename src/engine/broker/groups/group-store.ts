@@ -1,5 +1,17 @@
-// Keeps the log's copy of the groups equal to the leader's. A coordinator says which group has changed; the store writes the
-// rows that differ, and tells when they are committed. It knows no protocol, and sessions are not stored.
+// Keeps the log's copy of the groups equal to the leader's. A coordinator says which group has
+// changed; the store writes the rows that differ, and tells when they are committed. It knows no
+// protocol, and sessions are not stored.
+//
+// A group is a head row, and rows for each member and its assignment (`model/group-rows.ts`).
+//
+// 1. `changed` only marks a group, so many changes share one write.
+// 2. At the next tick, or when a request calls `stored`, `#write` asks for the group's image and
+//    compares it with the rows in the leader's log.
+// 3. It writes the head first, then the removals, then the other rows. A large change takes several
+//    steps, each of which waits until the one before is applied.
+//
+// A leader can therefore fail with only a part of a change committed. The head has a sum of the
+// checksums of all other rows, by which `load` recognises that case and reports `isWhole: false`.
 
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";

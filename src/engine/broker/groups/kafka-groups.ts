@@ -1,6 +1,19 @@
-// Decides on the leader the requests of Kafka's consumer groups: who is a member, and who may change which position. A Kafka
-// group is the groups of its name in all topics, so its positions are the committed offsets that HTTP consumers see.
-// Methods take the full name that `find` returns, unless they take the client.
+// Decides on the leader the requests of Kafka's consumer groups: who is a member, and who may
+// change which position. A Kafka group is the groups of its name in all topics, so its positions
+// are the committed offsets that HTTP consumers see. Methods take the full name that `find`
+// returns, unless they take the client.
+//
+// The groups themselves are pure state machines in `KafkaCoordinator`. This file adds what they do
+// not know. A join, a sync or a heartbeat of the consumer protocol takes these steps:
+//
+// 1. It checks that this node leads, and that the request is within the limits and the client's
+//    rights. The name must not be a work queue, or have HTTP members, in one of the topics.
+// 2. The state machine decides, and answers at once or when the rebalance has got far enough.
+// 3. `#onceStored` holds a successful answer back until the group's rows are committed, so that no
+//    member knows a generation that the next leader lacks.
+//
+// A commit checks the member (`fence`) and writes the offsets (`plan`) in the same turn, so no
+// rebalance can come between the two. `../kafka/DESIGN.md` has the design.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";

@@ -1,6 +1,20 @@
-// The coordinator of Kafka's transactions: decides on the leader which producer holds an id, and whether its request may open,
-// fill or end a transaction. A quorum confirms every answer, because clients give up after most errors. A transaction ends in
-// the way in which it began: in the log, or in the leader's memory if the feature level was too low.
+// The coordinator of Kafka's transactions: decides on the leader which producer holds an id, and
+// whether its request may open, fill or end a transaction. A quorum confirms every answer, because
+// clients give up after most errors. A transaction ends in the way in which it began: in the log,
+// or in the leader's memory if the feature level was too low.
+//
+// Each transactional id has a producer id, an epoch and a phase in the log. The requests are:
+//
+// 1. `init` raises the epoch, which fences all earlier producers and aborts their transaction.
+// 2. `open` begins a transaction. With `transaction.version` 2, the first write does that.
+// 3. `admit` checks each batch against the epoch, the phase and the sequence numbers.
+// 4. `addPositions` adds offsets of a group, which count only after the commit.
+// 5. `end` commits or aborts. A repeated request gets the first answer. A late copy must not end
+//    the next transaction, so the epoch is raised, or for older clients the connection is checked.
+//
+// An abort that the producer has not asked for, as after a timeout, raises the epoch in the same
+// entry, so the producer cannot commit the rest. `LoggedTransactions` and `StagedTransactions`
+// write the changes. DESIGN.md in this folder has the design.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";

@@ -1,5 +1,17 @@
-// Writes Kafka's transactions into the log. A batch gets its offsets at once, with a range that hides them, and the end of a
-// transaction is one entry. The leader's memory adds nothing that a client relies on: a new leader rebuilds it from the log.
+// Writes Kafka's transactions into the log. A batch gets its offsets at once, with a range that
+// hides them, and the end of a transaction is one entry. The leader's memory adds nothing that a
+// client relies on: a new leader rebuilds it from the log.
+//
+// 1. `open` writes the head of the transaction, under a number that is never used again.
+// 2. `addRange` adds the offsets of a batch to the entry that has its records. Adjacent batches of
+//    one transaction share a range.
+// 3. `addPositions` writes pending offsets of groups. It refuses them if the end would no longer
+//    fit into one entry, so that no limit can make a commit fail.
+// 4. `end` marks the head as committed and stores the offsets, or removes the head. A range without
+//    a head is aborted, so an abort need not touch the ranges.
+//
+// A pending offset is dropped when a newer one of the same group and partition is committed,
+// because the transaction's commit would otherwise replace the newer offset.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { encodeCommand, putCommand } from "../../../base/model/command-codec.ts";

@@ -1,5 +1,16 @@
-// Dead-letters jobs of a work queue: copies the record to the dead-letter topic and removes the job from the queue in the
-// same log entry. If the copy cannot be written, the job stays, and the queue's status says why.
+// Dead-letters jobs of a work queue: copies the record to the dead-letter topic and removes the job
+// from the queue in the same log entry. If the copy cannot be written, the job stays, and the
+// queue's status says why.
+//
+// 1. `giveUp` reads the job's record, which may wait for the disk or the bucket.
+// 2. `#write` checks that the job has not changed during the read, and otherwise does nothing.
+// 3. A job whose record is deleted is settled as lost. A queue without a dead-letter topic keeps
+//    the job itself (`kept-jobs.ts`).
+// 4. Otherwise the letter is the record with headers that name its origin and its failure. If it is
+//    too large for the topic, the failure is shortened, and at last its stack trace is left out.
+//
+// Since the letter and the settlement share an entry, no crash leaves a job in both places or in
+// neither.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";

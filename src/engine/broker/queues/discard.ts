@@ -1,5 +1,18 @@
-// Discards the waiting jobs of a work queue, and cancels leased ones: all, or those with a key or a place. It reads their records
-// and compares whole keys. Each step decides by the queue's state at that moment, so any number of discards can interleave.
+// Discards the waiting jobs of a work queue, and cancels leased ones: all, or those with a key or a
+// place. It reads their records and compares whole keys. Each step decides by the queue's state at
+// that moment, so any number of discards can interleave.
+//
+// A run passes each partition in the order of offsets, up to the end that it had at the call. What
+// happens to a matching job depends on where it is:
+//
+// - A tracked job without a lease is settled as discarded.
+// - A leased job is flagged as cancelled. It stays tracked until its lease ends, so the next job of
+//   its key does not start while the handler may still run.
+// - An untracked job gets a cancel mark if the request names a key or an offset. Otherwise, or if
+//   no mark is allowed, the queue first tracks the jobs up to it, and the run comes back to it.
+//
+// After each step the run waits until its changes are applied. It is not atomic: if it fails, or
+// the leader changes, the earlier jobs stay discarded.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";

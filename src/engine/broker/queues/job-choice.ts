@@ -1,5 +1,19 @@
-// Chooses the jobs for one lease request, in the order of the queue's turns (`turns.ts`). A partition's fresh jobs go oldest
-// first: those that are tracked, and only then unread ones. So a queue tracks no more of a backlog than it needs to find a job.
+// Chooses the jobs for one lease request, in the order of the queue's turns (`turns.ts`). A
+// partition's fresh jobs go oldest first: those that are tracked, and only then unread ones. So a
+// queue tracks no more of a backlog than it needs to find a job.
+//
+// A queue has two lines. Due jobs have waited for a time, such as a backoff, and fresh jobs have
+// not. `choose` takes these steps:
+//
+// 1. It moves the tracked jobs whose time has come into their line.
+// 2. It takes jobs from the line whose turn it is, and fills the request from the other.
+// 3. It sets aside each job that cannot be leased, and starts what that job needs: it opens a
+//    backlog, settles a job without a record as lost, or dead-letters one without attempts.
+// 4. If the queue has nothing else to do, it may lease a record that is still in the open entry.
+//
+// The choice never waits. If it needs a read, it ends, and the returned `Stop` tells the caller
+// when to ask again. A chosen job is hidden from other requests, since the state shows it as free
+// until the entry is applied.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { coldWait, isColdWait } from "../../../base/model/cold-reads.ts";

@@ -1,4 +1,17 @@
-// Finds the jobs of a work queue that are in one state, by partition and offset, in steps of bounded work. It changes nothing.
+// Finds the jobs of a work queue that are in one state, by partition and offset, in steps of
+// bounded work. It changes nothing.
+//
+// No table lists the jobs by state, so the state of an offset is derived from several sources:
+//
+// - Below the queue's position, a job is tracked, counted in its key's backlog, dead or settled.
+// - From the position on, jobs are unread. The leader's `UnreadIndex` knows which of them are
+//   delayed, and a cancel mark shows that one is settled.
+// - With a dead-letter topic, the dead jobs are the letters that name this queue and that no
+//   redrive has passed.
+//
+// `unsettled` and `dead` do one step of a listing, and return where the next one starts. A step can
+// find no job, because its budget has ended. `lens` gives the same knowledge as a filter to a
+// caller that reads the topic itself. A damaged record counts as missing, so it hides no other job.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";

@@ -1,5 +1,17 @@
-// Keeps the dead jobs of a work queue that has no dead-letter topic, and removes them: for a redrive, a discard,
-// with their records, or beyond the limit. A death never waits for room: the next tick forgets the surplus.
+// Keeps the dead jobs of a work queue that has no dead-letter topic.
+//
+// Such a job is a row of the replicated state, with its failure, and its record stays in the topic.
+// `keep` adds the row in the entry that settles the job. A row is removed in three ways:
+//
+// - `take` discards it, or gives the job back to its queue (a redrive).
+// - `sweep` removes it when its record has been deleted.
+// - `tick` removes a queue's oldest rows when all queues together exceed the limit. `dead-limit.ts`
+//   chooses the queues.
+//
+// A job never waits for space to die, so the limit can be exceeded until the next tick. When the
+// stored reasons reach their own limit, new ones are cut shorter. Each removal lowers the queue's
+// count of dead jobs in the same entry, and `#removed` hides the row until that entry is applied,
+// so that no row is removed twice.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";

@@ -1,5 +1,18 @@
-// Decides for a queue with `coalesce` which job of a key runs, and which it replaces. Only tracked jobs can be merged, so the queue
-// first tracks those that were written before the key's turn came. It knows only hashes, so the keys are then read and compared.
+// Decides for a queue with `coalesce` which job of a key runs, and which waiting jobs it replaces.
+//
+// Of the due jobs of a key, only the newest should run. But a queue can merge only the jobs that it
+// tracks, and it knows only the hashes of their keys. So when a key has its turn, `choose` is
+// called repeatedly, and returns the first of these steps that is still needed:
+//
+// 1. Track the unread jobs in a window after the job (`trackBelow`). Jobs that are written while
+//    the request waits do not count, or a busy topic would never get a lease.
+// 2. Track the jobs that the head of the key's backlog only counts (`reading`).
+// 3. Read the records of the due jobs that share the hash, to compare whole keys (`reading`).
+// 4. Name the job with the highest offset as the `survivor`, and the others as `merged`.
+//
+// For example, if offsets 3, 5 and 9 have one key, 9 is leased, and `job-choice.ts` settles 3 and 5
+// in the same log entry. A job is never merged if it is redriven, cancelled, unreadable, or changed
+// by an unapplied entry. Merging less is always safe, because the remaining jobs just run.
 
 import { decodeLatin1, decodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";

@@ -1,6 +1,16 @@
-// Logs changes to work queues on the leader, and remembers them until they are applied. A job that an unapplied log entry
-// changes must not be changed again before that entry is applied, except that a transaction may acknowledge it after an
-// extension of its lease. The read positions of queues include unapplied entries.
+// Logs changes to work queues on the leader, and remembers them until they are applied.
+//
+// The replicated state lags behind the leader's decisions by the entries in flight. A decision by
+// that state alone could lease a job twice, or exceed a limit. So each method that adds a command
+// (`track`, `settle`, `advance`, `mark`) also notes its effect in a `Pending` map, and the queries
+// (`latest`, `positionOf`, `leasesLeft`, `roomFor`) combine those notes with the applied state. A
+// note goes when its entry is applied, or when the node loses the lead.
+//
+// Callers must keep two rules:
+//
+// - They reserve the bytes in the open entry before they add a command.
+// - They do not change a job that `isBusy`. The exception is a transaction, which may acknowledge a
+//   job after an extension of its lease.
 
 import { cancelMarkSet } from "../../../base/model/cancel-mark.ts";
 import { putCommand } from "../../../base/model/command-codec.ts";

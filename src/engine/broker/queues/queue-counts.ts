@@ -1,5 +1,16 @@
-// Keeps the job counts of work queues up to date on the leader, in small steps, so that a status or a scrape of the metrics
-// only reads them.
+// Keeps the job counts of work queues up to date on the leader, in small steps, so that a status or
+// a scrape of the metrics only reads them.
+//
+// The counts of tracked jobs are in the replicated state. But only its record tells whether an
+// unread job is ready or delayed. So the leader reads ahead of each queue into an `UnreadIndex`.
+// For a queue that has had an event, `step` does this within a budget:
+//
+// 1. It moves the jobs whose time has come, and drops the indexed jobs that the queue has passed.
+// 2. It asks for a wake-up at the next time at which a count changes.
+// 3. It reads further records into the index, if the index is within its limit.
+//
+// Jobs that are not indexed yet count as ready, and are also reported as `uncounted`. The index is
+// not replicated: it is dropped with the lead, and the next leader reads the records again.
 
 import { DamagedRecords, orDamage } from "../../../base/lib/fatal.ts";
 import { REDRIVEN_QUEUE } from "../../../base/model/queue.ts";

@@ -1,5 +1,19 @@
-// Work queues, on the leader: creates and shows them, and connects the parts that lease their jobs to workers, settle them
-// (acknowledge, retry, release or reject), count them, and bring dead letters back.
+// Work queues, on the leader: creates and shows them, and connects the parts that lease their jobs
+// to workers, settle them (acknowledge, retry, release or reject), count them, and bring dead
+// letters back.
+//
+// This class holds no jobs: the replicated state in `topics/queues.ts` does. It has three kinds of
+// entry points:
+//
+// - Requests. `lease` goes to `WaitingWorkers`, `settle` to `Settling`, `resend` to `Redrive`, and
+//   pauses and discards to `steering`. All of them change jobs through `QueueChanges`.
+// - `turn`, in each iteration of the replica's loop. It serves the waiting workers of the queues
+//   that have had an event, and marks those queues for background work.
+// - `tick`, on the timer. It wakes the queues whose time has come, and does a bounded step of
+//   sweeping and counting.
+//
+// A lease or a settlement is refused for a missing queue only after a quorum has confirmed this
+// leader, because a deposed one may not know a new queue. DESIGN.md in this folder has the design.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";

@@ -1,5 +1,19 @@
-// Redrive: walks the letters of a dead-letter topic, and has `Revival` give each job back to its queue. The progress is in the
-// same log entry as the job: the offset of the group `redrive`, and for letters beyond one that was left, a mark in a hidden queue.
+// Redrive: reads the letters of a dead-letter topic, and has `Revival` give each job back to its
+// queue.
+//
+// No letter may be sent back twice, although a redrive can fail halfway, and a filter can leave
+// letters out. So the progress is in the same log entry as the job, in one of two forms:
+//
+// - While no letter was left out, it is the committed offset of the group `redrive`.
+// - After a letter that was left out (`hasGap`), it is a mark: a tracked job in a hidden queue of
+//   the dead-letter topic. The mark is freed when the group's offset passes it.
+//
+// For example, a redrive of only letter 2 of the letters 0 to 3 marks 2. A later redrive of all
+// letters sends 0 and 1, passes 2, and sends 3.
+//
+// Redrives of one topic take turns step by step, and each step waits until the earlier progress is
+// applied. A run ends with the letters that a partition had when the run reached it, so a job that
+// dies again cannot keep it going.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import { DamagedRecords } from "../../../base/lib/fatal.ts";

@@ -1,5 +1,19 @@
-// Settles jobs of work queues: a worker acknowledges, retries, releases or rejects a job, or extends its lease. Only the
-// worker that holds the lease can do this. All settlements of one request are written in one log entry.
+// Settles jobs of work queues: a worker acknowledges, retries, releases or rejects a job, or
+// extends its lease.
+//
+// Only the holder of the current lease may change a job, but a worker that has lost a reply must be
+// able to repeat its request. `settle` takes these steps:
+//
+// 1. If an unapplied entry changes one of the jobs, it waits and starts again. That entry may be an
+//    earlier attempt of the same request.
+// 2. It compares each lease id with the job's attempt and tag, and checks that the lease has not
+//    expired. For a valid lease, it adds the change to the open entry.
+// 3. For any other lease, `#repeated` answers without writing: with the first outcome if the
+//    request repeats the job's last settlement, and otherwise with `expired` or `cancelled`.
+// 4. A job that is rejected, or retried after its last attempt, goes to `DeadLetters`. Its record
+//    must be read first, so that change can be in a later entry.
+// 5. It answers once the changes are applied. A release gives its attempt back, and a retry does
+//    not.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";

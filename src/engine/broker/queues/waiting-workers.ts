@@ -1,5 +1,18 @@
-// The workers that ask a work queue for jobs, on the leader. They wait in FIFO order, and only `serve` gives them jobs.
-// A worker that names several queues waits at each.
+// The workers that ask a work queue for jobs, on the leader. They wait in FIFO order, and only
+// `serve` gives them jobs. A worker that names several queues waits at each.
+//
+// A request never takes jobs by itself. `join` puts it in line and wakes the queue, so that a new
+// request cannot overtake a waiting one. For each worker, `serve` then takes these steps:
+//
+// 1. It asks the worker's queues in their order, up to what the rate and the limit of leases allow.
+// 2. It stops at a queue that is about to have a job (`blocking`), as during a disk read, because a
+//    queue of lower priority must not overtake it.
+// 3. If any job was leased, it takes the worker out of all lines, and answers when the entry is
+//    applied.
+// 4. Otherwise it arranges the next wake-up: a time, or the end of a read. A request that does not
+//    wait gets its empty reply only when all its queues are `empty`.
+//
+// A worker is answered once, since each answer first takes it out of all its lines.
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { ColdFailure } from "../../../base/model/cold-reads.ts";

@@ -1,5 +1,20 @@
-// Fires the schedules that are due, on the leader. The records of a firing and the schedule's progress share one log entry, so
-// a new leader finds both or neither.
+// Fires the schedules that are due, on the leader. A firing is the record that a schedule appends
+// to its topic for one due time.
+//
+// Each tick has a budget of work, which the topics with due schedules share equally. For each due
+// schedule, `#fire` takes these steps:
+//
+// 1. It removes the stored row if that has no record to fire.
+// 2. If the topic or the node refuses the record, it notes the refusal for `refusedIn`. The
+//    schedule is tried again after `firingAgainMs`.
+// 3. `#step` computes the due times. After an outage, a schedule with `missed: "all"` fires each
+//    missed time, up to `lateFiringsMax` in a row. Any other skips to the last time that is due.
+// 4. If the record's key is the schedule's name, `FiringRetries` ends the backoff of an earlier
+//    firing, behind which the new one would wait.
+// 5. It writes the records, and the row with the next due time.
+//
+// The records and the row share one log entry, so a new leader finds both or neither, and no due
+// time fires twice. A schedule that an unapplied entry changes is skipped, since its row is stale.
 
 import { decodeText } from "../../../base/lib/bytes.ts";
 import { CHUNK_COMMAND_BYTES } from "../../../base/model/command-codec.ts";

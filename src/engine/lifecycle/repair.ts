@@ -1,5 +1,20 @@
-// The repair of a single node's data directory. Lost records become holes, and a command that cannot be read ends the log. The
-// files are the business of `log/repair/`; this decides which commands tell the state about the loss (ADR 28).
+// The repair of a single node's data directory. Lost records become holes, and a command that
+// cannot be read ends the log. The files are the business of `log/repair/`; this decides which
+// commands tell the state about the loss (ADR 28).
+//
+// `planRepair` changes nothing, so its report can be shown first. It takes these steps:
+//
+// 1. `Survey` rebuilds the state as far as its commands can be read. If acknowledged entries may
+//    follow, the log is cut there.
+// 2. `Holes` finds the records of that state that no file has intact.
+// 3. `Changes` collects the commands to append. A hole becomes an aborted range, and queues count
+//    its jobs as lost.
+// 4. After a cut, the log also gets a new id, which fences Kafka's producers. Every partition skips
+//    offsets that clients may have seen, and retention is turned off, since its rules may be stale.
+//
+// `apply` has `Rebuild` write the files, and then checks that the node can start. The manifest
+// stores the report of a repair that has begun, so an interrupted one is finished and not planned
+// anew.
 
 import { ByteWriter, decodeText, viewOf } from "../../base/lib/bytes.ts";
 import { FatalError } from "../../base/lib/fatal.ts";

@@ -1,6 +1,20 @@
-// The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is full, and background work
-// that writes indexes and incremental state snapshots, and merges the snapshots. The caller submits writes, and passes
-// every completion of the disk to `completed`.
+// The log on disk, as `replica/` uses it: one write in flight, a new segment when the active one is
+// full, and background work that writes indexes and incremental state snapshots, and merges the
+// snapshots. The caller submits writes, and passes every completion of the disk to `completed`.
+//
+// A write takes these steps:
+//
+// 1. `append` switches to the preallocated segment if the active one is full or sealed. If none is
+//    ready, it returns false, and the caller tries again after the next completion.
+// 2. It puts a frame before the entries, which records up to which index the log was synced and
+//    committed. Recovery tells a torn write from damage by these frames.
+// 3. It adds the entries to the tail buffer and the index, and submits the write with its fsync.
+// 4. `completed` raises `syncedIndex`. A write that found no space is repeated with the same bytes
+//    at the same position. Any other error stops the node.
+//
+// Written entries are never overwritten. So a truncation (`cut`) seals the segment, and writes go
+// on in a new one once the manifest has the new end. The rest of the class passes repairs, backups
+// and snapshot transfers on to `Upkeep` and `healing/`. DESIGN.md in this folder has the design.
 
 import { assert } from "../../base/lib/assert.ts";
 import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";

@@ -1,6 +1,19 @@
-// The engine of one node: drives consensus, log and state in turns. A turn is one synchronous function. It takes messages from
-// peers and completions from the disk, commits and applies entries, answers requests, submits the next write, and sends each
-// follower the entries that it lacks. The simulator runs this same class.
+// The engine of one node: drives consensus, log and state. The simulator runs this same class.
+//
+// All work happens in turns. A turn is one iteration of the replica's loop, and one synchronous
+// function, so nothing changes between its steps:
+//
+// 1. Take the messages of peers, and the completions of the disk.
+// 2. Apply the entries that are committed and durable here, and answer their requests.
+// 3. Let the broker's queues lease jobs, which can then share the next write.
+// 4. Submit the next write, and send each follower the entries that it lacks.
+// 5. Wake the readers that wait.
+//
+// `tick` adds what depends on time: elections, timeouts and maintenance. A new leader accepts
+// writes only once the first entries of its term are applied (`#lead`, `#establish`), because only
+// then does its state include all that earlier leaders have committed. After a snapshot transfer,
+// or when the node takes a new incarnation, the replica closes, and `onReplaced` asks for a new
+// one. DESIGN.md in this folder has the design.
 
 import type { Logger } from "../../base/lib/logger.ts";
 import type { Membership } from "../../base/model/cluster.ts";

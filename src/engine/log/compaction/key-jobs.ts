@@ -1,4 +1,20 @@
-// The background jobs of compaction by key. Each reads a few chunks of one file, and changes no file.
+// The background jobs of compaction by key. Each reads a few chunks of one file, and changes no
+// file. A chunk is a run of consecutive records of one partition.
+//
+// A pass needs the last offset of each key before it can drop a record, so there are two jobs:
+//
+// 1. `mapKeys` notes the offset of each keyed record in the key map, except for aborted records. It
+//    also reports the range of offsets that has tombstones. When the map is full, it stops, and
+//    `mappedTo` tells where the next job continues.
+// 2. `siftChunks` passes each chunk through the compaction filter (`Sieve`), and returns the plan
+//    of the new file with the size that remains of each chunk. The rewriter copies the records
+//    later.
+//
+// The remaining records must keep their offsets, so removed ones leave a hole. A chunk that loses
+// all records becomes the `lead`, the hole at the start, of the next chunk of its partition. For
+// example, if offsets 0 to 9 all go and 10 to 19 stay, the plan has one chunk with a lead of 10. A
+// hole stays a chunk of its own if no adjacent chunk follows, or if the next one is a whole Kafka
+// batch that loses nothing.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";

@@ -1,5 +1,16 @@
-// Reports the contents of a data directory, for `ayder inspect`: reads everything, changes nothing, and continues after
-// damage.
+// Reports the contents of a data directory, for `ayder inspect`: reads everything, changes nothing,
+// and continues after damage.
+//
+// `inspectLog` collects problems instead of throwing, in this order:
+//
+// 1. The small files, the files that the manifest lists, and the state snapshot (the base).
+// 2. Every entry and record of the segments and archives.
+// 3. Whether the log reaches the highest index that any file calls durable.
+// 4. Only if nothing was found: the checks of a real start (`trial-start.ts`), and then the offsets
+//    that no file has. Both would otherwise repeat an earlier problem.
+//
+// A torn last write, an unusable index and an unusable delta are no problems, because a start deals
+// with them.
 
 import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";
 import { verified } from "../../../base/model/batches/open.ts";

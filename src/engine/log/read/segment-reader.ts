@@ -1,6 +1,21 @@
-// Reads records of a set of partitions: from the in-memory tail of the log if they are still there, else from segments and
-// archives on disk. The offset index lets a read skip long stretches without them. In a segment it passes the other partitions'
-// records between them, and in an archive it passes none.
+// Reads records of a set of partitions: from the in-memory tail of the log if they are still there,
+// and otherwise from segments and archives on disk.
+//
+// All partitions share one log, so a read of many partitions should pass each file only once.
+// `readSet` works in these steps:
+//
+// 1. Each requested range becomes a `Part`, a cursor in the log. It starts where the last read of
+//    its partition ended (`#ends`), or else at the position that the offset index names.
+// 2. A `Walk` advances all cursors in the order of the log. The index lets it skip long stretches
+//    without their records. In a segment it still passes the records of other partitions.
+// 3. If the tail buffer has the next position, the result is returned without a promise. Otherwise
+//    the read waits for its admission to the read buffers, and `DiskWalk` loads the file in chunks.
+// 4. The end position of each partition is remembered for its next read.
+//
+// During a wait for the disk, the tail buffer can be overwritten, and a file can be replaced. So
+// records that were found in memory are returned before any wait, and `#findAgain` looks positions
+// up again by offset. Damage ends only the ranges that it blocks. Their earlier records are
+// returned, and the next read reports the error.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { DamagedRecords, LogReplaced } from "../../../base/lib/fatal.ts";

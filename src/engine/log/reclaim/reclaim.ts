@@ -1,6 +1,20 @@
-// Chooses the files and records for the rewriter. Files without live records are removed, and files with few are rewritten.
-// When there are none, segments are sorted. One task runs at a time, in small steps, so that an fsync of the log waits for one
-// step at most. A file is changed only if the full state snapshot covers it and `LogHolds` does not retain it.
+// Chooses the files and records for the rewriter. Files without live records are removed, and files
+// with few are rewritten. When there are none, segments are sorted. One task runs at a time, in
+// small steps, so that an fsync of the log waits for one step at most. A file is changed only if
+// the full state snapshot covers it and `LogHolds` does not retain it.
+//
+// `step` first adds to the throttle's budget, and continues the running task. If there is none, it
+// starts the first of these that has work:
+//
+// 1. Remove files without live records, which needs no free space.
+// 2. Rewrite adjacent files with many deleted records into one archive. On a short disk, take the
+//    one file that frees most, unless a waiting compression (`rival`) would free more.
+// 3. Merge small archives.
+// 4. Rewrite a file for a purge, which must erase deleted data.
+// 5. Continue a pass of compaction by key.
+// 6. Sort a segment by partition.
+//
+// If a file is not covered by the state snapshot (the base) yet, `wantsBase` asks for a newer one.
 
 import type { KeyCompactor } from "../compaction/key-compactor.ts";
 import type { KeyStep, KeySteps } from "../compaction/key-pass.ts";

@@ -1,5 +1,23 @@
-// Writes every file that replaces others. Reclaiming, sorting, purges and compaction by key choose the records. The rewriter
-// writes them to an archive, compressed if that saves space. Then it updates the manifest, and removes the old files.
+// Writes every file that replaces others. The callers choose the files and the records, and this
+// file writes them to an archive, compressed if that saves space.
+//
+// There are three purposes. `reclaim` drops deleted records, `sort` orders a segment by partition,
+// and `purge` must erase data, so it also cuts deleted records out of a chunk. Compaction by key
+// counts as a purge. A rewrite is a generator of disk jobs, with these steps:
+//
+// 1. Reserve disk space (a `Room`), and list the new file as `incoming` in the manifest.
+// 2. Write the archive, plain or compressed, and derive its index.
+// 3. Check that the old files are still part of the log, and that the state snapshot (the base)
+//    covers them.
+// 4. Save a manifest that lists the archive, and has the old files as `incoming`.
+// 5. Switch the readers to the archive, and remove the old files.
+//
+// Records are ordered by partition. That can compress worse than the order of time, so with
+// compression `#limitOf` bounds the archive's size. If it exceeds the limit (`Outgrown`) or lacks
+// space, a second attempt keeps the order of time, provided that the feature level allows it.
+//
+// A start removes all `incoming` files, so a crash leaves either the old files or the archive.
+// `compress` is the special case that keeps a file's records and positions, and needs no manifest.
 
 import { assert } from "../../../base/lib/assert.ts";
 import {

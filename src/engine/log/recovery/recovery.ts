@@ -1,7 +1,24 @@
-// Recovery at start: restores a log that contains every acknowledged entry. It distinguishes damage from a torn last write, which
-// was never acknowledged and is cut off. After damage to the newest entries, a single-node cluster refuses to start, and a
-// cluster member gives its data directory a new id and gets the entries from its peers. Any other damage stops the start.
-// Recovery can be interrupted at any point and run again.
+// Recovery at start: restores a log that contains every acknowledged entry. It distinguishes damage
+// from a torn last write, which was never acknowledged and is cut off. After damage to the newest
+// entries, a single-node cluster refuses to start, and a cluster member gives its data directory a
+// new id and gets the entries from its peers. Any other damage stops the start. Recovery can be
+// interrupted at any point and run again.
+//
+// `check` decides whether the node may start:
+//
+// 1. Load the state snapshot (the base), and the deltas of the sealed segments after it. From the
+//    first unusable delta on, replay the entries instead.
+// 2. Scan the unsealed segments up to the first invalid data. Replay the committed entries, and
+//    keep the later ones for Raft. On a single node, all are committed.
+// 3. Compare the last valid index with the highest one that any file calls durable. If it is lower,
+//    or a listed file is missing, the log is damaged. Otherwise invalid data is a torn write.
+//
+// `run` then prepares the log for writes:
+//
+// 4. Write and sync the last write of each unsealed segment again. After a crash of only the
+//    process, it may have been read from the page cache.
+// 5. Remove leftover files, and seal a torn segment after its last whole entry.
+// 6. Choose or create the active segment, and list the open segments in the manifest.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { isAlone } from "../../../base/model/cluster.ts";

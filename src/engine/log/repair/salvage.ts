@@ -1,5 +1,18 @@
-// Reads the records of a data directory that may be too damaged for a node to open: all entries with a valid checksum, file
-// by file. It needs no manifest, index or saved state, but uses them where they are readable. It changes nothing.
+// Reads the records of a data directory that may be too damaged for a node to open: all entries
+// with a valid checksum, file by file. It needs no manifest, index or saved state, but uses them
+// where they are readable. It changes nothing.
+//
+// A later command can delete a topic, raise a start offset or abort a transaction. So there are two
+// passes:
+//
+// 1. `look` reads the commands of the state files and of all intact entries. It learns the names of
+//    topics, what is deleted or in the bucket, and how transactions have ended. It orders the files
+//    by their first index.
+// 2. `records` reads the files in that order, and yields each chunk whose checksum matches. It
+//    remembers where each partition has got to, so it returns no offset twice, although files can
+//    overlap, and it notes each gap in `missing`.
+//
+// A sector that the disk cannot read is treated as damaged bytes, so the scan continues behind it.
 
 import { crc32 } from "../../../base/lib/checksum.ts";
 import { DamagedRecords, FatalError, orDamage } from "../../../base/lib/fatal.ts";

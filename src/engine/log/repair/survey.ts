@@ -1,5 +1,18 @@
-// The first pass of a repair: follows the state from the base through deltas and entries, up to the first command that it needs
-// and cannot read. That is the end of the repaired log. Nothing is estimated, and nothing is changed.
+// The first pass of a repair: follows the state from the base through deltas and entries, up to the
+// first command that it needs and cannot read. That is the end of the repaired log. Nothing is
+// estimated, and nothing is changed.
+//
+// The constructor does all the work:
+//
+// 1. It loads the state snapshot (the base), or its copy.
+// 2. For each sealed segment after it, it loads the delta. Without an intact delta, it replays the
+//    entries for as long as their chain of checksums is unbroken.
+// 3. It replays the unsealed segments in the same way. A torn last write is no loss.
+// 4. It refuses the repair if the state would be a guess, as when records were reclaimed by a state
+//    that is newer than the end.
+//
+// `isCut` says that acknowledged entries may lie after `end`. Damage in a segment whose delta is
+// intact does not cut the log, since only records are lost. `Holes` finds those.
 
 import { CommandCursor } from "../../../base/model/command-codec.ts";
 import type { PlainFiles } from "../compression/plain-files.ts";

@@ -1,6 +1,19 @@
-// Merges deltas into a new base, and keeps a second copy of it. Once a segment is reclaimed or sorted, the log cannot rebuild
-// a damaged base. The copy has the same bytes and the same sequence number, and is removed with its base. So it never holds
-// a value that a purge has erased, as an earlier base would.
+// Merges deltas into a new base, and keeps a second copy of it. Once a segment is reclaimed or
+// sorted, the log cannot rebuild a damaged base. The copy has the same bytes and the same sequence
+// number, and is removed with its base. So it never holds a value that a purge has erased, as an
+// earlier base would.
+//
+// A base is a full snapshot of the state, and a delta has the changes of one segment. `#due` starts
+// the first of these tasks that is needed:
+//
+// 1. Replace a damaged base: from its copy, or from the log if that still has all entries.
+//    Otherwise the node stops.
+// 2. Remove the copy if disk space is short.
+// 3. Merge, if the deltas are many or large, or other work waits for a newer base.
+// 4. Verify the copy, or make one.
+//
+// A new base is verified before the manifest names it, and its sources are removed only after that.
+// A merge never passes a missing delta, because the base would lack its changes.
 
 import { assert } from "../../../base/lib/assert.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";

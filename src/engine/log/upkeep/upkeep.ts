@@ -1,5 +1,19 @@
-// Background work of the log: it preallocates the next segment, writes each sealed segment's index and incremental state snapshot, and
-// merges those snapshots into a full one. Jobs run on other threads. Each can be interrupted and run again.
+// The background maintenance of the log. Jobs run on other threads, and each can be interrupted and
+// run again.
+//
+// This file creates the parts of the maintenance, and takes each segment through its life:
+//
+// 1. `Spare` preallocates it, and `takeSpare` makes it the active segment.
+// 2. When it is sealed, synced and applied, `#derive` writes its index and its delta, the file of
+//    its changes to the state. Then the manifest lists it. Segments take this step in log order.
+// 3. `#trim` cuts off its unused end.
+// 4. `Bases` merges its delta into the full state snapshot (the base).
+// 5. Only then may `Reclaimer` rewrite or remove it.
+//
+// A start must scan the segments that have no index yet. So `takeSpare` makes writes wait while too
+// many committed segments lack one. A failed job counts as damage only if it has read wrong data. A
+// job without disk space is tried again later. Most other errors stop the node, which can then
+// start again.
 
 import { KeyCompactor } from "../compaction/key-compactor.ts";
 import { Compressor } from "../compression/compressor.ts";

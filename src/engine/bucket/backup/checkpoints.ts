@@ -1,4 +1,16 @@
 // Uploads checkpoints: the stream of an ordinary backup in parts, then its description.
+//
+// A checkpoint is due if the bucket has none, or the uploaded log has a gap. It is also due when
+// the format has risen, when a restore would have to replay or store too much (`#isDue`), and when
+// an erasure needs one (`erasure.ts`). `#take` then takes these steps:
+//
+// 1. It opens a backup of the applied state, and notes the packs that this state names.
+// 2. It uploads the parts at a limited rate, under a name that no other attempt has.
+// 3. It uploads `done`. Only that object makes the checkpoint complete, so a crash before it leaves
+//    parts that no restore uses.
+//
+// A backup keeps its files from being removed, so an upload that stalls is given up after
+// `checkpointStallMs`.
 
 import type { BackupStream } from "../../broker/mod.ts";
 import { DiskBytes } from "../../log/mod.ts";

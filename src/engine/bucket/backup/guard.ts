@@ -1,6 +1,19 @@
-// Decides whether the leader may write to its folder and delete there. A copy of a data directory has the same cluster id, so
-// the leader compares the claims and the newest objects with its own log. If it cannot tell which of two copies is the original,
-// it contests the folder, and neither deletes anything until an operator names one.
+// Decides whether the leader may write to its folder and delete there. A copy of a data directory
+// has the same cluster id, so the leader compares the claims and the newest objects with its own
+// log. If it cannot tell which of two copies is the original, it contests the folder, and neither
+// deletes anything until an operator names one.
+//
+// A check of the folder (a "look") lists its marker objects and its newest log objects.
+//
+// - `first` begins a term. It commits a claim, compares the end of the backup with the log, uploads
+//   the claim, and lists the claims again. Of two copies that do so at once, one sees the other.
+// - `permit` precedes each upload, and repeats the check if the last one is too old.
+// - `delete` lists the markers again before each group of deletions.
+//
+// A fenced leader neither uploads nor deletes. It is fenced if a restored cluster has taken the
+// folder over (`inherited`), if a copy writes there (`diverged`), or if the state names packs and
+// the folder is empty (`foreign`). Unknown claims or entries can also come from a newer leader of
+// the same cluster, so a quorum must confirm this leader before they count as signs of a copy.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
 import {

@@ -1,5 +1,19 @@
-// Deletes what no restore within the window needs. It judges only by the horizon, the newest checkpoint older than the window.
-// What that checkpoint condemns never becomes needed again, so a deposed leader or a late request deletes nothing wrong.
+// Deletes what no restore within the window needs. It judges only by the horizon, the newest
+// checkpoint older than the window. What that checkpoint condemns never becomes needed again, so a
+// deposed leader or a late request deletes nothing wrong.
+//
+// Each sweep takes these steps:
+//
+// 1. It finds the horizon. There is none while the folder is contested, and a new leader may
+//    advance it only after its notice period (`notice.ts`).
+// 2. It deletes the older checkpoints, each beginning with its `done` object, and only then their
+//    log objects. So every complete checkpoint still has its log and its packs.
+// 3. If the horizon has moved, or after a checkpoint interval, it deletes the packs that the
+//    horizon condemns, also in folders that this cluster has taken over.
+// 4. It asks `Trimmer` to rewrite the packs that have both deleted and live records.
+//
+// A pack that the horizon does not know may still be recorded by a round. It is deleted only when
+// the log says that its writer had ended before the horizon.
 
 import {
   type CheckpointName,

@@ -1,5 +1,15 @@
-// Moves the oldest records to packs, on the leader. A round gathers records, uploads one pack for each topic, and then records
-// it in the log. Only that entry lets nodes reclaim the records, so a round that fails leaves at most unused objects.
+// Moves the oldest records to packs, on the leader. A round gathers records, uploads one pack for
+// each topic, and then records it in the log. Only that entry lets nodes reclaim the records, so a
+// round that fails leaves at most unused objects.
+//
+// 1. `gather` reads the oldest records of some topics into compressed blocks.
+// 2. `#upload` stores a topic's next pack, and reads its directory back.
+// 3. `#record` writes the pack's number and writer, and the new packed end of each partition. It
+//    writes nothing if the term has ended or the topic has changed.
+//
+// A writer is a random part of a pack's name. A failed upload can still appear later, so a new
+// writer is drawn after each failure and in each term. Two objects may then have one number, and
+// the log says which of them counts.
 
 import { succeed } from "../../../base/lib/result.ts";
 import type { ControlCommand } from "../../../base/model/command-codec.ts";

@@ -1,4 +1,19 @@
-// Sends requests to a cluster: finds and follows its leader, and repeats what may be repeated until the deadline of the call.
+// Sends requests to a cluster: finds and follows its leader, and repeats what may be repeated until
+// the deadline of the call.
+//
+// `#repeat` is the loop of every call:
+//
+// 1. It sends the request to the current node. The attempt ends at the deadline, or earlier if the
+//    node answers not even a health check (`SilenceWatch`).
+// 2. It throws an error that cannot pass. A refused token is first replaced, if a function gives
+//    it.
+// 3. `#turnAway` chooses the next node: the leader that a redirect names, or else the next of the
+//    list. If redirects cannot be followed, later requests ask the nodes to forward them.
+// 4. It pauses, with a growing and random delay, and tries again.
+//
+// Once an attempt of a write has an unknown outcome, `mayBeStored` stays set. The call is then
+// repeated only if it `isRepeatable`, and its error says `outcome: "unknown"`, whatever later
+// attempts answer.
 
 import {
   AyderError,

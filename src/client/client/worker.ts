@@ -1,6 +1,20 @@
-// Runs a handler for each job of some work queues. Whatever the concurrency, at most one request leases jobs, and carries
-// acknowledgements, while one other for each queue settles and extends. While jobs of a lower priority wait in the worker,
-// a further poll watches the higher queues.
+// Runs a handler for each job of some work queues. Whatever the concurrency, at most one request
+// leases jobs, and carries acknowledgements, while one other for each queue settles and extends.
+// While jobs of a lower priority wait in the worker, a further poll watches the higher queues.
+//
+// Each leased job is a `Hold`, which passes these stages:
+//
+// 1. `#lease` asks for as many jobs as there are free handlers, and for more if handlers are fast.
+// 2. The job waits in `#waiting`, ordered by priority. It is given back after 100 ms, so that
+//    another worker can take it. Only first attempts wait, since a crash costs each an attempt.
+// 3. `#perform` runs the handler. Meanwhile `#settle` extends the lease after each third of its
+//    time, and `#watchLeases` aborts a handler whose time limit or lease is over.
+// 4. If the handler has written to its transaction, that is stored with the acknowledgement.
+//    Otherwise the verdict waits in `#acks` or `#others` for the next request.
+//
+// Events only change these lists and call `#stepSoon`. `#step` then decides which requests are due,
+// so jobs that end together share one. A transient error is reported and tried again, and any other
+// stops the worker. A `Policy` adds the rules of tasks (`tasks/DESIGN.md`).
 
 import { AyderError, cancelled, chainOf, isTransient, stopped, timedOut } from "./errors.ts";
 import type { Hold, Job, Verdict, WireJob } from "./job.ts";

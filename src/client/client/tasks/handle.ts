@@ -1,4 +1,19 @@
-// What the sender of a task can learn of it, and do to it.
+// The handle of a sent task: its state, its progress, its result and its cancellation.
+//
+// The node has no state for a task as such. A handle derives it from two sources: the outcome that
+// a worker has stored under a key, and the state of the task's job in its queue. `#look` polls
+// both:
+//
+// 1. It reads the outcome. For a send with an id, that is the first one at or after its offset,
+//    because a later send with that id may have run in its place.
+// 2. Unless the outcome has the send's own offset, it asks the queue. If the job is settled, it
+//    reads the outcome again, since a worker stores it no later than it settles the job.
+// 3. A stored failure counts only while its job is dead, because a dead task can be run again.
+//
+// `result` repeats this poll, with pauses that double from 250 ms to 10 s. A watch that all handles
+// of a set share (`results.ts`) ends a pause early. The watch only saves time: if it fails, the
+// polls still find the outcome. A task counts as ended without a result only after two polls in a
+// row have found it so, because a cancellation stores its outcome after it has ended the job.
 
 import { cancelAt } from "../board/cancel.ts";
 import { refText } from "../board/listed.ts";

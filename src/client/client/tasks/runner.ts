@@ -1,4 +1,17 @@
 // Runs tasks, and the `onDead` of their dead letters, as the jobs of one worker.
+//
+// `Worker` knows only jobs. `Runner` is its handler and its `Policy`, and is called in this order:
+//
+// 1. `run` parses the record. It rejects one that is no task, has expired, or has crashed its
+//    workers too often. It postpones an unknown task, which another worker may know.
+// 2. `run` calls the handler, and puts a result that is to be kept into the job's transaction.
+// 3. `store` commits that transaction with the acknowledgement. If the node refuses it, the result
+//    is left out, so that a task does not run again only because its result does not fit.
+// 4. After an exception, `afterFailure` chooses the task's own backoff, or rejects the last
+//    attempt.
+// 5. `beforeSettle` stores the error before the job is settled, so that a handle finds it.
+//
+// With `elsewhere`, a child process does step 2, and this process does the others.
 
 import { AyderError, isKeysFull } from "../errors.ts";
 import { holdOf, type Job, reasonOf, type Verdict } from "../job.ts";

@@ -1,4 +1,17 @@
 // Named tasks on three work queues, one for each priority. The node knows nothing of them.
+//
+// `Tasks` is the public face of a set, and maps each call to the node's plain features:
+//
+// - `send` appends a record to the topic `SET.PRIORITY`. An id becomes a part of the record's key,
+//   so the queue merges the sends of one id that wait together.
+// - `debounce` and `schedule` store a schedule, which appends that record later.
+// - `throttle` appends a delayed record, in a transaction that also creates an expiring key. While
+//   that key exists, further calls are refused.
+// - `work` starts a `Worker` with a `Runner`. Listing, retrying and cancelling are in `board/`.
+//
+// The first call creates the set's topics and queues if they are missing (`setup.ts`). In inline
+// mode no node is used, and `send` runs the handler at once. DESIGN.md in this folder has the
+// design.
 
 import * as board from "../board/api.ts";
 import { cancelId } from "../board/cancel.ts";

@@ -1,4 +1,17 @@
 // Starts a node: creates its parts and its listeners, and connects them.
+//
+// The order matters:
+//
+// 1. Install the signal handlers, and check the addresses before a data directory is created.
+// 2. Lock and open the data directory, and create the listeners. They begin with `WAITING_BROKER`,
+//    the stand-in for a node without a log.
+// 3. A cluster member listens at once, because it may wait long for its peers.
+// 4. Open the node, which recovers its log, and start the timer.
+// 5. Give the listeners the real broker. A single node listens only now.
+// 6. Start the watchdog of the event loop, which recovery would have set off.
+//
+// The parts refer to each other, so some get functions that are called only later. During a
+// re-sync, the listeners have the stand-in again.
 
 import { existsSync } from "node:fs";
 import {

@@ -1,5 +1,15 @@
-// Sizes the memory pool, and lists the most that each owner can take of it. Warns about a setting that cannot fit.
-// Query processes have no fixed share: they get what the node leaves at each moment.
+// Sizes the memory pool, and lists the most that each owner can take of it. Warns about a setting
+// that cannot fit. Query processes have no fixed share: they get what the node leaves at each
+// moment.
+//
+// The two results must not be confused:
+//
+// - `poolSizeOf` is enforced. It sets memory aside for the process and for a margin, and the rest
+//   is the pool from which the tables draw (`model/memory-pool.ts`).
+// - `memoryPlanOf` reserves nothing. Its `shares` are the upper bounds of the single owners, and
+//   their sum can exceed the memory.
+//
+// `server/serving/DESIGN.md` has the design.
 
 import type { PoolSize } from "../model/memory-pool.ts";
 import { RESERVED_PART } from "../model/shares.ts";

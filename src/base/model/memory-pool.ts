@@ -1,5 +1,18 @@
-// Admits the growth of a node's state. The pool is the memory less a margin, and less what the process is measured to take
-// beyond its owners' counts. Each `look` tells every table how far it may grow. Only the leader refuses or evicts by that.
+// Admits the growth of a node's state, so that all tables together fit into its memory.
+//
+// The limits of the tables add up to more than a small node has, but most nodes fill only a few
+// tables. So they draw from one pool: the memory less a margin, and less what the process is
+// measured to take beyond the counted bytes. At each tick, `look` takes these steps:
+//
+// 1. It adds up the bytes that the owners count, which gives the free bytes of the pool.
+// 2. It grants each table what it has plus the free bytes. Caches and keys get somewhat less, so
+//    that other tables can still grow, and tracked jobs get somewhat more (`#roomOf`).
+// 3. It converts the grant into the table's own unit, as `Allowance.max`.
+//
+// In a full pool a grant stays as it is, so a table can replace what it loses, and evicts nothing
+// because another has grown. Only idempotency keys give way. Each table also has a guaranteed
+// minimum. The pool itself refuses nothing: the leader's tables do, by their allowance.
+// `server/serving/DESIGN.md` has the design.
 
 import { assert } from "../lib/assert.ts";
 import { type OwnerClass, POOLED, type PooledOwner } from "./memory-classes.ts";

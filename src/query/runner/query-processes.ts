@@ -1,5 +1,19 @@
-// Starts processes for queries when they are needed, keeps a few of them for the next queries, and kills those that take too
-// much time or memory. A query waits while the running ones leave no memory for it.
+// Starts processes for queries when they are needed, keeps a few of them for the next queries, and
+// kills those that take too much time or memory. A query waits while the running ones leave no
+// memory for it.
+//
+// A process can be killed at any point of a statement, and the node goes on. `run` takes these
+// steps:
+//
+// 1. The query waits for an idle or a new process. A free one goes to the tenant (scope) that runs
+//    the fewest queries. The wait counts against the query's time limit.
+// 2. `#converse` answers the process's requests for tables and records, and passes its reply on.
+// 3. Meanwhile the timer `#look` measures the processes. It lowers the priority of a slow one, and
+//    kills one that exceeds its own limit. If all together take too much, `giveWay` kills the idle
+//    ones first, and then running ones.
+// 4. The process returns to the pool, unless it was slowed down or has grown large.
+//
+// A run keeps the first reason for which it was interrupted, and that chooses its refusal.
 
 import { limits } from "../../base/config/mod.ts";
 import { assert } from "../../base/lib/assert.ts";

@@ -1,4 +1,19 @@
-// Defines HTTP routes. A route has a description for the OpenAPI document, and a handler behind common checks such as authentication.
+// Defines HTTP routes. A route has a description for the OpenAPI document, and a handler behind
+// common checks such as authentication.
+//
+// `guarded` takes each request through these steps:
+//
+// 1. It checks the token, its rights and its rate, and for a write whether this node accepts
+//    writes.
+// 2. It runs the handler. A GET runs as a step at the memory gate unless its route opts out, and a
+//    request that needs `admin` is written to the audit log.
+// 3. Before it tells a writer that a topic is missing, it confirms that this node still leads,
+//    because a deposed leader may lack a new topic.
+// 4. It offers each refusal to the `Rerouter`, which may forward the request, or return it to step
+//    1.
+//
+// `withJson` reads and checks a body inside a handler. The writes of the hot path do not use
+// `guarded`, but `write-route.ts`.
 
 import type { GenericSchema } from "valibot";
 import { assert, InvariantError } from "../../base/lib/assert.ts";

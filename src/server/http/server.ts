@@ -1,4 +1,17 @@
 // The HTTP server of a node: its sockets, its threads, and the renewal of its certificate.
+//
+// Bun can neither move a server to another thread nor change its certificate. So both changes are
+// made by starting new servers on the same port:
+//
+// 1. The listening socket is set to share its port.
+// 2. The new servers start: on HTTP threads, once enough writes wait and the memory pool has space
+//    for them, or with the renewed certificate.
+// 3. The kernel is told to give all new connections to them (`preferNew`).
+// 4. The old server asks its clients to reconnect, and stops after `MOVED_ON_MS`. Its requests in
+//    flight still finish.
+//
+// The hand-over to threads happens at most once, and a renewal waits for it. If the system cannot
+// share a port, the main thread keeps serving, and a new certificate needs a restart.
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";

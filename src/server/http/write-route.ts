@@ -1,6 +1,17 @@
-// The common part of write routes with a request body: checks the token, reserves memory for the body, and allocates a
-// slot in the table of waiting writes. Each route's handler then processes the body.
-// This is part of the hot path: it reads a few headers, the URL and the body, and allocates little besides the promise of the reply.
+// The common part of write routes with a request body: checks the token, reserves memory for the
+// body, and allocates a slot in the table of waiting writes. Each route's handler then processes
+// the body. This is part of the hot path: it reads a few headers, the URL and the body, and
+// allocates little besides the promise of the reply.
+//
+// 1. `serve` checks the token, the leader and the declared length, and reserves the memory, all
+//    before it asks for the body. The reply's promise belongs to the slot in `Waiters`.
+// 2. When the body has arrived and is decompressed, a large one waits for the memory gate.
+// 3. `#handle` checks the leader again, which may have changed meanwhile, and calls the handler.
+//    The broker later reports the outcome under the slot's number, which resolves the reply.
+// 4. If the topic or the partition seems to be missing, the node confirms that it leads, and calls
+//    the handler once more. Only then does it report that.
+//
+// A request whose slot has timed out is never submitted, because its client has been answered.
 
 import { limits } from "../../base/config/mod.ts";
 import { isForLeader, type Refusal, refuse } from "../../base/model/errors.ts";

@@ -1,5 +1,21 @@
-// One connection of a Kafka client. Replies leave in the order of the requests. Produce requests overlap; any other runs
-// alone. A request that has no memory, or finds the log behind, is not refused: it waits, and the socket is not read meanwhile.
+// One connection of a Kafka client. Replies leave in the order of the requests. Produce requests
+// overlap; any other runs alone. A request that has no memory, or finds the log behind, is not
+// refused: it waits, and the socket is not read meanwhile.
+//
+// Every event calls `pump`, which starts requests for as long as it can. A request passes these
+// steps:
+//
+// 1. `#admit` checks its size and the token's rate. A Fetch then waits for its turn among the
+//    readers, and a large request for its memory. `#stage` remembers how far it has got, so that no
+//    step counts twice.
+// 2. `#begin` decodes it and checks the login. If its items need much memory, it waits at the
+//    memory gate, and is decoded again in its turn (`#deferred`).
+// 3. Its handler runs as an `Exchange`. A Produce lets the next request begin with `letNextBegin`.
+// 4. `flush` sends the replies that are ready, up to the first that is not. While the client does
+//    not read them, no request begins.
+//
+// After `stopBatches`, the connection closes at its next Produce, so that no batch overtakes one
+// that has failed.
 
 import type { Socket } from "bun";
 import { limits } from "../../base/config/mod.ts";

@@ -1,5 +1,17 @@
-// Joins this node's figures with the reports of the other nodes. What concerns the whole cluster comes from the leader; each node
-// works it out too, so that it is ready to lead and has something to show without a leader.
+// Joins this node's figures with the reports of the other nodes. What concerns the whole cluster
+// comes from the leader; each node works it out too, so that it is ready to lead and has something
+// to show without a leader.
+//
+// Each `tick` takes these steps, in slices between which requests are served:
+//
+// 1. It takes the reports that have arrived from peers.
+// 2. It continues `Rounds`, the scan of topics, groups and queues, if the node is ready.
+// 3. After each round, and at least every 1.5 s, it builds this node's report and sends it to the
+//    peers. Only the leader's report has the view of the cluster.
+// 4. At each step of the history, it adds a point.
+//
+// A report counts for 5 s, so the figures and problems of a silent node disappear by themselves.
+// Nothing here is written to the log.
 
 import { atOnce, type Later } from "../../base/lib/later.ts";
 import type {

@@ -1,4 +1,16 @@
-// Leases the messages of a work queue to a worker: waits for them, reads their records, and gives back those that are not sent.
+// Leases the messages of a work queue to a worker: waits for them, reads their records, and gives
+// back those that are not sent.
+//
+// 1. The request's acknowledgements and its lease are submitted together, so they can share an
+//    entry.
+// 2. `leaseOrWait` first asks without waiting. Only if no message is ready does it take one of the
+//    limited slots for long polls, and ask again.
+// 3. Once the leases are committed, `fillReply` reads their records, until the reply is full.
+// 4. Leased messages that are not in the reply are released, so that they lose no attempt. That
+//    includes leases that commit after the deadline, or after the worker has disconnected.
+//
+// A request whose acknowledgements may be stored is never redirected to another leader. A message
+// with a damaged record is not released, so it uses up its attempts and becomes a dead job.
 
 import { limits } from "../../base/config/mod.ts";
 import type { Result } from "../../base/lib/result.ts";

@@ -1,5 +1,17 @@
-// Takes the requests that this node has refused because it does not lead. Nothing of such a write is stored, so it can wait
-// while the leader changes. Then it is served here, forwarded or redirected, as if it had just arrived.
+// Takes the requests that this node has refused because it is not the leader.
+//
+// Nothing of such a write is stored, so it is safe to repeat. Instead of failing during an
+// election, it can wait for the next leader. `send` returns undefined if the refusal itself is the
+// answer, such as a redirect. Otherwise it reads the body, and `#write` repeats these steps:
+//
+// 1. Hold the write while the leader changes. It counts against the memory for requests meanwhile.
+// 2. If this node leads now, return an equal request, which the caller serves.
+// 3. If no leader is known, or the client takes redirects, return the refusal.
+// 4. Forward the write. If that node has not taken it, wait up to `NEWS_MS` to learn of another
+//    leader, and begin again. The same leader is not tried twice in a row.
+//
+// All attempts share one deadline, and a repeated request carries only the time that is left.
+// Reads, and writes of several entries (`steps`), are forwarded at most once and never held.
 
 import type { Config } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";

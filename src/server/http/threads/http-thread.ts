@@ -1,5 +1,17 @@
-// One HTTP thread: accepts connections on the port that all HTTP threads share. It answers writes of records and keys with the
-// routes that a node without HTTP threads uses, checks commits, leases and settles, and passes all other requests to the main thread.
+// One HTTP thread: accepts connections on the port that all HTTP threads share. It answers writes
+// of records and keys with the routes that a node without HTTP threads uses, checks commits, leases
+// and settles, and passes all other requests to the main thread.
+//
+// The thread has no log and no replicated state. It exchanges frames with the main thread through
+// two queues in shared memory (`frames.ts`), and a request takes one of three ways:
+//
+// - A write of records or keys is parsed here, and `RemoteBroker` sends it on as numbers and bytes.
+// - A commit, a lease or a settlement is checked here, and sent as an operation.
+// - Any other request is passed whole. So are the writes that need the main thread's knowledge:
+//   when the node accepts no writes, the topic is not known here, or the record has a delay.
+//
+// Under load, the frames of one pass of the event loop are published together. `#take` receives the
+// outcomes and the replies. Tokens, certificates and the stop arrive as messages instead.
 
 import { type Config, type Holder, type Hook, holdersOf } from "../../../base/config/mod.ts";
 import type { Logger } from "../../../base/lib/logger.ts";

@@ -31,7 +31,7 @@ const AIMS: readonly (readonly [aim: string, path: string])[] = [
   ["Know what an acknowledgement promises", "concepts/durability"],
   ["Run three nodes with TLS", "operating/cluster"],
   ["Prepare for production", "operating/production"],
-  ["Mend a node that does not start", "operating/recovery"],
+  ["Troubleshoot a node that does not start", "operating/recovery"],
   ["Look up a limit", "reference/limits"],
   ["Look up an error", "reference/errors"],
 ];

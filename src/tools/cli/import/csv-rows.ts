@@ -312,7 +312,7 @@ async function* dataOf(
     if (!isLong && (cells.length >= named || takesShortRows)) return true;
     const cure = isLong
       ? `put cells with ${shown(dialect.separator)} in quotes, or see --separator and --header-line`
-      : "mend or delete it, or fill it with nulls with --short-rows";
+      : "fix or delete it, or fill it with nulls with --short-rows";
     const found = shown(cells.join(dialect.separator));
     throw new BadInput(
       `has ${cells.length} cells for ${labels.length} columns, ${found}: ${cure}`,

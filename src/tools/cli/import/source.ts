@@ -79,7 +79,7 @@ export async function openSource(
   if (encoding === "utf-8" && badLine !== undefined) {
     if (hasUtf8 || start.markBytes > 0 || givenEncoding !== undefined)
       throw new BadInput(
-        "is not UTF-8: mend it, or name the file's encoding with --encoding",
+        "is not UTF-8: fix it, or name the file's encoding with --encoding",
         badLine,
       );
     encoding = "windows-1252";

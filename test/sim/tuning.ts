@@ -55,6 +55,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   diskBytesPerSecondMin: [16_384],
   diskMemoryMs: [500],
   diskMeanMs: [500],
+  diskMeanWritesMin: [],
   stallMs: [100],
   yieldMs: [400],
   changeMs: [500],

@@ -3,8 +3,6 @@
 import type { Consensus } from "./consensus.ts";
 import type { Writes } from "./writes.ts";
 
-const MEAN_WRITES_MIN = 4;
-
 /** The waits of one node's log, and of its Raft state. */
 export class DiskWatch {
   /**
@@ -75,7 +73,7 @@ export class DiskWatch {
     if (!log.isIdle) mean.busyMs += stepMs;
     if (mean.periodMs < tuning.diskMeanMs) return;
     const writes = log.syncs - mean.syncs;
-    this.meanMs = writes >= MEAN_WRITES_MIN ? mean.busyMs / writes : undefined;
+    this.meanMs = writes >= tuning.diskMeanWritesMin ? mean.busyMs / writes : undefined;
     this.#mean = { periodMs: 0, busyMs: 0, syncs: log.syncs };
   }
 

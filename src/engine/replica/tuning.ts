@@ -103,6 +103,8 @@ export interface ReplicaTuning {
   readonly diskMemoryMs: number;
   /** The period over which a node averages the time of its writes. */
   readonly diskMeanMs: number;
+  /** A period with fewer writes has no mean, since one stall would decide it. */
+  readonly diskMeanWritesMin: number;
   /** With a write overdue for so long, a node tells the others that its disk stalls. */
   readonly stallMs: number;
   /**
@@ -219,6 +221,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   diskBytesPerSecondMin: 4 << 20,
   diskMemoryMs: 30_000,
   diskMeanMs: 10_000,
+  diskMeanWritesMin: 4,
   stallMs: 500,
   yieldMs: 2000,
   hungMs: 10_000,

@@ -96,11 +96,19 @@ test("a handle has the address of its task, whose key a consume can read alone",
 
 test("a bulk retry says why the user's rights leave tasks out", async () => {
   const [folder, warnings] = [testDirectory(), []];
-  const user = (name) => `[users.${name}]\nsecret = "${name}-secret-of-some-length"\nadmin = ["*"]\n`;
+  const user = (name) =>
+    `[users.${name}]\nsecret = "${name}-secret-of-some-length"\nadmin = ["*"]\n`;
   await Bun.write(`${folder}/ayder.toml`, `${user("all")}${user("narrow")}groups = ["other"]\n`);
-  await using own = await startNode({ dataDir: `${folder}/data`, args: ["--config", `${folder}/ayder.toml`] });
+  await using own = await startNode({
+    dataDir: `${folder}/data`,
+    args: ["--config", `${folder}/ayder.toml`],
+  });
   const [all, narrow] = ["all", "narrow"].map((name) =>
-    new Ayder({ nodes: [own.url], token: `${name}-secret-of-some-length`, onWarning: (one) => warnings.push(`${one}`) }).tasks("app"),
+    new Ayder({
+      nodes: [own.url],
+      token: `${name}-secret-of-some-length`,
+      onWarning: (one) => warnings.push(`${one}`),
+    }).tasks("app"),
   );
   await all.define("job", () => Promise.reject(new Error("No")), { attempts: 1 }).send({});
   await all.work({ untilEmpty: true, onError: quiet }).done;

@@ -8,7 +8,7 @@ import { hasConnectDecimals, type Value } from "../../operators/mod.ts";
 import { type PartitionSlice, slicesOf } from "../record-chunk.ts";
 import type { TableSource } from "../sql-request.ts";
 import { DatabaseImage, type RowRecord } from "./database-image.ts";
-import type { FieldType } from "./fields/types.ts";
+import type { FieldType } from "./fields/inference.ts";
 import { FieldValues } from "./fields/values.ts";
 import { HugeIntegers } from "./huge-integers.ts";
 import type { NodeChannel } from "./node-channel.ts";

@@ -11,9 +11,9 @@ import { BUILT_IN_COLUMNS, DatabaseImage, tableSql } from "../database-image.ts"
 import { Refused } from "../refused.ts";
 import { complaintAbout, lackedName } from "../sql-statement.ts";
 import { unmarked } from "../sql-text.ts";
+import { type Typed, typed } from "./inference.ts";
 import { folded, type Names } from "./names.ts";
 import type { KeptRows } from "./rows.ts";
-import { type Typed, typed } from "./types.ts";
 import type { FieldValues, Found } from "./values.ts";
 
 const [FIRST_MARK, LAST_MARK] = ["<fields>", "</fields>"];

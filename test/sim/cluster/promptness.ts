@@ -107,6 +107,8 @@ function freeJobOf(queue: Queue, topic: Topic, nowMs: number): string | undefine
         one.readyMs <= nowMs &&
         one.attempts < settings.attemptsMax &&
         !tracked.waitsForKey(one) &&
+        // The head of a key's backlog must first read the records behind it.
+        (one.followers === undefined || isLocal(one.partition, one.offset)) &&
         !isKeyPaused(queue, one.keyHash),
     );
   if (held !== undefined) return `${held.partition}/${held.offset}`;

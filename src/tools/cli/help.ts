@@ -48,9 +48,11 @@ export const optionText = (name: string, { value }: Option): string =>
   value === undefined ? `--${name}` : `--${name} ${value}`;
 
 /** Formats a positional argument as the usage line shows it. */
-export const argumentText = ({ name, isOptional, isList, completes }: Argument): string => {
-  // The words of a command often begin with a dash, and the names of files do not.
-  const text = isList ? `${completes === "file" ? "" : "-- "}<${name}>...` : `<${name}>`;
+export const argumentText = (argument: Argument): string => {
+  const { name, isOptional, isList, completes, choices } = argument;
+  // The words of a command often begin with a dash, and the names of files and pages do not.
+  const dashes = completes === "file" || choices !== undefined ? "" : "-- ";
+  const text = isList ? `${dashes}<${name}>...` : `<${name}>`;
   return isOptional ? `[${text}]` : text;
 };
 

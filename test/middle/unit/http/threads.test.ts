@@ -175,6 +175,7 @@ test("a thread that ends unexpectedly stops the node with its own error", async 
     logger: silentLogger,
     completions: new Completions(),
     admission: {},
+    memoryGate: {},
     authority: new Authority([]),
     hooks: new Hooks([]),
     broker: { writeGate: () => undefined, topicsChanged: 0 },

@@ -15,18 +15,7 @@ export interface Difference {
   readonly edited?: string;
 }
 
-export const DIFFERENCES: readonly Difference[] = [
-  {
-    file: "test/middle/contract/node-rest.test.ts",
-    test: "Swagger UI loads all files from the node",
-    lines: ["links to its files by relative paths"],
-    edited: "test/suites/http/admin.ts",
-    edits: [
-      ['expect(source).toStartWith("/")', 'expect(source).toStartWith("./")'],
-      ["client().get(source, ", "client().get(source.slice(1), "],
-    ],
-  },
-];
+export const DIFFERENCES: readonly Difference[] = [];
 
 /** Edits of tests that compare the old manual with the binary, by file. These are no differences. */
 export const OLD_MANUAL: Readonly<Record<string, readonly Edit[]>> = {};

@@ -33,7 +33,7 @@ import {
   unavailable,
 } from "./node-client.ts";
 import { addressOf, type Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
 
 /** File mode of a backup: only the owner can read the file, because it contains the data of all clients. */
@@ -45,7 +45,7 @@ const PROGRESS_MS = 200;
 const TRIES_MAX = 3;
 
 /** Runs `ayder backup`. Returns the exit status; throws when no usable backup was written. */
-export async function backup(given: Given<"backup">, voice: Voice): Promise<number> {
+export async function backup(given: Given<"backup">, output: Output): Promise<number> {
   const [from = "", file = ""] = given.words;
   const source = sourceOf(from);
   const { since, index, consistency, "skip-damaged": skipsDamage, json } = given.values;
@@ -86,7 +86,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
   };
   // A complete download may still contain data that was damaged on the node's disk.
   const verifyWritten = (): VerifiedBackup =>
-    verified(storedIn(partial, descriptor), undefined, voice);
+    verified(storedIn(partial, descriptor), undefined, output);
   const fromNode = async (node: URL): Promise<VerifiedBackup> => {
     const token = tokenOf(given.values);
     const question = { act: ACT, token, ca, ...(held !== undefined && { body: wireOf(held) }) };
@@ -95,7 +95,7 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
     for (let tries = 1; ; tries++) {
       const reply = await openDownload(url, question);
       try {
-        await download(reply, url, voice, write);
+        await download(reply, url, output, write);
         return verifyWritten();
       } catch (error) {
         const isRepaired = reply.headers.get("ayder-repairs-damage") === "true";
@@ -114,8 +114,8 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
       platform.sync(descriptor);
       renameSync(partial, file);
     });
-    if (isReplaced && !json && voice.isTerminal) voice.print(`Replaced the earlier file ${file}`);
-    return report(found, json, voice, leftOut);
+    if (isReplaced && !json && output.isTerminal) output.print(`Replaced the earlier file ${file}`);
+    return report(found, json, output, leftOut);
   } catch (error) {
     rmSync(partial, { force: true });
     throw asBackupFailure(error);
@@ -131,14 +131,14 @@ export async function backup(given: Given<"backup">, voice: Voice): Promise<numb
 export async function verify(
   given: Given<"verify">,
   env: Readonly<Record<string, string | undefined>>,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const [file = ""] = given.words;
   const { earlier, cluster, json } = given.values;
-  if (isBucket(file)) return (await bucketAt(file, env, voice)).verify(cluster, json);
+  if (isBucket(file)) return (await bucketAt(file, env, output)).verify(cluster, json);
   using shelf = new BackupShelf(earlier ?? dirname(file));
   try {
-    return report(verified(shelf.open(file), shelf.find, voice), json, voice);
+    return report(verified(shelf.open(file), shelf.find, output), json, output);
   } catch (error) {
     throw asBackupFailure(error);
   }
@@ -173,23 +173,23 @@ function* readStopped(directory: string, options: BackupOptions): Generator<Uint
 function verified(
   backup: StoredBackup,
   find: FindBackup | undefined,
-  voice: Voice,
+  output: Output,
 ): VerifiedBackup {
   let shownMs = 0;
   const found = verifyBackup(backup, find, (bytes) => {
     const now = performance.now();
     if (now - shownMs < PROGRESS_MS) return;
     shownMs = now;
-    voice.progress(`${megabytes(bytes)} verified`);
+    output.progress(`${megabytes(bytes)} verified`);
   });
-  voice.progress("");
+  output.progress("");
   return found;
 }
 
 async function download(
   reply: Response,
   url: URL,
-  voice: Voice,
+  output: Output,
   write: (bytes: Uint8Array) => void,
 ): Promise<void> {
   let head: BackupHead | undefined;
@@ -206,9 +206,9 @@ async function download(
     const now = performance.now();
     if (head === undefined || now - shownMs < PROGRESS_MS) continue;
     shownMs = now;
-    voice.progress(`${megabytes(parser.position)} of ${megabytes(bytesOf(ownParts(head)))}`);
+    output.progress(`${megabytes(parser.position)} of ${megabytes(bytesOf(ownParts(head)))}`);
   }
-  voice.progress("");
+  output.progress("");
   parser.end();
 }
 
@@ -224,16 +224,16 @@ async function* piecesOf(reply: Response, url: URL): AsyncGenerator<Uint8Array> 
 const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
 
 /** Prints a summary of a backup and its missing records. Returns the exit status. */
-function report(found: VerifiedBackup, asJson: boolean, voice: Voice, leftOut?: LeftOut): number {
+function report(found: VerifiedBackup, asJson: boolean, output: Output, leftOut?: LeftOut): number {
   const { missing, packed } = found;
-  voice.print(summaryOf(found, asJson, leftOut));
-  if (leftOut !== undefined && !asJson) voice.print(leftOutLine(leftOut));
+  output.print(summaryOf(found, asJson, leftOut));
+  if (leftOut !== undefined && !asJson) output.print(leftOutLine(leftOut));
   if (leftOut?.mayHaveRemoved === true)
-    voice.complain(
+    output.complain(
       "An older version wrote this directory. If it applied the entries that are left out, the backup may lack records that they deleted or replaced",
     );
   if (!asJson)
-    for (const line of [...missingLines(missing), ...packedLines(packed)]) voice.complain(line);
+    for (const line of [...missingLines(missing), ...packedLines(packed)]) output.complain(line);
   return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 

@@ -18,7 +18,7 @@ import { type Access, bodyOf, Connection } from "./connection.ts";
 import { reportFailure } from "./failure.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
-import { barOf, tableOf, type Voice } from "./terminal.ts";
+import { barOf, type Output, tableOf } from "./terminal.ts";
 import { newest, tokenOf } from "./token.ts";
 
 const TOPIC = "ayder.bench";
@@ -32,32 +32,32 @@ const FILL_TURN_MS = 500;
 type Settings = Omit<Given<"bench">["values"], "ca" | "token"> & Pick<Access, "ca" | "token">;
 
 /** Runs one load test. Returns the exit status; throws when nothing could be measured. */
-export async function bench(given: Given<"bench">, voice: Voice): Promise<number> {
+export async function bench(given: Given<"bench">, output: Output): Promise<number> {
   const { ca: caPath, ...options } = given.values;
   const values = { ...options, token: tokenOf(options), ca: readAuthorities(caPath) };
   const [url = ""] = given.words;
   await createTopic(url, values);
   if (!values.json)
-    voice.print(
+    output.print(
       `Topic ${TOPIC}: one partition, keeps the newest ${RETENTION_BYTES >> 20} MiB; it is not deleted after the test`,
     );
-  await fillFor(url, values, voice);
+  await fillFor(url, values, output);
   const result = await drive({
     ...optionsOf(url, values, await firstOffset(url, values)),
-    watch: (seen) => voice.progress(progressLine(seen, values)),
+    watch: (seen) => output.progress(progressLine(seen, values)),
   });
-  voice.progress("");
+  output.progress("");
   const isGood = isAllGood(result);
   if (!values.json) {
-    for (const line of asText(result, values, voice)) voice.print(line);
+    for (const line of asText(result, values, output)) output.print(line);
     return isGood ? EXIT_CODES.ok : EXIT_CODES.check_failed;
   }
   const facts = asJson(url, values, result);
   if (!isGood) {
     const failure = new FatalError("check_failed", "Some requests failed");
-    return reportFailure(failure, true, voice, facts);
+    return reportFailure(failure, true, output, facts);
   }
-  voice.print(JSON.stringify({ ok: true, ...facts }));
+  output.print(JSON.stringify({ ok: true, ...facts }));
   return EXIT_CODES.ok;
 }
 
@@ -114,7 +114,7 @@ const recordsToRead = ({ bytes }: Settings): number =>
   Math.min(FILL_RECORDS, Math.floor(RETENTION_BYTES / 2 / bytes));
 
 /** Fills the benchmark topic with records for a read benchmark. */
-async function fillFor(url: string, values: Settings, voice: Voice): Promise<void> {
+async function fillFor(url: string, values: Settings, output: Output): Promise<void> {
   if (values.mode !== "consume" && values.mode !== "tail") return;
   const work = batchWork(
     { topic: TOPIC, partition: 0, token: newest(values.token) },
@@ -138,9 +138,9 @@ async function fillFor(url: string, values: Settings, voice: Voice): Promise<voi
         firstError ?? JSON.stringify(statuses),
       );
     written += records;
-    voice.progress(`${barOf(written / wanted)} ${written} records to read`);
+    output.progress(`${barOf(written / wanted)} ${written} records to read`);
   }
-  voice.progress("");
+  output.progress("");
 }
 
 /** The offset at which a `tail` benchmark starts reading: the first record written for this run. Retention may delete older records meanwhile. */
@@ -209,7 +209,7 @@ function asJson(url: string, values: Settings, result: LoadResult) {
 
 const QUANTILES = ["p50", "p90", "p99", "p99_9", "p99_99", "max"] as const;
 
-function asText(result: LoadResult, values: Settings, { style }: Voice): readonly string[] {
+function asText(result: LoadResult, values: Settings, { style }: Output): readonly string[] {
   const { mode, rate } = values;
   const lines = [
     `${style.bold(`${recordsPerSecond(result, values)} records/s`)}, ${result.repliesPerSecond} replies/s in ${result.seconds} s`,

@@ -36,7 +36,7 @@ import {
 import { reportFailure } from "./failure.ts";
 import { missingFacts, missingLines } from "./missing-records.ts";
 import { patient } from "./patient-bucket.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -51,14 +51,14 @@ export interface Opened {
 export class BucketBackup {
   readonly #url: string;
   readonly #ports: Omit<BackupPlace, "clusterId">;
-  readonly #voice: Voice;
+  readonly #output: Output;
 
-  constructor(url: string, env: Env, voice: Voice) {
+  constructor(url: string, env: Env, output: Output) {
     const opened = openBucket(url, env);
     if (!opened.ok) throw new FatalError("invalid_arguments", opened.error);
     this.#url = url;
-    this.#ports = { zstd: opened.value.zstd, bucket: patient(opened.value.bucket, voice) };
-    this.#voice = voice;
+    this.#ports = { zstd: opened.value.zstd, bucket: patient(opened.value.bucket, output) };
+    this.#output = output;
   }
 
   /** Prints what each cluster is, and what it can restore. */
@@ -71,12 +71,12 @@ export class BucketBackup {
       const facts = factsOf(clusterId, await summaryOf(place, contents), heirs);
       clusters.push({ ...facts, ranges: rangesOf(contents) });
     }
-    this.#voice.progress("");
-    if (asJson) this.#voice.print(JSON.stringify(inSnakeCase({ ok: true, clusters })));
+    this.#output.progress("");
+    if (asJson) this.#output.print(JSON.stringify(inSnakeCase({ ok: true, clusters })));
     else
       for (const facts of clusters) {
         this.#printRanges(facts.clusterId, facts.ranges);
-        for (const line of factLines(facts)) this.#voice.print(line);
+        for (const line of factLines(facts)) this.#output.print(line);
       }
     return EXIT_CODES.ok;
   }
@@ -96,21 +96,21 @@ export class BucketBackup {
       ...inSnakeCase({ clusterId, ...counts, ranges, problems }),
       missing: missingFacts(missing),
     };
-    this.#voice.progress("");
+    this.#output.progress("");
     if (problems.length > 0)
       return reportFailure(
         new FatalError("backup_damaged", problems.join("\n")),
         asJson,
-        this.#voice,
+        this.#output,
         facts,
       );
-    if (asJson) this.#voice.print(JSON.stringify({ ok: true, ...facts }));
+    if (asJson) this.#output.print(JSON.stringify({ ok: true, ...facts }));
     else {
       this.#printRanges(clusterId, ranges);
-      this.#voice.print(
+      this.#output.print(
         `Verified checkpoints: ${counts.checkpoints}, log objects: ${counts.logObjects}, packs: ${packs}`,
       );
-      for (const line of missingLines(missing)) this.#voice.complain(line);
+      for (const line of missingLines(missing)) this.#output.complain(line);
     }
     return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
   }
@@ -144,17 +144,17 @@ export class BucketBackup {
       ...into,
       onDamage: this.#onDamage,
     });
-    this.#voice.progress("");
+    this.#output.progress("");
     return { ...restored, sourceId: place.clusterId };
   }
 
   /** Names the packs that a restored state needs and the bucket lacks. Returns their number. */
   async checkPacks(packs: NamedPacks): Promise<number> {
     const { count, keys, archived } = await findMissingPacks(this.#ports.bucket, packs);
-    for (const key of keys) this.#voice.complain(`Missing from ${this.#url}: ${key}`);
-    if (count > keys.length) this.#voice.complain(`And ${count - keys.length} more packs`);
+    for (const key of keys) this.#output.complain(`Missing from ${this.#url}: ${key}`);
+    if (count > keys.length) this.#output.complain(`And ${count - keys.length} more packs`);
     for (const [name, number] of archived)
-      this.#voice.complain(
+      this.#output.complain(
         `${number} packs are in the storage class ${name}, which cannot be read at once`,
       );
     return count;
@@ -174,9 +174,9 @@ export class BucketBackup {
       if (id !== sourceId && !plan.heirs.has(id)) continue;
       const { place, contents } = (id === sourceId && opened) || (await this.#read(id));
       const facts = factsOf(id, await summaryOf(place, contents), plan.heirs);
-      this.#voice.progress("");
+      this.#output.progress("");
       for (const line of [`Taking over cluster ${id}`, ...factLines(facts)])
-        this.#voice.complain(line);
+        this.#output.complain(line);
       replaced.push(facts);
     }
     return replaced;
@@ -210,11 +210,11 @@ export class BucketBackup {
   }
 
   readonly #onDamage = (message: string): void =>
-    this.#voice.complain(`${message}. Continuing without it`);
+    this.#output.complain(`${message}. Continuing without it`);
 
   #printRanges(clusterId: string, ranges: ReturnType<typeof rangesOf>): void {
-    if (ranges.length === 0) this.#voice.print(`Cluster ${clusterId}: no complete checkpoint`);
-    for (const range of ranges) this.#voice.print(`Cluster ${clusterId}: ${rangeText(range)}`);
+    if (ranges.length === 0) this.#output.print(`Cluster ${clusterId}: no complete checkpoint`);
+    for (const range of ranges) this.#output.print(`Cluster ${clusterId}: ${rangeText(range)}`);
   }
 
   async #clusters(wanted: string | undefined): Promise<readonly string[]> {
@@ -240,7 +240,7 @@ export class BucketBackup {
         "invalid_arguments",
         `${this.#url} has several clusters: ${all.join(", ")}. Choose one with --cluster; ayder restore ${this.#url} --list shows their topics and times`,
       );
-    this.#voice.complain(`Using cluster ${clusterId}: the others have been taken over`);
+    this.#output.complain(`Using cluster ${clusterId}: the others have been taken over`);
     return this.#read(clusterId);
   }
 

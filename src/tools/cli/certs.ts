@@ -11,7 +11,7 @@ import { NODE_ID, NODE_ID_RANGE, readPem } from "../../base/config/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { usageOf } from "./help.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 const CURVE = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
 const DAY_MS = 86_400_000;
@@ -46,7 +46,7 @@ type X509 = typeof import("@peculiar/x509");
 /** Runs `ayder certs`: creates the certificate and key files. Returns the exit status; throws when not all files were written. */
 export async function certs(
   { values, named }: Given<"certs">,
-  { print, isTerminal }: Voice,
+  { print, isTerminal }: Output,
 ): Promise<number> {
   const files = await make(wantedOf(values), named.has("days"));
   if (values.json) print(JSON.stringify({ ok: true, files }));

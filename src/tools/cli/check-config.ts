@@ -14,21 +14,21 @@ import { UNNAMED_LISTENER } from "../../base/model/cluster.ts";
 import { problemLines } from "../program/mod.ts";
 import { reportFailure } from "./failure.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** Checks the settings of a node. Returns the exit status with which a node would fail at start, or 0. */
 export async function checkConfig(
   { values }: Given<"check-config">,
   input: ConfigInput,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const loaded = loadConfig({ ...input, nowMs: Date.now() });
   const notices = loaded.ok
     ? loaded.value.notices.concat((await reachNotice(loaded.value.config.cluster)) ?? [])
     : loaded.error.notices;
   const failed = (error: FatalError, facts: object): number => {
-    const status = reportFailure(error, values.json, voice, { ...facts, notices });
-    for (const notice of notices) voice.complain(lineOf(notice));
+    const status = reportFailure(error, values.json, output, { ...facts, notices });
+    for (const notice of notices) output.complain(lineOf(notice));
     return status;
   };
   if (!loaded.ok) {
@@ -43,15 +43,15 @@ export async function checkConfig(
     ? all.map(factsOf)
     : undefined;
   if (values.json) {
-    voice.print(JSON.stringify({ ok: true, notices, listeners }));
+    output.print(JSON.stringify({ ok: true, notices, listeners }));
     return EXIT_CODES.ok;
   }
-  voice.print("The configuration is valid");
+  output.print("The configuration is valid");
   for (const { name, addr, advertise, tls } of listeners ?? [])
-    voice.print(
+    output.print(
       `Listener ${name ?? "of RF_KAFKA_ADDR"}: ${addr}, advertised as ${advertise}, ${tls ? "with" : "without"} TLS`,
     );
-  for (const notice of notices) voice.print(lineOf(notice));
+  for (const notice of notices) output.print(lineOf(notice));
   return EXIT_CODES.ok;
 }
 

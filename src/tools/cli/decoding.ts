@@ -6,7 +6,7 @@ import { isFramed } from "../../base/lib/framing.ts";
 import { originTopicIn } from "../../base/model/origin-topic.ts";
 import { AyderError, type WireMessage } from "../../client/client/mod.ts";
 import type { Connection } from "./connection.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** A key or a value: `json` or `error`. The text is never parsed, because that would round large integers. */
 export interface DecodedPart {
@@ -96,11 +96,11 @@ export class Decoding {
   }
 
   /** Names on standard error what could not be decoded since the last report. Returns the number of such keys and values. */
-  report(voice: Voice): number {
+  report(output: Output): number {
     let total = 0;
     for (const [name, { count, first }] of this.#failures) {
       const what = count === 1 ? `1 ${name} keeps its` : `${count} ${name}s keep their`;
-      voice.complain(`Not decoded: ${what} bytes. The first is at ${first}`);
+      output.complain(`Not decoded: ${what} bytes. The first is at ${first}`);
       total += count;
     }
     this.#failures.clear();

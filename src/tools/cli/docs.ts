@@ -6,7 +6,7 @@ import { PAGES_BY_NAME, search } from "../../server/manual/mod.ts";
 import type { Given } from "./parse.ts";
 import { describeCommands } from "./reference.ts";
 import { COMMANDS } from "./table.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 const SECTIONS_SHOWN = 8;
@@ -20,7 +20,7 @@ const GENERATED: Readonly<
 };
 
 /** Runs the command. Throws `FatalError` if the words name no page, and no section has them. */
-export function docs({ values, words }: Given<"docs">, { print, isTerminal }: Voice): number {
+export function docs({ values, words }: Given<"docs">, { print, isTerminal }: Output): number {
   const name = words.join(" ") || "configuration";
   const markdown = PAGES_BY_NAME.get(name)?.markdown;
   const { text, facts } =

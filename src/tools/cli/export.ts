@@ -20,7 +20,7 @@ import { dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
 import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** Output lines are buffered up to this many characters, because printing each line separately is slow. */
 const PRINT_CHARS = 1 << 16;
@@ -31,11 +31,11 @@ const WRITE_WAIT_MS = 100;
 export async function exportRecords(
   given: Given<"export">,
   env: Readonly<Record<string, string | undefined>>,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const { data, to } = given.values;
   if (given.words.length > 0 && data === undefined)
-    return (await import("./parquet/command.ts")).exportParquet(given, env, voice);
+    return (await import("./parquet/command.ts")).exportParquet(given, env, output);
   if (given.words.length > 0 || to !== undefined)
     throw new FatalError(
       "invalid_arguments",
@@ -46,7 +46,7 @@ export async function exportRecords(
       "invalid_arguments",
       "--decode needs the address of a node, which does the decoding. It cannot be used with --data",
     );
-  return printDirectory(resolve(needed("export", "--data DIR", data)), given, voice);
+  return printDirectory(resolve(needed("export", "--data DIR", data)), given, output);
 }
 
 /** Why the directory cannot tell which records it had. If a node starts on it, the state is whole and shows every missing one. */
@@ -60,7 +60,7 @@ export function stateProblems(files: CheckedFiles): readonly string[] {
 }
 
 /** Prints every undamaged record of a data directory. Returns the exit status: 3 when records may be missing. */
-function printDirectory(directory: string, { values }: Given<"export">, voice: Voice): number {
+function printDirectory(directory: string, { values }: Given<"export">, output: Output): number {
   const files = dataDirectory(directory, "export");
   const isRunning = isLocked(directory);
   const opened = new NodeFiles(directory);
@@ -74,7 +74,7 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
   let chars = 0;
   let count = 0;
   const flush = (): void => {
-    if (lines.length > 0) voice.print(lines.join("\n"));
+    if (lines.length > 0) output.print(lines.join("\n"));
     lines = [];
     chars = 0;
   };
@@ -99,13 +99,13 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
     ...(isInUse ? [] : found),
   ];
   if (isInUse && !values.json)
-    voice.complain("Another process uses the directory, so the export may be incomplete");
+    output.complain("Another process uses the directory, so the export may be incomplete");
   const damagedPlaces = salvage.damagedPlaces || problems.length;
   const missing = salvage.missing.filter(isWanted);
   const packed = salvage.packed.filter(isWanted);
   // Standard output contains only records, so missing records are reported on standard error.
   if (damagedPlaces > 0)
-    voice.complain(
+    output.complain(
       values.json
         ? JSON.stringify({
             ok: false,
@@ -123,7 +123,7 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
           ].join("\n"),
     );
   else if (values.json && (packed.length > 0 || isInUse))
-    voice.complain(
+    output.complain(
       JSON.stringify({
         ok: true,
         records: count,
@@ -132,12 +132,12 @@ function printDirectory(directory: string, { values }: Given<"export">, voice: V
       }),
     );
   else if (count === 0 && packed.length === 0 && values.topic !== "")
-    voice.complain(
+    output.complain(
       values.json
         ? JSON.stringify({ ok: true, records: 0, topic: values.topic })
         : `The directory has no records of the topic ${values.topic}`,
     );
-  if (!values.json) for (const line of packedLines(packed)) voice.complain(line);
+  if (!values.json) for (const line of packedLines(packed)) output.complain(line);
   return damagedPlaces === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 

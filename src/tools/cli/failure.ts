@@ -3,7 +3,7 @@
 import { EXIT_CODES } from "../../base/lib/fatal.ts";
 import { placeOf, reasonOf } from "../program/mod.ts";
 import { escaped } from "./escape.ts";
-import { guardedVoice, type Voice } from "./terminal.ts";
+import { escapingOutput, type Output } from "./terminal.ts";
 
 /**
  * Prints why a command failed on standard error, and with `--json` also on standard output. Returns the exit status.
@@ -12,17 +12,17 @@ import { guardedVoice, type Voice } from "./terminal.ts";
 export function reportFailure(
   error: unknown,
   asJson: boolean,
-  voice: Voice,
+  output: Output,
   facts: object = {},
 ): number {
   const reason = reasonOf(error);
   const message = error instanceof Error ? error.message : String(error);
   // Clear the progress line of the failed command.
-  voice.progress("");
+  output.progress("");
   // A failed request has a message of one line, so a line feed in it comes from a name or from the node.
   const isOneLine = reason === "node_unavailable" && process.stderr.isTTY;
-  voice.complain(placeOf(error) ?? (isOneLine ? escaped(message) : message));
+  output.complain(placeOf(error) ?? (isOneLine ? escaped(message) : message));
   if (asJson)
-    guardedVoice(voice).print(JSON.stringify({ ok: false, error: reason, message, ...facts }));
+    escapingOutput(output).print(JSON.stringify({ ok: false, error: reason, message, ...facts }));
   return EXIT_CODES[reason];
 }

@@ -6,7 +6,7 @@ import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import { problemLines } from "../program/mod.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 const ACT = "find a node that is ready";
 /** Timeout of the request to `/ready`: shorter than the few seconds that container runtimes give a health check. */
@@ -16,7 +16,7 @@ const TIMEOUT_MS = 3000;
 export async function healthcheck(
   { values }: Given<"healthcheck">,
   input: ConfigInput,
-  { print }: Voice,
+  { print }: Output,
 ): Promise<number> {
   const ca = readAuthorities(values.ca);
   const url = readyUrl(configOf({ ...input, argv: settingsOf(input) }));

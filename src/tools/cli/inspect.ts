@@ -15,7 +15,7 @@ import { dataDirectory } from "./data-directory.ts";
 import { reportFailure } from "./failure.ts";
 import { missingLines, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
-import { type Cell, tableOf, type Voice } from "./terminal.ts";
+import { type Cell, type Output, tableOf } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 const SEGMENT_HEAD = [
@@ -52,14 +52,14 @@ const LOOK_PAUSE_MS = 150;
  */
 export async function inspect(
   { values, words: [directory = ""] }: Given<"inspect">,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
-  const { print, style } = voice;
+  const { print, style } = output;
   const files = dataDirectory(directory, "inspect");
   const report = await lookAt(files);
   if (values.json && report.isDamaged) {
     const failure = new FatalError("log_corrupt", report.problems.join("; "));
-    return reportFailure(failure, true, voice, inSnakeCase(report));
+    return reportFailure(failure, true, output, inSnakeCase(report));
   }
   if (values.json) {
     print(JSON.stringify(inSnakeCase({ ok: true, ...report })));

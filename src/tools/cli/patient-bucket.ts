@@ -2,7 +2,7 @@
 
 import { FatalError } from "../../base/lib/fatal.ts";
 import { type Bucket, BucketError } from "../../engine/bucket/mod.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** The pauses before a request is repeated. The last one repeats. */
 const PAUSES_MS = [200, 1000, 4000];
@@ -12,7 +12,7 @@ const OUTAGE_MINUTES = 15;
 /** Wraps a bucket so that it waits out outages, and shows the bytes read. Other failures of the service become `FatalError`. */
 export function patient(
   bucket: Bucket,
-  voice: Pick<Voice, "complain" | "progress">,
+  output: Pick<Output, "complain" | "progress">,
   sleep: (ms: number) => Promise<void> = Bun.sleep,
 ): Bucket {
   let readBytes = 0;
@@ -27,7 +27,7 @@ export function patient(
         try {
           const answer = await ask();
           hasAnswered = true;
-          if (isWaiting && waiting === 1) voice.complain("The bucket answers again");
+          if (isWaiting && waiting === 1) output.complain("The bucket answers again");
           return answer;
         } catch (error) {
           if (!(error instanceof BucketError)) throw error;
@@ -38,7 +38,7 @@ export function patient(
           if (hasAnswered && tries > 0 && !isWaiting) {
             isWaiting = true;
             if (waiting++ === 0)
-              voice.complain(`${error.message}. Waiting for up to ${OUTAGE_MINUTES} minutes`);
+              output.complain(`${error.message}. Waiting for up to ${OUTAGE_MINUTES} minutes`);
           }
           await sleep(PAUSES_MS[Math.min(tries, PAUSES_MS.length - 1)] ?? 0);
         }
@@ -54,7 +54,7 @@ export function patient(
     async get(key, range) {
       const bytes = await repeat(() => bucket.get(key, range));
       readBytes += bytes.length;
-      voice.progress(`${(readBytes / 1e6).toFixed(0)} MB read`);
+      output.progress(`${(readBytes / 1e6).toFixed(0)} MB read`);
       return bytes;
     },
   };

@@ -7,7 +7,7 @@ import { describeProof, prove } from "../proof/mod.ts";
 import { reportFailure } from "./failure.ts";
 import { usageOf } from "./help.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** The environment variables and program version, for commands that start nodes. */
 export interface Surroundings {
@@ -25,7 +25,7 @@ export const nodeEnvironment = ({ env }: Surroundings): Readonly<Record<string, 
 export async function proveCommand(
   { values }: Given<"prove">,
   surroundings: Surroundings,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const program = values.binary?.split(" ").filter((word) => word !== "") ?? ownProgram();
   const [executable] = program;
@@ -46,13 +46,13 @@ export async function proveCommand(
     version: surroundings.version,
     signal: leaving.signal,
     progress: ({ round, text, elapsed_ms: elapsedMs }) =>
-      voice.progress(
+      output.progress(
         `${(elapsedMs / 1000).toFixed(1)} s  ${round === 0 ? "" : `round ${round}: `}${text}`,
       ),
   });
-  voice.progress("");
+  output.progress("");
   if (process.stdout.isTTY && !values.json) {
-    voice.print(describeProof(report));
+    output.print(describeProof(report));
     return report.ok ? EXIT_CODES.ok : EXIT_CODES.check_failed;
   }
   if (!report.ok) {
@@ -60,8 +60,8 @@ export async function proveCommand(
       "check_failed",
       report.message ?? "Acknowledged data was lost or changed",
     );
-    return reportFailure(failure, true, voice, report);
+    return reportFailure(failure, true, output, report);
   }
-  voice.print(JSON.stringify(report));
+  output.print(JSON.stringify(report));
   return EXIT_CODES.ok;
 }

@@ -2,7 +2,7 @@
 
 import type { DroppedChange, RepairReport, RetentionStep } from "../../engine/lifecycle/mod.ts";
 import { typedWord } from "./escape.ts";
-import { tableOf, type Voice } from "./terminal.ts";
+import { type Output, tableOf } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 /** Maximum lines of a list; `--json` prints everything. */
@@ -11,7 +11,7 @@ const LINES_MAX = 50;
 type Report = Omit<RepairReport, "folder">;
 
 /** What a repair finds and would do. */
-export function reportLines(report: Report, { style }: Voice): readonly string[] {
+export function reportLines(report: Report, { style }: Output): readonly string[] {
   const { nodeId, problems, lost, cutIndex } = report;
   if (problems.length === 0) return [`The data directory of ${nodeId} is not damaged`];
   const lostRows = lost.map((one) => [
@@ -55,7 +55,7 @@ function limited<T>(
   ];
 }
 
-function cutLines(report: Report, style: Voice["style"]): readonly string[] {
+function cutLines(report: Report, style: Output["style"]): readonly string[] {
   const ends = report.lastIntact.map(({ topic, partition, offset }) => [
     topic,
     partition,

@@ -11,7 +11,7 @@ import { linesOf as recordLines, textOrBase64 } from "./export.ts";
 import { reportFailure } from "./failure.ts";
 import type { Given } from "./parse.ts";
 import { commandOf, reportLines, retentionWarning } from "./repair-report.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 /** The file with what lies behind a cut, and the size of a write to it. */
@@ -24,7 +24,7 @@ const REPORT_FILE = "report.json";
  * Plans the repair of a data directory, and carries it out with `--accept-loss`. Returns the exit status: 3 when there is damage that was not
  * repaired.
  */
-export function repair({ values, words: [path = ""] }: Given<"repair">, voice: Voice): number {
+export function repair({ values, words: [path = ""] }: Given<"repair">, output: Output): number {
   const directory = resolve(path);
   const files = dataDirectory(directory, "repair");
   const lock = lockDirectory(directory);
@@ -40,31 +40,31 @@ export function repair({ values, words: [path = ""] }: Given<"repair">, voice: V
     });
     const isDamaged = plan.problems.length > 0;
     const isRepaired = isDamaged && values["accept-loss"];
-    if (!values.json) for (const line of reportLines(plan, voice)) voice.print(line);
+    if (!values.json) for (const line of reportLines(plan, output)) output.print(line);
     if (isDamaged && !isRepaired) {
       const failure = new FatalError(
         "log_corrupt",
         `Nothing was changed. A backup may contain the lost data: ayder restore. To repair the directory without it: ayder repair ${path} --accept-loss`,
       );
-      return reportFailure(failure, values.json, voice, shown(plan));
+      return reportFailure(failure, values.json, output, shown(plan));
     }
     apply();
     const keptIn = isRepaired ? join(directory, "quarantine", folder) : null;
     const savedFile = keptIn !== null && plan.cutIndex !== null ? join(keptIn, SAVED_FILE) : null;
     const steps = savedFile === null ? [] : stepsAfterCut(savedFile, plan);
     if (values.json)
-      voice.print(
+      output.print(
         JSON.stringify({
           ...inSnakeCase({ ok: true, isRepaired, keptIn, savedFile, steps }),
           ...shown(plan),
         }),
       );
     else if (isRepaired) {
-      voice.print(`The files that have left the log are kept in ${keptIn}`);
-      for (const step of steps) voice.print(step);
+      output.print(`The files that have left the log are kept in ${keptIn}`);
+      for (const step of steps) output.print(step);
       const how =
         savedFile === null ? "" : " without its clients, as ayder docs recovery describes";
-      voice.print(`Repaired ${directory}: start the node${how}`);
+      output.print(`Repaired ${directory}: start the node${how}`);
     }
     return EXIT_CODES.ok;
   } finally {

@@ -13,7 +13,7 @@ import {
 } from "../../base/model/cluster.ts";
 import { changeMembership, copyOf, type Files, META_FILE } from "../../engine/log/mod.ts";
 import { askReady, configOf, readyUrl } from "./healthcheck.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 const ASK_MS = 500;
 /** Rounds of questions between two lines about the nodes that have not answered. */
@@ -33,7 +33,7 @@ export interface Founder {
 export async function founderOf(
   input: ConfigInput,
   directory: string,
-  voice: Voice,
+  output: Output,
 ): Promise<Founder | string> {
   const config = configOf(input);
   const [first, ...others] = config.cluster?.nodes ?? [];
@@ -49,7 +49,7 @@ export async function founderOf(
     if (states.includes("member")) return `the cluster exists on ${named("member")}`;
     if (!states.includes("unknown")) break;
     if (round % ROUNDS_PER_LINE === 0)
-      voice.complain(`Waiting for ${named("unknown")} to answer on port ${config.httpPort}`);
+      output.complain(`Waiting for ${named("unknown")} to answer on port ${config.httpPort}`);
     await Bun.sleep(ASK_MS);
   }
   return {

@@ -24,7 +24,7 @@ import { type Ask, Connection } from "./connection.ts";
 import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { tokenOf } from "./token.ts";
 
 /** Maximum bytes of keys and values in one transaction of a topic restore. A larger record is sent alone, without base64. */
@@ -48,7 +48,7 @@ export async function restoreTopic(
   given: Given<"restore">,
   url: URL,
   name: string,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const { as = name, earlier, json } = given.values;
   const [file = ""] = given.words;
@@ -67,19 +67,19 @@ export async function restoreTopic(
     const now = performance.now();
     if (now - shownMs < PROGRESS_MS) continue;
     shownMs = now;
-    voice.progress(`${target.stored} records stored`);
+    output.progress(`${target.stored} records stored`);
   }
   // Kafka clients can give a group a name with which no HTTP request can create one.
   const positions = topic.positions();
   await target.finish(positions.filter(({ group }) => isLabel(group)));
   for (const name of new Set(positions.map(({ group }) => group)))
     if (!isLabel(name))
-      voice.complain(`Left out the group ${JSON.stringify(name)}: its name ${LABEL_RULE}`);
+      output.complain(`Left out the group ${JSON.stringify(name)}: its name ${LABEL_RULE}`);
   await target.configure(settings);
-  voice.progress("");
+  output.progress("");
   const { stored, found, groups } = target;
   const { missing, packed } = topic;
-  voice.print(
+  output.print(
     json
       ? JSON.stringify({
           ok: true,
@@ -94,7 +94,7 @@ export async function restoreTopic(
       : `Restored ${as}: ${stored} records stored, ${found} already there, ${groups} committed offsets of groups set`,
   );
   if (!json)
-    for (const line of [...missingLines(missing), ...packedLines(packed)]) voice.complain(line);
+    for (const line of [...missingLines(missing), ...packedLines(packed)]) output.complain(line);
   return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 

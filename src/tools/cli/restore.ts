@@ -32,7 +32,7 @@ import { addressOf, type Given } from "./parse.ts";
 import { type Founder, founderOf } from "./restore-bootstrap.ts";
 import { RestoreSite } from "./restore-site.ts";
 import { restoreTopic } from "./restore-topic.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
 
 /** Bytes that a restore processes between two progress updates on a terminal. */
@@ -53,7 +53,7 @@ export type StateOf = (
 interface Surroundings extends Omit<ConfigInput, "argv"> {
   readonly stateOf: StateOf;
   readonly founder?: Founder;
-  readonly voice: Voice;
+  readonly output: Output;
 }
 
 /** The files of a restored directory are written. */
@@ -99,24 +99,24 @@ export async function restore(
   const founder = await founderOf(
     { ...surroundings, argv: [] },
     given.words[1] ?? "",
-    surroundings.voice,
+    surroundings.output,
   );
   if (typeof founder !== "string") {
     const values = { ...given.values, "node-id": founder.nodeId ?? given.values["node-id"] };
     return restoreAs({ ...given, values }, { ...surroundings, founder });
   }
-  surroundings.voice.print(
+  surroundings.output.print(
     json ? JSON.stringify({ ok: true, skipped: founder }) : `Nothing is restored: ${founder}`,
   );
   return EXIT_CODES.ok;
 }
 
 async function restoreAs(given: Given<"restore">, surroundings: Surroundings): Promise<number> {
-  const { env, voice } = surroundings;
+  const { env, output } = surroundings;
   const { earlier, json, topic, cluster, list } = given.values;
   const [from = "", path = ""] = given.words;
   const target = targetOf(given);
-  const bucket = isBucket(from) ? await bucketAt(from, env, voice) : undefined;
+  const bucket = isBucket(from) ? await bucketAt(from, env, output) : undefined;
   if (bucket !== undefined && list) return bucket.list(cluster, json);
   const url = URL.parse(addressOf(path));
   const isNode = /^https?:$/.test(url?.protocol ?? "");
@@ -124,7 +124,7 @@ async function restoreAs(given: Given<"restore">, surroundings: Surroundings): P
     throw wrong(
       `<to> ${path}: must be an http or https address with --topic, and a directory without --topic`,
     );
-  if (topic !== undefined) return restoreTopic(given, url as URL, topic, voice);
+  if (topic !== undefined) return restoreTopic(given, url as URL, topic, output);
   using shelf = new BackupShelf(earlier ?? dirname(from));
   const origin = bucket ?? shelf.open(from);
   const site = new RestoreSite(resolve(path));
@@ -134,13 +134,13 @@ async function restoreAs(given: Given<"restore">, surroundings: Surroundings): P
         ? await fromBucket(given, origin, { target, compresses: compressesFiles(env) })
         : await fromFile(given, surroundings, origin, shelf);
     if (site.objectCount > 0)
-      voice.complain(`Resuming with ${site.objectCount} downloaded objects`);
+      output.complain(`Resuming with ${site.objectCount} downloaded objects`);
     await restoreInto(site, source, given, surroundings);
     return EXIT_CODES.ok;
   } catch (error) {
     // Damage may have happened on the way, so the next restore must not find it again.
     if (site.abandon(!(error instanceof FileError)))
-      voice.complain(`The download stays in ${path}: run the restore again to resume it`);
+      output.complain(`The download stays in ${path}: run the restore again to resume it`);
     throw asBackupFailure(error);
   }
 }
@@ -170,7 +170,7 @@ async function fromBucket(
 /** Checks a take-over before the file is read. */
 async function fromFile(
   { values }: Given<"restore">,
-  { env, voice }: Surroundings,
+  { env, output }: Surroundings,
   backup: StoredBackup,
   shelf: BackupShelf,
 ): Promise<Source> {
@@ -178,13 +178,13 @@ async function fromFile(
     buildFrom(backup, shelf, {
       files: new NodeFiles(data),
       nodeId: values["node-id"],
-      voice,
+      output,
       compresses: compressesFiles(env),
     });
   if (!values["take-over"]) return { bucket: undefined, replaced: undefined, build };
   const url = env["RF_BUCKET"] ?? "";
   if (url === "") throw wrong("--take-over: set RF_BUCKET to the bucket with the packs");
-  const bucket = await bucketAt(url, env, voice);
+  const bucket = await bucketAt(url, env, output);
   const { clusterId } = identify(backup).head;
   const replaced = await bucket.announceTakeOver(clusterId, values["instead-of"], undefined);
   return { bucket, replaced, build };
@@ -195,7 +195,7 @@ async function restoreInto(
   site: RestoreSite,
   { bucket, replaced, build }: Source,
   { values, words: [from = "", path = ""] }: Given<"restore">,
-  { stateOf, voice, founder }: Surroundings,
+  { stateOf, output, founder }: Surroundings,
 ): Promise<void> {
   const { "node-id": nodeId, json, borrow } = values;
   const built = await build(site);
@@ -212,7 +212,7 @@ async function restoreInto(
   // The search for damaged records also finds the gaps.
   const missing = built.missing?.length ? built.missing : gaps;
   const time = new Date(applied.timestampMs).toISOString();
-  voice.print(
+  output.print(
     json
       ? JSON.stringify({
           ok: true,
@@ -228,13 +228,13 @@ async function restoreInto(
       : `Restored ${resolve(path)} for ${nodeId}: index ${applied.index}${isBucket(from) ? ` of ${time}` : ""}, state hash ${hash}`,
   );
   if (isBucket(from) && !hasFlag)
-    voice.complain(
+    output.complain(
       `Nothing will delete the folder of cluster ${sourceId} once that cluster has stopped. If this one replaces it, restore with --take-over, or start it and run: ayder claim ${sourceId} --force`,
     );
   if (json) return;
-  for (const line of taken?.lines ?? []) voice.print(line);
-  if (voice.isTerminal) voice.print(`Start it: ayder --data ${path}`);
-  for (const line of missingLines(missing)) voice.complain(line);
+  for (const line of taken?.lines ?? []) output.print(line);
+  if (output.isTerminal) output.print(`Start it: ayder --data ${path}`);
+  for (const line of missingLines(missing)) output.complain(line);
 }
 
 /** Throws unless the options fit each other and the kind of backup. */
@@ -289,13 +289,13 @@ function buildFrom(
   {
     files,
     nodeId,
-    voice,
+    output,
     compresses,
   }: {
     readonly compresses: boolean;
     readonly files: NodeFiles;
     readonly nodeId: string;
-    readonly voice: Voice;
+    readonly output: Output;
   },
 ): Built {
   const restored = new Restore(files, { nodeId, randomId, compresses });
@@ -303,9 +303,9 @@ function buildFrom(
   readParts(backup, shelf.find, restored, (bytes) => {
     if (bytes - shownBytes < PROGRESS_BYTES) return;
     shownBytes = bytes;
-    voice.progress(`${(bytes / 1e6).toFixed(0)} MB read`);
+    output.progress(`${(bytes / 1e6).toFixed(0)} MB read`);
   });
-  voice.progress("");
+  output.progress("");
   const { applied, stateHash, clusterId: sourceId } = restored.finish();
   const missing = restored.isDamaged ? missingIn(PlainFiles.of(files)) : [];
   return {

@@ -45,7 +45,7 @@ import { repair } from "./repair.ts";
 import { restore, type StateOf } from "./restore.ts";
 import { sandbox } from "./sandbox.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
-import { openVoice, type Voice } from "./terminal.ts";
+import { type Output, openOutput } from "./terminal.ts";
 import { type Build, buildLines, describeBuild } from "./version.ts";
 import { inSnakeCase } from "./wire.ts";
 
@@ -61,13 +61,13 @@ export async function runCommand(
   input: Omit<ConfigInput, "argv">,
   services: Services,
 ): Promise<number> {
-  const voice = openVoice(input.env);
+  const output = openOutput(input.env);
   try {
     const command = parseCommand(argv);
     if (!command.ok) throw new FatalError("invalid_arguments", command.error);
-    return await run(command.value, input, services, voice);
+    return await run(command.value, input, services, output);
   } catch (error) {
-    return reportFailure(error, hasSwitch(argv, "--json"), voice);
+    return reportFailure(error, hasSwitch(argv, "--json"), output);
   }
 }
 
@@ -75,60 +75,60 @@ async function run(
   { name, argv, isHelp }: Command,
   input: Omit<ConfigInput, "argv">,
   services: Services,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const { version } = services.build;
   if (isHelp) {
-    voice.print(name === "help" ? overview(voice.style) : helpOf(name, voice.style));
+    output.print(name === "help" ? overview(output.style) : helpOf(name, output.style));
     return EXIT_CODES.ok;
   }
   const surroundings = { env: input.env, version };
   const given = <Name extends CommandName>(of: Name, words: readonly string[]): Given<Name> =>
-    noted(givenTo(of, words, input), voice);
+    noted(givenTo(of, words, input), output);
   const client = <Read extends Parameters<typeof runPlan>[1] & Noted>(
     read: Read,
     planOf: (read: Read) => Plan,
-  ): Promise<number> => runPlan(planOf(read), noted(read, voice), voice);
+  ): Promise<number> => runPlan(planOf(read), noted(read, output), output);
   switch (name) {
     case "serve":
       // Not reached: `main.ts` handles the `serve` command itself.
       return EXIT_CODES.unexpected;
     case "version":
-      return versionCommand(given(name, argv), services, input, voice);
+      return versionCommand(given(name, argv), services, input, output);
     case "help":
-      return help(given(name, argv), voice);
+      return help(given(name, argv), output);
     case "docs":
-      return docs(given(name, argv), voice);
+      return docs(given(name, argv), output);
     case "completion":
-      return completion(given(name, argv), voice);
+      return completion(given(name, argv), output);
     case "check-config":
     case "healthcheck": {
       const { own, settings } = partArguments(name, argv);
       const node = { ...input, argv: settings };
       return name === "check-config"
-        ? checkConfig(given(name, own), node, voice)
-        : healthcheck(given(name, own), node, voice);
+        ? checkConfig(given(name, own), node, output)
+        : healthcheck(given(name, own), node, output);
     }
     case "inspect":
-      return inspect(given(name, argv), voice);
+      return inspect(given(name, argv), output);
     case "repair":
-      return repair(given(name, argv), voice);
+      return repair(given(name, argv), output);
     case "export":
-      return exportRecords(given(name, argv), input.env, voice);
+      return exportRecords(given(name, argv), input.env, output);
     case "prove":
-      return proveCommand(given(name, argv), surroundings, voice);
+      return proveCommand(given(name, argv), surroundings, output);
     case "sandbox":
-      return sandbox(given(name, argv), surroundings, voice);
+      return sandbox(given(name, argv), surroundings, output);
     case "bench":
-      return bench(given(name, argv), voice);
+      return bench(given(name, argv), output);
     case "backup":
-      return backup(given(name, argv), voice);
+      return backup(given(name, argv), output);
     case "verify":
-      return verify(given(name, argv), input.env, voice);
+      return verify(given(name, argv), input.env, output);
     case "restore":
-      return restore(given(name, argv), { ...input, stateOf: services.stateOf, voice });
+      return restore(given(name, argv), { ...input, stateOf: services.stateOf, output });
     case "certs":
-      return certs(given(name, argv), voice);
+      return certs(given(name, argv), output);
     case "topics":
       return client(givenTo(name, argv, input), topics);
     case "produce":
@@ -169,8 +169,8 @@ async function run(
 type Noted = Pick<Given<CommandName>, "notes">;
 
 /** Prints the notes about a command line, and returns it. */
-function noted<Read extends Noted>(read: Read, voice: Voice): Read {
-  for (const note of read.notes) voice.complain(note);
+function noted<Read extends Noted>(read: Read, output: Output): Read {
+  for (const note of read.notes) output.complain(note);
   return read;
 }
 
@@ -189,7 +189,7 @@ async function versionCommand(
   { values }: Given<"version">,
   { build }: { readonly build: Build },
   input: Omit<ConfigInput, "argv">,
-  { print }: Voice,
+  { print }: Output,
 ): Promise<number> {
   const { version } = build;
   if (!values.verbose) {
@@ -202,20 +202,20 @@ async function versionCommand(
   return EXIT_CODES.ok;
 }
 
-function help({ values, words: [word] }: Given<"help">, voice: Voice): number {
+function help({ values, words: [word] }: Given<"help">, output: Output): number {
   const about = commandOf(word ?? "");
   if (word !== undefined && about === undefined)
     throw new FatalError("invalid_arguments", unknownCommand(word));
-  const { style } = voice;
+  const { style } = output;
   if (values.json)
-    voice.print(JSON.stringify(inSnakeCase(about === undefined ? COMMANDS : COMMANDS[about])));
-  else voice.print(about === undefined ? overview(style) : helpOf(about, style));
+    output.print(JSON.stringify(inSnakeCase(about === undefined ? COMMANDS : COMMANDS[about])));
+  else output.print(about === undefined ? overview(style) : helpOf(about, style));
   return EXIT_CODES.ok;
 }
 
 function completion(
   { values, words: [shell = ""] }: Given<"completion">,
-  { print }: Voice,
+  { print }: Output,
 ): number {
   // The argument parser has already rejected unknown shells.
   assert(isShell(shell), `${shell} must be a shell with a completion script`);

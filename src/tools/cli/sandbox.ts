@@ -5,13 +5,13 @@ import { ownProgram } from "../program/mod.ts";
 import { type OpenSandbox, openSandbox, type SandboxOptions } from "../sandbox/mod.ts";
 import type { Given } from "./parse.ts";
 import { nodeEnvironment, type Surroundings } from "./prove.ts";
-import type { Voice } from "./terminal.ts";
+import type { Output } from "./terminal.ts";
 
 /** Runs `ayder sandbox`: serves its web page until the process gets a signal. Returns the exit status. */
 export async function sandbox(
   { values }: Given<"sandbox">,
   surroundings: Surroundings,
-  { print, complain }: Voice,
+  { print, complain }: Output,
 ): Promise<number> {
   const stopped = Promise.withResolvers<void>();
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)

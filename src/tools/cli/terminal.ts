@@ -26,7 +26,7 @@ export function styleOf(isTerminal: boolean, env: Environment): Style {
 }
 
 /** The output channels of a CLI command: standard output, standard error and the progress line. */
-export interface Voice {
+export interface Output {
   readonly print: (line: string) => void;
   /** Prints an error on standard error, so that it does not mix with the output in a pipe. */
   readonly complain: (line: string) => void;
@@ -54,7 +54,7 @@ export function emit(content: string | Uint8Array): void {
 }
 
 /** Creates the output channels of a CLI command, which write to this process's standard output and standard error. */
-export function openVoice(env: Environment): Voice {
+export function openOutput(env: Environment): Output {
   return {
     print: (line) => emit(`${line}\n`),
     complain: (line) => console.error(process.stderr.isTTY ? escapedLines(line) : line),
@@ -67,28 +67,28 @@ export function openVoice(env: Environment): Voice {
 }
 
 /**
- * A voice for output with users' text. On a terminal it escapes all control characters of a line, except those of its own
+ * An output for users' text. On a terminal it escapes all control characters of a line, except those of its own
  * style. A pipe gets the text unchanged.
  */
-export function guardedVoice(voice: Voice): Voice {
-  if (!voice.isTerminal) return voice;
+export function escapingOutput(output: Output): Output {
+  if (!output.isTerminal) return output;
   // The style writes this mark in place of ESC. It is random, so that no text of a user can contain it.
   const mark = crypto.randomUUID();
   const marked = (paint: (text: string) => string) => {
     const [open, close] = paint(" ").replaceAll("\x1b", mark).split(" ");
     return (text: string): string => `${open}${text}${close}`;
   };
-  const { bold, dim, red, green } = voice.style;
+  const { bold, dim, red, green } = output.style;
   return {
-    ...voice,
-    print: (line) => voice.print(escaped(line).replaceAll(mark, "\x1b")),
+    ...output,
+    print: (line) => output.print(escaped(line).replaceAll(mark, "\x1b")),
     style: { bold: marked(bold), dim: marked(dim), red: marked(red), green: marked(green) },
   };
 }
 
-/** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of a `guardedVoice`. */
-export function printBytes(voice: Voice, bytes: Buffer, ending: "" | "\n"): void {
-  if (voice.isTerminal) voice.print(bytes.toString());
+/** Writes the bytes of a value, and then `ending`. A terminal gets them as one line of a `escapingOutput`. */
+export function printBytes(output: Output, bytes: Buffer, ending: "" | "\n"): void {
+  if (output.isTerminal) output.print(bytes.toString());
   else emit(Buffer.concat([bytes, Buffer.from(ending)]));
 }
 

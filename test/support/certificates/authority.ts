@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { ClusterConfig } from "../../../src/base/config/mod.ts";
 import { certs } from "../../../src/tools/cli/certs.ts";
 import { parseArguments } from "../../../src/tools/cli/parse.ts";
-import { recordedVoice } from "../process/output.ts";
+import { recordedOutput } from "../process/output.ts";
 
 /** A certificate authority for tests, with its own directory. */
 export interface CertificateAuthority {
@@ -50,5 +50,5 @@ async function withOpenssl(directory: string, ids: readonly string[]): Promise<v
 async function withAyder(directory: string, ids: readonly string[]): Promise<void> {
   const given = parseArguments("certs", ["--out", directory, "--nodes", ids.join()]);
   if (!given.ok) throw new Error(given.error);
-  await certs(given.value, recordedVoice());
+  await certs(given.value, recordedOutput());
 }

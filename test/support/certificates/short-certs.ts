@@ -3,7 +3,7 @@
 
 import { certs } from "../../../src/tools/cli/certs.ts";
 import { parseArguments } from "../../../src/tools/cli/parse.ts";
-import { recordedVoice } from "../process/output.ts";
+import { recordedOutput } from "../process/output.ts";
 
 const DAY_S = 86_400;
 
@@ -11,4 +11,4 @@ const [seconds = "", ...argv] = process.argv.slice(2);
 const given = parseArguments("certs", argv);
 if (!given.ok) throw new Error(given.error);
 const values = { ...given.value.values, days: Number(seconds) / DAY_S };
-await certs({ ...given.value, values }, recordedVoice());
+await certs({ ...given.value, values }, recordedOutput());

@@ -1,15 +1,15 @@
 // Records the output of a CLI command for a test.
 
-import { styleOf, type Voice } from "../../../src/tools/cli/terminal.ts";
+import { type Output, styleOf } from "../../../src/tools/cli/terminal.ts";
 
 /** Recorded lines of stdout and stderr. */
-export interface RecordedVoice extends Voice {
+export interface RecordedOutput extends Output {
   readonly printed: string[];
   readonly complaints: string[];
 }
 
 /** Creates a stand-in for a command's stdout and stderr that records the lines and is not a terminal. */
-export function recordedVoice(): RecordedVoice {
+export function recordedOutput(): RecordedOutput {
   const printed: string[] = [];
   const complaints: string[] = [];
   return {

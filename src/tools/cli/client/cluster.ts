@@ -147,7 +147,7 @@ async function persist<T>(
       const result = await step({ ...membership, answers });
       since.clear();
       if (result === undefined) continue;
-      session.voice.progress("");
+      session.output.progress("");
       return result;
     } catch (error) {
       // A wrong address fails at once, as in every other command.
@@ -160,7 +160,7 @@ async function persist<T>(
       if (waitedMs >= (patienceMs ?? timeoutMs)) throw error;
       // A line that wraps could not be replaced.
       if (waitedMs > 3 * POLL_MS)
-        session.voice.progress(`Waiting: ${error.message.split(". ")[0]}`.slice(0, 79));
+        session.output.progress(`Waiting: ${error.message.split(". ")[0]}`.slice(0, 79));
     }
   }
 }
@@ -215,7 +215,7 @@ async function catchUp(change: Change, id: string, promotes: boolean): Promise<v
       throw new NotYet(
         `${id} does not answer at ${member.advertise_addr}. It stays a learner, which does not vote. Check that it runs with this id and address in its RF_HA_NODES, read its log, and repeat this command. To undo: ayder cluster remove ${id}`,
       );
-    if (!isCaughtUp(member)) return void session.voice.progress(copyText(member));
+    if (!isCaughtUp(member)) return void session.output.progress(copyText(member));
     if (!promotes) return "learner";
     await sendForJson(session, requestTo("promote", id));
     return "voter";
@@ -282,7 +282,7 @@ async function transfer(change: Change, wanted: string | undefined): Promise<voi
     id === before ? `${id} leads already` : `${id} leads now, in place of ${before}`,
   );
   if (rival !== undefined)
-    change.session.voice.complain(
+    change.session.output.complain(
       `${rival.node_id} has a higher priority than ${id} (${rival.priority} against ${leader.priority}): if it runs, it takes over in about ten seconds`,
     );
 }
@@ -309,7 +309,7 @@ async function remove(change: Change, id: string, isForced: boolean): Promise<vo
     ? `Removed ${id}: you can stop it. The voters are ${namesOf(votersBesides(view, id))}`
     : "Nothing was removed";
   // A repeated command and a mistyped id look the same.
-  if (!removed) session.voice.complain(noMember(view, id));
+  if (!removed) session.output.complain(noMember(view, id));
   printOutcome(session, { ok: true, node_id: id, removed }, sentence);
 }
 

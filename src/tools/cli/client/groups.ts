@@ -104,7 +104,7 @@ const reset = (request: Plan["request"], offset: number): Plan => ({
   request,
   run: async (session) => {
     if ((likelyUnit(offset) ?? timeInDigits(offset)) !== undefined)
-      session.voice.complain(
+      session.output.complain(
         `--to ${offset} is read as an offset: write a time like 2025-06-01T12:00Z`,
       );
     const { partitions, dry_run: isDryRun } = await sendForJson(session, request);

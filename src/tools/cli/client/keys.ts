@@ -85,7 +85,7 @@ function get(what: string, path: string, isRaw: boolean): Plan {
     request,
     run: async (session) => {
       const { value, cas } = await sendForJson(session, request);
-      if (isRaw) printBytes(session.voice, Buffer.from(String(value), "base64"), "");
+      if (isRaw) printBytes(session.output, Buffer.from(String(value), "base64"), "");
       else {
         const shown = contentOf(value);
         const text = "value" in shown ? shown.value : shown.value_b64;
@@ -134,15 +134,15 @@ function watch(namespace: string, space: string, prefix: string | undefined): Pl
   };
 }
 
-function printChange({ voice, isJson }: Session, name: string, data: string): void {
+function printChange({ output, isJson }: Session, name: string, data: string): void {
   const { value, ...rest } = JSON.parse(data) as Readonly<Record<string, unknown>>;
   const shown = value === undefined ? {} : contentOf(value);
   if (isJson) {
-    voice.print(JSON.stringify({ event: name, ...rest, ...shown }));
+    output.print(JSON.stringify({ event: name, ...rest, ...shown }));
     return;
   }
   const text = "value" in shown ? shown.value : "value_b64" in shown ? shown.value_b64 : "";
-  voice.print(
-    `${voice.style.dim(name.padEnd(7))}  ${voice.style.bold(String(rest["key"]))}  ${text}`,
+  output.print(
+    `${output.style.dim(name.padEnd(7))}  ${output.style.bold(String(rest["key"]))}  ${text}`,
   );
 }

@@ -45,6 +45,6 @@ export async function noteMissingTopic(
   } catch (error) {
     if (!(error instanceof NodeUnavailable)) throw error;
     if (error.refusal["error"] === "topic_not_found")
-      session.voice.complain(`The topic ${topic} does not exist${sequel}`);
+      session.output.complain(`The topic ${topic} does not exist${sequel}`);
   }
 }

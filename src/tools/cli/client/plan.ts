@@ -10,7 +10,7 @@ import { usageOf } from "../help.ts";
 import { readAuthorities, routeUrl } from "../node-client.ts";
 import { addressOf } from "../parse.ts";
 import type { CommandName } from "../table.ts";
-import { type Cell, guardedVoice, tableOf, type Voice } from "../terminal.ts";
+import { type Cell, escapingOutput, type Output, tableOf } from "../terminal.ts";
 import { type TokenValues, tokenOf } from "../token.ts";
 
 /** An HTTP request that a client command sends to a node. */
@@ -50,7 +50,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 
 /** The context of a running client command: its connection and its output. */
 export interface Session {
-  readonly voice: Voice;
+  readonly output: Output;
   readonly access: Access;
   readonly connection: Connection;
   /** Whether the client command prints its output as JSON lines. */
@@ -61,7 +61,7 @@ export interface Session {
 export async function runPlan(
   { request, morePaths = [], sequel, run }: Plan,
   { values }: { readonly values: ClientValues },
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const [first = "", ...others] = values.url.split(",").filter((part) => part.trim() !== "");
   const urlOf = (part: string): URL => {
@@ -75,14 +75,16 @@ export async function runPlan(
   const urls = [urlOf(first), ...others.map(urlOf)] as const;
   if (values.curl) {
     for (const path of [request.path, ...morePaths])
-      voice.print(curlOf(urls[0], values, { ...request, path }, voice.isTerminal));
+      output.print(curlOf(urls[0], values, { ...request, path }, output.isTerminal));
     if (sequel !== undefined)
-      voice.print(`# ${sequel.note}\n${curlOf(urls[0], values, sequel.request, voice.isTerminal)}`);
+      output.print(
+        `# ${sequel.note}\n${curlOf(urls[0], values, sequel.request, output.isTerminal)}`,
+      );
     return EXIT_CODES.ok;
   }
   const access = { urls, token: tokenOf(values), ca: readAuthorities(values.ca) };
-  const isJson = values.json || !voice.isTerminal;
-  await run({ voice: guardedVoice(voice), access, connection: new Connection(access), isJson });
+  const isJson = values.json || !output.isTerminal;
+  await run({ output: escapingOutput(output), access, connection: new Connection(access), isJson });
   return EXIT_CODES.ok;
 }
 
@@ -137,7 +139,7 @@ export const sendForJson = (session: Session, request: NodeRequest): Promise<Fie
 
 /** Prints objects: as a table on a terminal, otherwise as JSON lines. */
 export function printRows(
-  { voice, isJson }: Session,
+  { output, isJson }: Session,
   rows: readonly object[],
   head: readonly string[],
   cellsOf: (row: Fields) => readonly Cell[],
@@ -147,14 +149,14 @@ export function printRows(
     : tableOf(
         head,
         rows.map((row) => cellsOf(row as Fields)),
-        voice.style,
+        output.style,
       );
-  for (const line of lines) voice.print(line);
+  for (const line of lines) output.print(line);
 }
 
 /** Prints the result of a command that changed something: a sentence on a terminal, otherwise the JSON reply. */
-export const printOutcome = ({ voice, isJson }: Session, reply: object, sentence: string): void =>
-  voice.print(isJson ? JSON.stringify(reply) : sentence);
+export const printOutcome = ({ output, isJson }: Session, reply: object, sentence: string): void =>
+  output.print(isJson ? JSON.stringify(reply) : sentence);
 
 /** Returns an argument that the subcommand requires. Throws a usage error when the argument is missing. */
 export function needed(command: CommandName, name: string, value: string | undefined): string {

@@ -21,9 +21,9 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
   const act = `write to ${topic}`;
   return {
     request: { act, method: "POST", path: path + queryOf(asked), body: "stdin" },
-    run: async ({ voice, connection, isJson }) => {
+    run: async ({ output, connection, isJson }) => {
       const ask = connection.asking(act);
-      if (process.stdin.isTTY) voice.complain("Type one record per line. Ctrl-D ends the command");
+      if (process.stdin.isTTY) output.complain("Type one record per line. Ctrl-D ends the command");
       let stored = 0;
       const warned = new Set<string>();
       const store = async (lines: readonly Located[]): Promise<void> => {
@@ -32,28 +32,28 @@ export function produce({ values, words: [topic = ""] }: Given<"produce">): Plan
         const body = Buffer.from(`${lines.map(({ text }) => text).join("\n")}\n`, "latin1");
         const reply = await ask(path + query, body);
         stored += Number(reply["count"]);
-        if (reply["created"] === true && !isJson) voice.complain(`Created the topic ${topic}`);
+        if (reply["created"] === true && !isJson) output.complain(`Created the topic ${topic}`);
         for (const warning of (reply["warnings"] ?? []) as readonly string[]) {
           // Requests differ in the lines and counts that their warnings name.
           const kind = warning.replaceAll(/\d+/g, "");
           if (warned.has(kind)) continue;
           warned.add(kind);
-          voice.progress("");
-          voice.complain(warning);
+          output.progress("");
+          output.complain(warning);
         }
-        if (isJson) voice.print(JSON.stringify(reply));
-        else voice.progress(`${stored} records stored`);
+        if (isJson) output.print(JSON.stringify(reply));
+        else output.progress(`${stored} records stored`);
       };
       try {
-        for await (const lines of inputLines(process.stdin, (warning) => voice.complain(warning)))
+        for await (const lines of inputLines(process.stdin, (warning) => output.complain(warning)))
           for (const request of requestsOf(lines)) await storeUpToTooLong(request, store);
       } catch (cause) {
         if (!(cause instanceof BadInput)) throw cause;
         const message = `${cause.message}\n${stored} records before it are stored in ${topic}`;
         throw new FatalError("check_failed", message, { cause });
       }
-      voice.progress("");
-      if (!isJson) voice.print(`${stored} records stored in ${topic}`);
+      output.progress("");
+      if (!isJson) output.print(`${stored} records stored in ${topic}`);
     },
   };
 }

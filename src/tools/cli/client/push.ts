@@ -18,7 +18,7 @@ import { durationOption } from "./topics.ts";
 import type { Performer } from "./worker.ts";
 
 /** Throws `FatalError` or `FileError` for wrong options, so that they cost no job an attempt. */
-export function pusher({ values }: Given<"queue">, { connection, voice }: Session): Performer {
+export function pusher({ values }: Given<"queue">, { connection, output }: Session): Performer {
   const url = needed("queue", "--to", values.to);
   const file = values["secret-file"];
   const secrets =
@@ -51,7 +51,7 @@ export function pusher({ values }: Given<"queue">, { connection, voice }: Sessio
     const restMs = reply["retry_after_ms"];
     if (typeof restMs === "number") {
       worker.rest(restMs);
-      voice.complain(`${message}: sending nothing for ${Math.ceil(restMs / 1000)} s`);
+      output.complain(`${message}: sending nothing for ${Math.ceil(restMs / 1000)} s`);
     }
     if (status !== 410) return;
     job.release();

@@ -102,7 +102,7 @@ export function listJobs(given: Given<"queue">, queue: Queue): Plan {
         left -= jobs.length;
         after = (page["next_after"] as string | null) ?? undefined;
       } while (after !== undefined && left > 0);
-      if (after !== undefined) session.voice.complain("There may be more jobs: raise --limit");
+      if (after !== undefined) session.output.complain("There may be more jobs: raise --limit");
       if (state !== "dead" || left < limit) return;
       const status = await statusOf(session, queue.path);
       if (isOfOlderNode(status) && status?.["dead_letter"] === null)
@@ -130,7 +130,7 @@ function showJob(given: Given<"queue">, queue: Queue): Plan {
       for (const text of [reason.includes("\n") && reason, job["stack_trace"]])
         if (!session.isJson && text)
           for (const line of `\n${text}`.split(/\r?\n/))
-            session.voice.print(line.replaceAll("\t", "    "));
+            session.output.print(line.replaceAll("\t", "    "));
     },
   });
 }
@@ -258,7 +258,7 @@ export function redrive(given: Given<"queue">): Plan {
       if (group === undefined) return;
       const status = await statusOf(session, groupPath(topic, group));
       if (Number(status?.["dead"]) > 0 && !isOfOlderNode(status))
-        session.voice.complain(
+        session.output.complain(
           `redrive takes a dead-letter topic. For the dead jobs of this queue: ayder queue retry ${typedWord(topic)} ${typedWord(group)}`,
         );
     },

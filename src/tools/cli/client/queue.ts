@@ -170,7 +170,7 @@ export function printQueue(session: Session, reply: Fields): void {
     sizeText(Number(bytes)),
   );
   const until = new Date(Number(job["until_ms"])).toJSON();
-  session.voice.print(
+  session.output.print(
     `Keeps about ${total} on the disk beyond the retention, ${own} of it behind job ${job["partition"]}:${job["offset"]}, which is ${job["state"]}${until ? ` until ${until}` : ""}`,
   );
 }

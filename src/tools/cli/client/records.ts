@@ -3,7 +3,7 @@
 import type { WireMessage } from "../../../client/client/mod.ts";
 import { DECODE_PATH, type DecodedMessage, Decoding, type PartName } from "../decoding.ts";
 import type { Given } from "../parse.ts";
-import { printBytes, type Voice } from "../terminal.ts";
+import { type Output, printBytes } from "../terminal.ts";
 import { followBatches } from "./events.ts";
 import { noteMissingTopic } from "./lookups.ts";
 import { checkSince, type Plan, queryOf, type Session, sendForJson } from "./plan.ts";
@@ -25,15 +25,15 @@ const NO_GROUP = "ayder.consume";
 
 /** Prints one record. With `isRaw`, prints only the bytes of its value. */
 function printMessage(
-  { voice, isJson }: Pick<Session, "voice" | "isJson">,
+  { output, isJson }: Pick<Session, "output" | "isJson">,
   message: Message,
   isRaw: boolean,
 ): void {
-  if (isRaw) printBytes(voice, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
-  else voice.print(isJson ? JSON.stringify(message) : messageText(message, voice));
+  if (isRaw) printBytes(output, Buffer.from(message.value_b64 ?? "", "base64"), "\n");
+  else output.print(isJson ? JSON.stringify(message) : messageText(message, output));
 }
 
-function messageText(message: Message, { style }: Voice): string {
+function messageText(message: Message, { style }: Output): string {
   const time = new Date(message.timestamp_ms).toISOString().replace("T", " ").slice(0, 23);
   const place = `${message.partition}:${message.offset}`;
   const name = message.key ?? message.key_b64;
@@ -63,20 +63,20 @@ function membersOf(
 
 const textOf = (base64: string): string => Buffer.from(base64, "base64").toString();
 
-function printDecoded({ voice, isJson }: Session, decoded: DecodedMessage, form: Form): void {
+function printDecoded({ output, isJson }: Session, decoded: DecodedMessage, form: Form): void {
   const { message, value } = decoded;
   if (form.raw) {
     const json = value?.json;
     const bytes =
       json === undefined ? Buffer.from(message.value_b64 ?? "", "base64") : Buffer.from(json);
-    printBytes(voice, bytes, "\n");
+    printBytes(output, bytes, "\n");
   } else if (isJson) {
     const members = Object.entries(message).flatMap(([name, content]) =>
       name === "key_b64" || name === "value_b64"
         ? membersOf(decoded, name === "key_b64" ? "key" : "value", form.b64)
         : [[name, JSON.stringify(content)] as const],
     );
-    voice.print(`{${members.map(([name, json]) => `"${name}":${json}`)}}`);
+    output.print(`{${members.map(([name, json]) => `"${name}":${json}`)}}`);
   } else {
     const shown = (name: PartName, base64: string): string =>
       decoded[name]?.json ?? (form.b64 || decoded[name] ? base64 : textOf(base64));
@@ -85,7 +85,7 @@ function printDecoded({ voice, isJson }: Session, decoded: DecodedMessage, form:
       ...(key !== undefined && { key: shown("key", key) }),
       value: bytes && shown("value", bytes),
     };
-    voice.print(messageText({ ...message, ...texts }, voice));
+    output.print(messageText({ ...message, ...texts }, output));
   }
 }
 
@@ -107,7 +107,7 @@ function printerOf(session: Session, topic: string, form: Form, isEndless: boole
         for (const decoded of await decoding.decode(messages as readonly WireMessage[]))
           printDecoded(session, decoded, form);
     },
-    report: () => decoding?.report(session.voice),
+    report: () => decoding?.report(session.output),
   };
 }
 

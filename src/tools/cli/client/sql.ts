@@ -41,9 +41,9 @@ export function sql({ values, words: [statement = ""] }: Given<"sql">): Plan {
       const print = session.isJson ? printLines : printTable;
       const { stats } = await session.connection.during(request.act, print(session, request));
       if (stats.covers === "page")
-        session.voice.complain(`Only the newest ${stats.records} records were read`);
+        session.output.complain(`Only the newest ${stats.records} records were read`);
       for (const warning of [...(stats.warnings ?? []), ...skippedNotes(stats.tables)])
-        session.voice.complain(warning);
+        session.output.complain(warning);
     },
   };
 }
@@ -58,7 +58,7 @@ async function printTable(session: Session, request: NodeRequest): Promise<Endin
   const rows = reply.rows.map((row) =>
     row.map((value) => (typeof value === "number" ? value : String(value ?? ""))),
   );
-  for (const line of tableOf(reply.columns, rows, session.voice.style)) session.voice.print(line);
+  for (const line of tableOf(reply.columns, rows, session.output.style)) session.output.print(line);
   return reply;
 }
 
@@ -73,7 +73,7 @@ async function printLines(session: Session, request: NodeRequest): Promise<Endin
     text = lines.pop() ?? "";
     for (const line of lines) {
       if (line.startsWith(ROW_START)) {
-        session.voice.print(line.slice(ROW_START.length, -1));
+        session.output.print(line.slice(ROW_START.length, -1));
         continue;
       }
       const ending = JSON.parse(line) as Ending;

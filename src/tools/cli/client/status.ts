@@ -48,7 +48,7 @@ export const showMembers = (columns: Readonly<Record<string, (node: Row) => Cell
       Object.values(columns).map((cellOf) => cellOf(row as Row)),
     );
     if (leaderId === null)
-      session.voice.complain("No leader is known: the cluster takes no writes");
+      session.output.complain("No leader is known: the cluster takes no writes");
   },
 });
 

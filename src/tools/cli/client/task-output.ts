@@ -23,15 +23,15 @@ function lineOf(fields: object): string {
 }
 
 function print<Row extends object>(
-  { voice, isJson }: Session,
+  { output, isJson }: Session,
   rows: readonly Row[],
   columns: Readonly<Record<string, (row: Row) => Cell | undefined>>,
 ): void {
   const cellsOf = (row: Row): Cell[] => Object.values(columns).map((cell) => cell(row) ?? "-");
   const lines = isJson
     ? rows.map(lineOf)
-    : tableOf(Object.keys(columns), rows.map(cellsOf), voice.style);
-  for (const line of lines) voice.print(line);
+    : tableOf(Object.keys(columns), rows.map(cellsOf), output.style);
+  for (const line of lines) output.print(line);
 }
 
 const start = (text: string | undefined): string | undefined =>
@@ -104,10 +104,10 @@ export function printCauses(session: Session, causes: readonly Cause[]): void {
 }
 
 /** All that is known of a task. */
-export function printDetail({ voice, isJson }: Session, task: TaskDetail): void {
+export function printDetail({ output, isJson }: Session, task: TaskDetail): void {
   const later = task.later && refText(task.later);
-  if (task.isPartial) voice.complain("This token may not read the set's results or dead tasks");
-  if (isJson) return void voice.print(lineOf({ task: refText(task), ...task, later }));
+  if (task.isPartial) output.complain("This token may not read the set's results or dead tasks");
+  if (isJson) return void output.print(lineOf({ task: refText(task), ...task, later }));
   const facts = {
     Task: `${task.name} (${refText(task)})`,
     Id: task.id,
@@ -125,7 +125,7 @@ export function printDetail({ voice, isJson }: Session, task: TaskDetail): void 
     Cause: task.cause,
   };
   for (const [name, fact] of Object.entries(facts))
-    if (fact !== undefined) voice.print(`${voice.style.dim(name.padEnd(11))}${fact}`);
+    if (fact !== undefined) output.print(`${output.style.dim(name.padEnd(11))}${fact}`);
   for (const line of task.error ? `\n${task.error}`.split(/\r?\n/) : [])
-    voice.print(line.replaceAll("\t", "    "));
+    output.print(line.replaceAll("\t", "    "));
 }

@@ -35,7 +35,7 @@ function checked(
 
 /** A sender may have no right but `produce`. */
 async function prepare(
-  { connection: { ayder }, voice }: Session,
+  { connection: { ayder }, output }: Session,
   set: string,
   waits: boolean,
 ): Promise<void> {
@@ -43,9 +43,9 @@ async function prepare(
     const [facts] = await listSets(ayder, set);
     if (facts === undefined) await ayder.tasks(set).setup();
     // A script that only sends has nobody to tell.
-    if (!waits && !voice.isTerminal) return;
-    if (facts?.paused.length) voice.complain(`The set ${set} is paused`);
-    else if (!facts?.hasWorker) voice.complain(`The set ${set} has no worker at the moment`);
+    if (!waits && !output.isTerminal) return;
+    if (facts?.paused.length) output.complain(`The set ${set} is paused`);
+    else if (!facts?.hasWorker) output.complain(`The set ${set} has no worker at the moment`);
   } catch (error) {
     if (!(error instanceof AyderError && error.code === "forbidden")) throw error;
   }
@@ -86,7 +86,7 @@ export function send(given: Given<"task">, set: string): Plan {
           throw new FatalError("check_failed", `Task ${address}: ${error.code}: ${error.message}`);
         },
       );
-    session.voice.print(
+    session.output.print(
       await connection.during(`wait for the task ${address}, which is sent`, waiting),
     );
   };

@@ -142,8 +142,8 @@ function list(only: string | undefined): Plan {
 const queuePath = (set: string, priority = "normal"): string =>
   groupPath(`${set}.${priority}`, GROUP);
 
-const tell = ({ voice }: Session, { searched, left, after }: Progress): void =>
-  voice.progress(after === undefined ? "" : `Searched ${searched} of ${searched + left} records`);
+const tell = ({ output }: Session, { searched, left, after }: Progress): void =>
+  output.progress(after === undefined ? "" : `Searched ${searched} of ${searched + left} records`);
 
 const show = (set: string, ref: TaskRef): Step => [
   { path: `${queuePath(set, ref.priority)}/jobs/${ref.partition}/${ref.offset}` },
@@ -165,7 +165,7 @@ async function printAll<T>(
   const rows: T[] = [];
   let last: Found<T> | undefined;
   const flush = (): void => {
-    session.voice.progress("");
+    session.output.progress("");
     print(rows.splice(0));
   };
   for await (last of search) {
@@ -175,7 +175,7 @@ async function printAll<T>(
   }
   flush();
   if (last?.after !== undefined)
-    session.voice.complain(
+    session.output.complain(
       `Stopped after ${last.searched} records. There may be more: raise --limit`,
     );
 }
@@ -196,7 +196,7 @@ function jobs(set: string, values: Values): Step {
       const others = items.slice(0, limit).reduce((left, one) => left - one.count, all.count);
       printCauses(session, items.slice(0, limit));
       if (others > 0)
-        session.voice.complain(
+        session.output.complain(
           `${tasksText(others)} died of other causes: raise --limit, or use --name`,
         );
       return;
@@ -218,21 +218,21 @@ function jobs(set: string, values: Values): Step {
 }
 
 function printRetried(session: Session, retried: Retried): void {
-  session.voice.progress("");
+  session.output.progress("");
   printOutcome(session, { ok: true, ...retried }, retriedText(retried));
 }
 
 function retryMany(set: string, values: Values): Step {
   const run: Step[1] = async (session, filter) => {
-    const [{ ayder }, { voice }] = [session.connection, session];
+    const [{ ayder }, { output }] = [session.connection, session];
     const { all } = await causesOf(session, set, filter);
     const retried = await retryCauses(ayder, set, all, {
       includeSuperseded: values["include-superseded"],
-      onCount: (count) => voice.progress(`${count} of ${all.count} sent back`),
+      onCount: (count) => output.progress(`${count} of ${all.count} sent back`),
     });
     printRetried(session, retried);
     if (retried.superseded > 0)
-      voice.complain(
+      output.complain(
         `To run the ${tasksText(retried.superseded)} left dead too, add --include-superseded`,
       );
   };
@@ -310,7 +310,7 @@ const emptySet = (set: string, { yes }: Values): Step => [
   { method: "POST", path: `${queuePath(set)}/discard`, body: { all: true } },
   async (session) => {
     const { count, run } = await planEmptying(session.connection.ayder, set);
-    const asks = !yes && count > 0 && process.stdin.isTTY && session.voice.isTerminal;
+    const asks = !yes && count > 0 && process.stdin.isTTY && session.output.isTerminal;
     if (
       asks &&
       !confirm(
@@ -318,8 +318,8 @@ const emptySet = (set: string, { yes }: Values): Step => [
       )
     )
       throw new FatalError("check_failed", "Nothing was dropped");
-    const discarded = await run((done) => session.voice.progress(`${done} of ${count} dropped`));
-    session.voice.progress("");
+    const discarded = await run((done) => session.output.progress(`${done} of ${count} dropped`));
+    session.output.progress("");
     printOutcome(session, { ok: true, discarded }, `${tasksText(discarded)} dropped`);
   },
 ];

@@ -147,7 +147,7 @@ function create(topic: string, values: Values): Plan {
       const { partitions } = reply;
       printOutcome(session, reply, `The topic ${topic} has ${partitions} partitions`);
       for (const setting of (reply["differs"] ?? []) as readonly string[])
-        session.voice.complain(
+        session.output.complain(
           `The topic ${topic} exists, so ${KEPT[setting] ?? `its ${setting} stays: use ayder topics set`}`,
         );
     },
@@ -204,7 +204,7 @@ function set(topic: string, path: string, values: Values): Plan {
       }
       printOutcome(session, reply, settingsText(reply));
       if (!isDeleting(reply) && [ttlMs, bytesMax].some((limit) => limit && limit < UNLIMITED))
-        session.voice.complain(
+        session.output.complain(
           `The limits of ${topic} do not apply until its policy has delete: --cleanup compact,delete`,
         );
     },
@@ -283,18 +283,18 @@ const settingsText = (shown: Topic): string =>
 
 function show(session: Session, reply: Fields): void {
   if (session.isJson) {
-    session.voice.print(JSON.stringify(reply));
+    session.output.print(JSON.stringify(reply));
     return;
   }
   const { partition_details: details } = reply as Topic;
-  session.voice.print(settingsText(reply as Topic));
+  session.output.print(settingsText(reply as Topic));
   printRows(session, details, ["PARTITION", "FIRST", "NEXT", "RECORDS", "SIZE"], (row) => {
     const one = row as unknown as Partition;
     return [one.partition, one.start_offset, one.next_offset, recordsOf(one), sizeText(one.bytes)];
   });
   for (const { partition, open_transaction: open } of details)
     if (open !== undefined)
-      session.voice.print(
+      session.output.print(
         `Readers of partition ${partition} wait for the open transaction of ${open.transactional_id}`,
       );
 }

@@ -49,6 +49,6 @@ const LIST: Plan = {
       const topics = new Set(partitions.map(({ topic }) => topic));
       return [id, ageText(ageMs), ageText(timeoutMs), [...topics].join(", ")];
     });
-    if (truncated === true) session.voice.complain("Only the oldest transactions are shown");
+    if (truncated === true) session.output.complain("Only the oldest transactions are shown");
   },
 };

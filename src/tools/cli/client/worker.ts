@@ -33,7 +33,7 @@ const EXPIRED = "its lease ended before it was settled, so the queue may repeat 
 
 /** Processes work queue messages until the worker is stopped. Messages in progress are finished and settled first. */
 export async function runWorker(session: Session, work: Work): Promise<void> {
-  const { connection, voice, isJson } = session;
+  const { connection, output, isJson } = session;
   const { topic, group } = work;
   using performer = work.start(session);
   const counts = { done: 0, failed: 0 };
@@ -79,12 +79,12 @@ export async function runWorker(session: Session, work: Work): Promise<void> {
   for (const name of [...GENTLE, ...ABRUPT]) process.on(name, stop);
   process.once("exit", () => performer.signal("SIGTERM"));
   await connection.during(`work for ${group} of ${topic}`, worker.done).finally(die);
-  voice.progress("");
-  if (!isJson) voice.print(`${counts.done} messages done, ${counts.failed} attempts failed`);
+  output.progress("");
+  if (!isJson) output.print(`${counts.done} messages done, ${counts.failed} attempts failed`);
 }
 
 function report(
-  { voice, isJson }: Session,
+  { output, isJson }: Session,
   counts: { done: number; failed: number },
   { partition, offset, attempt }: Job,
   settled: JobOutcome,
@@ -94,9 +94,9 @@ function report(
   const outcome = settled === "acked" ? "done" : "failed";
   const reason = settled === "acked" ? undefined : (failure ?? EXPIRED);
   counts[outcome] += 1;
-  if (isJson) voice.print(JSON.stringify({ outcome, partition, offset, attempt, reason }));
+  if (isJson) output.print(JSON.stringify({ outcome, partition, offset, attempt, reason }));
   else {
-    if (reason !== undefined) voice.complain(`Message ${partition}/${offset}: ${reason}`);
-    voice.progress(`${counts.done} done, ${counts.failed} failed`);
+    if (reason !== undefined) output.complain(`Message ${partition}/${offset}: ${reason}`);
+    output.progress(`${counts.done} done, ${counts.failed} failed`);
   }
 }

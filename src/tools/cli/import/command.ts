@@ -69,7 +69,7 @@ export function importFiles(given: Given<"import">): Plan {
       using sources = new DisposableStack();
       const files: Checked[] = [];
       for (const name of names) {
-        const reporter = new Reporter(name, session.voice);
+        const reporter = new Reporter(name, session.output);
         const file = await reporter.during("checking", NOTHING_STORED, async () => {
           const source = sources.use(await openSource(name, encoding, reporter));
           return { source, reporter, rows: await rowsOf(source, given, table, reporter) };
@@ -196,11 +196,11 @@ async function checkAtNode(
   } catch (error) {
     const cause = error instanceof FatalError ? (error.cause ?? error) : error;
     if (!(cause instanceof NodeUnavailable && isSilence(cause))) throw error;
-    session.voice.complain(`${cause.message}; the dry run uses the default limits`);
+    session.output.complain(`${cause.message}; the dry run uses the default limits`);
     return false;
   }
   if (topic === undefined)
-    session.voice.complain(
+    session.output.complain(
       `The topic ${name} does not exist: the import creates it, if the token may`,
     );
   const partitions = topic?.partitions ?? limits.TOPIC_PARTITIONS_DEFAULT;
@@ -223,22 +223,22 @@ function checkDefaultSize({ rows: { longest, advice = "" }, reporter }: Checked)
 }
 
 async function preview(
-  { voice, isJson }: Session,
+  { output, isJson }: Session,
   { rows, reporter, source }: Checked,
 ): Promise<void> {
   const { facts, count } = rows;
   let left = PREVIEW_ROWS;
   for await (const some of rows.read()) {
-    voice.progress("");
+    output.progress("");
     for (const { key, value } of some.slice(0, left)) {
       const name = key === undefined ? undefined : JSON.stringify(key);
-      if (isJson) voice.print(`{${name === undefined ? "" : `"key":${name},`}"value":${value}}`);
-      else voice.print(name === undefined ? value : `${voice.style.bold(name)}  ${value}`);
+      if (isJson) output.print(`{${name === undefined ? "" : `"key":${name},`}"value":${value}}`);
+      else output.print(name === undefined ? value : `${output.style.bold(name)}  ${value}`);
     }
     left -= some.length;
     if (left <= 0) break;
   }
-  voice.progress("");
+  output.progress("");
   const summary = {
     ok: true,
     dry_run: true,
@@ -248,7 +248,7 @@ async function preview(
     ...facts,
   };
   const sentence = `${reporter.name}: ${count} rows of ${facts.format.toUpperCase()}. ${NOTHING_STORED}`;
-  voice.print(isJson ? JSON.stringify(summary) : sentence);
+  output.print(isJson ? JSON.stringify(summary) : sentence);
 }
 
 /** A file, and how many of its rows are in the topic already. */
@@ -302,7 +302,7 @@ async function store(
   const asksFirst = files.some(isDoubted) && (await destination.find()) === undefined;
   let isConfirmed = asksFirst && (await confirmGuesses());
   const topic = await destination.open(() => {
-    if (!session.isJson) session.voice.complain(`Created the topic ${name}`);
+    if (!session.isJson) session.output.complain(`Created the topic ${name}`);
   });
   const { loads, startsOver } = await compare(destination, files, topic, given.values);
   if (!asksFirst && loads.some((load) => isDoubted(load) && load.skipped < load.rows.count))
@@ -346,5 +346,5 @@ async function store(
     );
   }
   if (!isConfirmed && own > 0 && files.some(isDoubted))
-    session.voice.complain(wayBack(latest, own, given));
+    session.output.complain(wayBack(latest, own, given));
 }

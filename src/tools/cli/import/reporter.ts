@@ -1,7 +1,7 @@
 // Prints the notes, the progress and the errors of an import under the name of their file.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
-import { barOf, type Voice } from "../terminal.ts";
+import { barOf, type Output } from "../terminal.ts";
 import type { Listener } from "./source.ts";
 
 /** Tells the user about the work on one file. */
@@ -9,28 +9,28 @@ export class Reporter implements Listener {
   readonly name: string;
   /** Whether a note has cast doubt on how the file is read. */
   hasDoubt = false;
-  readonly #voice: Voice;
+  readonly #output: Output;
   readonly #said = new Set<string>();
   #stage = "";
   #percent = -1;
 
-  constructor(name: string, voice: Voice) {
+  constructor(name: string, output: Output) {
     this.name = name === "-" ? "standard input" : name;
-    this.#voice = voice;
+    this.#output = output;
   }
 
   readonly note = (sentence: string, kind?: "doubt"): void => {
     this.hasDoubt ||= kind === "doubt";
     if (this.#said.has(sentence)) return;
     this.#said.add(sentence);
-    this.#voice.progress("");
-    this.#voice.complain(`${this.name}: ${sentence}`);
+    this.#output.progress("");
+    this.#output.complain(`${this.name}: ${sentence}`);
   };
 
   readonly advance = (share: number): void => {
     const percent = Math.floor(share * 100);
     if (percent !== this.#percent)
-      this.#voice.progress(`${barOf(share)} ${percent}% ${this.#stage}`);
+      this.#output.progress(`${barOf(share)} ${percent}% ${this.#stage}`);
     this.#percent = percent;
   };
 
@@ -47,7 +47,7 @@ export class Reporter implements Listener {
     } catch (cause) {
       throw cause instanceof FatalError ? this.failure(cause, outcome) : cause;
     } finally {
-      this.#voice.progress("");
+      this.#output.progress("");
     }
   }
 }

@@ -8,7 +8,7 @@ import { Connection } from "../connection.ts";
 import { Decoding } from "../decoding.ts";
 import { readAuthorities } from "../node-client.ts";
 import type { Given } from "../parse.ts";
-import type { Voice } from "../terminal.ts";
+import type { Output } from "../terminal.ts";
 import { tokenOf } from "../token.ts";
 import { type Destination, destinationOf } from "./destination.ts";
 import { type Draft, type Partition, TopicReader } from "./reader.ts";
@@ -38,7 +38,7 @@ interface Progress {
 export async function exportParquet(
   { values, words: [url = ""] }: Given<"export">,
   env: Readonly<Record<string, string | undefined>>,
-  voice: Voice,
+  output: Output,
 ): Promise<number> {
   const everyMs = durationMs(values.every);
   if (everyMs === undefined)
@@ -54,11 +54,11 @@ export async function exportParquet(
   for (;;) {
     const startMs = performance.now();
     let undecoded: number | undefined;
-    const { records, files, passedOver } = await job.catchUp(voice).finally(() => {
-      undecoded = decoding?.report(voice);
+    const { records, files, passedOver } = await job.catchUp(output).finally(() => {
+      undecoded = decoding?.report(output);
     });
     if (files > 0 || passedOver > 0 || !values.follow)
-      voice.print(
+      output.print(
         values.json
           ? JSON.stringify({ ok: true, records, files, passed_over: passedOver, undecoded })
           : `Exported ${records} new records of ${topic} in ${files} files to ${to}`,
@@ -100,7 +100,7 @@ class Export {
   }
 
   /** Exports at least the records that the topic has now. */
-  async catchUp(voice: Voice): Promise<Progress> {
+  async catchUp(output: Output): Promise<Progress> {
     const partitions = await this.#lookUp();
     if (this.#decoding === undefined) this.#version ??= await this.#adopt(partitions.length);
     else {
@@ -117,7 +117,7 @@ class Export {
       store: async (draft) => {
         const { records, passedOver } = await this.#writeFile(draft);
         if (passedOver > 0)
-          voice.complain(
+          output.complain(
             `Passed over ${passedOver} offsets of partition ${draft.known.partition}: the topic deleted them before the export read them`,
           );
         done.passedOver += passedOver;

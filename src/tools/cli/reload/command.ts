@@ -26,15 +26,15 @@ export function reload({ words: [file = ""] }: Given<"reload">): Plan {
   return {
     request: { act, method: "POST", path: "/broker/txn", body },
     run: async (session) => {
-      const { voice } = session;
+      const { output } = session;
       let shown = "";
       const advance = (share: number): void => {
-        if (shown !== barOf(share)) voice.progress(barOf(share));
+        if (shown !== barOf(share)) output.progress(barOf(share));
         shown = barOf(share);
       };
-      using source = await openSource(file, "utf-8", { note: voice.complain, advance });
+      using source = await openSource(file, "utf-8", { note: output.complain, advance });
       using ending = new DisposableStack();
-      ending.defer(() => voice.progress(""));
+      ending.defer(() => output.progress(""));
       const loader = new Loader(session, act, source.hash);
       const needs = new Map<string, { partitions: number; line: number }>();
       for await (const [line, saved] of savedIn(source)) {
@@ -52,7 +52,7 @@ export function reload({ words: [file = ""] }: Given<"reload">): Plan {
         else if (line <= done) found += 1;
         else await loader.take(line, saved);
       await loader.flush();
-      voice.progress("");
+      output.progress("");
       const { records, keys } = loader;
       printOutcome(
         session,
@@ -89,9 +89,9 @@ class Loader {
   #records: SavedRecord[] = [];
   #keys: SavedKey[] = [];
 
-  constructor({ connection, voice }: Session, act: string, hash: string) {
+  constructor({ connection, output }: Session, act: string, hash: string) {
     this.#ask = connection.asking(act);
-    this.#note = voice.complain;
+    this.#note = output.complain;
     this.#mark = `ayder-reload/${hash}`;
   }
 

@@ -7,7 +7,7 @@ import { runPlan } from "../../../../src/tools/cli/client/plan.ts";
 import { importFiles } from "../../../../src/tools/cli/import/command.ts";
 import { ListCutter } from "../../../../src/tools/cli/import/json-items.ts";
 import { parseArguments } from "../../../../src/tools/cli/parse.ts";
-import { openVoice } from "../../../../src/tools/cli/terminal.ts";
+import { openOutput } from "../../../../src/tools/cli/terminal.ts";
 import { testDirectory } from "../../../support/disk/test-directory.ts";
 
 async function preview(content: string | Uint8Array, ...options: string[]) {
@@ -17,7 +17,7 @@ async function preview(content: string | Uint8Array, ...options: string[]) {
   if (!given.ok) throw new Error(given.error);
   const [out, notes]: [string[], string[]] = [[], []];
   await runPlan(importFiles(given.value), given.value, {
-    ...openVoice({}),
+    ...openOutput({}),
     print: (line) => out.push(line),
     complain: (line) => notes.push(line),
     progress: () => undefined,

@@ -9,7 +9,12 @@ import { Connection } from "../../../../src/tools/cli/connection.ts";
 import { shellWord } from "../../../../src/tools/cli/escape.ts";
 import { type Given, parseArguments, parseCommand } from "../../../../src/tools/cli/parse.ts";
 import type { CommandName } from "../../../../src/tools/cli/table.ts";
-import { guardedVoice, styleOf, tableOf, type Voice } from "../../../../src/tools/cli/terminal.ts";
+import {
+  escapingOutput,
+  type Output,
+  styleOf,
+  tableOf,
+} from "../../../../src/tools/cli/terminal.ts";
 import { hasTools } from "../../../support/available.ts";
 
 const NASTY = "a\x1b[31m\r\n\x7f\u009b\u202e'\\é";
@@ -21,7 +26,7 @@ function given<Name extends CommandName>(name: Name, ...argv: string[]): Given<N
   return read.value;
 }
 
-function voiceOf(isTerminal: boolean): Voice & { readonly lines: string[] } {
+function voiceOf(isTerminal: boolean): Output & { readonly lines: string[] } {
   const lines: string[] = [];
   const print = (line: string): void => void lines.push(line);
   return {
@@ -36,7 +41,7 @@ function voiceOf(isTerminal: boolean): Voice & { readonly lines: string[] } {
 
 test("a terminal gets the colours of the style and no control character of the text", () => {
   const [terminal, pipe] = [voiceOf(true), voiceOf(false)];
-  for (const voice of [terminal, pipe].map(guardedVoice)) voice.print(voice.style.bold(NASTY));
+  for (const output of [terminal, pipe].map(escapingOutput)) output.print(output.style.bold(NASTY));
   expect(terminal.lines).toEqual([`\x1b[1m${SHOWN}\x1b[0m`]);
   expect(pipe.lines).toEqual([NASTY]);
 });
@@ -55,12 +60,12 @@ test("consume escapes records on a terminal in every form, and JSON keeps its me
     hostname: "127.0.0.1",
     fetch: () => Response.json({ messages: [message] }),
   });
-  const voice = voiceOf(true);
+  const output = voiceOf(true);
   for (const form of ["--raw=no", "--raw", "--json=Yes"]) {
     const command = given("consume", "t", "--url", node.url.href, form);
-    await runPlan(consume(command), command, voice);
+    await runPlan(consume(command), command, output);
   }
-  const [line, raw, json = ""] = voice.lines;
+  const [line, raw, json = ""] = output.lines;
   expect(line).toEndWith(`${SHOWN}\x1b[0m  ${SHOWN}`);
   expect(raw).toBe(SHOWN);
   expect(json).not.toMatch(/[\p{Cc}\u202e]/u);
@@ -83,10 +88,10 @@ test.if(hasTools("bash"))("a shell reads a quoted word as the text", () => {
 
 test.each(["@ann", "stdin", "@-"])("--curl sends the value %s as text", async (value) => {
   const command = given("kv", "PUT", "n", "k", value, "--curl", "--url", "http://[::1]:1/ayder/");
-  const voice = voiceOf(false);
-  await runPlan(keys(command), command, voice);
-  expect(voice.lines[0]).toContain("--globoff 'http://[::1]:1/ayder/kv/n/k'");
-  expect(voice.lines[0]).toEndWith(`--data-raw '${value}'`);
+  const output = voiceOf(false);
+  await runPlan(keys(command), command, output);
+  expect(output.lines[0]).toContain("--globoff 'http://[::1]:1/ayder/kv/n/k'");
+  expect(output.lines[0]).toEndWith(`--data-raw '${value}'`);
 });
 
 test("a client keeps the path of the node's address in every request", async () => {

@@ -11,7 +11,7 @@ import { parseArguments } from "../../../../src/tools/cli/parse.ts";
 import { reasonOf } from "../../../../src/tools/program/mod.ts";
 import { hasTools } from "../../../support/available.ts";
 import { introducePair, peerNode } from "../../../support/peers/peer-nodes.ts";
-import { recordedVoice } from "../../../support/process/output.ts";
+import { recordedOutput } from "../../../support/process/output.ts";
 
 let directory = "";
 beforeEach(() => {
@@ -20,11 +20,11 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true }));
 
 async function run(...argv: string[]): Promise<{ status: number; lines: string[] }> {
-  const voice = recordedVoice();
+  const output = recordedOutput();
   const given = parseArguments("certs", ["--out", directory, ...argv]);
   if (!given.ok) return { status: EXIT_CODES.invalid_arguments, lines: [given.error] };
   try {
-    return { status: await certs(given.value, voice), lines: voice.printed };
+    return { status: await certs(given.value, output), lines: output.printed };
   } catch (error) {
     return { status: EXIT_CODES[reasonOf(error)], lines: [String(error)] };
   }

@@ -29,14 +29,14 @@ function bucketWithOutage() {
     if (state.downMs > 0) throw new BucketError("unavailable", "503 SlowDown");
     return new Uint8Array(1);
   };
-  const voice = {
+  const output = {
     complain: (line: string) => void state.said.push(line),
     progress: () => undefined,
   };
   const sleep = async (ms: number): Promise<void> => {
     state.downMs -= ms;
   };
-  return { state, bucket: patient({ get } as unknown as Bucket, voice, sleep) };
+  return { state, bucket: patient({ get } as unknown as Bucket, output, sleep) };
 }
 
 test("requests wait out an outage of ten minutes, and say so once", async () => {

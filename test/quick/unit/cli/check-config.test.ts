@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { checkConfig } from "../../../../src/tools/cli/check-config.ts";
 import { parseArguments, partArguments } from "../../../../src/tools/cli/parse.ts";
-import { recordedVoice } from "../../../support/process/output.ts";
+import { recordedOutput } from "../../../support/process/output.ts";
 
 const TYPO = { RF_DATA_DIRR: "/data", RF_BEARER_TOKENS: "a-token-that-is-long-enough" };
 const NOTICE = {
@@ -18,13 +18,13 @@ const NOTICE = {
 };
 
 async function check(env: Record<string, string>, ...argv: string[]) {
-  const voice = recordedVoice();
+  const output = recordedOutput();
   const { own, settings } = partArguments("check-config", argv);
   const given = parseArguments("check-config", own);
   if (!given.ok) throw new Error(given.error);
   const input = { argv: settings, env, readFile: () => undefined };
-  const code = await checkConfig(given.value, input, voice);
-  return { code, ...voice };
+  const code = await checkConfig(given.value, input, output);
+  return { code, ...output };
 }
 
 test("a valid configuration is printed with its warnings", async () => {

@@ -1,7 +1,7 @@
 // Jobs on files that would block the serving thread. Input and output are plain data, because a job runs on another thread.
 // `run-job.ts` runs them.
 
-import type { SieveOrder } from "./compaction/sieve-order.ts";
+import type { FilterSpec } from "./compaction/filter-spec.ts";
 import type { ArchiveForm } from "./format/chunks.ts";
 import type { IndexSummary } from "./format/offset-index.ts";
 import type { ChainEnd } from "./format/segment.ts";
@@ -166,12 +166,12 @@ export interface LayOutJob {
 export type PlanJob =
   | PlanKeysJob
   | {
-      readonly kind: "map_keys" | "sift_chunks";
+      readonly kind: "map_keys" | "filter_chunks";
       readonly source: ArchiveSource;
       readonly piece: number;
-      readonly order: SieveOrder;
+      readonly spec: FilterSpec;
     }
-  | (ChunkSelection & { readonly kind: "plan_others"; readonly order: SieveOrder })
+  | (ChunkSelection & { readonly kind: "plan_others"; readonly spec: FilterSpec })
   | LayOutJob
   | { readonly kind: "drop_plan" };
 
@@ -190,7 +190,7 @@ export interface LaidOut {
   readonly opensBatch: boolean;
 }
 
-/** What sifting leaves of the compacted partitions in a file. */
+/** What filtering leaves of the compacted partitions in a file. */
 export interface Remains {
   readonly chunks: number;
   readonly dataBytes: number;
@@ -225,8 +225,8 @@ export interface MappedKeys {
   readonly isFull: boolean;
 }
 
-/** The result of a `sift_chunks` job. */
-export interface SiftedChunks {
+/** The result of a `filter_chunks` job. */
+export interface FilteredChunks {
   /** Of this piece and all earlier ones. */
   readonly remains: Remains;
   readonly removed: number;
@@ -344,9 +344,9 @@ export interface JobResult {
   readonly rederived?: Rederived;
   /** Result of the `derive_segment` job: whether the segment changes keys. */
   readonly hasKeys?: boolean;
-  /** Results of the jobs `map_keys` and `sift_chunks`. */
+  /** Results of the jobs `map_keys` and `filter_chunks`. */
   readonly mapped?: MappedKeys;
-  readonly sifted?: SiftedChunks;
+  readonly filtered?: FilteredChunks;
   /** Results of the jobs `sample_blocks` and `compress_blocks`. */
   readonly share?: number;
   readonly rows?: readonly BlockRow[];

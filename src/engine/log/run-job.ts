@@ -85,7 +85,7 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return { drafted: runDraft(directory, files, job) };
     case "plan_keys":
     case "map_keys":
-    case "sift_chunks":
+    case "filter_chunks":
     case "plan_others":
     case "lay_out_plan":
     case "drop_plan":

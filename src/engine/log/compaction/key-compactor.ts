@@ -30,7 +30,7 @@ export interface KeyRule extends KeyTiming {
 
 /** What the passes since the last start or repair have found out about a partition. */
 export interface KeyProgress {
-  /** A pass has sifted all records below this offset. */
+  /** A pass has filtered all records below this offset. */
   readonly doneTo: number;
   /** The range of offsets with the tombstones that the last pass has not purged. */
   readonly tombstonesFrom: number;
@@ -82,7 +82,7 @@ export class KeyCompactor {
   #nowMs = 0;
   #lookMs = Number.NEGATIVE_INFINITY;
   #spare = DiskBytes.NONE;
-  /** How often the last pass has sifted its files. */
+  /** How often the last pass has filtered its files. */
   #rounds = 1;
   /** Set if the last pass had to leave out held files, up to this index. No segment is sealed early until they are released. */
   #held: { readonly index: number; readonly isRequested: boolean } | undefined;

@@ -6,7 +6,7 @@
 // 1. `mapKeys` notes the offset of each keyed record in the key map, except for aborted records. It
 //    also reports the range of offsets that has tombstones. When the map is full, it stops, and
 //    `mappedTo` tells where the next job continues.
-// 2. `siftChunks` passes each chunk through the compaction filter (`Sieve`), and returns the plan
+// 2. `filterChunks` passes each chunk through the compaction filter (`CompactionFilter`), and returns the plan
 //    of the new file with the size that remains of each chunk. The rewriter copies the records
 //    later.
 //
@@ -20,7 +20,12 @@ import { assert } from "../../../base/lib/assert.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, RecordCursor } from "../../../base/model/record.ts";
 import type { ReadableFiles } from "../disk.ts";
-import type { ArchiveSource, SiftedChunks as Found, MappedKeys, MappedPartition } from "../jobs.ts";
+import type {
+  ArchiveSource,
+  FilteredChunks as Found,
+  MappedKeys,
+  MappedPartition,
+} from "../jobs.ts";
 import {
   CHUNK_FIELDS,
   chunkAt,
@@ -30,37 +35,37 @@ import {
   recordsOf,
   walkOf,
 } from "../reclaim/archive-jobs.ts";
+import { CompactionFilter } from "./filter.ts";
+import type { FilterSpec } from "./filter-spec.ts";
 import { KeyMap } from "./key-map.ts";
-import { Sieve } from "./sieve.ts";
-import type { SieveOrder } from "./sieve-order.ts";
 
 /** Some chunks of a file's plan, and what the pass does in their partitions. */
 interface KeyJob {
   readonly source: ArchiveSource;
   readonly chunks: Float64Array;
-  readonly order: SieveOrder;
+  readonly spec: FilterSpec;
 }
 
 /** With the plan for these chunks. If its last chunk is only a hole (`count` 0), the next job can join it. */
-type SiftedChunks = Omit<Found, "remains"> & { readonly chunks: Float64Array };
+type FilteredChunks = Omit<Found, "remains"> & { readonly chunks: Float64Array };
 
 /** Runs a `map_keys` job. Throws `FileError` if records are damaged. */
 export const mapKeys = (files: ReadableFiles, job: KeyJob): MappedKeys =>
   readingFile(job.source, () => mapped(files, job));
 
-/** Runs a `sift_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
-export const siftChunks = (files: ReadableFiles, job: KeyJob): SiftedChunks =>
-  readingFile(job.source, () => sifted(files, job));
+/** Runs a `filter_chunks` job. A chunk without records joins the next one of its partition. Throws `FileError` if records are damaged. */
+export const filterChunks = (files: ReadableFiles, job: KeyJob): FilteredChunks =>
+  readingFile(job.source, () => filtered(files, job));
 
-function mapped(files: ReadableFiles, { source, chunks, order }: KeyJob): MappedKeys {
-  const map = new KeyMap(order.map);
+function mapped(files: ReadableFiles, { source, chunks, spec }: KeyJob): MappedKeys {
+  const map = new KeyMap(spec.map);
   const walk = walkOf(files, source);
   const cursor = new RecordCursor();
   const partitions = new Map<number, MappedPartition>();
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
     const chunk = chunkAt(chunks, at);
     const { key, baseOffset } = chunk;
-    const wanted = order.partitions.get(key);
+    const wanted = spec.partitions.get(key);
     assert(wanted !== undefined, `Partition ${key} must be part of the pass`);
     const { mappedTo, cleanTo, purgeTo } = wanted;
     const aborted = new AbortedRuns(wanted.aborted);
@@ -85,8 +90,8 @@ function mapped(files: ReadableFiles, { source, chunks, order }: KeyJob): Mapped
   return { partitions, isFull: false };
 }
 
-function sifted(files: ReadableFiles, { source, chunks, order }: KeyJob): SiftedChunks {
-  const sieve = new Sieve(order, files);
+function filtered(files: ReadableFiles, { source, chunks, spec }: KeyJob): FilteredChunks {
+  const filter = new CompactionFilter(spec, files);
   const walk = walkOf(files, source);
   const plan: number[] = [];
   let hole: PlannedChunk | undefined;
@@ -98,21 +103,21 @@ function sifted(files: ReadableFiles, { source, chunks, order }: KeyJob): Sifted
     if (joined !== undefined) chunk.lead = joined.lead;
     else if (hole !== undefined) pushChunk(plan, hole);
     hole = undefined;
-    if (!order.partitions.has(chunk.key)) {
+    if (!spec.partitions.has(chunk.key)) {
       pushChunk(plan, chunk);
       continue;
     }
-    const before = sieve.removed;
-    const size = sieve.sift(chunk, recordsOf(walk, chunk));
-    if (!sieve.hasRecords) {
+    const before = filter.removed;
+    const size = filter.apply(chunk, recordsOf(walk, chunk));
+    if (!filter.hasRecords) {
       const lead = chunk.lead + chunk.count;
       const baseOffset = chunk.baseOffset + chunk.count;
-      const siftedBytes = holeSize(lead);
+      const filteredBytes = holeSize(lead);
       hole = {
         ...chunk,
         baseOffset,
         lead,
-        siftedBytes,
+        filteredBytes,
         count: 0,
         bytes: 0,
         checksum: 0,
@@ -121,13 +126,13 @@ function sifted(files: ReadableFiles, { source, chunks, order }: KeyJob): Sifted
       continue;
     }
     // A batch that loses nothing stays whole, so the hole before it remains a chunk of its own.
-    if (joined !== undefined && chunk.batchBytes > 0 && sieve.removed === before) {
+    if (joined !== undefined && chunk.batchBytes > 0 && filter.removed === before) {
       pushChunk(plan, joined);
       chunk.lead = 0;
     }
-    if (sieve.removed > before || chunk.lead > 0) chunk.siftedBytes = size;
+    if (filter.removed > before || chunk.lead > 0) chunk.filteredBytes = size;
     pushChunk(plan, chunk);
   }
   if (hole !== undefined) pushChunk(plan, hole);
-  return { chunks: Float64Array.from(plan), removed: sieve.removed, isForced: sieve.isForced };
+  return { chunks: Float64Array.from(plan), removed: filter.removed, isForced: filter.isForced };
 }

@@ -1,6 +1,6 @@
 // One pass of compaction by key over the sealed files of a node. It fills the key map from the oldest records on: the records
-// whose keys fill it once are a window. Several windows go to a temporary file and are merged there, and then the pass sifts
-// each file once. Without disk space for that, it sifts all files up to each further window. The pass is a generator of steps,
+// whose keys fill it once are a window. Several windows go to a temporary file and are merged there, and then the pass filters
+// each file once. Without disk space for that, it filters all files up to each further window. The pass is a generator of steps,
 // which the reclaimer runs under its throttle. It never sees the chunks of a file: those stay in the plan (`plan.ts`).
 
 import { assert } from "../../../base/lib/assert.ts";
@@ -21,8 +21,8 @@ import { sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
 import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
+import type { FilterSpec, PartitionSpec } from "./filter-spec.ts";
 import { KeyMap } from "./key-map.ts";
-import type { PartitionOrder, SieveOrder } from "./sieve-order.ts";
 
 /** What a pass asks of the reclaimer. If a job or a rewrite fails, the pass is given up. */
 export type KeyStep =
@@ -45,14 +45,14 @@ export type KeyStep =
 export type KeySteps<T = void> = Generator<KeyStep, T, JobResult | undefined>;
 
 /** A partition during a pass. */
-export interface PassPartition extends Omit<PartitionOrder, "mappedTo">, MappedPartition {
+export interface PassPartition extends Omit<PartitionSpec, "mappedTo">, MappedPartition {
   /** Chunks that were appended after this time replace nothing yet. */
   readonly youngMs: number;
   /** Where the partition ended when the pass began. Later records replace nothing: compaction may be turned off for them. */
   readonly endOffset: number;
   /** The first offset in a file that the pass had to leave out. */
   skippedFrom: number;
-  readonly spilled: PartitionOrder["spilled"][number][];
+  readonly spilled: PartitionSpec["spilled"][number][];
 }
 
 /** The inputs of a pass. */
@@ -64,7 +64,7 @@ export interface PassOptions {
   /** The pass reads the files that begin at or below this log index. */
   readonly lastIndex: number;
   readonly mayRewrite: (file: LiveSegment) => boolean;
-  /** Whether the pass should wait before it sifts a file, which it may not rewrite yet. */
+  /** Whether the pass should wait before it filters a file, which it may not rewrite yet. */
   readonly mustWait: (file: LiveSegment) => boolean;
   /** With more index points of its partitions in a file than this, the pass reads the whole file. */
   readonly stretchesMax: number;
@@ -78,7 +78,7 @@ export interface PassOptions {
   /** Whether new archives are compressed, and whether their entries have many chunks. */
   readonly compresses: () => boolean;
   readonly isSorted: () => boolean;
-  /** How often the last pass has sifted its files. */
+  /** How often the last pass has filtered its files. */
   readonly rounds: number;
   /** The share of a file that its rewrite must free. */
   readonly shareMin: (file: LiveSegment) => number;
@@ -86,15 +86,15 @@ export interface PassOptions {
 
 /** One pass. Its findings are in `options.partitions`. */
 export class KeyPass {
-  /** How often it has sifted its files. */
+  /** How often it has filtered its files. */
   rounds = 0;
-  /** About how many bytes the last round has read to sift its files. */
+  /** About how many bytes the last round has read to filter its files. */
   scannedBytes = 0;
   /** Bytes of other partitions that the pass has copied. */
   copiedBytes = 0;
   readonly #options: PassOptions;
   readonly #map: KeyMap;
-  #spill: SieveOrder["spill"];
+  #spill: FilterSpec["spill"];
 
   constructor(options: PassOptions) {
     this.#options = options;
@@ -115,11 +115,11 @@ export class KeyPass {
       const loaded = new Int32Array(new SharedArrayBuffer(4 * this.#map.pages));
       this.#spill = { salt, loaded: loaded.fill(-1) };
     }
-    yield* this.#siftUpTo(fullAt ?? lastIndex);
+    yield* this.#filterUpTo(fullAt ?? lastIndex);
     this.#spill = undefined;
     while (fullAt !== undefined) {
       fullAt = yield* this.#fill();
-      yield* this.#siftUpTo(fullAt ?? lastIndex);
+      yield* this.#filterUpTo(fullAt ?? lastIndex);
     }
   }
 
@@ -163,7 +163,7 @@ export class KeyPass {
     }
   }
 
-  *#siftUpTo(lastIndex: number): KeySteps {
+  *#filterUpTo(lastIndex: number): KeySteps {
     this.rounds += 1;
     this.scannedBytes = 0;
     let index = 0;
@@ -175,7 +175,7 @@ export class KeyPass {
       }
       index = file.chain.index;
       if (!isOfPass) continue;
-      yield* this.#sift(file);
+      yield* this.#filterFile(file);
       yield { kind: "pause" };
     }
   }
@@ -272,7 +272,7 @@ export class KeyPass {
   }
 
   /** Finds out what remains of a file, and has it rewritten if that frees enough or a record must go. */
-  *#sift(file: LiveSegment): KeySteps {
+  *#filterFile(file: LiveSegment): KeySteps {
     const { floorOf, mayRewrite, partitions } = this.#options;
     if (!mayRewrite(file)) {
       this.#skip(file);
@@ -289,11 +289,11 @@ export class KeyPass {
     for (const [number, { keys, readBytes }] of pieces.entries()) {
       // The job begins with the hole that the last one may have left open.
       const piece = { keys: [...(pieces[number - 1]?.keys.slice(-1) ?? []), ...keys], readBytes };
-      const sifted = (yield this.#job("sift_chunks", file, number, piece))?.sifted;
-      assert(sifted !== undefined, "A sift_chunks job must return what remains");
-      remains = sifted.remains;
-      removed += sifted.removed;
-      isForced ||= sifted.isForced;
+      const filtered = (yield this.#job("filter_chunks", file, number, piece))?.filtered;
+      assert(filtered !== undefined, "A filter_chunks job must return what remains");
+      remains = filtered.remains;
+      removed += filtered.removed;
+      isForced ||= filtered.isForced;
     }
     const others = shareOf(
       file,
@@ -302,8 +302,8 @@ export class KeyPass {
     );
     if (!isForced && !this.#isWorthIt(file, remains, others)) return;
     const { chunks, readBytes } = this.#select(file, floorsOf(false));
-    const order = this.#orderFor(pieces.flatMap(({ keys }) => keys));
-    yield { kind: "job", job: { kind: "plan_others", ...chunks, order }, file, readBytes };
+    const spec = this.#specFor(pieces.flatMap(({ keys }) => keys));
+    yield { kind: "job", job: { kind: "plan_others", ...chunks, spec }, file, readBytes };
     this.copiedBytes += others.keptBytes;
     yield { kind: "rewrite", file, removed };
     if (this.#options.segments.has(file)) this.#skip(file);
@@ -327,7 +327,7 @@ export class KeyPass {
   }
 
   #job(
-    kind: "map_keys" | "sift_chunks",
+    kind: "map_keys" | "filter_chunks",
     file: LiveSegment,
     piece: number,
     { keys, readBytes }: KeyPiece,
@@ -335,14 +335,14 @@ export class KeyPass {
     const source = sourceOf(file, this.#options.clusterId);
     return {
       kind: "job",
-      job: { kind, source, piece, order: this.#orderFor(keys) },
+      job: { kind, source, piece, spec: this.#specFor(keys) },
       file,
       readBytes,
     };
   }
 
-  #orderFor(keys: readonly number[]): SieveOrder {
-    const partitions = new Map<number, PartitionOrder>();
+  #specFor(keys: readonly number[]): FilterSpec {
+    const partitions = new Map<number, PartitionSpec>();
     for (const key of keys) {
       const partition = this.#options.partitions.get(key);
       if (partition !== undefined) partitions.set(key, partition);

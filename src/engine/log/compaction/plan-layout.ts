@@ -17,8 +17,8 @@ import {
   walkOf,
 } from "../reclaim/archive-jobs.ts";
 import { READ_COST } from "../upkeep/lane.ts";
-import { Sieve } from "./sieve.ts";
-import type { SieveOrder } from "./sieve-order.ts";
+import { CompactionFilter } from "./filter.ts";
+import type { FilterSpec } from "./filter-spec.ts";
 
 /** Chunks of a plan that one job encodes. */
 export interface Piece {
@@ -57,16 +57,16 @@ export function layOutPlan(
 export function encodePiece(
   files: ReadableFiles,
   source: ArchiveSource,
-  order: SieveOrder,
+  spec: FilterSpec,
   { chunks, form }: Piece,
 ): Uint8Array {
   const walk = walkOf(files, source);
-  const sieve = new Sieve(order, files);
+  const filter = new CompactionFilter(spec, files);
   return layOut(form, [...keptChunksOf(chunks)], ({ planned, checksum }) => {
-    if (planned.siftedBytes === 0) return { data: dataOf(walk, planned), checksum };
-    const data = new Uint8Array(planned.siftedBytes);
-    const bytes = sieve.sift(planned, recordsOf(walk, planned), data);
-    assert(bytes === data.length, "A chunk must be sifted as it was planned");
+    if (planned.filteredBytes === 0) return { data: dataOf(walk, planned), checksum };
+    const data = new Uint8Array(planned.filteredBytes);
+    const bytes = filter.apply(planned, recordsOf(walk, planned), data);
+    assert(bytes === data.length, "A chunk must be filtered as it was planned");
     return { data, checksum: crc32(data) };
   });
 }
@@ -74,7 +74,7 @@ export function encodePiece(
 /** Whether a plan stores records of a whole batch, which shrink by another ratio than their source. */
 function opensBatch(chunks: Float64Array): boolean {
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS)
-    if (chunks[at + CHUNK.batchBytes] !== 0 && chunks[at + CHUNK.siftedBytes] !== 0) return true;
+    if (chunks[at + CHUNK.batchBytes] !== 0 && chunks[at + CHUNK.filteredBytes] !== 0) return true;
   return false;
 }
 
@@ -100,11 +100,11 @@ function inTimeOrder(chunks: Float64Array): Float64Array {
       follows ? (positions[i - 1] ?? 0) : 0,
     );
   }
-  const order = Uint32Array.from(positions.keys()).sort(
+  const spec = Uint32Array.from(positions.keys()).sort(
     (left, right) => (positions[left] ?? 0) - (positions[right] ?? 0) || left - right,
   );
   const sorted = new Float64Array(chunks.length);
-  for (const [to, from] of order.entries())
+  for (const [to, from] of spec.entries())
     sorted.set(chunks.subarray(from * CHUNK_FIELDS, (from + 1) * CHUNK_FIELDS), to * CHUNK_FIELDS);
   return sorted;
 }
@@ -117,9 +117,9 @@ function* piecesOf(
 ): Generator<Float64Array, undefined> {
   let [from, bytes] = [0, 0];
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
-    // A sifted batch is read whole, however little of it remains.
-    const isSifted = chunks[at + CHUNK.siftedBytes] !== 0;
-    const read = isSifted ? sourceBytes(chunks, at) : (chunks[at + CHUNK.bytes] ?? 0);
+    // A filtered batch is read whole, however little of it remains.
+    const isFiltered = chunks[at + CHUNK.filteredBytes] !== 0;
+    const read = isFiltered ? sourceBytes(chunks, at) : (chunks[at + CHUNK.bytes] ?? 0);
     const position = chunks[at + CHUNK.position] ?? 0;
     const jump = Math.abs(position - (chunks[at - CHUNK_FIELDS + CHUNK.position] ?? 0));
     bytes += Math.max(read + 8 * CHUNK_FIELDS, Math.min(jump, blockBytes) * READ_COST);

@@ -19,9 +19,9 @@ import {
   readingFile,
   sourceBytes,
 } from "../reclaim/archive-jobs.ts";
-import { mapKeys, siftChunks } from "./key-jobs.ts";
+import type { FilterSpec } from "./filter-spec.ts";
+import { filterChunks, mapKeys } from "./key-jobs.ts";
 import { encodePiece, layOutPlan, type Piece } from "./plan-layout.ts";
-import type { SieveOrder } from "./sieve-order.ts";
 
 const NO_CHUNKS: Float64Array = new Float64Array(0);
 
@@ -29,12 +29,12 @@ interface Plan {
   readonly source: ArchiveSource;
   /** The chunks of the compacted partitions. */
   own: readonly Float64Array[];
-  /** What remains of the pieces that are sifted. A hole at their end may yet join the next chunk. */
-  sifted: Float64Array[];
+  /** What remains of the pieces that are filtered. A hole at their end may yet join the next chunk. */
+  filtered: Float64Array[];
   hole: Float64Array;
   remains: Remains;
-  /** All chunks of the new archive, and how they are sifted. */
-  whole?: { readonly chunks: Float64Array; readonly order: SieveOrder };
+  /** All chunks of the new archive, and how they are filtered. */
+  whole?: { readonly chunks: Float64Array; readonly spec: FilterSpec };
   pieces: Piece[];
 }
 
@@ -56,7 +56,7 @@ export function runPlan(directory: Files, files: ReadableFiles, job: PlanJob): J
     plans.set(directory, {
       source: job.source,
       own,
-      sifted: [],
+      filtered: [],
       hole: NO_CHUNKS,
       remains,
       pieces: [],
@@ -66,8 +66,8 @@ export function runPlan(directory: Files, files: ReadableFiles, job: PlanJob): J
   const plan = planOf(directory);
   const { source } = plan;
   if (job.kind === "plan_others") {
-    const chunks = byPartition(joined([...plan.sifted, plan.hole]), planArchive(files, job));
-    [plan.whole, plan.own, plan.sifted] = [{ chunks, order: job.order }, [], []];
+    const chunks = byPartition(joined([...plan.filtered, plan.hole]), planArchive(files, job));
+    [plan.whole, plan.own, plan.filtered] = [{ chunks, spec: job.spec }, [], []];
     return {};
   }
   if (job.kind === "lay_out_plan") {
@@ -75,19 +75,19 @@ export function runPlan(directory: Files, files: ReadableFiles, job: PlanJob): J
     plan.pieces = [];
     return { laidOut: layOutPlan(plan.whole.chunks, job, plan.pieces) };
   }
-  const [piece = NO_CHUNKS, { order }] = [plan.own[job.piece], job];
-  if (job.kind === "map_keys") return { mapped: mapKeys(files, { source, chunks: piece, order }) };
-  const { chunks, ...found } = siftChunks(files, {
+  const [piece = NO_CHUNKS, { spec }] = [plan.own[job.piece], job];
+  if (job.kind === "map_keys") return { mapped: mapKeys(files, { source, chunks: piece, spec }) };
+  const { chunks, ...found } = filterChunks(files, {
     source,
     chunks: joined([plan.hole, piece]),
-    order,
+    spec,
   });
   const isOpen = chunks[chunks.length - CHUNK_FIELDS + CHUNK.count] === 0;
   const closed = chunks.subarray(0, chunks.length - (isOpen ? CHUNK_FIELDS : 0));
-  plan.sifted.push(closed);
+  plan.filtered.push(closed);
   plan.hole = chunks.subarray(closed.length);
   plan.remains = withChunks(plan.remains, closed);
-  return { sifted: { ...found, remains: withChunks(plan.remains, plan.hole) } };
+  return { filtered: { ...found, remains: withChunks(plan.remains, plan.hole) } };
 }
 
 /** The entries of a piece that `lay_out_plan` has returned. Throws `FileError` if the plan's file is damaged. */
@@ -95,7 +95,7 @@ export function readPiece(directory: Files, files: ReadableFiles, number: number
   const { source, whole, pieces } = planOf(directory);
   const piece = pieces[number];
   assert(whole !== undefined && piece !== undefined, "A plan must be laid out");
-  return readingFile(source, () => encodePiece(files, source, whole.order, piece));
+  return readingFile(source, () => encodePiece(files, source, whole.spec, piece));
 }
 
 /** The chunks within the limits of their partitions. Append times never decrease, so this leaves out only the end of each. */
@@ -126,10 +126,10 @@ function describe(chunks: Float64Array): KeyPiece {
 function withChunks(remains: Remains, chunks: Float64Array): Remains {
   let { dataBytes, savedBytes } = remains;
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
-    const siftedBytes = chunks[at + CHUNK.siftedBytes] ?? 0;
+    const filteredBytes = chunks[at + CHUNK.filteredBytes] ?? 0;
     const bytes = chunks[at + CHUNK.bytes] ?? 0;
-    dataBytes += siftedBytes || bytes;
-    if (siftedBytes === 0) savedBytes += sourceBytes(chunks, at) - bytes;
+    dataBytes += filteredBytes || bytes;
+    if (filteredBytes === 0) savedBytes += sourceBytes(chunks, at) - bytes;
   }
   return { chunks: remains.chunks + chunks.length / CHUNK_FIELDS, dataBytes, savedBytes };
 }

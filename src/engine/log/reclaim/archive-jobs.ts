@@ -40,7 +40,7 @@ export const CHUNK = {
   /** Number of offsets before `baseOffset` that join the chunk as a hole. */
   lead: 9,
   /** Size of the records that compaction by key leaves; 0 if they are copied as they are. */
-  siftedBytes: 10,
+  filteredBytes: 10,
   /** If the source is a whole batch, the size of its opened records; otherwise 0. */
   batchBytes: 11,
 } as const;
@@ -62,7 +62,7 @@ export const chunkAt = (chunks: Float64Array, at: number): PlannedChunk => ({
   term: chunks[at + CHUNK.term] ?? 0,
   timestampMs: chunks[at + CHUNK.timestampMs] ?? 0,
   lead: chunks[at + CHUNK.lead] ?? 0,
-  siftedBytes: chunks[at + CHUNK.siftedBytes] ?? 0,
+  filteredBytes: chunks[at + CHUNK.filteredBytes] ?? 0,
   batchBytes: chunks[at + CHUNK.batchBytes] ?? 0,
 });
 
@@ -71,17 +71,17 @@ export function pushChunk(plan: number[], chunk: PlannedChunk): void {
   for (const name of CHUNK_NAMES) plan.push(chunk[name]);
 }
 
-/** A chunk of a plan as the new archive will have it, but for the checksum of sifted records. */
+/** A chunk of a plan as the new archive will have it, but for the checksum of filtered records. */
 type KeptChunk = Chunk & { readonly planned: PlannedChunk };
 
 /** The chunks of a plan as the new archive will have them. */
 export function* keptChunksOf(chunks: Float64Array): Generator<KeptChunk> {
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {
     const planned = chunkAt(chunks, at);
-    const { key, checksum, timestampMs, raftIndex, term, lead, siftedBytes } = planned;
+    const { key, checksum, timestampMs, raftIndex, term, lead, filteredBytes } = planned;
     const [baseOffset, count] = [planned.baseOffset - lead, planned.count + lead];
-    const bytes = siftedBytes || planned.bytes;
-    const batchBytes = siftedBytes === 0 ? planned.batchBytes : 0;
+    const bytes = filteredBytes || planned.bytes;
+    const batchBytes = filteredBytes === 0 ? planned.batchBytes : 0;
     yield {
       key,
       baseOffset,

@@ -78,7 +78,7 @@ export function* liveContents(
  * The chunks that compaction by key has left of a file, which the thread of the jobs has in its plan.
  * @param blockBytes What a read decompresses, however small its chunk is. 0 for a file that is plain or kept in memory.
  */
-export function* siftedContents(
+export function* filteredContents(
   blockBytes: number,
   form: ArchiveForm,
   { compressBlockBytes: sampleBytes, reclaimPieceBytes: pieceBytes }: LogTuning,

@@ -315,7 +315,7 @@ export class Reclaimer {
           olds = [step.file];
           rewriter.keep(olds);
         }
-        if (step.kind === "rewrite") yield* this.#sift(step);
+        if (step.kind === "rewrite") yield* this.#filterFile(step);
         else if (step.kind !== "pause") {
           this.#hasSpill ||= step.kind === "spill";
           result = yield step.job;
@@ -332,11 +332,11 @@ export class Reclaimer {
   }
 
   /** Skips a file if the disk has no space for its rewrite, because the rewrites of later files may free some. */
-  *#sift({ file, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
+  *#filterFile({ file, removed }: Extract<KeyStep, { kind: "rewrite" }>): Task {
     const { keys, rewriter } = this.#options;
     if (!rewriter.wouldFree(file)) return;
     try {
-      const archive = yield* rewriter.keepSifted(file);
+      const archive = yield* rewriter.keepFiltered(file);
       keys.version += 1;
       keys.probe.records += removed;
       keys.probe.bytes += Math.max(0, file.position - (archive?.position ?? 0));

@@ -57,7 +57,7 @@ import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
 import { verifyJobOf } from "../upkeep/scrubber.ts";
 import { type DiskSpace, NoRoom, type Room } from "../upkeep/space.ts";
 import { sourceOf } from "./archive-jobs.ts";
-import { type Contents, liveContents, siftedContents } from "./contents.ts";
+import { type Contents, filteredContents, liveContents } from "./contents.ts";
 import type { Floors } from "./live-share.ts";
 
 /** The parts of a log that its background work shares. */
@@ -273,11 +273,11 @@ export class Rewriter {
   }
 
   /** The same for what compaction by key has left of a file. Its plan must be complete. */
-  keepSifted(file: LiveSegment): Task<LiveSegment | undefined> {
+  keepFiltered(file: LiveSegment): Task<LiveSegment | undefined> {
     const { tuning } = this.#parts;
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
-    return this.#rewrite([file], "purge", (form) => siftedContents(blockBytes, form, tuning));
+    return this.#rewrite([file], "purge", (form) => filteredContents(blockBytes, form, tuning));
   }
 
   /**

@@ -1,4 +1,4 @@
-// The sieve of compaction, on random chunks with holes, tombstones and records without keys.
+// The filter of compaction, on random chunks with holes, tombstones and records without keys.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";
@@ -10,9 +10,9 @@ import {
   RecordCursor,
   traitsOf,
 } from "../../../../src/base/model/record.ts";
+import { CompactionFilter } from "../../../../src/engine/log/compaction/filter.ts";
+import type { PartitionSpec } from "../../../../src/engine/log/compaction/filter-spec.ts";
 import { KeyMap } from "../../../../src/engine/log/compaction/key-map.ts";
-import { Sieve } from "../../../../src/engine/log/compaction/sieve.ts";
-import type { PartitionOrder } from "../../../../src/engine/log/compaction/sieve-order.ts";
 import { runs } from "../../../support/seeded.ts";
 import { simDisk } from "../../../support/sim/node.ts";
 
@@ -69,7 +69,7 @@ const cases = fc
       .map((pick) => items[pick % (items.length + 1)]?.offset ?? offset)
       .sort((one, other) => one - other);
     const chunk = { key: PARTITION, baseOffset, count: offset - baseOffset, lead };
-    const order = {
+    const spec = {
       purgeTo,
       cleanTo,
       mappedTo,
@@ -77,11 +77,11 @@ const cases = fc
       aborted: new Float64Array(0),
       spilled: [],
     };
-    return { chunk, records: into.subarray(0, end), items, order };
+    return { chunk, records: into.subarray(0, end), items, spec };
   });
 
-/** A sieve whose map has the items below `mappedTo`, and later records of the same keys in another partition. */
-function sieveOf(items: readonly Item[], order: PartitionOrder): Sieve {
+/** A filter whose map has the items below `mappedTo`, and later records of the same keys in another partition. */
+function filterOf(items: readonly Item[], spec: PartitionSpec): CompactionFilter {
   const memory = new SharedArrayBuffer(KeyMap.bytesFor(16, Infinity));
   const map = new KeyMap(memory);
   map.clear(items.length);
@@ -90,21 +90,20 @@ function sieveOf(items: readonly Item[], order: PartitionOrder): Sieve {
     map.find(PARTITION + 1, Buffer.from(key));
     map.note(2 ** 41, true);
     map.find(PARTITION, Buffer.from(key));
-    if (offset < order.mappedTo) map.note(offset, isNull && offset < order.cleanTo);
+    if (offset < spec.mappedTo) map.note(offset, isNull && offset < spec.cleanTo);
   }
-  return new Sieve({ map: memory, partitions: new Map([[PARTITION, order]]) }, simDisk().files);
+  return new CompactionFilter(
+    { map: memory, partitions: new Map([[PARTITION, spec]]) },
+    simDisk().files,
+  );
 }
 
-const isPurged = (item: Item, { purgeTo }: PartitionOrder): boolean =>
+const isPurged = (item: Item, { purgeTo }: PartitionSpec): boolean =>
   item.key !== undefined && item.isNull && item.offset < purgeTo;
 
-const isReplaced = (
-  { key, offset }: Item,
-  items: readonly Item[],
-  order: PartitionOrder,
-): boolean =>
+const isReplaced = ({ key, offset }: Item, items: readonly Item[], spec: PartitionSpec): boolean =>
   key !== undefined &&
-  items.some((one) => one.key === key && one.offset > offset && one.offset < order.mappedTo);
+  items.some((one) => one.key === key && one.offset > offset && one.offset < spec.mappedTo);
 
 /** The one right encoding of items within `[from, to)`: each gap is a single hole. */
 function encoded(items: readonly Item[], from: number, to: number): Uint8Array {
@@ -118,55 +117,54 @@ function encoded(items: readonly Item[], from: number, to: number): Uint8Array {
   return new Uint8Array(Buffer.concat([...pieces, hole(to - behind(items.length - 1))]));
 }
 
-test("sift() removes exactly the replaced records and the purged tombstones, and keeps the others at their offsets", () => {
+test("apply() removes exactly the replaced records and the purged tombstones, and keeps the others at their offsets", () => {
   fc.assert(
-    fc.property(cases, ({ chunk, records, items, order }) => {
-      const kept = items.filter((one) => !isPurged(one, order) && !isReplaced(one, items, order));
+    fc.property(cases, ({ chunk, records, items, spec }) => {
+      const kept = items.filter((one) => !isPurged(one, spec) && !isReplaced(one, items, spec));
       const [from, to] = [chunk.baseOffset - chunk.lead, chunk.baseOffset + chunk.count];
-      const sieve = sieveOf(items, order);
-      const into = new Uint8Array(sieveOf(items, order).sift(chunk, records));
+      const filter = filterOf(items, spec);
+      const into = new Uint8Array(filterOf(items, spec).apply(chunk, records));
 
-      expect(sieve.sift(chunk, records, into)).toBe(into.length);
+      expect(filter.apply(chunk, records, into)).toBe(into.length);
 
       expect<Uint8Array>(into).toEqual(encoded(kept, from, to));
       const cursor = new RecordCursor().reset(into, 0, into.length, from);
       expect(kept.map(() => cursor.next() && cursor.offset)).toEqual(kept.map((one) => one.offset));
-      expect([sieve.removed, sieve.hasRecords]).toEqual([
+      expect([filter.removed, filter.hasRecords]).toEqual([
         items.length - kept.length,
         kept.length > 0,
       ]);
 
       const again = new Uint8Array(into.length);
-      sieve.sift({ key: PARTITION, baseOffset: from, count: to - from, lead: 0 }, into, again);
-      expect([again, sieve.removed]).toEqual([into, items.length - kept.length]);
+      filter.apply({ key: PARTITION, baseOffset: from, count: to - from, lead: 0 }, into, again);
+      expect([again, filter.removed]).toEqual([into, items.length - kept.length]);
     }),
     { numRuns: runs(500) },
   );
 });
 
-test("sift() forces a rewrite only for a purged tombstone, a record of a deleted key, or a strict order", () => {
+test("apply() forces a rewrite only for a purged tombstone, a record of a deleted key, or a strict order", () => {
   fc.assert(
-    fc.property(cases, ({ chunk, records, items, order }) => {
+    fc.property(cases, ({ chunk, records, items, spec }) => {
       const isDeleted = ({ key }: Item): boolean =>
-        items.some((one) => one.key === key && one.isNull && one.offset < order.cleanTo);
+        items.some((one) => one.key === key && one.isNull && one.offset < spec.cleanTo);
       const mustGo = (one: Item): boolean =>
-        isPurged(one, order) ||
-        (isReplaced(one, items, order) && (order.isStrict || isDeleted(one)));
-      const sieve = sieveOf(items, order);
-      sieve.sift(chunk, records);
-      expect(sieve.isForced).toBe(items.some(mustGo));
+        isPurged(one, spec) || (isReplaced(one, items, spec) && (spec.isStrict || isDeleted(one)));
+      const filter = filterOf(items, spec);
+      filter.apply(chunk, records);
+      expect(filter.isForced).toBe(items.some(mustGo));
     }),
     { numRuns: runs(500) },
   );
 });
 
-test("sift() stops at a chunk whose records do not span its offsets, so that no loss becomes a hole", () => {
+test("apply() stops at a chunk whose records do not span its offsets, so that no loss becomes a hole", () => {
   fc.assert(
-    fc.property(cases, ({ chunk, records, items, order }) => {
-      const sieve = sieveOf(items, order);
+    fc.property(cases, ({ chunk, records, items, spec }) => {
+      const filter = filterOf(items, spec);
       const longer = { ...chunk, count: chunk.count + 1 };
-      expect(() => sieve.sift(longer, records)).toThrow(DamagedRecords);
-      expect(() => sieve.sift(chunk, records.subarray(0, -1))).toThrow(DamagedRecords);
+      expect(() => filter.apply(longer, records)).toThrow(DamagedRecords);
+      expect(() => filter.apply(chunk, records.subarray(0, -1))).toThrow(DamagedRecords);
     }),
   );
 });

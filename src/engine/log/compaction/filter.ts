@@ -5,12 +5,12 @@ import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import { holeSize, putHole, RECORD_HOLE, RecordCursor } from "../../../base/model/record.ts";
 import type { ReadableFiles } from "../disk.ts";
+import type { FilterSpec, PartitionSpec } from "./filter-spec.ts";
 import { KeyMap } from "./key-map.ts";
 import { KeySpill } from "./key-spill.ts";
-import type { PartitionOrder, SieveOrder } from "./sieve-order.ts";
 
 /** Filters chunks. The same order and the same chunk always give the same result. */
-export class Sieve {
+export class CompactionFilter {
   /** Number of records that were left out so far. */
   removed = 0;
   /** Whether one of them must go. */
@@ -18,14 +18,14 @@ export class Sieve {
   /** Whether the last chunk has kept a record. */
   hasRecords = false;
   readonly #map: KeyMap;
-  readonly #partitions: SieveOrder["partitions"];
+  readonly #partitions: FilterSpec["partitions"];
   readonly #cursor = new RecordCursor();
   /** Makes a page of the map that of `#window`, which has the current record. */
   readonly #bring: ((page: number) => void) | undefined;
   #window = 0;
   #windowEnd = 0;
 
-  constructor({ map, partitions, spill }: SieveOrder, files: ReadableFiles) {
+  constructor({ map, partitions, spill }: FilterSpec, files: ReadableFiles) {
     this.#map = new KeyMap(map);
     this.#partitions = partitions;
     if (spill === undefined) return;
@@ -42,14 +42,14 @@ export class Sieve {
    * Throws `DamagedRecords` if they are invalid.
    * @param lead Number of offsets before `baseOffset` that join the chunk as a hole.
    */
-  sift(
+  apply(
     chunk: { key: number; baseOffset: number; count: number; lead: number },
     records: Uint8Array,
     into?: Uint8Array,
   ): number {
     const { key, baseOffset, count, lead } = chunk;
-    const order = this.#partitions.get(key);
-    assert(order !== undefined, `Partition ${key} must be part of the pass`);
+    const spec = this.#partitions.get(key);
+    assert(spec !== undefined, `Partition ${key} must be part of the pass`);
     const cursor = this.#cursor.reset(records, 0, records.length, baseOffset);
     let size = 0;
     let next = baseOffset - lead;
@@ -58,7 +58,7 @@ export class Sieve {
       if (into !== undefined) putHole(into, size, offset - next);
       size += holeSize(offset - next);
     };
-    const aborted = new AbortedRuns(order.aborted);
+    const aborted = new AbortedRuns(spec.aborted);
     this.hasRecords = false;
     this.#windowEnd = 0;
     while (cursor.position < records.length) {
@@ -68,7 +68,7 @@ export class Sieve {
         continue;
       }
       if (!cursor.next()) break;
-      if (this.#isDead(key, order, aborted)) {
+      if (this.#isDead(key, spec, aborted)) {
         this.removed += 1;
         continue;
       }
@@ -87,26 +87,26 @@ export class Sieve {
     return size;
   }
 
-  #isDead(key: number, order: PartitionOrder, aborted: AbortedRuns): boolean {
+  #isDead(key: number, spec: PartitionSpec, aborted: AbortedRuns): boolean {
     const { bytes, keyStart, keyEnd, offset, isNull } = this.#cursor;
     if (aborted.has(offset)) {
-      this.isForced ||= order.isStrict || offset < order.cleanTo;
+      this.isForced ||= spec.isStrict || offset < spec.cleanTo;
       return true;
     }
     if (keyStart < 0) return false;
-    if (isNull && offset < order.purgeTo) {
+    if (isNull && offset < spec.purgeTo) {
       this.isForced = true;
       return true;
     }
-    if (offset >= order.mappedTo) return false;
+    if (offset >= spec.mappedTo) return false;
     if (offset >= this.#windowEnd) {
-      const own = order.spilled.find(({ end }) => offset < end);
+      const own = spec.spilled.find(({ end }) => offset < end);
       this.#window = own?.window ?? 0;
       this.#windowEnd = own?.end ?? Infinity;
     }
     this.#map.find(key, bytes.subarray(keyStart, keyEnd), this.#bring);
     if (this.#map.lastOffset <= offset) return false;
-    this.isForced ||= order.isStrict || this.#map.isFlagged;
+    this.isForced ||= spec.isStrict || this.#map.isFlagged;
     return true;
   }
 }

@@ -1,7 +1,7 @@
 // What a pass of compaction by key tells the disk jobs that filter chunks.
 
 /** What a pass does in one partition. */
-export interface PartitionOrder {
+export interface PartitionSpec {
   /** Records below this offset are in the key map, or were in an earlier window. */
   readonly mappedTo: number;
   /** Aborted records below this offset must go, and those that a tombstone below it has deleted, even if that frees little space. */
@@ -16,11 +16,11 @@ export interface PartitionOrder {
   readonly spilled: readonly { readonly window: number; readonly end: number }[];
 }
 
-/** The inputs of a sieve, as plain data for a disk job. */
-export interface SieveOrder {
+/** The inputs of a filter, as plain data for a disk job. */
+export interface FilterSpec {
   readonly map: SharedArrayBuffer;
   /** Set if the keys are in the temporary file. `loaded` is shared like the map, and has the window of each of its pages. */
   readonly spill?: { readonly salt: number; readonly loaded: Int32Array } | undefined;
   /** By partition key. Other partitions are left as they are. */
-  readonly partitions: ReadonlyMap<number, PartitionOrder>;
+  readonly partitions: ReadonlyMap<number, PartitionSpec>;
 }

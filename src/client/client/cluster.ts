@@ -82,7 +82,7 @@ export interface Call extends CallOptions {
   /** Whether the call does not wait for room for its keys. */
   readonly isOptional?: boolean | undefined;
   /** Called after an attempt whose outcome is unknown. */
-  readonly onDoubt?: (() => void) | undefined;
+  readonly onUnknownOutcome?: (() => void) | undefined;
   /** Takes over the requests that `text` or `json` gives up. */
   readonly late?: LateReplies | undefined;
 }
@@ -240,7 +240,7 @@ export class Cluster {
       signal?.throwIfAborted();
       // No later refusal ends the doubt: the earlier request can still arrive, when its condition holds again.
       mayBeStored ||= error.isOutcomeUnknown && methodOf(call) !== "GET";
-      if (mayBeStored) call.onDoubt?.();
+      if (mayBeStored) call.onUnknownOutcome?.();
       // A cache or a file may have its fresh token only a little after the old one has expired.
       const isExpired = isRefused && error.reply["expired"] === true;
       if (isExpired) freshEndMs = Math.min(freshEndMs, performance.now() + this.timeoutMs);

@@ -235,7 +235,11 @@ class Lane {
     }
   }
 
-  #post(batch: readonly Pending[], isKeyed: boolean, onDoubt: () => void): Promise<BatchReply> {
+  #post(
+    batch: readonly Pending[],
+    isKeyed: boolean,
+    onUnknownOutcome: () => void,
+  ): Promise<BatchReply> {
     let [records, endMs, firstEndMs] = ["", 0, Infinity];
     for (const call of batch) {
       call.state = "sent";
@@ -251,7 +255,7 @@ class Lane {
       isRepeatable: isKeyed,
       timeoutMs: endMs - performance.now(),
       unsentMs: firstEndMs - performance.now(),
-      onDoubt,
+      onUnknownOutcome,
       signal: this.#request.signal,
     });
   }

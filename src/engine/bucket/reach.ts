@@ -42,8 +42,8 @@ export class Reach {
     const { lookMs, sweepMs } = rhythmOf(this.#parts);
     if (status.isReachable === false) return Math.min(lookMs, tuning.probeAgainMs);
     // Only a request renews credentials.
-    const isDoubtful = this.#hasFailed || status.failures.has("credentials");
-    return isDoubtful ? Math.min(lookMs, sweepMs) : sweepMs;
+    const isUnreliable = this.#hasFailed || status.failures.has("credentials");
+    return isUnreliable ? Math.min(lookMs, sweepMs) : sweepMs;
   }
 
   async #probe(): Promise<void> {

@@ -12,7 +12,6 @@ export type { Decoder } from "./decode/decoder.ts";
 export type { Decoders } from "./decode/make.ts";
 export type { RegistryDecoder } from "./decode/registry.ts";
 export type { RegistrySchemas } from "./decode/registry-schemas.ts";
-export { type Doubt, doubtAbout, type Sample, type Use } from "./doubts.ts";
 export { compileJoin, JOIN_KEYS_MAX, JOIN_TYPES, JoinRun } from "./join.ts";
 export { limitExceeded, type StreamLimits } from "./limits.ts";
 export { MEASURES, MEASURES_MAX } from "./measures.ts";
@@ -24,6 +23,7 @@ export { compileQuery, QueryRun } from "./query.ts";
 export { READ_CHARS_MAX, type Scalar, toNumber, toTime, WHOLE_NUMBER } from "./readings.ts";
 export type { StreamRecord } from "./record.ts";
 export { datePart, dateTrunc, dayOf, isMidnight, sqlTime, truncatesToDays } from "./sql-times.ts";
+export { type Sample, type Use, type ValueWarning, warningAbout } from "./value-warnings.ts";
 
 /** Loads the record decoders at their first use, because loading the Protobuf descriptors takes a tenth of the node's start time. */
 export const loadDecoders = (): Promise<typeof import("./decode/make.ts")> =>

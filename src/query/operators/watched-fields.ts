@@ -3,13 +3,13 @@
 import { writeJson } from "../../base/lib/json.ts";
 import { timeInText } from "../../base/lib/time-text.ts";
 import { isNumber } from "./compare.ts";
-import { doubtAbout, type Use } from "./doubts.ts";
 import type { MeasureSpec } from "./measures.ts";
 import type { OrderField } from "./order.ts";
 import { compilePath, isFields, type Read } from "./path.ts";
 import type { Condition } from "./predicate.ts";
 import { READ_CHARS_MAX } from "./readings.ts";
 import type { StreamRecord } from "./record.ts";
+import { type Use, warningAbout } from "./value-warnings.ts";
 
 const RECORDS_MAX = 2000;
 const WATCHED_MAX = 16;
@@ -70,13 +70,13 @@ export class WatchedFields {
 
   get warnings(): string[] {
     return [...this.#fields.values()].flatMap(({ field, kind, strings }) => {
-      const doubt = doubtAbout(
+      const warning = warningAbout(
         { number: undefined, strings: () => [...strings] },
         { kind, tests: [] },
       );
       const sql = field === "$key" ? "key" : `value->>'$.${field.replaceAll("'", "''")}'`;
-      return doubt
-        ? `Field ${field} ${doubt.cause}: use SQL with ${doubt.around(sql)}${doubt.effect}`
+      return warning
+        ? `Field ${field} ${warning.cause}: use SQL with ${warning.around(sql)}${warning.effect}`
         : [];
     });
   }

@@ -59,7 +59,7 @@ import {
   type NamedPartitions,
   ownedTopics,
 } from "./consumer-protocol.ts";
-import { ConsumerRoster, isDoubted, type Member } from "./consumer-roster.ts";
+import { ConsumerRoster, isUnconfirmed, type Member } from "./consumer-roster.ts";
 import type { GroupImage, LoadedGroup, MemberImage } from "./group-store.ts";
 import type { Account } from "./group-totals.ts";
 import {
@@ -555,10 +555,10 @@ export class ConsumerGroup {
     return undefined;
   }
 
-  /** Removes the members whose time is up. One whose report is doubted may have done all that it must. */
+  /** Removes the members whose time is up. One whose report is unconfirmed may have done all that it must. */
   tick(nowMs: number): void {
     for (const member of this.#roster.all())
-      if (Math.min(member.deadlineMs, isDoubted(member) ? Infinity : member.dueMs) <= nowMs)
+      if (Math.min(member.deadlineMs, isUnconfirmed(member) ? Infinity : member.dueMs) <= nowMs)
         this.#expel(member);
   }
 

@@ -32,8 +32,8 @@ export interface Member {
   deadlineMs: number;
   /** When it is removed unless it has given up partitions or, with the classic protocol, has joined again. */
   dueMs: number;
-  /** When its doubted report stands. */
-  doubtEndMs?: number | undefined;
+  /** When its unconfirmed report stands. */
+  unconfirmedUntilMs?: number | undefined;
   /** Whether it has reported all its partitions to this leader since it last joined or got one. */
   hasTakenUp: boolean;
   /** Whether this leader has sent it its present assignment. */
@@ -71,7 +71,7 @@ const heldBytes = ({
   ITEM_FIXED_BYTES * (assigned.size + revoking.size + target.size + keptSince.size);
 
 /** Whether a member has reported that it owns none of the partitions that it must give up, and is not believed yet. */
-export const isDoubted = ({ holding: { revoking, epoch, disownedEpoch } }: Member): boolean =>
+export const isUnconfirmed = ({ holding: { revoking, epoch, disownedEpoch } }: Member): boolean =>
   revoking.size > 0 && disownedEpoch === epoch;
 
 /** The members of a group. */
@@ -216,7 +216,7 @@ export class ConsumerRoster {
       ? kept
       : kept.union(this.free(target)).union(revoking.intersection(target));
     member.dueMs = isRevoking ? nowMs + member.statement.rebalanceMs : Infinity;
-    member.doubtEndMs = undefined;
+    member.unconfirmedUntilMs = undefined;
     member.hasTakenUp &&= next.isSubsetOf(assigned);
     member.isTold &&= areSame(next, assigned);
     if (epoch === epochs.target && revoking.size === 0 && areSame(next, assigned)) return;
@@ -229,7 +229,7 @@ export class ConsumerRoster {
     });
   }
 
-  /** Takes note of a report. Undefined: it is doubted, because a full heartbeat repeats the last one even while the client takes up more. */
+  /** Takes note of a report. Undefined: it is unconfirmed, because a full heartbeat repeats the last one even while the client takes up more. */
   #credible(
     member: Member,
     owned: PartitionSet | undefined,
@@ -239,18 +239,18 @@ export class ConsumerRoster {
     const { assigned, revoking, epoch } = member.holding;
     member.hasTakenUp ||= assigned.isSubsetOf(owned) && revoking.isSubsetOf(owned);
     if (!isFull || revoking.size === 0 || !owned.isDisjointFrom(revoking)) return owned;
-    if (isDoubted(member)) return undefined;
+    if (isUnconfirmed(member)) return undefined;
     if (member.hasTakenUp) return owned;
     this.hold(member, { disownedEpoch: epoch });
-    member.doubtEndMs = undefined;
+    member.unconfirmedUntilMs = undefined;
     return undefined;
   }
 
-  /** Whether a doubted report has stayed uncorrected for long enough, counted from the member's next heartbeat: it may have missed the revocation. */
+  /** Whether an unconfirmed report has stayed uncorrected for long enough, counted from the member's next heartbeat: it may have missed the revocation. */
   #isBelieved(member: Member, nowMs: number): boolean {
-    if (!isDoubted(member)) return false;
-    member.doubtEndMs ??= nowMs + this.#tuning.consumerBeatMs;
-    return nowMs >= member.doubtEndMs;
+    if (!isUnconfirmed(member)) return false;
+    member.unconfirmedUntilMs ??= nowMs + this.#tuning.consumerBeatMs;
+    return nowMs >= member.unconfirmedUntilMs;
   }
 
   #count(member: Member, sign: 1 | -1): void {

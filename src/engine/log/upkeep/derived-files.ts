@@ -47,8 +47,8 @@ export class DerivedFiles {
 
   /** Whether a merge may read the delta of a segment. */
   hasDelta(file: LiveSegment): boolean {
-    const isInDoubt = this.#suspects.has(file) || this.#running === file;
-    return file.isDerived && file.isDeltaLost !== true && !isInDoubt;
+    const isSuspect = this.#suspects.has(file) || this.#running === file;
+    return file.isDerived && file.isDeltaLost !== true && !isSuspect;
   }
 
   /** Starts the next job, if one is due. */

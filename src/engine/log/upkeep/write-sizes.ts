@@ -7,7 +7,7 @@ import type { LogTuning } from "../tuning.ts";
 export class WriteSizes {
   areLarge = false;
   /** The bytes by which recent writes speak against the present answer. */
-  #doubt = 0;
+  #contraryBytes = 0;
   readonly #tuning: LogTuning;
 
   constructor(tuning: LogTuning) {
@@ -17,9 +17,10 @@ export class WriteSizes {
   note(bytes: number): void {
     const { largeWriteBytes, largeWritesMax, smallWritesMax } = this.#tuning;
     const surplus = bytes - largeWriteBytes;
-    this.#doubt = Math.max(0, this.#doubt + (this.areLarge ? -surplus : surplus));
-    if (this.#doubt < largeWriteBytes * (this.areLarge ? smallWritesMax : largeWritesMax)) return;
+    this.#contraryBytes = Math.max(0, this.#contraryBytes + (this.areLarge ? -surplus : surplus));
+    if (this.#contraryBytes < largeWriteBytes * (this.areLarge ? smallWritesMax : largeWritesMax))
+      return;
     this.areLarge = !this.areLarge;
-    this.#doubt = 0;
+    this.#contraryBytes = 0;
   }
 }

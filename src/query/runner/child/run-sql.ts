@@ -84,7 +84,7 @@ function finalStatement(
   const tables = [...values.keys()];
   const uses = new FieldUses(sql, wordsOf(sql, request.params), tables, columns);
   const compared = withTypedComparisons(sql, uses.all);
-  const doubts = [
+  const valueWarnings = [
     ...warningsOfNulls(database, uses, values),
     ...warningsByValues(database, sql, uses.all, tables),
   ];
@@ -97,7 +97,7 @@ function finalStatement(
   const warnings = [
     ...(request.warnings ?? []),
     ...compared.warnings,
-    ...doubts,
+    ...valueWarnings,
     ...loaded.warnings,
     ...(exact.warning ? [exact.warning] : []),
   ];

@@ -3,12 +3,12 @@
 import type { DatabaseSync } from "node:sqlite";
 import { quoted } from "../../../base/lib/sql-name.ts";
 import {
-  type Doubt,
-  doubtAbout,
   READ_CHARS_MAX,
   type Sample,
   type Scalar,
+  type ValueWarning,
   WHOLE_NUMBER,
+  warningAbout,
 } from "../../operators/mod.ts";
 import type { Field } from "./sql-scopes.ts";
 import { unmarked } from "./sql-text.ts";
@@ -46,9 +46,9 @@ export function warningsByValues(
             ? []
             : [[test, coerced(field, value, kind)] as const];
         });
-        const doubt = doubtAbout(samples[i] as Sample, { kind, tests });
-        if (doubt !== undefined)
-          return `Field ${field.written} of ${unmarked(table)} ${doubt.cause}: use ${adviceOf(sql, use, doubt)}${doubt.effect}`;
+        const warning = warningAbout(samples[i] as Sample, { kind, tests });
+        if (warning !== undefined)
+          return `Field ${field.written} of ${unmarked(table)} ${warning.cause}: use ${adviceOf(sql, use, warning)}${warning.effect}`;
       }
       return [];
     });
@@ -90,7 +90,7 @@ function coerced({ sql, type }: Field, value: Scalar, kind: FieldUse["kind"]): S
 }
 
 /** The whole comparison, if there is one, with the remedy around each side that needs it. */
-function adviceOf(sql: string, { field, sides }: FieldUse, { around }: Doubt): string {
+function adviceOf(sql: string, { field, sides }: FieldUse, { around }: ValueWarning): string {
   const takesNumbers = around("").startsWith("to_number");
   const parts = sides.map(({ words }, i) => {
     const at = words[0]?.at;

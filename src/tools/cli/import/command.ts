@@ -11,7 +11,7 @@ import { BadInput, shown } from "./bad-input.ts";
 import type { Decimal } from "./csv-column.ts";
 import type { TableOptions } from "./csv-rows.ts";
 import { Destination, type Topic } from "./destination.ts";
-import { confirmGuesses, wayBack } from "./doubts.ts";
+import { confirmGuesses, wayBack } from "./guesses.ts";
 import { jsonRows } from "./json-rows.ts";
 import { type Load, noProgress, progressIn, storedRowsOf, storeRows } from "./load.ts";
 import { Reporter } from "./reporter.ts";
@@ -168,7 +168,7 @@ function noteMixedTypes(files: readonly Checked[]): void {
       if (first.type !== type)
         reporter.note(
           `The column ${shown(name)} has the type ${type}, but ${first.type} in ${first.file}; --number or --text decides for all files`,
-          "doubt",
+          "uncertain",
         );
     }
 }
@@ -297,15 +297,15 @@ async function store(
   given: Given<"import">,
 ): Promise<void> {
   const [name = ""] = given.words;
-  const isDoubted = ({ reporter }: Checked): boolean => reporter.hasDoubt;
+  const isUncertain = ({ reporter }: Checked): boolean => reporter.isUncertain;
   // A no leaves no topic behind, and nobody is asked about rows that are stored already.
-  const asksFirst = files.some(isDoubted) && (await destination.find()) === undefined;
+  const asksFirst = files.some(isUncertain) && (await destination.find()) === undefined;
   let isConfirmed = asksFirst && (await confirmGuesses());
   const topic = await destination.open(() => {
     if (!session.isJson) session.output.complain(`Created the topic ${name}`);
   });
   const { loads, startsOver } = await compare(destination, files, topic, given.values);
-  if (!asksFirst && loads.some((load) => isDoubted(load) && load.skipped < load.rows.count))
+  if (!asksFirst && loads.some((load) => isUncertain(load) && load.skipped < load.rows.count))
     isConfirmed = await confirmGuesses();
   let [latest, own] = [topic, 0];
   if (startsOver)
@@ -330,7 +330,7 @@ async function store(
     latest = found;
     // Other options may have made another number of rows of the same file.
     own += stored > 0 ? rows.count : (progressIn(load.marks[0], topic)?.stored ?? skipped);
-    const cure = stored === 0 && !reporter.hasDoubt ? "; --again stores them once more" : "";
+    const cure = stored === 0 && !reporter.isUncertain ? "; --again stores them once more" : "";
     const before = skipped === 0 ? "" : `, ${skipped} were there already${cure}`;
     printOutcome(
       session,
@@ -345,6 +345,6 @@ async function store(
       `${reporter.name}: ${stored} rows stored in ${name}${before}`,
     );
   }
-  if (!isConfirmed && own > 0 && files.some(isDoubted))
+  if (!isConfirmed && own > 0 && files.some(isUncertain))
     session.output.complain(wayBack(latest, own, given));
 }

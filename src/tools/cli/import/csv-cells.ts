@@ -113,7 +113,7 @@ export function separatorOf(head: string, hasQuotes: boolean, note: Listener["no
   if (best !== undefined && best.count > 0 && next?.count === best.count)
     note(
       `The cells are split at ${shown(best.separator)}, but ${shown(next.separator)} fits as well; --separator decides`,
-      "doubt",
+      "uncertain",
     );
   return best !== undefined && best.count > 0 ? best.separator : ",";
 }
@@ -162,7 +162,7 @@ export function headerOf(sample: readonly Cells[], note: Listener["note"]): Cell
   const advise = ({ line }: Cells, sign: string): void =>
     note(
       `Line ${line} ${sign}; if it has the names of the columns, give --header-line ${line}`,
-      "doubt",
+      "uncertain",
     );
   const wider = sample.slice(first).find((row) => widthOf(row) >= width);
   if (lower !== undefined && valuesBelow(sample, at) > 1)

@@ -167,24 +167,25 @@ export class Column {
     if (this.type === "boolean" || (this.isEmpty && !isNumbers)) return undefined;
     const { point, comma } = this.#notNumber;
     const decimal = point === undefined ? "point" : "comma";
-    let doubt: string | undefined;
+    let uncertainty: string | undefined;
     if (point !== undefined && comma !== undefined) {
       const isText = this.#numberLike === 0 || this.#numberLike * 2 < this.#filled - this.#nullLike;
       if (isText && !isNumbers) return undefined;
       const obstacle = this.#text ?? this.#neither;
-      doubt = obstacle
+      uncertainty = obstacle
         ? `${placeOf(obstacle)}; ${this.#cureOf(obstacle.cell)}`
         : `${placeOf(point)}, and ${placeOf(comma)}; ${DECIDES}`;
     } else if (given === undefined) {
       if (this.#ambiguous && !this.#hasClearFraction && !signs.usual.includes(decimal))
-        doubt = `${placeOf(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
+        uncertainty = `${placeOf(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
       else if (point !== undefined && !signs.possible.includes(decimal))
-        doubt = `${placeOf(point)}, a fraction or a list; --decimal comma makes numbers of it`;
+        uncertainty = `${placeOf(point)}, a fraction or a list; --decimal comma makes numbers of it`;
     }
     const [one, other] = this.#currencies.values();
-    if (one && other) doubt = `${placeOf(one)}, and ${placeOf(other)}, another currency`;
-    if (doubt !== undefined && isNumbers) throw new BadInput(`--number ${this.#name}: ${doubt}`);
-    if (doubt !== undefined) return `stays text: ${doubt}; --text confirms text`;
+    if (one && other) uncertainty = `${placeOf(one)}, and ${placeOf(other)}, another currency`;
+    if (uncertainty !== undefined && isNumbers)
+      throw new BadInput(`--number ${this.#name}: ${uncertainty}`);
+    if (uncertainty !== undefined) return `stays text: ${uncertainty}; --text confirms text`;
     this.#decimal = decimal;
     if (given !== undefined || point === undefined) return undefined;
     return `is read with decimal commas: ${placeOf(point)}; --decimal comma confirms that, and --text keeps it`;

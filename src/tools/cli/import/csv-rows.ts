@@ -112,7 +112,7 @@ async function typedRows(
     const remark = texts.includes(at) ? undefined : column.settle(signs);
     const isOpen = column.type === "text" && !remark?.includes(NO_CURE);
     if (remark !== undefined)
-      note(`The column ${shown(name)} ${remark}`, isOpen ? "doubt" : undefined);
+      note(`The column ${shown(name)} ${remark}`, isOpen ? "uncertain" : undefined);
   }
   if (count > 0) for (const sentence of notesOfStrings(kept, texts, gaps)) note(sentence);
   const isText = (at: number): boolean =>
@@ -304,7 +304,7 @@ async function* dataOf(
       hasJoined = true;
       note(
         `Line ${line} starts a quoted cell that holds line ends and a row's worth of separators; if its quotes are ordinary characters, give --no-quotes`,
-        "doubt",
+        "uncertain",
       );
     }
     const isLong =

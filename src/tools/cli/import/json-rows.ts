@@ -39,7 +39,7 @@ export async function jsonRows(
   }
   const advice = adviceFor(longest?.text ?? "");
   if (count === 1 && items === undefined && advice !== "")
-    note(`The file is one object, and so one record${advice}`, "doubt");
+    note(`The file is one object, and so one record${advice}`, "uncertain");
   return {
     facts: { format: "json" },
     count,

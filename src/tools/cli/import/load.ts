@@ -54,7 +54,7 @@ export async function storedRowsOf(load: Load, { note }: Listener): Promise<numb
   const [ofContent, ofPath] = load.marks.map((mark) => progressIn(mark, load.topic));
   if (ofContent !== undefined && ofContent.stored === ofContent.rows) {
     if ((await digestsOf(load.rows, load.rows.count)).digest !== ofContent.digest)
-      note("The file was imported with other options, so these are not applied", "doubt");
+      note("The file was imported with other options, so these are not applied", "uncertain");
     return load.rows.count;
   }
   const earlier = ofContent ?? ofPath;

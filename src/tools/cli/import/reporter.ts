@@ -8,7 +8,7 @@ import type { Listener } from "./source.ts";
 export class Reporter implements Listener {
   readonly name: string;
   /** Whether a note has cast doubt on how the file is read. */
-  hasDoubt = false;
+  isUncertain = false;
   readonly #output: Output;
   readonly #said = new Set<string>();
   #stage = "";
@@ -19,8 +19,8 @@ export class Reporter implements Listener {
     this.#output = output;
   }
 
-  readonly note = (sentence: string, kind?: "doubt"): void => {
-    this.hasDoubt ||= kind === "doubt";
+  readonly note = (sentence: string, kind?: "uncertain"): void => {
+    this.isUncertain ||= kind === "uncertain";
     if (this.#said.has(sentence)) return;
     this.#said.add(sentence);
     this.#output.progress("");

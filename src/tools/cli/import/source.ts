@@ -31,8 +31,8 @@ export interface Source extends Disposable {
 
 /** What the readers of a file report while they work. */
 export interface Listener {
-  /** Something that was detected or left out, and that the user should know. A doubt is a guess that may well be wrong. */
-  readonly note: (sentence: string, kind?: "doubt") => void;
+  /** Something that was detected or left out, and that the user should know. An uncertain note is a guess that may well be wrong. */
+  readonly note: (sentence: string, kind?: "uncertain") => void;
   /** How much of the file the current pass has read, from 0 to 1. */
   readonly advance: (share: number) => void;
 }
@@ -85,7 +85,7 @@ export async function openSource(
     encoding = "windows-1252";
     note(
       `Line ${badLine} is not UTF-8, so the file is read as Windows-1252; --encoding names another`,
-      "doubt",
+      "uncertain",
     );
   }
   const kept = opened.move();

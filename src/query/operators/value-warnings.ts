@@ -24,7 +24,7 @@ interface Reader {
 }
 
 /** Why an answer may be wrong. `cause` continues the name of the field. */
-export interface Doubt {
+export interface ValueWarning {
   readonly cause: string;
   /** Puts the remedy around the field or a constant. */
   around(sql: string): string;
@@ -82,12 +82,12 @@ const isOpen = (reader: Reader, values: readonly Scalar[]): boolean =>
   (reader === DAY_FIRST || reader === MONTH_FIRST) &&
   values.every((value) => !DAY_FIRST.read(value) === !MONTH_FIRST.read(value));
 
-function doubt(
+function warning(
   cause: string,
   reader: Reader,
   values: readonly Scalar[],
   around = reader.around,
-): Doubt {
+): ValueWarning {
   const lost = values.find((value) => reader.read(value) === undefined);
   const known = values.find(
     (value) => isString(value) && !WHOLE_NUMBER.test(value) && reader.read(value) !== undefined,
@@ -107,7 +107,7 @@ function doubt(
 }
 
 /** Undefined if the values suit their use. */
-export function doubtAbout(sample: Sample, use: Use): Doubt | undefined {
+export function warningAbout(sample: Sample, use: Use): ValueWarning | undefined {
   if (use.kind !== "compute")
     return (
       ofKinds(sample, use) ?? (use.kind === "order" ? ofOrder(sample.strings(), use) : undefined)
@@ -117,11 +117,11 @@ export function doubtAbout(sample: Sample, use: Use): Doubt | undefined {
   const reader = readerOf(strings) ?? NUMBER;
   const inSeconds = (sql: string): string => `unixepoch(${reader.around(sql)}, 'subsec')`;
   const cause = `is used as a number, but has values such as ${shown(strings[0])}`;
-  return doubt(cause, reader, sample.strings(), TIMES.includes(reader) ? inSeconds : undefined);
+  return warning(cause, reader, sample.strings(), TIMES.includes(reader) ? inSeconds : undefined);
 }
 
 /** A string never equals a number, and comes after all of them. */
-function ofKinds(sample: Sample, { kind, tests }: Use): Doubt | undefined {
+function ofKinds(sample: Sample, { kind, tests }: Use): ValueWarning | undefined {
   const [number, constants] = [sample.number, tests.map(([, value]) => value)];
   const numeric = constants.find((value) => !isString(value));
   if (number === undefined && numeric === undefined) return undefined;
@@ -143,7 +143,7 @@ function ofKinds(sample: Sample, { kind, tests }: Use): Doubt | undefined {
   const reader = isAgainstGap
     ? AS_STRING
     : (readerOf(strings) ?? (kind === "order" && tests.length > 0 ? NUMBER : AS_STRING));
-  return doubt(cause, reader, number === undefined ? strings : [number, ...strings]);
+  return warning(cause, reader, number === undefined ? strings : [number, ...strings]);
 }
 
 const holds = (operator: string, one: Scalar | undefined, other: Scalar): boolean =>
@@ -160,7 +160,7 @@ function haveOneShape(strings: readonly string[]): boolean {
   return strings.every((text) => shape.test(text));
 }
 
-function ofOrder(strings: readonly string[], { tests }: Use): Doubt | undefined {
+function ofOrder(strings: readonly string[], { tests }: Use): ValueWarning | undefined {
   const isPlain = haveOneShape(strings);
   const reader =
     strings.length === 0 || (isPlain && tests.length === 0) ? undefined : readerOf(strings);
@@ -174,14 +174,14 @@ function misorderBy(
   all: readonly string[],
   tests: Use["tests"],
   isPlain: boolean,
-): Doubt | undefined {
+): ValueWarning | undefined {
   // Other strings among the quantities, such as ids with a letter, have no right place.
   const strings = isPlain
     ? all
     : all.filter((text) => MISSING.test(text) || reader.read(text) !== undefined);
   const sorted = strings.toSorted();
-  const misplaced = (...pair: string[]): Doubt =>
-    doubt(
+  const misplaced = (...pair: string[]): ValueWarning =>
+    warning(
       `is ordered as a string, so ${pair.sort().map(shown).join(" comes before ")}`,
       reader,
       all,

@@ -1,4 +1,4 @@
-// The keyed value with which the leader steers compaction by key in one partition. It needs `FEATURE.keyCompaction`. A node
+// The keyed value with which the leader controls compaction by key in one partition. It needs `FEATURE.keyCompaction`. A node
 // removes records of a partition only once this value exists, so a partition without it has no holes.
 //
 //   compactionMarks   no key   value: clean to u64 | clean at ms u64 | purge to u64 | removed bytes u64

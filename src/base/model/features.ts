@@ -49,7 +49,7 @@ export const FEATURE = {
   /** Feature: a transactional id stores the exact scope of its token, and scopes that do not overlap can use the same id. */
   scopedIds: 4,
   /** Feature: work queues have time limits, rates and pauses, and their jobs can be discarded. */
-  queueSteering: 4,
+  queueAdmin: 4,
   /** Feature: the log keeps the cluster's claims to its folder in the bucket, and its fence. */
   bucketClaims: 4,
   /** Feature: the leader tells its followers how far the backup is (the control message `uploaded`). */
@@ -63,7 +63,7 @@ export const FEATURE = {
   /** Feature: topics have schedules and timers (`schedule.ts`). */
   schedules: 4,
   /** Feature: a schedule can be paused and have an end, and a firing names the due time of the one before. */
-  scheduleSteering: 5,
+  scheduleAdmin: 5,
   /** Feature: a timer says whether a short-lived token has set it. */
   guestTimers: 6,
   /** Feature: a fired timer can have a short form (`fired-timers.ts`). */

@@ -49,7 +49,7 @@ export const SETTLED = {
   dead: 1,
   /** The job's record was deleted from its topic. */
   lost: 2,
-  /** An operator has discarded it. Needs `FEATURE.queueSteering`. */
+  /** An operator has discarded it. Needs `FEATURE.queueAdmin`. */
   discarded: 3,
   /** A newer job of its key is leased in its place, by the same entry. Needs `FEATURE.queueVerbs`. */
   merged: 4,

@@ -14,7 +14,7 @@ export interface QueueSettings {
   readonly deadLetter: string;
   /** Present if retention must keep the records that the queue has not settled. */
   readonly isRetaining?: true | undefined;
-  /** An attempt ends after this time, however often it is extended. It needs `FEATURE.queueSteering`, like the following. */
+  /** An attempt ends after this time, however often it is extended. It needs `FEATURE.queueAdmin`, like the following. */
   readonly timeoutMs?: number | undefined;
   /** At most `max` jobs are leased within any `perMs`. */
   readonly rate?: { readonly max: number; readonly perMs: number } | undefined;

@@ -78,11 +78,11 @@ export type ScheduleChange = {
       readonly ifAbsent?: boolean | undefined;
     }
   | { readonly op: "cancel" | "run" }
-  | ScheduleSteering
+  | ScheduleAdmin
 );
 
 /** A pause or its end. */
-export interface ScheduleSteering {
+export interface ScheduleAdmin {
   readonly op: "pause" | "resume";
   /** A resume drops the due times that have passed. */
   readonly skipsMissed?: boolean | undefined;

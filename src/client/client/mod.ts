@@ -55,7 +55,7 @@ export type { TaskHandle, TaskState } from "./tasks/handle.ts";
 export type { TaskHook, TaskRun, TaskSend } from "./tasks/hooks.ts";
 export type { InlineHandle } from "./tasks/inline.ts";
 export type { Priority, TaskId } from "./tasks/record.ts";
-export type { TaskCounts } from "./tasks/steering.ts";
+export type { TaskCounts } from "./tasks/set-state.ts";
 export type {
   SendOptions,
   SendWithin,

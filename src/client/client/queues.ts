@@ -1,4 +1,4 @@
-// Creates, describes and steers work queues.
+// Creates, describes and administers work queues.
 
 import type { CallOptions, Cluster } from "./cluster.ts";
 import { AyderError, needing, tooOld } from "./errors.ts";
@@ -179,12 +179,12 @@ export class Queues {
 
   /** Stops the handing out of jobs, or of those of one key. Workers keep the jobs that they have. */
   async pause(topic: string, group: string, options?: KeyOptions): Promise<void> {
-    await this.#steer("pause", `${groupPathOf(topic, group)}/pause`, options);
+    await this.#administer("pause", `${groupPathOf(topic, group)}/pause`, options);
   }
 
   /** Ends a pause of the queue, or of one key. */
   async resume(topic: string, group: string, options?: KeyOptions): Promise<void> {
-    await this.#steer("resume", `${groupPathOf(topic, group)}/resume`, options);
+    await this.#administer("resume", `${groupPathOf(topic, group)}/resume`, options);
   }
 
   /** Drops jobs. `leased` counts those that stay because a worker has them, and `more` says that `limit` was reached. */
@@ -194,7 +194,7 @@ export class Queues {
     options: DiscardOptions,
   ): Promise<{ readonly discarded: number; readonly leased: number; readonly more: boolean }> {
     const path = `${groupPathOf(topic, group)}/discard`;
-    const { discarded, leased, more } = await this.#steer<"discarded" | "leased">(
+    const { discarded, leased, more } = await this.#administer<"discarded" | "leased">(
       "discard",
       path,
       options,
@@ -209,7 +209,7 @@ export class Queues {
     options: CancelOptions,
   ): Promise<{ readonly discarded: number; readonly cancelled: number; readonly more: boolean }> {
     const path = `${groupPathOf(topic, group)}/discard`;
-    const { discarded, cancelled, more } = await this.#steer<"discarded" | "cancelled">(
+    const { discarded, cancelled, more } = await this.#administer<"discarded" | "cancelled">(
       "cancel",
       path,
       options,
@@ -228,7 +228,7 @@ export class Queues {
     const endMs = performance.now() + (options.timeoutMs ?? this.#cluster.timeoutMs);
     const sum = { discarded: 0, cancelled: 0, more: false };
     do {
-      const reply = await this.#steer<"discarded" | "cancelled">("empty", path, options, {
+      const reply = await this.#administer<"discarded" | "cancelled">("empty", path, options, {
         all: true,
         limit: DISCARD_MAX,
       }).catch(needing("queues.empty", /all .* not known|one of waiting, dead$/));
@@ -253,8 +253,8 @@ export class Queues {
     const isLetters = from !== null && !kept && partition === undefined && offset === undefined;
     type Count = "redriven" | "skipped";
     const { redriven, skipped, more } = await (isLetters
-      ? this.#steer<Count>("redrive", "/broker/redrive", options, { from, topic, group })
-      : this.#steer<Count>("redrive", `${groupPathOf(topic, group)}/redrive`, options).catch(
+      ? this.#administer<Count>("redrive", "/broker/redrive", options, { from, topic, group })
+      : this.#administer<Count>("redrive", `${groupPathOf(topic, group)}/redrive`, options).catch(
           needing(from === null ? KEPT_DEAD_JOBS : "a redrive by partition and offset"),
         ));
     return { redriven, skipped, more };
@@ -268,7 +268,7 @@ export class Queues {
     throw new AyderError("wrong_group_mode", `Group ${group} is no work queue: use groups.get`);
   }
 
-  #steer<Count extends string>(
+  #administer<Count extends string>(
     verb: keyof typeof CHECKS,
     path: string,
     options: KeyOptions = {},

@@ -140,7 +140,7 @@ export const WAITING_BROKER = {
     holding: nothing,
   },
   queues: {
-    steering: { pause: refused, discard: refused, revive: refused },
+    admin: { pause: refused, discard: refused, revive: refused },
     set: refused,
     refusalOf: () => REFUSAL,
     delete: refused,

@@ -41,7 +41,7 @@ interface Marked {
 const settingOf = ({ settings }: Topic, name: string, fallback: number): number =>
   Number(settings.named[name] ?? fallback);
 
-/** Steers compaction by key on one replica. */
+/** Controls compaction by key on one replica. */
 export class Compaction {
   readonly scan: CleanScan;
   readonly #parts: Parts;

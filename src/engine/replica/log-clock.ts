@@ -5,7 +5,7 @@ import { PeerClocks } from "./peer-clocks.ts";
 import type { Clock } from "./ports.ts";
 
 /** The clock for log timestamps runs faster or slower by at most this fraction, to approach the wall clock. */
-const STEERING = 0.1;
+const SLEW = 0.1;
 /**
  * Faster corrections, used when the log's clock is far from a trusted wall clock. Keys and locks expire by the log's clock: at
  * these rates, each lasts at least half and at most twice its time to live.
@@ -13,7 +13,7 @@ const STEERING = 0.1;
 const CATCH_UP = 1;
 const FALL_BACK = 0.5;
 
-/** The clock for log timestamps: the last entry's timestamp plus the time that has passed since, steered towards the wall clock. */
+/** The clock for log timestamps: the last entry's timestamp plus the time that has passed since, slewed towards the wall clock. */
 export class LogTime {
   /** Whether this node's wall clock is trusted: it is the only clock, or a majority of the nodes agrees with it. */
   isClockTrusted = false;
@@ -62,10 +62,10 @@ export class LogTime {
     const elapsedMs = this.#elapsedMs(monotonicMs, suspendedMs);
     const driftMs = this.#clock.wallMs() - (this.#lastMs + elapsedMs);
     const isFar = this.isClockTrusted && Math.abs(driftMs) > this.#farMs;
-    const fastest = elapsedMs * (isFar ? CATCH_UP : STEERING);
-    const slowest = elapsedMs * (isFar ? FALL_BACK : STEERING);
-    const steeredMs = Math.min(Math.max(driftMs, -slowest), fastest);
-    this.#set(this.#lastMs + elapsedMs + steeredMs, monotonicMs, suspendedMs);
+    const fastest = elapsedMs * (isFar ? CATCH_UP : SLEW);
+    const slowest = elapsedMs * (isFar ? FALL_BACK : SLEW);
+    const slewedMs = Math.min(Math.max(driftMs, -slowest), fastest);
+    this.#set(this.#lastMs + elapsedMs + slewedMs, monotonicMs, suspendedMs);
     return Math.floor(this.#lastMs);
   }
 

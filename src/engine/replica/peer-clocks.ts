@@ -1,4 +1,4 @@
-// The wall clocks of the other nodes, as they reported them. A leader steps or quickly steers the clock for log timestamps
+// The wall clocks of the other nodes, as they reported them. A leader steps or quickly slews the clock for log timestamps
 // to its own wall clock only if a majority agrees with that clock.
 
 import type { Clock } from "./ports.ts";

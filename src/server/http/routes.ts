@@ -25,11 +25,11 @@ import { monitorRoutes } from "./routes/monitor.ts";
 import { produceRoutes } from "./routes/produce.ts";
 import { batchRoutes } from "./routes/produce-batch.ts";
 import { encodedRoutes } from "./routes/produce-encoded.ts";
+import { queueAdminRoutes } from "./routes/queue-admin.ts";
 import { queueListRoutes } from "./routes/queue-lists.ts";
-import { queueSteeringRoutes } from "./routes/queue-steering.ts";
 import { queueRoutes } from "./routes/queues.ts";
 import { retentionRoutes } from "./routes/retention.ts";
-import { scheduleSteeringRoutes } from "./routes/schedule-steering.ts";
+import { scheduleAdminRoutes } from "./routes/schedule-admin.ts";
 import { scheduleRoutes } from "./routes/schedules.ts";
 import { sqlRoutes } from "./routes/sql.ts";
 import { streamRoutes } from "./routes/streams.ts";
@@ -55,11 +55,11 @@ export function allRoutes(services: HttpServices): readonly Route[] {
     ...groupRoutes(services),
     ...memberRoutes(services),
     ...queueRoutes(services),
-    ...queueSteeringRoutes(services),
+    ...queueAdminRoutes(services),
     ...queueListRoutes(services),
     jobSearchRoute(services),
     ...scheduleRoutes(services),
-    ...scheduleSteeringRoutes(services),
+    ...scheduleAdminRoutes(services),
     ...retentionRoutes(services),
     ...streamRoutes(services),
     ...sqlRoutes(services),

@@ -204,7 +204,7 @@ async function roll(release: Release): Promise<void> {
       if (!hasHooks) {
         expect(await newFeatures(cluster)).toEqual(Array(3).fill("upgrade_pending"));
         expect(compressing()).toHaveLength(0);
-      } else if (release.featureLevel < FEATURE.scheduleSteering)
+      } else if (release.featureLevel < FEATURE.scheduleAdmin)
         expect((await ask(cluster, `${ticks}/pause`, {})).error).toBe("upgrade_pending");
     }
     // A worker that never answers leaves its jobs leased across the restart.

@@ -143,18 +143,18 @@ test("no filter of a steering request is ignored", async () => {
   const { cluster, queues } = it.ayder;
   await queues.put("t", "k", { order: "key", deadLetter: "t.dead" });
   for (const key of ["17", "17", "a b"]) await it.ayder.produce("t", "job", { key });
-  const steer = (rest: string, body = {}) =>
+  const administer = (rest: string, body = {}) =>
     cluster.json({ path: `/broker/groups/t/k/${rest}`, body: JSON.stringify(body) });
 
-  expect(await steer("discard?state=dead", { key: "17" })).toMatchObject({ discarded: 0 });
-  expect(await steer("discard?key=17&limit=1")).toMatchObject({ discarded: 1 });
-  expect(await steer("pause?key=a+b")).toMatchObject({ paused_keys: [{ key: "a b" }] });
-  await expect(steer("pause?key=a", { key: "b" })).rejects.toThrow("two values");
+  expect(await administer("discard?state=dead", { key: "17" })).toMatchObject({ discarded: 0 });
+  expect(await administer("discard?key=17&limit=1")).toMatchObject({ discarded: 1 });
+  expect(await administer("pause?key=a+b")).toMatchObject({ paused_keys: [{ key: "a b" }] });
+  await expect(administer("pause?key=a", { key: "b" })).rejects.toThrow("two values");
   for (const verb of ["pause", "resume", "discard"])
     for (const key of [undefined, null])
       await expect(queues[verb]("t", "k", { key })).rejects.toThrow(TypeError);
   for (const verb of ["pause", "resume", "discard"])
-    await expect(steer(verb, { key: null })).rejects.toThrow(/key.*must be a text/);
+    await expect(administer(verb, { key: null })).rejects.toThrow(/key.*must be a text/);
   expect((await queues.get("t", "k")).isPaused).toBe(false);
 });
 
@@ -163,22 +163,24 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
   const { cluster, queues } = it.ayder;
   await queues.put("t", "k", { order: "key" });
   await it.ayder.produce("t", "job", { key: "a" });
-  const steer = (rest: string, body = '{"key":"a"}') =>
+  const administer = (rest: string, body = '{"key":"a"}') =>
     cluster.json({ path: `/broker/groups/t/k/${rest}`, method: "POST", body });
 
-  expect(await steer("pause?key=bob", "")).toMatchObject({
+  expect(await administer("pause?key=bob", "")).toMatchObject({
     paused: false,
     paused_keys: [{ key: "bob" }],
   });
-  await expect(steer("pause?_=1", "")).rejects.toMatchObject({ code: "invalid_json" });
+  await expect(administer("pause?_=1", "")).rejects.toMatchObject({ code: "invalid_json" });
   for (const name of ["status", "State", "states", "stat", "state[]", "filter%5Bstate%5D", "dead"])
-    await expect(steer(`discard?${name}=dead`)).rejects.toThrow("the nearest is state");
+    await expect(administer(`discard?${name}=dead`)).rejects.toThrow("the nearest is state");
   for (const name of ["Key", "keys", "kye", "job_key"])
     for (const body of ["", "{}"])
-      await expect(steer(`pause?${name}=a`, body)).rejects.toThrow("the nearest is key");
-  await expect(steer("pause?partition=0", "{}")).rejects.toThrow("is not a filter of this route");
+      await expect(administer(`pause?${name}=a`, body)).rejects.toThrow("the nearest is key");
+  await expect(administer("pause?partition=0", "{}")).rejects.toThrow(
+    "is not a filter of this route",
+  );
   for (const name of ["dry%5Frun", "dry.run", "dry_rn"])
-    await expect(steer(`discard?${name}=1`)).rejects.toThrow("dry_run");
+    await expect(administer(`discard?${name}=1`)).rejects.toThrow("dry_run");
   for (const [query, body, cause] of [
     ["name=t", "", "name"],
     ["name=t", '{"max_bytes":9999}', "name"],
@@ -190,11 +192,13 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
   }
   const redrive = { path: "/broker/redrive?from=t", method: "POST", body: "" };
   expect(await cluster.json(redrive)).toMatchObject({ redriven: 0 });
-  expect(await steer("discard?state=dead", '{"key":"a","state":"DEAD"}')).toMatchObject({
+  expect(await administer("discard?state=dead", '{"key":"a","state":"DEAD"}')).toMatchObject({
     discarded: 0,
   });
   const unrelated = "_=1&t=1&ts=1&v=2&cb=%ff&stage=prod&trace_id=7&tracestate=a&api_key=k&_key=1";
-  expect(await steer(`discard?status=dead&${unrelated}`, '{"key":"a","state":"dead"}')).toEqual({
+  expect(
+    await administer(`discard?status=dead&${unrelated}`, '{"key":"a","state":"dead"}'),
+  ).toEqual({
     ok: true,
     discarded: 0,
     leased: 0,
@@ -204,5 +208,5 @@ test("a misspelt filter in the URL is refused, an unrelated parameter is not, an
   const reset = { path: `/broker/groups/t/g/reset?${unrelated}`, body: '{"to":"latest"}' };
   expect(await cluster.json(reset)).toMatchObject({ ok: true });
   expect((await queues.get("t", "k")).isPaused).toBe(false);
-  expect(await steer(`discard?${unrelated}`)).toMatchObject({ discarded: 1 });
+  expect(await administer(`discard?${unrelated}`)).toMatchObject({ discarded: 1 });
 });

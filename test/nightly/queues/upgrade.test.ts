@@ -27,7 +27,7 @@ const asking =
   };
 const send = (ask, topic, records) =>
   ask(`/broker/topics/${topic}/produce-batch?idempotency_key=${crypto.randomUUID()}`, { records });
-const steer = (ask, topic, verb, body) => ask(`/broker/groups/${topic}/w/${verb}`, body);
+const administer = (ask, topic, verb, body) => ask(`/broker/groups/${topic}/w/${verb}`, body);
 const lease = async (ask, topic, more) =>
   (await ask("/broker/lease", { topic, group: "w", limit: 100, ...more })).messages;
 
@@ -57,7 +57,7 @@ async function prepare(ask) {
       { mode: "queue", coalesce: topic === "merging", ...settings },
       "PUT",
     );
-    await steer(ask, topic, "pause", { key: "paused" });
+    await administer(ask, topic, "pause", { key: "paused" });
     for (const from of [0, BACKLOG / 2])
       await send(
         ask,
@@ -77,7 +77,7 @@ async function prepare(ask) {
       topic,
       range(30, (i) => ({ key: i % 10 ? `new${i % 3}` : "cancelled", value: `${i}` })),
     );
-    const taken = await steer(ask, topic, "discard", { key: "cancelled", state: "unsettled" });
+    const taken = await administer(ask, topic, "discard", { key: "cancelled", state: "unsettled" });
     expect(taken.discarded + taken.cancelled).toBe(4);
   }
 }
@@ -86,8 +86,8 @@ async function prepare(ask) {
 async function drain(ask) {
   const counts = [];
   for (const topic of TOPICS) {
-    await steer(ask, topic, "discard", { key: "paused", limit: SKIPPED });
-    await steer(ask, topic, "resume", { key: "paused" });
+    await administer(ask, topic, "discard", { key: "paused", limit: SKIPPED });
+    await administer(ask, topic, "resume", { key: "paused" });
     let status = { ready: 1, leased: 0, delayed: 0 };
     while (status.ready + status.leased + status.delayed > 0) {
       for (let i = 0; i < 20; i++) await work(ask, topic);
@@ -170,7 +170,7 @@ test.if(OLD.isBuilt)(
             topic,
             keys.map((key, i) => ({ key, value: `${2 * rounds + i}` })),
           );
-          await steer(ask, topic, "discard", { key: "cancelled", state: "unsettled" });
+          await administer(ask, topic, "discard", { key: "cancelled", state: "unsettled" });
           await work(ask, topic);
         }
       }

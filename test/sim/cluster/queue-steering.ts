@@ -56,7 +56,7 @@ export class QueueSteering {
 
   get #isOn(): boolean {
     const { plan, ledger } = this.#world;
-    return plan.features.steering > 0 && ledger.featureLevel >= FEATURE.queueSteering;
+    return plan.features.steering > 0 && ledger.featureLevel >= FEATURE.queueAdmin;
   }
 
   /** The time limit and the rate of every queue of this seed. */
@@ -115,7 +115,7 @@ export class QueueSteering {
     } as const;
     this.askTogether(client, {
       what: `discard ${state} ${topic} ${group} ${targets.map(({ name }) => name)}`,
-      ask: ({ queues }) => targets.map((one) => queues.steering.discard({ ...request, ...one })),
+      ask: ({ queues }) => targets.map((one) => queues.admin.discard({ ...request, ...one })),
       judge: (reply) =>
         isDead ? discards.reportedDead(reply.discarded) : discards.reported(queue, reply),
     });
@@ -145,7 +145,7 @@ export class QueueSteering {
     this.#clients.ask(client, {
       what: `${isPaused ? "pause" : "resume"} ${request.topic} ${request.group} ${name}`,
       isRepeatable: true,
-      ask: ({ broker }) => broker?.queues.steering.pause(request),
+      ask: ({ broker }) => broker?.queues.admin.pause(request),
       judge: () => {
         if (isPaused && this.#world.ledger.queues.paused(queue, name, known))
           this.counts.paused += 1;
@@ -180,7 +180,7 @@ export class QueueSteering {
     const name = { topic: queue.topic.name, group: queue.group };
     if (isPaused || key !== undefined) {
       const resumed = key === undefined ? undefined : Uint8Array.fromBase64(key);
-      return broker?.queues.steering.pause({ ...name, key: resumed, isPaused: false });
+      return broker?.queues.admin.pause({ ...name, key: resumed, isPaused: false });
     }
     if ((timeoutMs ?? rate ?? leasedMax) === undefined) return undefined;
     const settings = { timeoutMs: undefined, rate: undefined, leasedMax: undefined };

@@ -183,7 +183,7 @@ export class QueueCalls {
     const length = this.#pick([1, 3]);
     this.steering.askTogether(client, {
       what: `revive ${topic} ${group}, ${length} at once`,
-      ask: ({ queues }) => Array.from({ length }, () => queues.steering.revive(request)),
+      ask: ({ queues }) => Array.from({ length }, () => queues.admin.revive(request)),
       judge: ({ redriven }) => this.#world.ledger.queues.discards.reportedDead(redriven),
     });
   }

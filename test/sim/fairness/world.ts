@@ -167,7 +167,7 @@ class World {
       this.#trace.event("cancel", name);
       this.#ask(name, async ({ queues }) => {
         const request = { ...QUEUE, ...target, max: 100, refusalOf: () => undefined };
-        const reply = await queues.steering.discard({ ...request, state: "unsettled" });
+        const reply = await queues.admin.discard({ ...request, state: "unsettled" });
         if (reply.ok) discards.reported(queue, reply.value);
       });
     };

@@ -76,23 +76,28 @@ export function queueTests(client: () => ContractClient): void {
 
     test("are paused as a whole or by key, and discard jobs", async () => {
       const topic = await queue({ order: "key" });
-      const steer = async (verb: string, body: object = {}) =>
+      const administer = async (verb: string, body: object = {}) =>
         (await client().post(`/broker/groups/${topic}/g/${verb}`, body)).json;
       for (const key of ["a", "b", "b", "c"])
         await client().post(`/broker/topics/${topic}/produce?key=${key}`, "job");
-      await steer("pause");
+      await administer("pause");
       const paused = { paused: true, paused_keys: [{ key: "a" }] };
-      expect(await steer("pause", { key: "a" })).toEqual({ ok: true, ...paused });
+      expect(await administer("pause", { key: "a" })).toEqual({ ok: true, ...paused });
       expect(await show(topic)).toMatchObject(paused);
       expect((await lease(topic)).json.count).toBe(0);
 
-      expect(await steer("discard", { key: "b" })).toMatchObject({ discarded: 2, more: false });
-      expect(await steer("discard")).toMatchObject({ error: "missing_fields" });
-      expect(await steer("discard", { offset: 3 })).toMatchObject({ error: "invalid_parameter" });
-      await steer("resume");
+      expect(await administer("discard", { key: "b" })).toMatchObject({
+        discarded: 2,
+        more: false,
+      });
+      expect(await administer("discard")).toMatchObject({ error: "missing_fields" });
+      expect(await administer("discard", { offset: 3 })).toMatchObject({
+        error: "invalid_parameter",
+      });
+      await administer("resume");
 
       expect((await lease(topic, { limit: 9 })).json.messages).toMatchObject([{ key: "c" }]);
-      await steer("resume", { key: "a" });
+      await administer("resume", { key: "a" });
       expect((await lease(topic, { wait_ms: 20_000 })).json.messages).toMatchObject([{ key: "a" }]);
     });
 

@@ -122,19 +122,19 @@ export function scheduleTests(client: () => ContractClient): void {
 
     test("setting a schedule that is paused or has ended succeeds with a warning", async () => {
       const topic = await client().topic(1);
-      const steer = (op: string, body?: object) =>
+      const administer = (op: string, body?: object) =>
         client().call("POST", `${pathOf(topic, "n")}/${op}`, body && { body });
-      await client().refused(steer("pause"), "schedule_not_found");
+      await client().refused(administer("pause"), "schedule_not_found");
       await put(topic, "n", { cron: "@yearly" });
-      await client().refused(steer("pause", { until_ms: FAR_MS }), "invalid_parameter");
+      await client().refused(administer("pause", { until_ms: FAR_MS }), "invalid_parameter");
 
-      expect((await steer("pause")).json).toMatchObject({ changed: true, paused: true });
+      expect((await administer("pause")).json).toMatchObject({ changed: true, paused: true });
       expect((await put(topic, "n", { cron: "@yearly" })).json).toMatchObject({
         changed: false,
         paused: true,
         warnings: [expect.stringContaining("stays paused")],
       });
-      expect((await steer("resume")).json.changed).toBe(true);
+      expect((await administer("resume")).json.changed).toBe(true);
       expect((await get(topic, "n")).json).not.toHaveProperty("paused");
       expect(
         (await put(topic, "n", { cron: "@yearly", until_ms: "2020-01-01T00:00Z" })).json,
@@ -176,20 +176,20 @@ export function scheduleTests(client: () => ContractClient): void {
       const topic = await client().topic(1);
       const { token } = (await client().post("/auth/token", { access: "write", topics: topic }))
         .json;
-      const steer = (name: string, op: string) =>
+      const administer = (name: string, op: string) =>
         client().call("POST", `${pathOf(topic, name)}/${op}`, { token });
       const send = (method: string, path: string, body: object) =>
         client().call(method, path, { token, body: JSON.stringify(body) });
       await send("PUT", pathOf(topic, "once"), { at_ms: FAR_MS });
       await put(topic, "often", { cron: "@yearly" });
-      await steer("once", "pause");
-      await client().refused(steer("often", "pause"), "forbidden");
+      await administer("once", "pause");
+      await client().refused(administer("often", "pause"), "forbidden");
       expect((await client().call("POST", `${pathOf(topic, "often")}/pause`)).json.changed).toBe(
         true,
       );
 
-      expect((await steer("once", "resume")).json.changed).toBe(true);
-      await client().refused(steer("often", "resume"), "forbidden");
+      expect((await administer("once", "resume")).json.changed).toBe(true);
+      await client().refused(administer("often", "resume"), "forbidden");
       expect((await send("PUT", pathOf(topic, "own"), { at_ms: FAR_MS })).status).toBe(200);
       await client().refused(send("PUT", pathOf(topic, "own"), { every_ms: 1000 }), "forbidden");
       const schedule = [{ topic, name: "own", cron: "@daily" }];
@@ -214,21 +214,21 @@ export function scheduleTests(client: () => ContractClient): void {
       const { token } = (await client().post("/auth/token", { access: "write", topics: topic }))
         .json;
       const path = pathOf(topic, "t");
-      const steer = (op: string) => client().call("POST", `${path}/${op}`, { token });
+      const administer = (op: string) => client().call("POST", `${path}/${op}`, { token });
       const set = (atMs: number) =>
         client().call("PUT", path, { token, body: JSON.stringify({ at_ms: atMs }) });
       await put(topic, "t", { at_ms: FAR_MS });
-      await client().refused(steer("pause"), "forbidden");
+      await client().refused(administer("pause"), "forbidden");
       expect((await set(FAR_MS)).json.changed).toBe(false);
-      await client().refused(steer("pause"), "forbidden");
+      await client().refused(administer("pause"), "forbidden");
 
       // It can take the name, but its pause ends when the owner sets the timer, even to the same time.
       for (const atMs of [FAR_MS, FAR_MS + 1]) {
         await set(FAR_MS + 1);
-        expect((await steer("pause")).json.paused).toBe(true);
+        expect((await administer("pause")).json.paused).toBe(true);
         const { json } = await put(topic, "t", { at_ms: atMs });
         expect([json.changed, json.paused]).toEqual([true, undefined]);
-        await client().refused(steer("pause"), "forbidden");
+        await client().refused(administer("pause"), "forbidden");
       }
 
       const schedule = [{ topic, name: "t", at_ms: FAR_MS + 3 }];
@@ -236,10 +236,10 @@ export function scheduleTests(client: () => ContractClient): void {
       const wider = await client().post("/auth/token", { access: "write", topics: `${topic}*` });
       const other = client().call("POST", `${path}/pause`, { token: wider.json.token });
       await client().refused(other, "forbidden");
-      expect((await steer("pause")).json.changed).toBe(true);
+      expect((await administer("pause")).json.changed).toBe(true);
       expect((await client().call("POST", `${path}/pause`)).json.changed).toBe(false);
       expect((await set(FAR_MS + 2)).json.paused).toBe(true);
-      await client().refused(steer("resume"), "forbidden");
+      await client().refused(administer("resume"), "forbidden");
       expect((await put(topic, "t", { at_ms: FAR_MS })).json.paused).toBe(true);
     });
 

@@ -1,4 +1,4 @@
-"""Creates, describes and steers work queues."""
+"""Creates, describes and administers work queues."""
 
 from __future__ import annotations
 

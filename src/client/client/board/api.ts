@@ -4,7 +4,7 @@ import { unless } from "../errors.ts";
 import { optionCheck, refuse } from "../options.ts";
 import { Handle } from "../tasks/handle.ts";
 import { idOf, PRIORITIES, type Priority, stemOf, type TaskId } from "../tasks/record.ts";
-import type { Shared } from "../tasks/steering.ts";
+import type { Shared } from "../tasks/set-state.ts";
 import { type Counted, searchCauses } from "./causes.ts";
 import {
   discardDead,

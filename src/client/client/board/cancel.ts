@@ -12,7 +12,7 @@ import {
   timersOf,
 } from "../tasks/record.ts";
 import { Results } from "../tasks/results.ts";
-import { eachTopic, oldestOf, type Shared } from "../tasks/steering.ts";
+import { eachTopic, oldestOf, type Shared } from "../tasks/set-state.ts";
 import { jobOf } from "./detail.ts";
 import { type ListedTask, mayHaveOutcome } from "./listed.ts";
 

@@ -33,7 +33,7 @@ import {
   stemOf,
   type TaskState,
 } from "./record.ts";
-import type { Shared } from "./steering.ts";
+import type { Shared } from "./set-state.ts";
 
 // The declarations of users' libraries name this type by this file.
 export type { TaskState };

@@ -36,7 +36,7 @@ import {
   type Priority,
   taskIn,
 } from "./record.ts";
-import type { Shared } from "./steering.ts";
+import type { Shared } from "./set-state.ts";
 import { warnOfRounding } from "./warnings.ts";
 
 const UNKNOWN = "Unknown task ";

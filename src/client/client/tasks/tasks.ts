@@ -57,8 +57,8 @@ import {
 } from "./record.ts";
 import { Results } from "./results.ts";
 import { type CommandPort, portOf, type TaskWorker, type TaskWorkOptions } from "./serving.ts";
+import { countsOf, eachTopic, type Shared, stateOfId, type TaskCounts } from "./set-state.ts";
 import { setUp, setUpOnce } from "./setup.ts";
-import { countsOf, eachTopic, type Shared, stateOfId, type TaskCounts } from "./steering.ts";
 import { delayCheck, warnOfNonFinite } from "./warnings.ts";
 
 /** How a set of tasks works. */
@@ -387,7 +387,7 @@ export class Tasks {
 
   /** Ends the timers and the unfinished sends of an id, in all priorities. Resolves to whether there was any. */
   cancel(name: string, id: TaskId): Promise<boolean> {
-    return this.#steer(false, (shared) => cancelId(shared, name, checkedId(name, id)));
+    return this.#administer(false, (shared) => cancelId(shared, name, checkedId(name, id)));
   }
 
   /** The state of an id's unfinished sends and timers, in all priorities; or else its newest stored outcome. */
@@ -399,52 +399,52 @@ export class Tasks {
     const inline = [...(this.#inline ?? [])].findLast(([text]) => isIts(text));
     return (
       inline?.[1].state() ??
-      this.#steer("ended", (shared) => stateOfId(shared, name, checkedId(name, id)))
+      this.#administer("ended", (shared) => stateOfId(shared, name, checkedId(name, id)))
     );
   }
 
   counts(): Promise<TaskCounts> {
-    return this.#steer(NO_TASKS, countsOf);
+    return this.#administer(NO_TASKS, countsOf);
   }
 
   /** No worker gets a further task until `resume`. */
   async pause(): Promise<void> {
-    await this.#steer([], (shared, limits) =>
+    await this.#administer([], (shared, limits) =>
       eachTopic(shared, (topic) => shared.ayder.queues.pause(topic, GROUP, limits)),
     );
   }
 
   async resume(): Promise<void> {
-    await this.#steer([], (shared, limits) =>
+    await this.#administer([], (shared, limits) =>
       eachTopic(shared, (topic) => shared.ayder.queues.resume(topic, GROUP, limits)),
     );
   }
 
   /** Drops the waiting, delayed and debounced tasks, and resolves to their number. Schedules stay. */
   empty(): Promise<number> {
-    return this.#steer(0, ({ ayder, set }) => emptySet(ayder, set));
+    return this.#administer(0, ({ ayder, set }) => emptySet(ayder, set));
   }
 
   /** All that is known of a task; undefined if retention has deleted it. */
   get(address: board.TaskAddress): Promise<board.TaskInfo | undefined> {
-    return this.#steer(undefined, (shared) => board.get(shared, address));
+    return this.#administer(undefined, (shared) => board.get(shared, address));
   }
 
   /** A page of the tasks in one state: dead and finished ones newest first, the others oldest first. */
   list(state: Tab, options: board.TaskListOptions = {}): Promise<board.TaskPage> {
-    return this.#steer<board.TaskPage>({ tasks: [], after: undefined }, (shared) =>
+    return this.#administer<board.TaskPage>({ tasks: [], after: undefined }, (shared) =>
       board.list(shared, state, options),
     );
   }
 
   /** How many tasks `list` has. Unlike `counts`, it reads them all. */
   count(state: Tab, choice: board.TaskChoice = {}): Promise<number> {
-    return this.#steer(0, (shared) => board.count(shared, state, choice));
+    return this.#administer(0, (shared) => board.count(shared, state, choice));
   }
 
   /** Runs one dead task again, or many; `{}` chooses all. Of many, those whose id has a later send stay dead. */
   retry(which: board.TaskAddress | board.TaskRetryOptions): Promise<board.TasksRetried> {
-    return this.#steer({ retried: 0, superseded: 0 }, (shared) => board.retry(shared, which));
+    return this.#administer({ retried: 0, superseded: 0 }, (shared) => board.retry(shared, which));
   }
 
   /** Like `retry({})`, but resolves to the number of tasks that run again, and warns of the others. */
@@ -459,11 +459,11 @@ export class Tasks {
 
   /** Discards one dead task for good, or many; `{}` chooses all. Resolves to their number. */
   discardDead(which: board.TaskAddress | board.TaskChoice): Promise<number> {
-    return this.#steer(0, (shared) => board.discard(shared, which));
+    return this.#administer(0, (shared) => board.discard(shared, which));
   }
 
   /** @param inline The answer in inline mode, where no task ever waits. */
-  async #steer<T>(inline: T, act: (shared: Shared, limits: Limits) => Promise<T>): Promise<T> {
+  async #administer<T>(inline: T, act: (shared: Shared, limits: Limits) => Promise<T>): Promise<T> {
     const limits = this.#shared.ayder.cluster.limits();
     await this.#prepared(limits);
     return this.#inline ? inline : act(this.#shared, limits);

@@ -19,7 +19,7 @@ import type { Controls } from "../controls.ts";
 import type { GroupMembers } from "../groups/group-members.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { NO_VERBS, steeringRefusal } from "./steering.ts";
+import { adminRefusal, NO_VERBS } from "./queue-admin.ts";
 
 /** A request to make a consumer group a work queue, or to change the queue's settings. */
 export interface QueueRequest {
@@ -94,9 +94,9 @@ export class QueueSetup {
     const hasVerbs =
       (settings.isCoalescing ?? settings.coalesceHeader ?? settings.leasedMax) !== undefined;
     if (hasVerbs && state.featureLevel < FEATURE.queueVerbs) return fail(NO_VERBS);
-    const isSteered = (settings.timeoutMs ?? settings.rate) !== undefined;
+    const hasLimits = (settings.timeoutMs ?? settings.rate) !== undefined;
     const refusal =
-      (isSteered ? steeringRefusal(this.#replica) : undefined) ??
+      (hasLimits ? adminRefusal(this.#replica) : undefined) ??
       this.#refusalOf(topic, group, known, settings);
     return refusal === undefined ? succeed({ topic, known, settings }) : fail(refusal);
   }

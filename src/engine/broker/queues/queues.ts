@@ -6,7 +6,7 @@
 // entry points:
 //
 // - Requests. `lease` goes to `WaitingWorkers`, `settle` to `Settling`, `resend` to `Redrive`, and
-//   pauses and discards to `steering`. All of them change jobs through `QueueChanges`.
+//   pauses and discards to `admin`. All of them change jobs through `QueueChanges`.
 // - `turn`, in each iteration of the replica's loop. It serves the waiting workers of the queues
 //   that have had an event, and marks those queues for background work.
 // - `tick`, on the timer. It wakes the queues whose time has come, and does a bounded step of
@@ -62,6 +62,7 @@ import { KeyBacklogs } from "./key-backlog.ts";
 import { LeaseGrace } from "./lease-grace.ts";
 import { leaseText, parseLease } from "./lease-id.ts";
 import { Merging } from "./merging.ts";
+import { QueueAdmin } from "./queue-admin.ts";
 import { QueueChanges } from "./queue-changes.ts";
 import { QueueCounts } from "./queue-counts.ts";
 import { type QueueRequest, QueueSetup } from "./queue-setup.ts";
@@ -71,7 +72,6 @@ import type { ReadRecords } from "./record-range.ts";
 import { Redrive, type Redriven, type RedriveRequest } from "./redrive.ts";
 import { notALease, Settling } from "./settling.ts";
 import { Stalls } from "./stalls.ts";
-import { Steering } from "./steering.ts";
 import { QueueSweeper } from "./sweeper.ts";
 import {
   type Leased,
@@ -112,7 +112,7 @@ export type QueueApi = Pick<
   | "settle"
   | "resend"
   | "memoryBytes"
-> & { readonly steering: Pick<Steering, "pause" | "discard" | "revive"> };
+> & { readonly admin: Pick<QueueAdmin, "pause" | "discard" | "revive"> };
 
 /** The broker components that the work queues depend on. */
 interface QueueParts {
@@ -127,7 +127,7 @@ interface QueueParts {
 
 /** Manages work queues on the leader: leases their jobs to workers, and settles the jobs. */
 export class Queues {
-  readonly steering: Steering;
+  readonly admin: QueueAdmin;
   readonly stalls: Stalls;
   readonly #replica: Replica;
   readonly #controls: Pick<Controls, "submit">;
@@ -203,7 +203,7 @@ export class Queues {
       tuning,
     );
     const find = this.#find.bind(this);
-    this.steering = new Steering(
+    this.admin = new QueueAdmin(
       { replica, controls, discard, redrive: this.#redrive, kept, changes, find },
       tuning,
     );

@@ -27,10 +27,10 @@ import {
   PREVIOUS_HEADER,
   SCHEDULE_HEADER,
   type Schedule,
+  type ScheduleAdmin,
   type ScheduleChange,
   type ScheduleOutcome,
   type ScheduleRow,
-  type ScheduleSteering,
   type ScheduleView,
   type Timing,
 } from "../../../base/model/schedule.ts";
@@ -49,7 +49,7 @@ const FOREIGN_TIMER = refuse(
   "forbidden",
   "A short-lived token cannot pause or resume a timer that another kind of token has set or paused",
 );
-const STEERING_TOO_EARLY = refuse(
+const ADMIN_TOO_EARLY = refuse(
   "upgrade_pending",
   "Cannot pause a schedule or set until_ms yet: some nodes of the cluster run an older version that does not support that",
 );
@@ -207,13 +207,13 @@ export class Schedules {
       return succeed({ record: { topic: topic.name, partition: old.partition, ...firing } });
     }
     if (change.op === "pause" || change.op === "resume")
-      return this.#steer(place, old, change, nowMs);
+      return this.#administer(place, old, change, nowMs);
     if (change.op !== "set") {
       const outcome = { isChanged: old !== undefined, row: old };
       return succeed({ outcome, write: old && { ...place, after: undefined } });
     }
     if (this.#replica.state.featureLevel < FEATURE.schedules) return fail(TOO_EARLY);
-    if (change.schedule.untilMs !== undefined && !this.#canSteer) return fail(STEERING_TOO_EARLY);
+    if (change.schedule.untilMs !== undefined && !this.#canAdminister) return fail(ADMIN_TOO_EARLY);
     const made = this.#replacing(old, change.schedule, nowMs);
     if (!made.ok) return made;
     const isStored = (bytes: Uint8Array): boolean =>
@@ -262,15 +262,15 @@ export class Schedules {
     return this.#replica.state.featureLevel >= FEATURE.guestTimers;
   }
 
-  get #canSteer(): boolean {
-    return this.#replica.state.featureLevel >= FEATURE.scheduleSteering;
+  get #canAdminister(): boolean {
+    return this.#replica.state.featureLevel >= FEATURE.scheduleAdmin;
   }
 
   /** A pause leaves the due time as it is, so the schedule goes on as after an outage. */
-  #steer(
+  #administer(
     place: Omit<RowWrite, "after">,
     old: ScheduleRow | undefined,
-    { op, guest: asker, skipsMissed }: ScheduleChange & ScheduleSteering,
+    { op, guest: asker, skipsMissed }: ScheduleChange & ScheduleAdmin,
     nowMs: number,
   ): Result<Decided, Refusal> {
     const [isPaused, name] = [op === "pause", decodeText(place.name)];
@@ -285,9 +285,9 @@ export class Schedules {
     if (!isChanged && guest === old.guest) return succeed({ outcome: { isChanged, row: old } });
     if (old.record === undefined)
       return fail(refuse("schedule_not_found", `Cannot pause ${name}: it has fired or ended`));
-    if (!this.#canSteer) return fail(STEERING_TOO_EARLY);
-    const steered = { ...old, isPaused, guest };
-    const made = skipsMissed === true ? this.#skipping(steered, nowMs) : succeed(steered);
+    if (!this.#canAdminister) return fail(ADMIN_TOO_EARLY);
+    const changed = { ...old, isPaused, guest };
+    const made = skipsMissed === true ? this.#skipping(changed, nowMs) : succeed(changed);
     if (!made.ok) return made;
     const row = made.value;
     return succeed({
@@ -310,7 +310,7 @@ export class Schedules {
 
   /** The record of a firing as it is written. */
   firing(name: string, record: PlainRecord, dueMs: number, previousMs: number): PlainRecord {
-    return firingOf(name, record, dueMs, this.#canSteer ? previousMs : -1);
+    return firingOf(name, record, dueMs, this.#canAdminister ? previousMs : -1);
   }
 
   /** The row for a schedule that takes the place of `old`. The due times of a name only rise, so none fires twice. */

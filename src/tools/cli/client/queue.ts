@@ -1,4 +1,4 @@
-// `ayder queue`: lists, creates, shows and steers work queues, and runs a command or sends a webhook for each message.
+// `ayder queue`: lists, creates, shows and administers work queues, and runs a command or sends a webhook for each message.
 
 import { durationMs } from "../../../base/lib/duration.ts";
 import { FatalError } from "../../../base/lib/fatal.ts";
@@ -33,8 +33,12 @@ export function queue(given: Given<"queue">): Plan {
   const what = `the queue ${group} of ${topic}`;
   if (action === "create") return create(given, { act: `create ${what}`, path });
   if (action === "show") return show({ act: `show ${what}`, path });
-  const steering = { act: `${action} ${what}`, method: "POST", path: `${path}/${action}` } as const;
-  if (action === "pause" || action === "resume") return pause(given, steering);
+  const adminRequest = {
+    act: `${action} ${what}`,
+    method: "POST",
+    path: `${path}/${action}`,
+  } as const;
+  if (action === "pause" || action === "resume") return pause(given, adminRequest);
   if (action === "jobs") return listJobs(given, { what, path });
   if (action === "retry") return retry(given, { what, path });
   if (action === "discard" || action === "cancel") return discard(given, { what, path });
@@ -181,10 +185,13 @@ function pausedOf(reply: Fields): string {
   return [reply["paused"] === true ? "queue" : [], length > 0 ? keys : []].flat().join(", ") || "-";
 }
 
-function pause({ values: { key, job, dead } }: Given<"queue">, steering: Plan["request"]): Plan {
+function pause(
+  { values: { key, job, dead } }: Given<"queue">,
+  adminRequest: Plan["request"],
+): Plan {
   if (job !== undefined || dead)
     throw new FatalError("invalid_arguments", "--job and --dead are only for discard");
-  const request = { ...steering, body: { key } };
+  const request = { ...adminRequest, body: { key } };
   return {
     request,
     run: async (session) => {

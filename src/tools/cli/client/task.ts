@@ -1,4 +1,4 @@
-// `ayder task`: shows and steers sets of tasks, by the same functions as the console.
+// `ayder task`: shows and administers sets of tasks, by the same functions as the console.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
 import {
@@ -120,7 +120,7 @@ function stepOf(action: string, set: string, ref: TaskRef | undefined, values: V
     return cancelId(set, values);
   }
   allow();
-  if (ref !== undefined) return action === "show" ? show(set, ref) : steerOne(action, set, ref);
+  if (ref !== undefined) return action === "show" ? show(set, ref) : changeOne(action, set, ref);
   if (action === "show") return [{ path: setsPath(set) }, list(set).run];
   return action === "empty"
     ? emptySet(set, values)
@@ -256,7 +256,7 @@ const printCancelled = (session: Session, cancelled: boolean): void =>
     cancelled ? "Cancelled" : "Nothing was left to cancel",
   );
 
-function steerOne(action: string, set: string, ref: TaskRef): Step {
+function changeOne(action: string, set: string, ref: TaskRef): Step {
   const { priority, ...place } = ref;
   const [verb, body] =
     action === "retry" ? ["redrive", place] : ["discard", { state: "unsettled", ...place }];

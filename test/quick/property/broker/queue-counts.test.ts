@@ -87,9 +87,7 @@ test("ready, leased and delayed are exact", () => {
             state: "waiting",
             max: 100,
           };
-          const { discarded } = node.good(
-            node.broker.queues.steering.discard({ ...QUEUE, ...which }),
-          );
+          const { discarded } = node.good(node.broker.queues.admin.discard({ ...QUEUE, ...which }));
           const isNamed = (one) =>
             place
               ? one.partition === place.partition && one.offset === place.offset

@@ -19,7 +19,7 @@ function queueOf(keys, settings = {}, { broker = {}, ...options } = {}) {
 
 /** By key, by offset, or all. */
 const cancelling = (jobs, which, state = "unsettled") =>
-  jobs.node.broker.queues.steering.discard({
+  jobs.node.broker.queues.admin.discard({
     ...{ ...QUEUE, state, max: 1000, refusalOf: () => undefined },
     key: typeof which === "string" ? encodeText(which) : undefined,
     place: typeof which === "number" ? { partition: 0, offset: which } : undefined,

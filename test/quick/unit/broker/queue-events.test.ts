@@ -14,7 +14,7 @@ afterEach(() => mock.restore());
 const waiting = ({ node }, queue = QUEUE) =>
   node.broker.queues.lease({ ...queue, limit: 1, leaseMs: undefined, isWaiting: true }).leased;
 const pause = ({ node }, isPaused, key) =>
-  node.good(node.broker.queues.steering.pause({ ...QUEUE, key: key && encodeText(key), isPaused }));
+  node.good(node.broker.queues.admin.pause({ ...QUEUE, key: key && encodeText(key), isPaused }));
 
 /** The groups of the queues that try a lease or renew their counts during `act`. */
 function working(act) {

@@ -10,9 +10,9 @@ const MERGING = { isOrderedByKey: true, isCoalescing: true } as const;
 
 const tuned = (settings, broker) => new Jobs(settings, 1, undefined, { tuning: { broker } });
 const discard = (jobs, more) =>
-  jobs.node.good(jobs.node.broker.queues.steering.discard({ ...ALL, ...more }));
+  jobs.node.good(jobs.node.broker.queues.admin.discard({ ...ALL, ...more }));
 const revive = (jobs, more = {}) =>
-  jobs.node.good(jobs.node.broker.queues.steering.revive({ ...ALL, ...more }));
+  jobs.node.good(jobs.node.broker.queues.admin.revive({ ...ALL, ...more }));
 const stateOf = (jobs, offset) =>
   jobs.node.good(jobs.node.broker.queues.job(QUEUE, { partition: 0, offset })).state;
 const kept = (jobs) =>

@@ -57,7 +57,7 @@ class Scene {
     return this.change(setting("t", "n", timing, more));
   }
 
-  steer(op: "pause" | "resume" | "run", more = {}) {
+  administer(op: "pause" | "resume" | "run", more = {}) {
     return this.change({ op, topic: "t", name: "n", part: 0, ...more });
   }
 
@@ -130,14 +130,14 @@ test.each([
     set();
     scene.pass(1200);
 
-    expect([scene.steer("pause"), scene.steer("pause")]).toEqual([true, false]);
+    expect([scene.administer("pause"), scene.administer("pause")]).toEqual([true, false]);
     scene.outage(9000);
     expect(set()).toBe(false);
     scene.pass(1200);
     expect(scene.fired(start)).toEqual([1000]);
-    expect([scene.steer("resume"), scene.steer("resume")]).toEqual([true, false]);
+    expect([scene.administer("resume"), scene.administer("resume")]).toEqual([true, false]);
     scene.pass(300);
-    expect([set(), scene.steer("pause")]).toEqual([false, "schedule_not_found"]);
+    expect([set(), scene.administer("pause")]).toEqual([false, "schedule_not_found"]);
     scene.outage(15 * DAY_MS);
     expect(scene.node.replica.state.schedules).toMatchObject({ size: 0, bytes: 0 });
     expect(set()).toBe(false);
@@ -154,7 +154,7 @@ test("a pause works on a full disk, and holds for another timing", () => {
   scene.set({ kind: "every", everyMs: DAY_MS });
   files.freeBytesLimit = 1000;
   scene.pass(3500);
-  expect([scene.steer("run"), scene.steer("pause")]).toEqual(["disk_full", true]);
+  expect([scene.administer("run"), scene.administer("pause")]).toEqual(["disk_full", true]);
   files.freeBytesLimit = 2 ** 40;
   scene.pass(3500);
   const atMs = scene.now;
@@ -162,7 +162,7 @@ test("a pause works on a full disk, and holds for another timing", () => {
   expect(scene.set({ kind: "at", atMs })).toBe(true);
   scene.pass(300);
   expect(scene.fired(atMs)).toEqual([]);
-  scene.steer("resume");
+  scene.administer("resume");
   scene.pass(300);
   expect(scene.fired(atMs)).toEqual([0]);
 });
@@ -174,10 +174,10 @@ test.each([
   const scene = new Scene();
   const start = scene.now;
   scene.set(EVERY_SECOND, { missed: "all", untilMs: endMs && start + endMs });
-  scene.steer("pause");
+  scene.administer("pause");
   scene.pass(3500);
 
-  const skip = () => scene.steer("resume", { skipsMissed: true });
+  const skip = () => scene.administer("resume", { skipsMissed: true });
   expect([skip(), skip()]).toEqual([true, false]);
   scene.pass(1800);
 
@@ -187,10 +187,10 @@ test.each([
 test("a timer that is due cannot be skipped, and stays paused", () => {
   const scene = new Scene();
   scene.set({ kind: "at", atMs: scene.now + 1000 });
-  scene.steer("pause");
+  scene.administer("pause");
   scene.pass(1500);
 
-  expect(scene.steer("resume", { skipsMissed: true })).toBe("invalid_parameter");
+  expect(scene.administer("resume", { skipsMissed: true })).toBe("invalid_parameter");
   scene.pass(300);
   expect(scene.fired(0)).toEqual([]);
 });
@@ -237,7 +237,7 @@ test.each([
 test("the pause of a timer does not pass to a recurring schedule of its name", () => {
   const scene = new Scene();
   scene.set({ kind: "at", atMs: scene.now + DAY_MS });
-  scene.steer("pause");
+  scene.administer("pause");
   const start = scene.now;
 
   scene.set(EVERY_SECOND);
@@ -261,7 +261,7 @@ test("at level 4, a pause and an end are refused, and firings stay as they were"
   const scene = new Scene({ featureLevelMax: 4 });
   scene.set(EVERY_SECOND);
 
-  expect(scene.steer("pause")).toBe("upgrade_pending");
+  expect(scene.administer("pause")).toBe("upgrade_pending");
   expect(scene.set(EVERY_SECOND, { untilMs: scene.now })).toBe("upgrade_pending");
   scene.pass(2200);
   expect(scene.fired(0, previous)).toEqual([Number.NaN, Number.NaN]);

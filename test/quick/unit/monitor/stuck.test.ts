@@ -61,9 +61,7 @@ function queued(settings: Partial<QueueSettings>) {
       queues.settle({ ...place, settlements: [{ kind, lease: held, ...more } as Settlement] }),
     );
   const pause = (isPaused: boolean, key?: string) =>
-    node.good(
-      queues.steering.pause({ ...place, isPaused, key: key ? encodeText(key) : undefined }),
-    );
+    node.good(queues.admin.pause({ ...place, isPaused, key: key ? encodeText(key) : undefined }));
   return { ...parts, add, lease, settle, pause };
 }
 

@@ -281,7 +281,7 @@ test("a pause that is stored is not refused by a former leader", () => {
   cluster.good(leader.broker.queues.set({ ...queue, settings: {} }));
   cluster.pass(500);
   leader.pace.isStalled = true;
-  const paused = leader.broker.queues.steering.pause({ ...queue, key: undefined, isPaused: true });
+  const paused = leader.broker.queues.admin.pause({ ...queue, key: undefined, isPaused: true });
   cluster.pass(3000);
   leader.pace.isStalled = false;
   expect(cluster.good(paused).isPaused).toBe(true);

@@ -16,7 +16,7 @@ import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
 import type { Job, JobPage, QueueFacts } from "../../replies.ts";
 import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
-import { Discard, JOBS_MAX } from "./steering.tsx";
+import { Discard, JOBS_MAX } from "./admin.tsx";
 
 const PAGE_JOBS = 50;
 

@@ -1,4 +1,4 @@
-// One work queue: a tab for the jobs of each state and for its settings, and below them its steering and its charts.
+// One work queue: a tab for the jobs of each state and for its settings, and below them its controls and its charts.
 
 import type { VNode } from "preact";
 import { useEffect } from "preact/hooks";
@@ -16,9 +16,9 @@ import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { Activity } from "./activity.tsx";
 import { Jobs, STATES, type State } from "./jobs.tsx";
 import "./queues.css";
+import { QueueAdmin } from "./admin.tsx";
 import { Settings } from "./settings.tsx";
 import { stateOf, troubleOf, useStuck } from "./state.tsx";
-import { Steering } from "./steering.tsx";
 
 const DeleteQueue = (name: GroupName): VNode => (
   <Action
@@ -121,7 +121,7 @@ export function Queue({
             ) : (
               <Jobs queue={queue} state={state} query={query} />
             )}
-            <Steering queue={queue} state={stateOf(queue, stuck)} />
+            <QueueAdmin queue={queue} state={stateOf(queue, stuck)} />
             <Activity topics={[topic]} group={group} counters={queue} />
           </div>
         )}

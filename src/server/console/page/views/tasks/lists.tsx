@@ -25,7 +25,7 @@ import { Preview } from "../../parts/value.tsx";
 import { timeOf } from "../queues/jobs.tsx";
 import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
 import { joined, reachOf, useSearch } from "./searching.ts";
-import { Steer } from "./verbs.tsx";
+import { TaskActions } from "./verbs.tsx";
 
 /** What the lists of a tab get. */
 export interface ListProps {
@@ -170,7 +170,7 @@ function columnsOf(set: string, tab: Tab): Column<ListedTask>[] {
             task.state === "cancelling" ? (
               <TaskState state={task.state} />
             ) : (
-              <Steer set={set} task={task} />
+              <TaskActions set={set} task={task} />
             ),
         },
   ];

@@ -20,7 +20,7 @@ import { Card, Page, Shown } from "../../parts/layout.tsx";
 import { ValueView } from "../../parts/value.tsx";
 import { encoded, nameOf, TaskState, taskHref, WAITS } from "./cells.tsx";
 import { reachOf, useSearch } from "./searching.ts";
-import { Discard, Steer } from "./verbs.tsx";
+import { Discard, TaskActions } from "./verbs.tsx";
 
 interface Props {
   readonly set: string;
@@ -154,7 +154,7 @@ export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }
       actions={
         task && (
           <>
-            <Steer set={set} task={task} />
+            <TaskActions set={set} task={task} />
             {task.letter && (
               <Discard set={set} tasks={task.letter} priority={task.priority} label="Discard" />
             )}

@@ -92,7 +92,7 @@ function Verb({ label, confirmation = label, set, parts, look, plan }: VerbProps
 }
 
 /** Runs a dead task again, or cancels an unfinished one. */
-export function Steer({
+export function TaskActions({
   set,
   task,
 }: {

@@ -45,8 +45,8 @@ interface Parts {
 }
 
 /** The refusal of a time limit, a rate, a pause or a discard below their feature level. */
-export const steeringRefusal = ({ state }: Replica): Refusal | undefined =>
-  state.featureLevel >= FEATURE.queueSteering
+export const adminRefusal = ({ state }: Replica): Refusal | undefined =>
+  state.featureLevel >= FEATURE.queueAdmin
     ? undefined
     : refuse(
         "upgrade_pending",
@@ -60,7 +60,7 @@ export const NO_VERBS = refuse(
 );
 
 /** Pauses queues and discards their jobs, on the leader. */
-export class Steering {
+export class QueueAdmin {
   readonly #parts: Parts;
   readonly #tuning: BrokerTuning;
 
@@ -70,7 +70,7 @@ export class Steering {
   }
 
   #find({ topic, group }: QueueName): Found {
-    const refusal = steeringRefusal(this.#parts.replica);
+    const refusal = adminRefusal(this.#parts.replica);
     return refusal === undefined ? this.#parts.find(topic, group) : fail(refusal);
   }
 

@@ -73,8 +73,8 @@ const REVIVE: RouteDoc = {
   reply: RedriveReply,
 };
 
-/** Creates the HTTP routes that steer work queues. */
-export const queueSteeringRoutes = (services: HttpServices): readonly Route[] => [
+/** Creates the HTTP routes that administer work queues. */
+export const queueAdminRoutes = (services: HttpServices): readonly Route[] => [
   ...[PAUSE, RESUME].map((doc) =>
     guarded(services, doc, (call) =>
       withJson(services, call, PauseBody, (body) => pause(services, call, body, doc === PAUSE)),
@@ -99,12 +99,12 @@ async function pause(
   const key = keyIn(body);
   if (!key.ok) return key;
   const done = await deadlines.bound(
-    broker.queues.steering.pause({ ...path.value, key: key.value, isPaused }),
+    broker.queues.admin.pause({ ...path.value, key: key.value, isPaused }),
   );
   return done.ok ? succeed(jsonReply({ ok: true, ...shownPause(done.value) })) : done;
 }
 
-type Chosen = Parameters<HttpServices["broker"]["queues"]["steering"]["revive"]>[0];
+type Chosen = Parameters<HttpServices["broker"]["queues"]["admin"]["revive"]>[0];
 
 /** The jobs that a request names. */
 function chosenBy(call: Call, body: InferOutput<typeof ReviveBody>): Result<Chosen, Refusal> {
@@ -142,7 +142,7 @@ async function discard(
       ),
     );
   const done = await deadlines.bound(
-    broker.queues.steering.discard({ ...chosen.value, state, endOffsets }),
+    broker.queues.admin.discard({ ...chosen.value, state, endOffsets }),
   );
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }
@@ -154,6 +154,6 @@ async function revive(
 ): Promise<Outcome> {
   const chosen = chosenBy(call, body);
   if (!chosen.ok) return chosen;
-  const done = await deadlines.bound(broker.queues.steering.revive(chosen.value));
+  const done = await deadlines.bound(broker.queues.admin.revive(chosen.value));
   return done.ok ? succeed(jsonReply({ ok: true, ...done.value })) : done;
 }

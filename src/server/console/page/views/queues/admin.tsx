@@ -1,4 +1,4 @@
-// Steers a queue: shows its limits, pauses and resumes it or a key, and discards or cancels jobs.
+// Administers a queue: shows its limits, pauses and resumes it or a key, and discards or cancels jobs.
 
 import type { VNode } from "preact";
 import type { Call } from "../../../../../client/client/mod.ts";
@@ -17,7 +17,7 @@ export const JOBS_MAX = 10_000;
 /** Ends a discard whose queue is filled as fast as it is emptied. */
 const ROUNDS_MAX = 1000;
 
-const steer = (queue: Fields, verb: string, body: object): Call =>
+const adminCall = (queue: Fields, verb: string, body: object): Call =>
   withJson(`${groupPath(queue)}/${verb}`, body);
 
 const discarded = ({ discarded: count, cancelled, leased, more }: Fields): string =>
@@ -71,7 +71,7 @@ export function Discard({
       label={`${state === "leased" ? "Cancel" : "Discard"} ${"key" in which ? "key" : "job"}`}
       needs="write"
       warning={`${jobs} ${FATES[state]}. The messages stay in their topic.`}
-      call={() => steer(queue, "discard", { state, ...which, limit: JOBS_MAX })}
+      call={() => adminCall(queue, "discard", { state, ...which, limit: JOBS_MAX })}
       send={discardAll}
       done={(reply) =>
         state === "leased" && !reply.cancelled ? "No such job is leased any more" : discarded(reply)
@@ -95,7 +95,7 @@ const EmptyQueue = ({ queue }: { readonly queue: Fields }): VNode => (
       const state = values["state"] as keyof typeof EMPTIED;
       return `All ${EMPTIED[state]} of ${named(queue.group)} are ${FATES[state]}. The messages stay in their topic.`;
     }}
-    call={({ state }) => steer(queue, "discard", { state, all: true, limit: JOBS_MAX })}
+    call={({ state }) => adminCall(queue, "discard", { state, all: true, limit: JOBS_MAX })}
     send={discardAll}
     done={discarded}
   >
@@ -108,7 +108,7 @@ const PauseKey = ({ queue }: { readonly queue: Fields }): VNode => (
     opener="Pause a key"
     label="Pause key"
     needs="write"
-    call={({ key }) => steer(queue, "pause", { key })}
+    call={({ key }) => adminCall(queue, "pause", { key })}
     done={(_, { key }) => `The key ${named(key)} is paused`}
   >
     <Field label="Key" name="key" isRequired hint="Its jobs wait, and those of other keys go on." />
@@ -121,14 +121,14 @@ const PausedKey = ({ queue, name }: { readonly queue: Fields; readonly name: Fie
     <Action
       label="Resume key"
       needs="write"
-      call={() => steer(queue, "resume", name)}
+      call={() => adminCall(queue, "resume", name)}
       done={() => "The key is resumed"}
     />
   </li>
 );
 
 /** The card. @param state The badge of the queue's state. */
-export function Steering({
+export function QueueAdmin({
   queue,
   state,
 }: {
@@ -145,14 +145,14 @@ export function Steering({
         label={paused ? "Resume queue" : "Pause queue"}
         needs="write"
         isPrimary={paused}
-        call={() => steer(queue, paused ? "resume" : "pause", {})}
+        call={() => adminCall(queue, paused ? "resume" : "pause", {})}
         done={(reply) => (reply.paused ? "The queue is paused" : "The queue is resumed")}
       />
     </>
   );
   return (
     <Card title={<>Status {state}</>} actions={actions}>
-      <dl class="steering">
+      <dl class="queue-admin">
         <dt>Time limit</dt>
         <dd>
           <a href={settings}>{timeoutMs ? `${inWords(timeoutMs)} for an attempt` : "none"}</a>

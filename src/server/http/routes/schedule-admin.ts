@@ -28,7 +28,7 @@ const RESUME: RouteDoc = {
 };
 
 /** Creates the two routes. */
-export const scheduleSteeringRoutes = (services: HttpServices): readonly Route[] => [
+export const scheduleAdminRoutes = (services: HttpServices): readonly Route[] => [
   writeRoute(services, PAUSE, new ScheduleWriter(services, "pause")),
   writeRoute(services, RESUME, new ScheduleWriter(services, "resume")),
 ];

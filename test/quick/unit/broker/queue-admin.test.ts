@@ -9,13 +9,12 @@ const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 const SHORT_CHAINS = { tuning: { broker: { queueChainMax: 2 } } };
 
 const keyOf = (key) => (key === undefined ? undefined : encodeText(key));
-const steering = (jobs) => jobs.node.broker.queues.steering;
-const pausing = (jobs, isPaused, key) =>
-  steering(jobs).pause({ ...QUEUE, key: keyOf(key), isPaused });
+const admin = (jobs) => jobs.node.broker.queues.admin;
+const pausing = (jobs, isPaused, key) => admin(jobs).pause({ ...QUEUE, key: keyOf(key), isPaused });
 const pause = (jobs, key) => jobs.node.good(pausing(jobs, true, key));
 const resume = (jobs, key) => jobs.node.good(pausing(jobs, false, key));
 const discarding = (jobs, { key, offset, partition = 0, max = 1000, isDead = false }) =>
-  steering(jobs).discard({
+  admin(jobs).discard({
     ...{
       ...QUEUE,
       key: keyOf(key),

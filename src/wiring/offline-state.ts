@@ -41,7 +41,7 @@ export async function stateOf(
   const state = {
     ...broker.stateHash(),
     packs: packsOf(replica.state),
-    gaps: replica.healing.gaps.findAll(),
+    gaps: replica.peerRepair.gaps.findAll(),
   };
   replica.detach();
   await disk.close();

@@ -139,7 +139,7 @@ export class World {
     const { node } = this;
     if (node === undefined) return;
     checkIndexes(node, this.#marks);
-    const [gap] = node.replica.healing.gaps.ranges();
+    const [gap] = node.replica.peerRepair.gaps.ranges();
     claim(gap === undefined, `The log has a gap: ${JSON.stringify(gap)}`);
     if (!node.isSettled && node.replica.isReady) this.#settle(node);
     if (!node.isSettled) return;

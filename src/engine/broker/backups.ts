@@ -95,7 +95,7 @@ export class Backups {
       applied,
       stateHash: null,
       earlier: [],
-      ...gapsField(replica.healing.gaps.ranges()),
+      ...gapsField(replica.peerRepair.gaps.ranges()),
     };
     let check: BackupCheck | undefined;
     try {
@@ -104,7 +104,7 @@ export class Backups {
       const format = Math.max(dataFormat(replica.state.featureLevel), files.offer.format ?? 0);
       const head = restOn({ format, ...moment, ...files, tables }, held);
       check = new BackupCheck(replica.log, head);
-      if (check.hasKnownDamage && !skipsDamage && replica.healing.canRepair) {
+      if (check.hasKnownDamage && !skipsDamage && replica.peerRepair.canRepair) {
         check.close();
         this.#memory.push(memory);
         return fail(REPAIRING);
@@ -149,7 +149,7 @@ export class Backups {
     };
     return {
       appliedIndex: source.head.applied.index,
-      repairsDamage: this.#replica.healing.canRepair,
+      repairsDamage: this.#replica.peerRepair.canRepair,
       next: () => {
         if (!isHashed && !isOver) {
           const stateHash = hash.step();

@@ -170,7 +170,7 @@ export class NodeProbe {
 
   /** Statistics of the log and its disk. */
   log() {
-    const { log, batcher, diskWatch, healing, turns } = this.#broker.replica;
+    const { log, batcher, diskWatch, peerRepair, turns } = this.#broker.replica;
     const { freeBytes, ...counts } = log.counts;
     return {
       ...counts,
@@ -179,10 +179,10 @@ export class NodeProbe {
       /** Bytes that readers of records have requested from the disk. */
       readBytes: log.reader.files.diskBytes,
       /** Number of log files in which damage was found, and that are not repaired yet. */
-      damagedSegments: healing.repairs.size,
+      damagedSegments: peerRepair.repairs.size,
       /** Number of offsets in the gaps of the log. */
-      missingRecords: healing.gaps.count,
-      lackingBytes: healing.shortage.lacking.count,
+      missingRecords: peerRepair.gaps.count,
+      lackingBytes: peerRepair.shortage.lacking.count,
       segmentBytes: log.segmentBytes,
       /** Free bytes on the file system of the log; 0 while they are not known. */
       freeBytes: Number.isFinite(freeBytes) ? freeBytes : 0,
@@ -263,9 +263,9 @@ export class NodeProbe {
       appliedIndex: replica.appliedIndex,
       lastIndex: raft.lastIndex,
       /** Number of log entries that were damaged on this node and fetched again from a peer. */
-      damagedEntriesRepaired: replica.healing.repairedEntries,
+      damagedEntriesRepaired: replica.peerRepair.repairedEntries,
       /** Number of sealed segments that wait to be repaired. */
-      damagedSegments: replica.healing.repairs.size,
+      damagedSegments: replica.peerRepair.repairs.size,
       /** Whether the configured node list differs from the members of the cluster. */
       isListOther: replica.isListOther,
       /** Number of elections that this node has won. */

@@ -219,7 +219,7 @@ export class RecordReads {
       if (found.length > 0 && !isUnsure) return visible(found);
       // Callers take an empty result for a deletion. But the records may have moved to a pack during the disk read.
       if (this.isCold(topicId, partition, offset)) return undefined;
-      if (offset < nextOffset) this.#replica.healing.gaps.refuse(place, offset);
+      if (offset < nextOffset) this.#replica.peerRepair.gaps.refuse(place, offset);
       return visible([]);
     };
     const range = {

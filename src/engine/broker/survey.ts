@@ -245,7 +245,7 @@ export class Survey {
 
   /** The condition of this node. */
   get own() {
-    const { diskWatch, log, healing, raft, isLeading, writes } = this.broker.replica;
+    const { diskWatch, log, peerRepair, raft, isLeading, writes } = this.broker.replica;
     const { freeBytes, reserveBytes, reclaimableBytes } = log.counts;
     return {
       nodeId: raft.nodeId,
@@ -258,10 +258,10 @@ export class Survey {
       reclaimableBytes,
       diskWaitMs: diskWatch.recentMs,
       diskWriteMs: diskWatch.meanMs,
-      lackingBytes: healing.shortage.lacking.count,
-      quarantinedBytes: healing.shortage.quarantinedBytes,
-      damagedFiles: healing.repairs.size,
-      missingRecords: healing.gaps.count,
+      lackingBytes: peerRepair.shortage.lacking.count,
+      quarantinedBytes: peerRepair.shortage.quarantinedBytes,
+      damagedFiles: peerRepair.repairs.size,
+      missingRecords: peerRepair.gaps.count,
       hasTooManyKeys: this.broker.keyBudget.isOver,
       latencyMs: writes.latencyMs,
     };

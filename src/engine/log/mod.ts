@@ -59,9 +59,6 @@ export {
 export { verifyChunks } from "./format/segment-scan.ts";
 export { copyOf } from "./format/small-files.ts";
 export { type Gap, gapsOf, hostOf, stretchesOf } from "./gaps.ts";
-export type { ArchiveRepair } from "./healing/archive-repair.ts";
-export { type IncomingFiles, pieceChecksum } from "./healing/incoming-files.ts";
-export type { SegmentRepair } from "./healing/segment-repair.ts";
 export { type HeldBytes, type Hold, isReleased } from "./holds.ts";
 export {
   type ArchiveReport,
@@ -76,6 +73,9 @@ export { type JobLane, laneOf } from "./job-lanes.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";
+export type { ArchiveRepair } from "./peer-repair/archive-repair.ts";
+export { type IncomingFiles, pieceChecksum } from "./peer-repair/incoming-files.ts";
+export type { SegmentRepair } from "./peer-repair/segment-repair.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";
 export { type FloorSearch, FloorWalk } from "./read/floor-walk.ts";

@@ -14,7 +14,7 @@
 //
 // Written entries are never overwritten. So a truncation (`cut`) seals the segment, and writes go
 // on in a new one once the manifest has the new end. The rest of the class passes repairs, backups
-// and snapshot transfers on to `Upkeep` and `healing/`. DESIGN.md in this folder has the design.
+// and snapshot transfers on to `Upkeep` and `peer-repair/`. DESIGN.md in this folder has the design.
 
 import { assert } from "../../base/lib/assert.ts";
 import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";
@@ -40,9 +40,6 @@ import {
   sealedBytes,
 } from "./format/segment.ts";
 import type { Gap } from "./gaps.ts";
-import { ArchiveRepair } from "./healing/archive-repair.ts";
-import { IncomingFiles, type Origin } from "./healing/incoming-files.ts";
-import { SegmentRepair } from "./healing/segment-repair.ts";
 import type { LogHolds } from "./holds.ts";
 import {
   diskBytesOf,
@@ -53,6 +50,9 @@ import {
   noteEntry,
 } from "./live-segment.ts";
 import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
+import { ArchiveRepair } from "./peer-repair/archive-repair.ts";
+import { IncomingFiles, type Origin } from "./peer-repair/incoming-files.ts";
+import { SegmentRepair } from "./peer-repair/segment-repair.ts";
 import { EntryReader } from "./read/entry-reader.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { SegmentReader } from "./read/segment-reader.ts";

@@ -3,8 +3,8 @@
 // twice, the second time after all first answers, and each member must answer with the same epoch both times.
 
 import type { Consensus } from "./consensus.ts";
-import type { Healing } from "./healing/healing.ts";
 import type { ControlMessage } from "./peer-codec.ts";
+import type { PeerRepair } from "./peer-repair/peer-repair.ts";
 
 /** A partition key, and the offset up to which the partition must be clean. */
 type Mark = readonly [key: number, cleanTo: number];
@@ -24,7 +24,7 @@ interface Round {
 /** Asks the members as the leader, and answers as a member. */
 export class CleanScan {
   readonly #consensus: Consensus;
-  readonly #healing: Healing;
+  readonly #peerRepair: PeerRepair;
   readonly #randomId: () => string;
   #runId: string | undefined;
   #round: Round | undefined;
@@ -33,9 +33,9 @@ export class CleanScan {
   #rotation = 0;
   #clean = new Map<number, number>();
 
-  constructor(consensus: Consensus, healing: Healing, randomId: () => string) {
+  constructor(consensus: Consensus, peerRepair: PeerRepair, randomId: () => string) {
     this.#consensus = consensus;
-    this.#healing = healing;
+    this.#peerRepair = peerRepair;
     this.#randomId = randomId;
   }
 
@@ -102,7 +102,7 @@ export class CleanScan {
   #answer({ round, marks }: Extract<ControlMessage, { kind: "askClean" }>): Answer {
     const { keys } = this.#consensus.log;
     // A repair or a transfer may hold records that no file of the log has any more.
-    const clean = this.#healing.isBusy
+    const clean = this.#peerRepair.isBusy
       ? []
       : marks.filter(([key, cleanTo]) => keys.cleanTo(key) >= cleanTo);
     const epoch = `${this.#run} ${keys.epoch}`;

@@ -15,8 +15,8 @@ import type { Topic, TopicsState } from "../topics/mod.ts";
 import { CleanScan } from "./clean-scan.ts";
 import type { Consensus } from "./consensus.ts";
 import type { Gate } from "./gate.ts";
-import type { Healing } from "./healing/healing.ts";
 import type { LogClock } from "./log-clock.ts";
+import type { PeerRepair } from "./peer-repair/peer-repair.ts";
 import type { Writes } from "./writes.ts";
 
 /** The components of a replica that compaction by key uses. */
@@ -24,7 +24,7 @@ interface Parts {
   readonly consensus: Consensus;
   readonly state: TopicsState;
   readonly gate: Gate;
-  readonly healing: Healing;
+  readonly peerRepair: PeerRepair;
   readonly time: LogClock;
   readonly writes: Writes;
   readonly appliedIndex: number;
@@ -57,7 +57,7 @@ export class Compaction {
 
   constructor(parts: Parts, randomId: () => string) {
     this.#parts = parts;
-    this.scan = new CleanScan(parts.consensus, parts.healing, randomId);
+    this.scan = new CleanScan(parts.consensus, parts.peerRepair, randomId);
     parts.consensus.log.keys.rules = () => this.#rules();
     parts.consensus.log.rewriter.appliedIndex = () => parts.appliedIndex;
     parts.consensus.log.reclaimer.sorter.logMs = () => parts.time.now();

@@ -4,15 +4,15 @@
 import type { EntrySpan } from "../log/mod.ts";
 import { makeAppend, nextAppend } from "../raft/mod.ts";
 import type { Consensus } from "./consensus.ts";
-import type { Healing } from "./healing/healing.ts";
 import { encodeRaft } from "./peer-codec.ts";
+import type { PeerRepair } from "./peer-repair/peer-repair.ts";
 import type { Writes } from "./writes.ts";
 
 /** Sends the leader's log entries (AppendEntries) to every follower. */
 export class Followers {
   readonly #consensus: Consensus;
   readonly #writes: Writes;
-  readonly #healing: Healing;
+  readonly #peerRepair: PeerRepair;
   readonly #catchUpBytes: number;
   /** The followers for which the leader is currently reading log entries from disk. */
   readonly #reading = new Set<string>();
@@ -24,10 +24,10 @@ export class Followers {
   #news = { index: 0, turns: 0 };
 
   /** @param catchUpBytes A follower that lags by more bytes of the log than this gets a snapshot instead of entries. */
-  constructor(consensus: Consensus, writes: Writes, healing: Healing, catchUpBytes: number) {
+  constructor(consensus: Consensus, writes: Writes, peerRepair: PeerRepair, catchUpBytes: number) {
     this.#consensus = consensus;
     this.#writes = writes;
-    this.#healing = healing;
+    this.#peerRepair = peerRepair;
     this.#catchUpBytes = catchUpBytes;
   }
 
@@ -104,7 +104,7 @@ export class Followers {
 
   /** Returns whether the follower gets files now. */
   #offer(to: string, nextIndex: number, entryBytes: number): boolean {
-    this.#healing.offer(to, nextIndex, entryBytes);
+    this.#peerRepair.offer(to, nextIndex, entryBytes);
     const progress = this.#consensus.raft.progress.get(to);
     if (progress?.state !== "snapshot") return false;
     this.#copiedTo.set(to, progress.pendingSnapshot);

@@ -9,7 +9,6 @@ import { newEntryHeader, readEntryHeader } from "../log/mod.ts";
 import type { AppendMessage, RaftMessage } from "../raft/mod.ts";
 import type { Compaction } from "./compaction.ts";
 import type { Consensus } from "./consensus.ts";
-import type { Healing } from "./healing/healing.ts";
 import type { Health } from "./health.ts";
 import type { Incarnations } from "./incarnations.ts";
 import type { Intake } from "./intake.ts";
@@ -17,6 +16,7 @@ import type { LogClock } from "./log-clock.ts";
 import type { Members } from "./members.ts";
 import type { Orphans } from "./orphans.ts";
 import { decodePeer, type UploadReport } from "./peer-codec.ts";
+import type { PeerRepair } from "./peer-repair/peer-repair.ts";
 import type { PeerHello } from "./ports.ts";
 import type { Writes } from "./writes.ts";
 
@@ -28,7 +28,7 @@ interface Receivers {
   readonly health: Health;
   readonly orphans: Orphans;
   readonly members: Members;
-  readonly healing: Healing;
+  readonly peerRepair: PeerRepair;
   readonly compaction: Compaction;
   readonly settings: { toldLevel: number };
   readonly peerVitals: Map<string, Vitals>;
@@ -55,7 +55,7 @@ export class Inbox {
 
   /** Handles all messages and connection events from peers that have arrived since the last call. */
   receive(): void {
-    const { consensus, healing, members } = this.#to;
+    const { consensus, peerRepair, members } = this.#to;
     const { logger, transport } = consensus;
     const incarnations = this.#incarnations;
     for (const delivery of transport.poll()) {
@@ -64,7 +64,7 @@ export class Inbox {
         logger.info("peer_connected", { node: from.nodeId });
         consensus.drive({ kind: "reachable", nodeId: from.nodeId });
         if (from.clusterId === "") incarnations.sendMembership(from.nodeId);
-        else healing.met(from.nodeId);
+        else peerRepair.met(from.nodeId);
         incarnations.met(from);
         members.met(from);
       } else if (delivery.kind === "disconnected") {
@@ -76,7 +76,7 @@ export class Inbox {
   }
 
   #message(from: PeerHello, bytes: Uint8Array): void {
-    const { consensus, healing, health, time } = this.#to;
+    const { consensus, peerRepair, health, time } = this.#to;
     const { logger, self } = consensus;
     const incarnations = this.#incarnations;
     const peer = decodePeer(bytes);
@@ -112,12 +112,12 @@ export class Inbox {
       if (peer.control.kind === "kafkaAddress")
         this.#to.events.advertised(from.nodeId, peer.control);
       incarnations.handle(from, peer.control);
-      healing.handle(from.nodeId, peer.control);
+      peerRepair.handle(from.nodeId, peer.control);
       this.#to.compaction.scan.handle(from.nodeId, peer.control);
       return;
     }
     if (peer.kind !== "raft") {
-      healing.take(from.nodeId, peer);
+      peerRepair.take(from.nodeId, peer);
       return;
     }
     const { message } = peer;

@@ -45,7 +45,6 @@ import { NO_EVENTS, type ReplicaEvents } from "./events.ts";
 import { Followers } from "./followers.ts";
 import { Gate } from "./gate.ts";
 import { HandOver } from "./hand-over.ts";
-import { Healing } from "./healing/healing.ts";
 import { Health } from "./health.ts";
 import { Inbox } from "./inbox.ts";
 import { Incarnations } from "./incarnations.ts";
@@ -59,6 +58,7 @@ import type { ReplicaOptions } from "./options.ts";
 import { Orphans } from "./orphans.ts";
 import { PartitionOffsets } from "./partition-offsets.ts";
 import type { UploadReport } from "./peer-codec.ts";
+import { PeerRepair } from "./peer-repair/peer-repair.ts";
 import type { Clock, PeerHello } from "./ports.ts";
 import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
@@ -96,7 +96,7 @@ export class Replica {
   readonly handOver: HandOver;
   readonly orphans: Orphans;
   readonly members: Members;
-  readonly healing: Healing;
+  readonly peerRepair: PeerRepair;
   readonly compaction: Compaction;
   readonly reads: Reads;
   readonly concerns: Concerns;
@@ -164,7 +164,7 @@ export class Replica {
       lose: () => this.#lose(),
       truncate: (index) => this.writes.truncate(index, this.#appliedChain),
       confirmRead: (context, index) => this.reads.confirmed(context, index),
-      takeOffer: (from, index) => this.healing.offered(from, index),
+      takeOffer: (from, index) => this.peerRepair.offered(from, index),
       failRead: (context) => this.reads.failed(context),
       lead: () => this.#lead(),
       turn: () => this.turn(),
@@ -190,9 +190,15 @@ export class Replica {
     const intake = new Intake();
     this.#offsets = new PartitionOffsets(this.state);
     this.#incarnations = new Incarnations(consensus, this.health, addresses);
-    this.healing = new Healing(consensus, disk, this.#offsets, intake, () => this.gate.isReady);
+    this.peerRepair = new PeerRepair(
+      consensus,
+      disk,
+      this.#offsets,
+      intake,
+      () => this.gate.isReady,
+    );
     this.compaction = new Compaction(this, options.randomId);
-    this.#followers = new Followers(consensus, this.writes, this.healing, cluster.catchUpBytes);
+    this.#followers = new Followers(consensus, this.writes, this.peerRepair, cluster.catchUpBytes);
     this.#holds = new MemberHolds(consensus);
     this.#inbox = new Inbox(this, this.#incarnations, intake);
     this.#elections = new Elections(consensus, options);
@@ -219,7 +225,7 @@ export class Replica {
       if (index > this.raft.compactedIndex) consensus.drive({ kind: "compacted", index });
     };
     log.onDamaged = (segment, message) => {
-      this.healing.repairs.add(segment, message);
+      this.peerRepair.repairs.add(segment, message);
       // A single-node cluster has no peer to repair from.
       return !isAlone(this.membership, this.self.nodeId);
     };
@@ -315,18 +321,18 @@ export class Replica {
     const hasPeers = this.consensus.transport.hasNoPeers !== true;
     if (buffers.hasRetired) buffers.recycle();
     this.log.tail.turnBegins();
-    if (this.#incarnations.isOldCopy || this.healing.shortage.dropsLog) {
+    if (this.#incarnations.isOldCopy || this.peerRepair.shortage.dropsLog) {
       this.#reincarnate();
       return;
     }
     if (hasPeers) {
-      const files = this.healing.newerFiles();
+      const files = this.peerRepair.newerFiles();
       if (files !== undefined) {
         this.#makeWay(files);
         return;
       }
       this.#inbox.receive();
-      this.healing.flush();
+      this.peerRepair.flush();
     }
     this.turns.enter("disk");
     this.#complete();
@@ -363,7 +369,7 @@ export class Replica {
     this.#close();
     // Wake the waiting readers, so that they retry on the replica that replaces this one.
     this.readers.wakeAll();
-    this.healing.close();
+    this.peerRepair.close();
     this.reads.close(REPLACED);
     return true;
   }
@@ -380,7 +386,7 @@ export class Replica {
       ...this.consensus.identity.meta,
       incarnation: this.#options.randomId(),
     });
-    if (this.healing.shortage.dropsLog) {
+    if (this.peerRepair.shortage.dropsLog) {
       dropLog(this.disk.files);
       this.logger.warn("log_dropped", { index: this.log.syncedIndex });
     }
@@ -393,7 +399,7 @@ export class Replica {
     this.log.replaceBy(incoming);
     const { index } = incoming.offer;
     this.logger.info("files_installed", { index });
-    this.healing.installed(index);
+    this.peerRepair.installed(index);
     this.onReplaced();
   }
 
@@ -490,7 +496,11 @@ export class Replica {
     const { add } = this.slices;
     const checksRoom = this.#times.takesRoomCheck(now);
     if (checksRoom) add("log upkeep", () => this.#checkRoom());
-    this.isResting = this.#times.isResting(now, this.appliedIndex, this.healing.gaps.isSearching);
+    this.isResting = this.#times.isResting(
+      now,
+      this.appliedIndex,
+      this.peerRepair.gaps.isSearching,
+    );
     const keepsFiles = !this.isResting || checksRoom;
     // The timeouts of peers run also while the log rests.
     const keepsCluster = keepsFiles || !this.isReady || !this.consensus.transport.hasNoPeers;
@@ -528,7 +538,7 @@ export class Replica {
     this.writes.appendIdleFrame(now);
     this.members.tick();
     this.#incarnations.tick(now);
-    this.healing.tick();
+    this.peerRepair.tick();
     if (this.#times.takesScrub(now)) this.log.scrub();
     // A vote would wait behind all saves that a slow disk has let pile up.
     if (!this.log.savedState.isSaving && this.#times.takesPositionSave(now))

@@ -100,7 +100,7 @@ export class CompressedFiles {
     node.hasRot = true;
     log?.scrubFiles([nameOf(file)]);
     const isGone = (): boolean =>
-      node.replica?.healing.repairs.size === 0 && (node.replica.log !== log || !log.has(file));
+      node.replica?.peerRepair.repairs.size === 0 && (node.replica.log !== log || !log.has(file));
     world.until(isGone, REPAIR_MS_MAX, `${node.id} does not repair ${name}`);
     if (file.isDamaged) this.counts.repairs += 1;
     world.close();

@@ -87,7 +87,7 @@ export class Invariants {
     const isCurrent = replica.isReady && replica.appliedIndex === ledger.lastIndex;
     if (isCurrent && !node.hasRot && this.#searched.get(replica) !== generation) {
       this.#searched.set(replica, generation);
-      const [gap] = replica.healing.gaps.findAll();
+      const [gap] = replica.peerRepair.gaps.findAll();
       claim(gap === undefined, `${node.id} has a gap: ${JSON.stringify(gap)}`);
     }
     this.#configured(node);
@@ -287,7 +287,7 @@ export class Invariants {
     if (membership.members.some(({ isReturning }) => isReturning)) return false;
     return membership.members.every(({ nodeId }) => {
       const { replica } = this.#world.nodeOf(nodeId);
-      if (replica?.isReady !== true || replica.healing.repairs.size > 0) return false;
+      if (replica?.isReady !== true || replica.peerRepair.repairs.size > 0) return false;
       return replica.appliedIndex === ledger.lastIndex;
     });
   }

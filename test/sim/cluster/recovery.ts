@@ -168,7 +168,7 @@ export class Recovery {
       const wasPlain = node.replica?.disk.files.compressedBytes(nameOf(file)) === undefined;
       const isReplaced = (): boolean => !log.has(file) || (wasPlain && file.isCompressed === true);
       const isGone = (): boolean =>
-        node.replica?.healing.repairs.size === 0 && (node.replica.log !== log || isReplaced());
+        node.replica?.peerRepair.repairs.size === 0 && (node.replica.log !== log || isReplaced());
       const fastMs = world.now + SLOW_MS_MAX;
       world.until(() => isGone() || world.now >= fastMs, RETURN_MS_MAX, "Time stands still");
       node.diskFactor = 1;
@@ -194,12 +194,12 @@ export class Recovery {
     node.hasRot = true;
     log.rewriter.replace([file], undefined, () => undefined);
     world.until(() => !log.has(file), RETURN_MS_MAX, "A file is not dropped");
-    if (node.replica?.healing.gaps.findAll().length !== 0) this.counts.gaps += 1;
+    if (node.replica?.peerRepair.gaps.findAll().length !== 0) this.counts.gaps += 1;
     world.processDies(node, "with a gap");
     const isFilled = (): boolean => {
       // Any other repair ends the excuse.
       node.hasRot = true;
-      return node.replica?.healing.gaps.isKnown === true && node.replica.healing.gaps.isEmpty;
+      return node.replica?.peerRepair.gaps.isKnown === true && node.replica.peerRepair.gaps.isEmpty;
     };
     // If all peers have purged its tombstones, a gap must stay, and the manual says to re-sync the member.
     const peers = world.voters().filter((id) => id !== node.id);

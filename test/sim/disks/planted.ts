@@ -2,8 +2,8 @@
 
 import { FEATURE } from "../../../src/base/model/features.ts";
 import { Compressor } from "../../../src/engine/log/compression/compressor.ts";
-import { IncomingFiles } from "../../../src/engine/log/healing/incoming-files.ts";
 import { DiskBytes, diskBytesOf } from "../../../src/engine/log/mod.ts";
+import { IncomingFiles } from "../../../src/engine/log/peer-repair/incoming-files.ts";
 import { LiveShares } from "../../../src/engine/log/reclaim/live-share.ts";
 import { DiskSpace } from "../../../src/engine/log/upkeep/space.ts";
 import { replace, type Stall } from "../cluster/replace.ts";

@@ -34,9 +34,9 @@ import {
   SEGMENT_DATA_START,
 } from "../format/segment.ts";
 import { scanSegment } from "../format/segment-scan.ts";
-import { type FileSetHost, IncomingFiles } from "../healing/incoming-files.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
 import { endOfOffer, type OfferedFile } from "../offered-files.ts";
+import { type FileSetHost, IncomingFiles } from "../peer-repair/incoming-files.ts";
 import { writeIdentity } from "../recovery/identity.ts";
 import { replaceFile, runJob } from "../run-job.ts";
 import { deriveSegment } from "../state/derive.ts";

@@ -25,7 +25,6 @@ import { fileName, SORTED_FORMAT } from "../format/files.ts";
 import { type ArchiveFile, inLogOrder, type Manifest } from "../format/manifest.ts";
 import type { Meta } from "../format/metadata.ts";
 import type { SegmentHeader } from "../format/segment.ts";
-import type { RepairHost } from "../healing/incoming-files.ts";
 import { LogHolds } from "../holds.ts";
 import type { DeriveJob } from "../jobs.ts";
 import {
@@ -37,6 +36,7 @@ import {
   tailOf,
 } from "../live-segment.ts";
 import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
+import type { RepairHost } from "../peer-repair/incoming-files.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import type { Floors } from "../reclaim/live-share.ts";
 import { Reclaimer } from "../reclaim/reclaim.ts";

@@ -1,7 +1,7 @@
 // A member fills a gap in its log from its peers, and tells its readers of a loss only if all members lack the records.
 
 import { expect, spyOn, test } from "bun:test";
-import { TombstoneGuard } from "../../../../src/engine/replica/healing/tombstone-guard.ts";
+import { TombstoneGuard } from "../../../../src/engine/replica/peer-repair/tombstone-guard.ts";
 import { dropFile } from "../../../support/log/gaps.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 
@@ -18,12 +18,14 @@ function filled(count = 30) {
   const drop = (node, place) => dropFile(node.replica, place, (isDone) => cluster.until(isDone));
   const restart = (node) => {
     node.restart();
-    cluster.until(() => node.hasReplica && node.replica.healing.gaps.isKnown);
+    cluster.until(() => node.hasReplica && node.replica.peerRepair.gaps.isKnown);
   };
   const expectWhole = (node) => {
     cluster.until(
       () =>
-        node.hasReplica && node.replica.healing.gaps.isKnown && node.replica.healing.gaps.isEmpty,
+        node.hasReplica &&
+        node.replica.peerRepair.gaps.isKnown &&
+        node.replica.peerRepair.gaps.isEmpty,
     );
     for (const partition of [0, 1, 2])
       expect(node.texts(topic, partition)).toEqual(textsOf(partition, count));
@@ -54,7 +56,7 @@ test.each([[[0]], [[1]], [[1, 1]], [[0, 1]], [[0, 0, 0, 0]]])(
     expect(node.hasSaid("records_missing")).toBe(true);
     expect(node.hasSaid("gap_repaired")).toBe(true);
     restart(node);
-    expect(node.replica.healing.gaps.isEmpty).toBe(true);
+    expect(node.replica.peerRepair.gaps.isEmpty).toBe(true);
     expectWhole(node);
   },
 );
@@ -139,7 +141,7 @@ test("a gap of all members is a loss, and a new member still gets all other reco
   wiped.start();
   cluster.until(
     () =>
-      wiped.hasSaid("files_installed") && wiped.hasReplica && wiped.replica.healing.gaps.isKnown,
+      wiped.hasSaid("files_installed") && wiped.hasReplica && wiped.replica.peerRepair.gaps.isKnown,
   );
   cluster.pass(10_000);
 
@@ -154,7 +156,7 @@ test("a gap of all members is a loss, and a new member still gets all other reco
     expect(node.hasSaid("gap_repaired")).toBe(false);
   }
   cluster.good(leader.broker.deleteTopic(leader.broker.topic("t")));
-  cluster.until(() => leader.replica.healing.gaps.isEmpty);
+  cluster.until(() => leader.replica.peerRepair.gaps.isEmpty);
 });
 
 test("a leader that needs a member for its majority does not withhold its snapshot", () => {

@@ -9,10 +9,10 @@ import {
   STATE_FILE,
 } from "../../../../src/engine/log/format/metadata.ts";
 import { CHAIN_START } from "../../../../src/engine/log/format/segment.ts";
-import type { FileSetHost } from "../../../../src/engine/log/healing/incoming-files.ts";
-import { SegmentRepair } from "../../../../src/engine/log/healing/segment-repair.ts";
 import type { DiskJob } from "../../../../src/engine/log/jobs.ts";
 import { freshSegment } from "../../../../src/engine/log/live-segment.ts";
+import type { FileSetHost } from "../../../../src/engine/log/peer-repair/incoming-files.ts";
+import { SegmentRepair } from "../../../../src/engine/log/peer-repair/segment-repair.ts";
 import { encodeEntriesHead } from "../../../../src/engine/replica/peer-codec.ts";
 import { SimCluster } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";

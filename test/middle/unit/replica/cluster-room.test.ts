@@ -23,7 +23,7 @@ const LIMITS = {
 const compressedOf = ({ disk }: SimMember): string[] =>
   disk.files.list().filter((name) => name.endsWith(".zst"));
 const lackingOf = (node: SimMember): number =>
-  node.hasReplica ? node.replica.healing.shortage.lacking.count : 0;
+  node.hasReplica ? node.replica.peerRepair.shortage.lacking.count : 0;
 
 /** A log of about 1,600 KiB that shrinks to a fifth. */
 function filled(options: SimClusterOptions = {}) {
@@ -169,7 +169,9 @@ test("a member keeps what it has set aside until a majority without it has the d
   cluster.pass(20_000);
   expect(lackingOf(late)).toBeGreaterThan(0);
   expect(late.disk.files.quarantinedBytes(own)).toBeGreaterThan(200 * KIB);
-  expect(late.replica.healing.shortage.quarantinedBytes).toBe(late.disk.files.quarantinedBytes());
+  expect(late.replica.peerRepair.shortage.quarantinedBytes).toBe(
+    late.disk.files.quarantinedBytes(),
+  );
   cluster.network.unblock(other.id, late.id);
   expectWhole();
   expect(late.disk.files.quarantinedBytes(own)).toBe(0);
@@ -245,7 +247,7 @@ test.each([3, 8, 14, 20, 40])("power fails in file operation %d of dropping a lo
   leaveBehind();
   late.disk.files.freeBytesLimit = 200 * KIB;
   late.start();
-  const { shortage } = late.replica.healing;
+  const { shortage } = late.replica.peerRepair;
   cluster.until(() => shortage.dropsLog);
   late.disk.crashAfterPrimitives(count);
   cluster.until(() => cluster.crashed.includes(late));

@@ -4,12 +4,12 @@ import { expect, spyOn, test } from "bun:test";
 import { fileName } from "../../../../src/engine/log/format/files.ts";
 import { readManifest } from "../../../../src/engine/log/format/manifest.ts";
 import { filesOf } from "../../../../src/engine/log/mod.ts";
-import { FileSender } from "../../../../src/engine/replica/healing/file-transfer.ts";
 import {
   type ControlMessage,
   decodePeer,
   encodeControl,
 } from "../../../../src/engine/replica/peer-codec.ts";
+import { FileSender } from "../../../../src/engine/replica/peer-repair/file-transfer.ts";
 import { SimCluster, type SimClusterOptions } from "../../../support/sim/cluster.ts";
 import type { SimMember } from "../../../support/sim/member.ts";
 
@@ -358,10 +358,10 @@ function withLate(meanwhile: (cluster: SimCluster) => void = () => undefined) {
 test("a follower declines files that end before the entries which it has acknowledged meanwhile", () => {
   const { cluster, leader, late } = withLate();
   late.start();
-  const delay = spyOn(late.replica.healing, "newerFiles").mockReturnValue(undefined);
+  const delay = spyOn(late.replica.peerRepair, "newerFiles").mockReturnValue(undefined);
   cluster.until(() => late.hasSaid("received_files"));
   // The leader gives the transfer up, and sends entries.
-  leader.replica.healing.handle(late.id, { kind: "filesEnded", index: 0, isInstalled: false });
+  leader.replica.peerRepair.handle(late.id, { kind: "filesEnded", index: 0, isInstalled: false });
   cluster.settle();
   delay.mockRestore();
   cluster.pass(200);

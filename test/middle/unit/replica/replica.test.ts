@@ -93,7 +93,7 @@ test.each(["corruptSyncedSector", "breakSyncedSector"] as const)(
       expect(node.values(topic, 0, 0, 3).map(([first]) => first)).toEqual([0, 1, 2]);
       const rest = node.values(topic, 0, nextOffset, 20).map(([first]) => first);
       expect(rest).toEqual(Array.from({ length: 20 - nextOffset }, (_, i) => nextOffset + i));
-      expect(node.replica.healing.repairs.size).toBe(1);
+      expect(node.replica.peerRepair.repairs.size).toBe(1);
       // Let enough time pass for the background scrub to find the same damage repeatedly.
       for (let i = 0; i < 100; i++) {
         node.clock.pass(1000);

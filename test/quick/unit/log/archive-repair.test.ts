@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { encodeKept, slicesOfKept } from "../../../../src/engine/log/format/archive.ts";
-import { ArchiveRepair } from "../../../../src/engine/log/healing/archive-repair.ts";
+import { ArchiveRepair } from "../../../../src/engine/log/peer-repair/archive-repair.ts";
 import { holeySlice, offsetsIn } from "../../../support/holes.ts";
 import { CLUSTER_ID } from "../../../support/log/segment-builder.ts";
 

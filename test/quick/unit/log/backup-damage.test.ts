@@ -144,7 +144,7 @@ test.each(["a sealed file", "the newest file", "the saved state"] as const)(
 
     expect(() => verifyBackup(taken(node, false), undefined, silent)).toThrow();
     expect([backups.finished, backups.failed]).toEqual([1, 1]);
-    expect(node.replica.healing.repairs.size).toBe(place === "the saved state" ? 0 : 1);
+    expect(node.replica.peerRepair.repairs.size).toBe(place === "the saved state" ? 0 : 1);
     // Only a sealed file can be backed up without its damaged records.
     taken(node, true);
     expect(backups.finished).toBe(place === "a sealed file" ? 2 : 1);

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { NO_MARKS } from "../../../../src/base/model/compaction-marks.ts";
-import { TombstoneGuard } from "../../../../src/engine/replica/healing/tombstone-guard.ts";
+import { TombstoneGuard } from "../../../../src/engine/replica/peer-repair/tombstone-guard.ts";
 
 const KEY = 7;
 

@@ -23,7 +23,7 @@ import { Shortage } from "./shortage.ts";
 import { TombstoneGuard } from "./tombstone-guard.ts";
 
 /** Coordinates one replica's snapshot transfers and its repairs of damaged data, for itself and for its peers. */
-export class Healing {
+export class PeerRepair {
   readonly repairs: Repairs;
   readonly gaps: Gaps;
   readonly shortage: Shortage;

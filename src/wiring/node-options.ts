@@ -32,7 +32,7 @@ export const tickMsOf = (config: Config): number =>
     ? ALONE.tickMs
     : Math.max(1, Math.round(config.cluster.heartbeatMs / TICKS_PER_HEARTBEAT));
 
-/** A resting leader wakes only for its heartbeats, if they are as frequent as its upkeep. Otherwise timers would fire late. */
+/** A resting leader wakes only for its heartbeats, if they are as frequent as its maintenance. Otherwise timers would fire late. */
 export function tickStrideOf({ cluster }: Config, { live }: Node): number {
   const isInStep = cluster?.heartbeatMs === ALONE.tickMs;
   return isInStep && live?.replica.isLeading && live.replica.isResting ? TICKS_PER_HEARTBEAT : 1;

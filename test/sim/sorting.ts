@@ -2,8 +2,8 @@
 
 import type { Prng } from "../../src/base/lib/prng.ts";
 import type { LiveSegment } from "../../src/engine/log/live-segment.ts";
+import { ManifestOwner } from "../../src/engine/log/maintenance/manifest-owner.ts";
 import type { LogLimits } from "../../src/engine/log/mod.ts";
-import { ManifestOwner } from "../../src/engine/log/upkeep/manifest-owner.ts";
 import type { Replica } from "../../src/engine/replica/mod.ts";
 import { replace } from "./cluster/replace.ts";
 import type { Weights } from "./features.ts";

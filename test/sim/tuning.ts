@@ -24,7 +24,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   slowTurnLogMs: [],
   wokenPerTurnMax: [1, 3],
   // Keep the interval short enough for at least one round of background work per timer tick.
-  upkeepIntervalMs: [0, 200],
+  maintenanceIntervalMs: [0, 200],
   sliceMs: [0, 1],
   sliceWaitMs: [0, 50],
   idleFrameMs: [0, 500],

@@ -30,7 +30,7 @@ export class JobWorkers {
     };
     const log = new WorkerClient(directory, "log", onDone);
     const state = isAlone ? log : new WorkerClient(directory, "state", onDone);
-    this.#workers = { log, state, upkeep: new WorkerClient(directory, "upkeep", onDone) };
+    this.#workers = { log, state, maintenance: new WorkerClient(directory, "maintenance", onDone) };
   }
 
   run(job: DiskJob, token: number): void {
@@ -39,7 +39,7 @@ export class JobWorkers {
   }
 
   watchLoop(order: LoopWatchOrder): void {
-    this.#workers.upkeep.post({ kind: "watch", order });
+    this.#workers.maintenance.post({ kind: "watch", order });
   }
 
   async close(): Promise<void> {

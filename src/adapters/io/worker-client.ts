@@ -19,7 +19,7 @@ export class WorkerClient {
   #whenIdle: (() => void) | undefined;
 
   /**
-   * @param use Only the worker for upkeep has a lower priority than the serving thread.
+   * @param use Only the worker for maintenance has a lower priority than the serving thread.
    * @param onDone Called with each task's outcome, in submission order, and never from inside a method of this class.
    */
   constructor(
@@ -42,7 +42,7 @@ export class WorkerClient {
         resolve();
       });
     });
-    this.post({ kind: "start", directory, yields: use === "upkeep" });
+    this.post({ kind: "start", directory, yields: use === "maintenance" });
   }
 
   /** Number of tasks that the disk worker thread has not answered yet. */

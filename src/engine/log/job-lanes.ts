@@ -6,13 +6,13 @@ import type { DiskJob } from "./jobs.ts";
 /**
  * `state`: every write of the Raft state and of its copy. An older write that landed late would erase a vote.
  * `log`: what an append can wait for, and so every write of the manifest and of `meta.json`.
- * `upkeep`: all else. One of these jobs can take minutes.
+ * `maintenance`: all else. One of these jobs can take minutes.
  */
-export type JobLane = "state" | "log" | "upkeep";
+export type JobLane = "state" | "log" | "maintenance";
 
 /** The lane that runs a job. */
 export function laneOf(job: DiskJob): JobLane {
   if (job.kind === "write_slot") return "state";
   if (job.kind === "replace_file" || job.kind === "prepare_segment") return "log";
-  return job.kind === "derive_segment" && job.isUrgent === true ? "log" : "upkeep";
+  return job.kind === "derive_segment" && job.isUrgent === true ? "log" : "maintenance";
 }

@@ -14,7 +14,7 @@
 //
 // Written entries are never overwritten. So a truncation (`cut`) seals the segment, and writes go
 // on in a new one once the manifest has the new end. The rest of the class passes repairs, backups
-// and snapshot transfers on to `Upkeep` and `peer-repair/`. DESIGN.md in this folder has the design.
+// and snapshot transfers on to `Maintenance` and `peer-repair/`. DESIGN.md in this folder has the design.
 
 import { assert } from "../../base/lib/assert.ts";
 import { doublingBounds, Histogram } from "../../base/lib/histogram.ts";
@@ -49,6 +49,8 @@ import {
   nameOf,
   noteEntry,
 } from "./live-segment.ts";
+import type { DiskJobs, LogEvent } from "./maintenance/disk-jobs.ts";
+import { type LogLimits, Maintenance } from "./maintenance/maintenance.ts";
 import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
 import { ArchiveRepair } from "./peer-repair/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./peer-repair/incoming-files.ts";
@@ -63,8 +65,6 @@ import type { RecoveredLog } from "./recovery/recovery.ts";
 import { replaceFile } from "./run-job.ts";
 import { SegmentSet } from "./segment-set.ts";
 import { logTuningOf } from "./tuning.ts";
-import type { DiskJobs, LogEvent } from "./upkeep/disk-jobs.ts";
-import { type LogLimits, Upkeep } from "./upkeep/upkeep.ts";
 
 const APPEND_TOKEN = 0;
 
@@ -78,11 +78,11 @@ export class SegmentLog {
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
   readonly purge: Purge;
-  readonly space: Upkeep["space"];
-  readonly reclaimer: Upkeep["reclaimer"];
-  readonly rewriter: Upkeep["rewriter"];
-  readonly savedState: Upkeep["savedState"];
-  readonly indexes: Upkeep["indexes"];
+  readonly space: Maintenance["space"];
+  readonly reclaimer: Maintenance["reclaimer"];
+  readonly rewriter: Maintenance["rewriter"];
+  readonly savedState: Maintenance["savedState"];
+  readonly indexes: Maintenance["indexes"];
   /** Number of writes that have become durable. */
   syncs = 0;
   /** Counters of the log's disk activity, which the metrics read. */
@@ -106,7 +106,7 @@ export class SegmentLog {
   readonly #disk: Disk;
   readonly #open: OpenFiles;
   readonly #limits: LogLimits;
-  readonly #upkeep: Upkeep;
+  readonly #maintenance: Maintenance;
   readonly #clusterId: string;
   readonly #randomSalt: () => number;
   #file: DiskFile | undefined;
@@ -143,13 +143,13 @@ export class SegmentLog {
     this.segments.compacted = recovered.compacted;
     for (const segment of recovered.sealed) this.segments.add(segment);
     this.segments.add(recovered.active);
-    this.#upkeep = new Upkeep({ ...options, segments: this.segments });
-    this.jobs = this.#upkeep.jobs;
-    this.keys = this.#upkeep.keys;
-    this.savedState = this.#upkeep.savedState;
-    this.holds = this.#upkeep.holds;
-    this.indexes = this.#upkeep.indexes;
-    ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#upkeep);
+    this.#maintenance = new Maintenance({ ...options, segments: this.segments });
+    this.jobs = this.#maintenance.jobs;
+    this.keys = this.#maintenance.keys;
+    this.savedState = this.#maintenance.savedState;
+    this.holds = this.#maintenance.holds;
+    this.indexes = this.#maintenance.indexes;
+    ({ space: this.space, reclaimer: this.reclaimer, rewriter: this.rewriter } = this.#maintenance);
     this.purge = this.reclaimer.purge;
     this.rewriter.syncedIndex = () => this.#syncedIndex;
     this.keys.seal = () => {
@@ -173,10 +173,10 @@ export class SegmentLog {
     this.reader = new SegmentReader(disk, this.segments, this.tail, this.#open, tuning);
     this.entries = new EntryReader(disk, this.segments, this.tail, this.#open, tuning);
     this.reader.files.onDamage = (segment, message) => this.#damaged(segment, message);
-    this.#upkeep.onDamage = this.reader.files.onDamage;
+    this.#maintenance.onDamage = this.reader.files.onDamage;
     this.entries.onDamage = this.reader.files.onDamage;
-    this.#upkeep.onReclaimed = (olds) => this.#reclaimed(olds);
-    this.#upkeep.onCompressed = ({ sequence }) => this.#open.drop(sequence);
+    this.#maintenance.onReclaimed = (olds) => this.#reclaimed(olds);
+    this.#maintenance.onCompressed = ({ sequence }) => this.#open.drop(sequence);
     // A log without entries ends at its last compacted entry.
     this.#end = recovered.compacted;
   }
@@ -204,8 +204,13 @@ export class SegmentLog {
     floors: Floors,
     allowed = { compressed: false, sorted: false, inTime: false },
   ): void {
-    this.#upkeep.allow(allowed);
-    this.#upkeep.reclaim(nowMs, floors, this.probe.writtenBytes, this.reader.files.walkedBytes);
+    this.#maintenance.allow(allowed);
+    this.#maintenance.reclaim(
+      nowMs,
+      floors,
+      this.probe.writtenBytes,
+      this.reader.files.walkedBytes,
+    );
   }
 
   /** The highest log index that is durable on this node. */
@@ -241,7 +246,7 @@ export class SegmentLog {
   /** About the size of a backup: the written bytes of all segments and archives, and the state snapshot. */
   get storedBytes(): number {
     const newestBytes = this.segments.all().at(-1)?.position ?? 0;
-    const baseBytes = this.#upkeep.manifest.current.base?.bytes ?? 0;
+    const baseBytes = this.#maintenance.manifest.current.base?.bytes ?? 0;
     return this.segments.sums.bytes + newestBytes + baseBytes;
   }
 
@@ -254,7 +259,7 @@ export class SegmentLog {
 
   /** Counts of segments and of background work, for metrics. */
   get counts() {
-    return countsOf(this.segments, this.#upkeep);
+    return countsOf(this.segments, this.#maintenance);
   }
 
   /**
@@ -272,9 +277,9 @@ export class SegmentLog {
    */
   append(write: SealedWrite, commitIndex: number): boolean {
     assert(this.#inFlight === undefined, "Only one write may be in flight");
-    if (this.#cutTo !== undefined || !this.#upkeep.format.admits(write)) return false;
+    if (this.#cutTo !== undefined || !this.#maintenance.format.admits(write)) return false;
     const bytes = write.end - write.start;
-    const shouldRoll = write.entryCount > 0 && this.#upkeep.spare.noteWrite(bytes);
+    const shouldRoll = write.entryCount > 0 && this.#maintenance.spare.noteWrite(bytes);
     const mustRoll = this.#isSealed || !this.#hasRoom(bytes);
     if ((mustRoll || shouldRoll) && !this.#roll(commitIndex, mustRoll) && mustRoll) return false;
     const { active } = this.segments;
@@ -439,7 +444,7 @@ export class SegmentLog {
       dropped.push(this.segments.dropNewest());
     if (this.segments.hasActive) this.segments.shorten(this.#disk.files, end);
     this.#end = end;
-    this.#upkeep.cut(dropped, () => {
+    this.#maintenance.cut(dropped, () => {
       this.#isCutting = false;
       const further = this.#cutTo;
       this.#cutTo = undefined;
@@ -449,18 +454,18 @@ export class SegmentLog {
 
   /** Saves this node's term and vote. The event `state_saved` tells when they are durable. */
   saveState(state: HardState): void {
-    this.#upkeep.savedState.save(state);
+    this.#maintenance.savedState.save(state);
   }
 
   /** Saves `meta.json` in the background. */
   saveMeta(meta: Meta): void {
-    this.#upkeep.saveMeta(meta);
+    this.#maintenance.saveMeta(meta);
   }
 
   /** Starts the log's due background work. @param appliedIndex Only applied segments get their offset index and file of state changes. */
   maintain(appliedIndex: number, deadKeyBytes = 0): void {
-    this.#upkeep.maintain(appliedIndex, this.#syncedIndex);
-    if (!this.isCutting && this.#upkeep.freeKeys(appliedIndex, deadKeyBytes))
+    this.#maintenance.maintain(appliedIndex, this.#syncedIndex);
+    if (!this.isCutting && this.#maintenance.freeKeys(appliedIndex, deadKeyBytes))
       [this.#isSealed, this.#awaited] = [true, this.segments.active];
   }
 
@@ -486,22 +491,22 @@ export class SegmentLog {
    * to run or moves its data to `quarantine/`.
    */
   condemn(message: string): void {
-    this.#upkeep.manifest.condemn(message);
+    this.#maintenance.manifest.condemn(message);
   }
 
   /** Verifies the next sealed segment, or the base snapshot, in the background. */
   scrub(): void {
-    this.#upkeep.scrubber.next();
+    this.#maintenance.scrubber.next();
   }
 
   /** Verifies the named files in the background, because another node could not use them. */
   scrubFiles(names: readonly string[]): void {
-    this.#upkeep.scrubber.suspect(names);
+    this.#maintenance.scrubber.suspect(names);
   }
 
   /** Whether a damaged segment may be repaired now. */
   mayRepair(damaged: LiveSegment): boolean {
-    return this.segments.all().includes(damaged) && this.#upkeep.mayReplace(damaged);
+    return this.segments.all().includes(damaged) && this.#maintenance.mayReplace(damaged);
   }
 
   /** Whether a segment or archive is still part of the log. */
@@ -511,7 +516,7 @@ export class SegmentLog {
 
   /** Begins to repair a damaged segment with entries from other nodes. */
   repair(damaged: LiveSegment): SegmentRepair {
-    return new SegmentRepair(damaged, this.#upkeep.host, this.#clusterId, this.#randomSalt());
+    return new SegmentRepair(damaged, this.#maintenance.host, this.#clusterId, this.#randomSalt());
   }
 
   /**
@@ -525,7 +530,7 @@ export class SegmentLog {
 
   /** Gives up on a damaged file that no peer can replace. The node must re-sync from its peers after its next start. */
   giveUp(damaged: LiveSegment, reason: string): void {
-    this.#upkeep.manifest.condemn(`Cannot repair ${nameOf(damaged)}: ${reason}`);
+    this.#maintenance.manifest.condemn(`Cannot repair ${nameOf(damaged)}: ${reason}`);
   }
 
   /** Begins to repair a damaged segment or archive by writing its live records, and those of `gaps`, to a new archive. */
@@ -536,7 +541,7 @@ export class SegmentLog {
   ): ArchiveRepair {
     this.keys.forget();
     const form = this.rewriter.formFor([damaged]);
-    return new ArchiveRepair(damaged, this.#upkeep.host, this.#clusterId, floorOf, form, gaps);
+    return new ArchiveRepair(damaged, this.#maintenance.host, this.#clusterId, floorOf, form, gaps);
   }
 
   /** Verifies the new archive file that a repair has written, and replaces the damaged file by it. */
@@ -556,7 +561,7 @@ export class SegmentLog {
 
   /** Replaces a damaged segment by its repaired and verified copy. */
   repaired(repair: SegmentRepair, then: () => void): void {
-    this.#upkeep.replaceSegment(repair.damaged, repair.fresh, () => {
+    this.#maintenance.replaceSegment(repair.damaged, repair.fresh, () => {
       this.reader.forget();
       this.entries.forget();
       then();
@@ -565,7 +570,7 @@ export class SegmentLog {
 
   /** The log's immutable files, as a snapshot from which another node can re-sync; undefined if there are none yet. */
   offer(): OfferedFiles | undefined {
-    return this.#upkeep.offer();
+    return this.#maintenance.offer();
   }
 
   /**
@@ -588,7 +593,7 @@ export class SegmentLog {
   receive(offer: OfferedFiles, origin: Origin, begun: () => void): IncomingFiles {
     const tuning = logTuningOf(this.#limits);
     const transfer = { ...origin, tuning, formatSteps: () => this.rewriter.formatSteps() };
-    return new IncomingFiles(offer, this.#upkeep.host, this.#clusterId, begun, transfer);
+    return new IncomingFiles(offer, this.#maintenance.host, this.#clusterId, begun, transfer);
   }
 
   /** Replaces the files of this log by a snapshot received from a peer. This log object must not be used afterwards. Blocks. */
@@ -614,7 +619,7 @@ export class SegmentLog {
 
   /** Starts a background check of the free disk space. A refused write is its own check: `statfs` may not know of a quota. */
   askRoom(): void {
-    if (this.#refused === undefined) this.#upkeep.askRoom();
+    if (this.#refused === undefined) this.#maintenance.askRoom();
     else this.#appendAgain(this.#refused);
   }
 
@@ -626,7 +631,7 @@ export class SegmentLog {
 
   #roll(commitIndex: number, isNeeded: boolean): boolean {
     const sealed = this.segments.hasActive ? this.segments.active : undefined;
-    const spare = this.#upkeep.takeSpare(
+    const spare = this.#maintenance.takeSpare(
       sealed,
       Math.min(commitIndex, this.#syncedIndex),
       isNeeded,

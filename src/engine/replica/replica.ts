@@ -52,6 +52,7 @@ import { Intake } from "./intake.ts";
 import { LeaderChange } from "./leader-change.ts";
 import { Leadership } from "./leadership.ts";
 import { LogClock } from "./log-clock.ts";
+import { MaintenanceTimes } from "./maintenance-times.ts";
 import { MemberHolds } from "./member-holds.ts";
 import { Members } from "./members.ts";
 import type { ReplicaOptions } from "./options.ts";
@@ -64,7 +65,6 @@ import { Reads } from "./reads.ts";
 import { recoverState } from "./recovered-state.ts";
 import { Slices } from "./slices.ts";
 import { TurnWatch } from "./turn-watch.ts";
-import { UpkeepTimes } from "./upkeep-times.ts";
 import { Concerns, EntryCallbacks, namespaceWaitKey, WaitingReaders } from "./waiters.ts";
 import { Writes } from "./writes.ts";
 
@@ -129,7 +129,7 @@ export class Replica {
   readonly #holds: MemberHolds;
   readonly #inbox: Inbox;
   readonly #elections: Elections;
-  readonly #times: UpkeepTimes;
+  readonly #times: MaintenanceTimes;
   #appliedChain: ChainEnd;
   #isAskingReady = false;
   #isDetached = false;
@@ -202,7 +202,7 @@ export class Replica {
     this.#holds = new MemberHolds(consensus);
     this.#inbox = new Inbox(this, this.#incarnations, intake);
     this.#elections = new Elections(consensus, options);
-    this.#times = new UpkeepTimes(consensus, limits.scrubPassMs ?? LOG_TUNING.scrubPassMs);
+    this.#times = new MaintenanceTimes(consensus, limits.scrubPassMs ?? LOG_TUNING.scrubPassMs);
     this.#connect();
   }
 

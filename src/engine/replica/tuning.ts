@@ -14,13 +14,13 @@ export interface ReplicaTuning {
   /** Maximum number of waiting readers that one iteration of the replica's loop wakes. */
   readonly wokenPerTurnMax: number;
   /** Milliseconds between two rounds of the replica's background work. */
-  readonly upkeepIntervalMs: number;
+  readonly maintenanceIntervalMs: number;
   /** Background work pauses for requests after `sliceMs`. It waits up to `sliceWaitMs` for the writes in flight to end. */
   readonly sliceMs: number;
   readonly sliceWaitMs: number;
   /** Milliseconds without a write after which the log gets a write without entries, which records that the last write is durable. */
   readonly idleFrameMs: number;
-  /** Milliseconds without entries and jobs after which the upkeep of the log's files runs only with each check of the free space. */
+  /** Milliseconds without entries and jobs after which the maintenance of the log's files runs only with each check of the free space. */
   readonly restAfterMs: number;
   /** Milliseconds between two checks of the free disk space. */
   readonly roomIntervalMs: number;
@@ -174,7 +174,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   turnBudgetMs: 250,
   slowTurnLogMs: 10_000,
   wokenPerTurnMax: 200,
-  upkeepIntervalMs: 50,
+  maintenanceIntervalMs: 50,
   sliceMs: 0.05,
   sliceWaitMs: 5,
   idleFrameMs: 50,

@@ -11,8 +11,10 @@ const { drive } = Consensus.prototype;
 const { tick } = Replica.prototype;
 const { laneOf } = DiskPace.prototype;
 
-const behindUpkeep = (lane) => () =>
-  replace(DiskPace.prototype, { laneOf: (job) => (laneOf(job) === lane ? "upkeep" : laneOf(job)) });
+const behindMaintenance = (lane) => () =>
+  replace(DiskPace.prototype, {
+    laneOf: (job) => (laneOf(job) === lane ? "maintenance" : laneOf(job)),
+  });
 
 export const AVAILABILITY_PLANTED = {
   /** All fsyncs of an election must fit into one round, which never gets longer. */
@@ -30,8 +32,8 @@ export const AVAILABILITY_PLANTED = {
         },
       }),
   },
-  vote_behind_upkeep: { violation: /No write commits/, hint: 4, plant: behindUpkeep("state") },
-  log_behind_upkeep: { violation: /No write commits/, hint: 41, plant: behindUpkeep("log") },
+  vote_behind_upkeep: { violation: /No write commits/, hint: 4, plant: behindMaintenance("state") },
+  log_behind_upkeep: { violation: /No write commits/, hint: 41, plant: behindMaintenance("log") },
   /** A leader yields after 600 ms, whatever the other disks do. */
   yields_to_anybody: {
     violation: /A healthy leader is deposed/,

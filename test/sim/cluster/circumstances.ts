@@ -77,7 +77,7 @@ const picker =
 
 /** A pass in the smallest steps takes several times the events of all the rest, so few seeds have them. */
 function withQuickPasses(plan: ClusterPlan): ClusterPlan {
-  const { upkeepIntervalMs, ...replica } = plan.tuning.replica ?? {};
+  const { maintenanceIntervalMs, ...replica } = plan.tuning.replica ?? {};
   const { reclaimPieceBytes, keyPieceBytes = 0, keyMapBytes = 0, ...limits } = plan.limits;
   return {
     ...plan,

@@ -36,7 +36,7 @@ export class Promptness {
     const isAtRest =
       node.disk.pending === 0 && replica.writes.isDrained && replica.reads.size === 0;
     const restedMs = isAtRest ? tickMs : 0;
-    const graceMs = 4 * (replica.consensus.tuning.upkeepIntervalMs + tickMs);
+    const graceMs = 4 * (replica.consensus.tuning.maintenanceIntervalMs + tickMs);
     const waited = new Map<string, number>();
     for (const [name, allowedMs] of replica.gate.refusal ? [] : dueOn(node, replica)) {
       const ms = (this.#waited.get(term)?.get(name) ?? 0) + restedMs;
@@ -100,17 +100,15 @@ function freeJobOf(queue: Queue, topic: Topic, nowMs: number): string | undefine
   if (tracked.counts(nowMs).leased >= (settings.leasedMax ?? Infinity)) return undefined;
   const isLocal = (partition: number, offset: number): boolean =>
     offset >= (topic.packedEnd[partition] ?? 0);
-  const held = tracked
-    .list(false, nowMs)
-    .find(
-      (one) =>
-        one.readyMs <= nowMs &&
-        one.attempts < settings.attemptsMax &&
-        !tracked.waitsForKey(one) &&
-        // The head of a key's backlog must first read the records behind it.
-        (one.followers === undefined || isLocal(one.partition, one.offset)) &&
-        !isKeyPaused(queue, one.keyHash),
-    );
+  const held = tracked.list(false, nowMs).find(
+    (one) =>
+      one.readyMs <= nowMs &&
+      one.attempts < settings.attemptsMax &&
+      !tracked.waitsForKey(one) &&
+      // The head of a key's backlog must first read the records behind it.
+      (one.followers === undefined || isLocal(one.partition, one.offset)) &&
+      !isKeyPaused(queue, one.keyHash),
+  );
   if (held !== undefined) return `${held.partition}/${held.offset}`;
   const partition = topic.nextOffset.findIndex(
     (end, at) => queue.nextOf(at) < end && isLocal(at, queue.nextOf(at)),

@@ -2,8 +2,8 @@
 // a MiB, and 50 ms for a second. The headers of files keep their real size.
 
 import type { Prng } from "../../../src/base/lib/prng.ts";
+import { reserveFor } from "../../../src/engine/log/maintenance/space.ts";
 import { LOG_TUNING } from "../../../src/engine/log/tuning.ts";
-import { reserveFor } from "../../../src/engine/log/upkeep/space.ts";
 import { COMPRESSION } from "../compression.ts";
 import { type Chances, drawFeatures, type Overrides } from "../features.ts";
 import { drawSorting, SORTING } from "../sorting.ts";
@@ -79,7 +79,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
     },
     nodeTuning: {
       replica: {
-        upkeepIntervalMs: 20,
+        maintenanceIntervalMs: 20,
         roomIntervalMs: SECOND_MS,
         appendBytes: 8 * KIB,
         caughtUpEntriesMax: 5,

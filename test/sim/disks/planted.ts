@@ -2,10 +2,10 @@
 
 import { FEATURE } from "../../../src/base/model/features.ts";
 import { Compressor } from "../../../src/engine/log/compression/compressor.ts";
+import { DiskSpace } from "../../../src/engine/log/maintenance/space.ts";
 import { DiskBytes, diskBytesOf } from "../../../src/engine/log/mod.ts";
 import { IncomingFiles } from "../../../src/engine/log/peer-repair/incoming-files.ts";
 import { LiveShares } from "../../../src/engine/log/reclaim/live-share.ts";
-import { DiskSpace } from "../../../src/engine/log/upkeep/space.ts";
 import { replace, type Stall } from "../cluster/replace.ts";
 import { only } from "../features.ts";
 import type { Findable } from "../search.ts";

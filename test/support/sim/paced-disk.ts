@@ -22,7 +22,7 @@ export class DiskPace {
 
   /** Whether a snapshot is being written. */
   get isMerging() {
-    return this.#lanes.get("upkeep")?.[0]?.job.kind === "merge_base";
+    return this.#lanes.get("maintenance")?.[0]?.job.kind === "merge_base";
   }
 
   /** Takes over the completions of a disk that a node is about to open. */

@@ -7,6 +7,7 @@ import type { ReadableFiles } from "../disk.ts";
 import { laidOutBytes, layOut } from "../format/archive-layout.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
 import type { ArchiveSource, Content, LaidOut, LayOutJob } from "../jobs.ts";
+import { READ_COST } from "../maintenance/lane.ts";
 import {
   CHUNK,
   CHUNK_FIELDS,
@@ -16,7 +17,6 @@ import {
   sourceBytes,
   walkOf,
 } from "../reclaim/archive-jobs.ts";
-import { READ_COST } from "../upkeep/lane.ts";
 import { CompactionFilter } from "./filter.ts";
 import type { FilterSpec } from "./filter-spec.ts";
 

@@ -4,9 +4,9 @@
 import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import { diskBytesOf, type LiveSegment, tailOf } from "../live-segment.ts";
+import { Lane, type Task } from "../maintenance/lane.ts";
+import { NoRoom } from "../maintenance/space.ts";
 import type { LogParts, Rewriter } from "../reclaim/rewriter.ts";
-import { Lane, type Task } from "../upkeep/lane.ts";
-import { NoRoom } from "../upkeep/space.ts";
 
 interface CompressorOptions extends LogParts {
   readonly holds: LogHolds;

@@ -3,8 +3,8 @@
 import { DiskBytes } from "../disk-bytes.ts";
 import { tableBytes } from "../format/compressed.ts";
 import type { BlockLayout, BlockRow, Content, DiskJob, JobResult } from "../jobs.ts";
+import type { Room } from "../maintenance/space.ts";
 import type { LogTuning } from "../tuning.ts";
-import type { Room } from "../upkeep/space.ts";
 
 /** Jobs to run one after the other. Each `yield` gets the result of its job. */
 export type Steps<T = void> = Generator<DiskJob, T, JobResult | undefined>;

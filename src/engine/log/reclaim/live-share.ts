@@ -6,8 +6,8 @@ import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
 import type { PartitionRange } from "../format/offset-index.ts";
 import { SEGMENT_DATA_START } from "../format/segment.ts";
 import type { LiveSegment } from "../live-segment.ts";
+import type { DiskSpace } from "../maintenance/space.ts";
 import type { LogTuning } from "../tuning.ts";
-import type { DiskSpace } from "../upkeep/space.ts";
 
 /** The start offset (floor) of each partition, as applied from the log: records below it are deleted. */
 export interface Floors {

@@ -48,14 +48,14 @@ import {
   nameOf,
   openArchive,
 } from "../live-segment.ts";
+import type { DiskJobs } from "../maintenance/disk-jobs.ts";
+import { isSurvived, type Task } from "../maintenance/lane.ts";
+import type { ManifestOwner } from "../maintenance/manifest-owner.ts";
+import { verifyJobOf } from "../maintenance/scrubber.ts";
+import { type DiskSpace, NoRoom, type Room } from "../maintenance/space.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
-import type { DiskJobs } from "../upkeep/disk-jobs.ts";
-import { isSurvived, type Task } from "../upkeep/lane.ts";
-import type { ManifestOwner } from "../upkeep/manifest-owner.ts";
-import { verifyJobOf } from "../upkeep/scrubber.ts";
-import { type DiskSpace, NoRoom, type Room } from "../upkeep/space.ts";
 import { sourceOf } from "./archive-jobs.ts";
 import { type Contents, filteredContents, liveContents } from "./contents.ts";
 import type { Floors } from "./live-share.ts";

@@ -1,4 +1,4 @@
-// The monitor, retention and the upkeep of the log leave out what rests, and miss nothing by that.
+// The monitor, retention and the maintenance of the log leave out what rests, and miss nothing by that.
 
 import { expect, spyOn, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";

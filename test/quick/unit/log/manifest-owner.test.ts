@@ -8,10 +8,10 @@ import {
   readManifest,
 } from "../../../../src/engine/log/format/manifest.ts";
 import { CHAIN_START } from "../../../../src/engine/log/format/segment.ts";
+import { DiskJobs } from "../../../../src/engine/log/maintenance/disk-jobs.ts";
+import { ManifestOwner } from "../../../../src/engine/log/maintenance/manifest-owner.ts";
+import { DiskSpace } from "../../../../src/engine/log/maintenance/space.ts";
 import { SegmentSet } from "../../../../src/engine/log/segment-set.ts";
-import { DiskJobs } from "../../../../src/engine/log/upkeep/disk-jobs.ts";
-import { ManifestOwner } from "../../../../src/engine/log/upkeep/manifest-owner.ts";
-import { DiskSpace } from "../../../../src/engine/log/upkeep/space.ts";
 import { simDisk } from "../../../support/sim/node.ts";
 
 function ownerOf(manifest: Manifest) {

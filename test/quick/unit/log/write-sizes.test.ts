@@ -1,8 +1,8 @@
 // Segments get written zeros only while the log's writes are small.
 
 import { expect, spyOn, test } from "bun:test";
+import { WriteSizes } from "../../../../src/engine/log/maintenance/write-sizes.ts";
 import { LOG_TUNING } from "../../../../src/engine/log/tuning.ts";
-import { WriteSizes } from "../../../../src/engine/log/upkeep/write-sizes.ts";
 import { SimNode, simDisk } from "../../../support/sim/node.ts";
 
 test("large writes get segments without written zeros, and small ones leave those early", () => {

@@ -4,7 +4,7 @@
 import type { Consensus } from "./consensus.ts";
 
 /** The times of one replica's background work. A method that `takes` something returns whether it is due, and sets its next time. */
-export class UpkeepTimes {
+export class MaintenanceTimes {
   readonly #consensus: Consensus;
   readonly #scrubPassMs: number;
   #roundMs = Number.NEGATIVE_INFINITY;
@@ -22,7 +22,7 @@ export class UpkeepTimes {
 
   takesRound(nowMs: number): boolean {
     const { log, tuning } = this.#consensus;
-    if (nowMs - this.#roundMs < tuning.upkeepIntervalMs || log.jobs.isEnding) return false;
+    if (nowMs - this.#roundMs < tuning.maintenanceIntervalMs || log.jobs.isEnding) return false;
     this.#roundMs = nowMs;
     return true;
   }

@@ -74,7 +74,7 @@ export interface LogLimits extends Partial<LogTuning> {
 }
 
 /** Schedules the background work of one log: preallocation, indexes, state snapshots, compaction and scrubbing. */
-export class Upkeep {
+export class Maintenance {
   /** Called with a segment that a background job found damaged. Returns whether the segment is being repaired. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
   /** Called after compaction has removed files: old log entries are gone, or records have moved. */

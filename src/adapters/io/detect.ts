@@ -21,7 +21,7 @@ export interface OpenedDisk {
 }
 
 /** Describes the disk backend that a node would choose on this machine. */
-export type DiskFacts = Omit<OpenedDisk, "disk"> & { readonly kind: string };
+export type DiskInfo = Omit<OpenedDisk, "disk"> & { readonly kind: string };
 
 /**
  * Opens a disk backend for a data directory, which must exist and be locked (see `lockDirectory`).
@@ -75,11 +75,11 @@ export async function openDisk(
 export async function probeDisk(
   directory: string,
   options: { readonly prefer?: "uring" | "worker" | undefined } = {},
-): Promise<DiskFacts> {
-  const { disk, ...facts } = await openDisk(directory, options);
+): Promise<DiskInfo> {
+  const { disk, ...details } = await openDisk(directory, options);
   const { kind } = disk;
   await disk.close();
-  return { kind, ...facts };
+  return { kind, ...details };
 }
 
 /**

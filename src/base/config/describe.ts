@@ -1,6 +1,6 @@
 // Generates the configuration reference from the schema, so that the documentation cannot differ from the program.
 
-import { defaultOf, descriptionOf, factsOf, VARIABLES } from "./schema.ts";
+import { defaultOf, descriptionOf, specOf, VARIABLES } from "./schema.ts";
 
 const HEAD = `# Configuration
 
@@ -18,7 +18,7 @@ For an unknown \`RF_\` variable it logs a warning with the most similar known na
 `;
 
 /** The metadata of one setting, as the configuration reference shows it. */
-export interface SettingFacts {
+export interface SettingInfo {
   readonly variable: string;
   readonly description: string;
   readonly range: string;
@@ -27,9 +27,9 @@ export interface SettingFacts {
 }
 
 /** The metadata of every setting, in the order of the configuration schema. */
-export const describeSettings = (): readonly SettingFacts[] =>
+export const describeSettings = (): readonly SettingInfo[] =>
   VARIABLES.map((variable) => {
-    const { range, flag } = factsOf(variable);
+    const { range, flag } = specOf(variable);
     const description = descriptionOf(variable);
     return { variable, description, range, fallback: defaultOf(variable), flag };
   });
@@ -45,10 +45,10 @@ const shortRange = (range: string): string =>
 /** The text of \`docs/reference/configuration.md\`. */
 export function describeConfig(): string {
   const sections = describeSettings().map(({ variable, description, range, fallback, flag }) => {
-    const facts = [`Range: ${shortRange(range)}.`];
-    if (fallback !== undefined) facts.push(`Default: \`${fallback}\`.`);
-    if (flag !== undefined) facts.push(`Flag: \`${flag}\`.`);
-    return [`## ${variable}`, description, facts.join(" ")].join("\n\n");
+    const details = [`Range: ${shortRange(range)}.`];
+    if (fallback !== undefined) details.push(`Default: \`${fallback}\`.`);
+    if (flag !== undefined) details.push(`Flag: \`${flag}\`.`);
+    return [`## ${variable}`, description, details.join(" ")].join("\n\n");
   });
   return `${HEAD}\n${sections.join("\n\n")}\n`;
 }

@@ -8,7 +8,7 @@ import { NAME, NAME_RULE } from "./tables.ts";
 import { parseTokens, type Token } from "./tokens.ts";
 
 /** The metadata of a setting: its accepted values, its flag, and how error messages show its value. */
-export interface FieldFacts {
+export interface FieldSpec {
   /** The setting's accepted values, in words. Error messages and the configuration reference show this text. */
   readonly range: string;
   /** The command-line flag that also sets this setting. */
@@ -28,14 +28,14 @@ export type Field<Out> = v.GenericSchema<string | undefined, Out>;
 export const field = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,
-  facts: FieldFacts,
+  spec: FieldSpec,
   fallback?: string,
 ): Field<Out> => {
-  const described = v.pipe(schema, v.description(description), v.metadata({ ...facts }));
+  const described = v.pipe(schema, v.description(description), v.metadata({ ...spec }));
   return v.optional(described, fallback) as unknown as Field<Out>;
 };
 
-const withFlag = (range: string, flag: string | undefined): FieldFacts =>
+const withFlag = (range: string, flag: string | undefined): FieldSpec =>
   flag === undefined ? { range } : { range, flag };
 
 /** Makes a kind of setting with a whole number, which `parse` may also read from a text with a unit. */

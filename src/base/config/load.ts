@@ -20,7 +20,7 @@ import {
 } from "./limits.ts";
 import { memoryNotices, SMALL_NODE_BYTES, waitingReadersOf } from "./memory-plan.ts";
 import { type OidcConfig, oidcOf } from "./oidc.ts";
-import { ConfigSchema, factsOf, type Settings, type Variable } from "./schema.ts";
+import { ConfigSchema, type Settings, specOf, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
 import { type NamedFile, tlsProblems } from "./tls.ts";
 import { acceptedTokens, KNOWN_TOKEN, type Token, tokenNotices } from "./tokens.ts";
@@ -420,7 +420,7 @@ function tooMuchMemory(config: Config, memoryBytes: number): ConfigProblem[] {
 }
 
 function problemOf(variable: Variable, value: string, message: string): ConfigProblem {
-  const { range, isSecret = false, isExplained = false } = factsOf(variable);
+  const { range, isSecret = false, isExplained = false } = specOf(variable);
   return {
     variable,
     // The error message says what is wrong with a secret setting, but never shows its value.

@@ -12,7 +12,7 @@ import {
   directory,
   duration,
   type Field,
-  type FieldFacts,
+  type FieldSpec,
   field,
   LOG_LEVELS,
   oneOf,
@@ -435,8 +435,8 @@ export type Variable = keyof typeof ConfigSchema.entries;
 export const VARIABLES = Object.keys(ConfigSchema.entries) as readonly Variable[];
 
 /** Returns the metadata of a setting, such as its accepted values and its command-line flag. */
-export function factsOf(variable: Variable): FieldFacts {
-  return v.getMetadata(innermost(variable)) as unknown as FieldFacts;
+export function specOf(variable: Variable): FieldSpec {
+  return v.getMetadata(innermost(variable)) as unknown as FieldSpec;
 }
 
 /** Returns the description of a setting, as the configuration reference shows it. */

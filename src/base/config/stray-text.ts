@@ -4,7 +4,7 @@
 
 import { bareValue } from "../lib/user-text.ts";
 import type { ConfigNotice } from "./findings.ts";
-import { factsOf, type Variable } from "./schema.ts";
+import { specOf, type Variable } from "./schema.ts";
 import { parseTokens, unquotedList } from "./tokens.ts";
 
 /** What is legal in a path or a secret, but seldom meant. */
@@ -32,14 +32,14 @@ export function meantValue(
   if (variable === "RF_BEARER_TOKENS") return parseTokens(text).ok ? text : unquotedList(text);
   if (bare === text || variable === "RF_HOOKS") return bare;
   if (variable === "RF_HA_SECRET_ALSO" && bare === "tokens") return bare;
-  const { isPath, isSecret } = factsOf(variable);
+  const { isPath, isSecret } = specOf(variable);
   return isSecret || (isPath && exists(text)) ? text : bare;
 }
 
 /** Warns of the odd characters that paths and cluster secrets still have. */
 export function strayNotices(values: Readonly<Record<string, string>>): readonly ConfigNotice[] {
   return Object.entries(values).flatMap(([variable, text]) => {
-    const { isPath, isSecret } = factsOf(variable as Variable);
+    const { isPath, isSecret } = specOf(variable as Variable);
     if (!(isPath || isSecret) || ["RF_BEARER_TOKENS", "RF_HOOKS"].includes(variable)) return [];
     const oddity = ODDITIES.find(([sign]) => sign.test(text))?.[1];
     if (oddity === undefined) return [];

@@ -52,9 +52,9 @@ export function inFormat(format: LogFormat, line: string): string {
 
 /** Formats a log event as text: `13:04:05 Warning: The disk is full, free_bytes 120`. A caller's own message replaces the fields. */
 function textOf(entry: Readonly<Record<string, unknown>>): string {
-  const { time, level, component: _, event, message, stack, see, ...facts } = entry;
+  const { time, level, component: _, event, message, stack, see, ...fields } = entry;
   const label = { warn: "Warning: ", error: "Error: " }[String(level)] ?? "";
-  const details = Object.entries(facts).map(([name, value]) => `${name} ${String(value)}`);
+  const details = Object.entries(fields).map(([name, value]) => `${name} ${String(value)}`);
   const isStandard = message === LOG_MESSAGES[String(event)];
   const said = isStandard ? [message ?? event, ...details].join(", ") : String(message);
   const more = [stack, see === undefined ? undefined : `To find out what to do: ${see}`];

@@ -403,10 +403,10 @@ class Changes {
       for (const [partition, beforeOffset] of known === undefined || isDeleted ? [] : starts)
         if (beforeOffset > (known?.startOffset[partition] ?? Infinity))
           this.undone.push({ topic: known?.name ?? "", partition, beforeOffset });
-      const facts = known ? { ...known, mode: modeNumber(known.mode) } : later.created;
-      if (facts === undefined || isDeleted || state.byName(facts.name) !== known) continue;
+      const metadata = known ? { ...known, mode: modeNumber(known.mode) } : later.created;
+      if (metadata === undefined || isDeleted || state.byName(metadata.name) !== known) continue;
       if (partitions <= (known?.partitions ?? 0)) continue;
-      const { name, mode, createdMs } = facts;
+      const { name, mode, createdMs } = metadata;
       this.#apply({ kind: "topicCreated", topicId, partitions, name, mode, createdMs });
       if (known === undefined && configured !== undefined)
         this.#apply(topicConfigured(topicId, decodeText(configured.text)));

@@ -53,7 +53,7 @@ interface ValueRule {
 }
 
 /** What is known about a setting. */
-export interface SettingFacts extends ValueRule {
+export interface SettingSpec extends ValueRule {
   readonly fallback: string;
 }
 
@@ -95,7 +95,7 @@ const POLICY = matching(
 );
 
 /** Kafka's settings of a topic, each with the value that is shown while it is not set. */
-export const TOPIC_SETTINGS: ReadonlyMap<string, SettingFacts> = new Map(
+export const TOPIC_SETTINGS: ReadonlyMap<string, SettingSpec> = new Map(
   (
     [
       ["cleanup.policy", POLICY, "delete"],
@@ -259,15 +259,15 @@ export function changeSettings(
 ): Result<{ readonly named: NamedSettings; readonly rule: RetentionRule }, Refusal> {
   const all: Record<string, string> = { ...named, ...namedRule(rule) };
   for (const [name, given] of changes) {
-    const facts = TOPIC_SETTINGS.get(name);
+    const spec = TOPIC_SETTINGS.get(name);
     const value = given?.trim();
-    if (facts === undefined)
+    if (spec === undefined)
       return fail(invalidParameter(cutText(name), value, "is not a setting of a topic"));
     if (value === undefined) delete all[name];
     else if (value.length > VALUE_CHARS_MAX)
       return fail(invalidParameter(name, value, `must have at most ${VALUE_CHARS_MAX} characters`));
-    else if (facts.test(value)) all[name] = value;
-    else return fail(invalidParameter(name, value, facts.rule));
+    else if (spec.test(value)) all[name] = value;
+    else return fail(invalidParameter(name, value, spec.rule));
   }
   const { "retention.ms": ttl, "retention.bytes": bytes, ...others } = all;
   return succeed({ named: others, rule: { ttlMs: limitOf(ttl), maxBytes: limitOf(bytes) } });

@@ -7,7 +7,7 @@ import { looksExpired, tokenOf } from "../serving/mod.ts";
 import { targetOf } from "./target.ts";
 
 /** The HTTP status, default message and documentation link of an error code. */
-export interface ErrorFacts {
+export interface ErrorSpec {
   readonly status: number;
   /** The default error message, used when a refusal has no message of its own. */
   readonly message: string;
@@ -15,73 +15,73 @@ export interface ErrorFacts {
   readonly docs: string;
 }
 
-const facts = (status: number, message: string, docs?: string) => ({ status, message, docs });
+const spec = (status: number, message: string, docs?: string) => ({ status, message, docs });
 
 const TABLE: Readonly<
   Record<ErrorCode, { status: number; message: string; docs: string | undefined }>
 > = {
-  invalid_json: facts(400, "Request body must be a JSON object"),
-  missing_fields: facts(400, "Required fields are missing"),
+  invalid_json: spec(400, "Request body must be a JSON object"),
+  missing_fields: spec(400, "Required fields are missing"),
   // The published API example of `missing_topic` links to the produce documentation, so this link must not point to the list of errors.
-  missing_topic: facts(400, "Topic name is required", "api/produce"),
-  missing_source: facts(400, "Source is required"),
-  missing_join_keys: facts(400, "Join keys are required"),
-  invalid_parameter: facts(400, "Parameter is invalid"),
-  invalid_schema: facts(400, "Schema is invalid"),
-  invalid_sql: facts(400, "SQL statement is invalid"),
-  no_valid_messages: facts(400, "Request body has no messages: every line is empty"),
-  unauthorized: facts(401, "Authorization header must carry a known bearer token"),
-  invalid_signature: facts(401, "Signature of the webhook is not valid"),
-  forbidden: facts(403, "Token does not allow this request"),
-  not_found: facts(404, "Nothing is stored under this name"),
-  topic_not_found: facts(404, "Topic does not exist"),
-  partition_not_found: facts(404, "Partition does not exist"),
-  schedule_not_found: facts(404, "Schedule does not exist"),
-  route_not_found: facts(404, "No route has this path"),
-  method_not_allowed: facts(405, "Route does not support this method"),
-  cas_mismatch: facts(409, "Current value is not the expected one"),
-  not_a_counter: facts(409, "Value of the key is not a whole number"),
-  topic_exists: facts(409, "Topic exists with other settings"),
-  node_exists: facts(409, "Node or address belongs to the cluster already"),
-  offset_mismatch: facts(409, "Record would not get the expected offset"),
-  out_of_sequence: facts(409, "Batch does not continue the sequence of its producer"),
-  stale_epoch: facts(409, "Producer has a newer epoch"),
-  wrong_group_mode: facts(409, "Group is not of the mode that this needs"),
-  lease_expired: facts(409, "Another worker may have the message"),
-  partition_reassigned: facts(409, "Another member of the group may have the partition"),
-  change_in_progress: facts(409, "Another change is in progress"),
-  confirmation_needed: facts(409, "Request would do harm unless it is meant"),
-  upgrade_pending: facts(409, "Some nodes of the cluster run a version that does not support this"),
-  redirect_to_leader: facts(307, "Writes go to the leader"),
-  offset_out_of_range: facts(410, "Offset was removed by retention"),
-  payload_too_large: facts(413, "Request is too large"),
-  unsupported_encoding: facts(415, "Content-Encoding is not known"),
-  idempotency_key_reused: facts(422, "Idempotency key was used for another request"),
-  limit_exceeded: facts(422, "Request exceeds a limit"),
-  event_time_ahead: facts(422, "Event time is too far ahead"),
-  event_time_behind: facts(422, "Event time is too far in the past"),
-  undecodable_record: facts(422, "Record cannot be decoded"),
-  rate_limited: facts(429, "Token is over its rate limit"),
-  not_leader: facts(503, "No leader is known"),
-  no_quorum: facts(503, "Leader cannot reach a majority"),
-  not_ready: facts(503, "Node is not ready"),
-  overloaded: facts(503, "Node has too much work in flight"),
-  bucket_unavailable: facts(503, "Bucket with the records cannot be read"),
-  timeout: facts(504, "Write was not committed in time"),
-  disk_full: facts(507, "Disk is full: the node serves reads only"),
-  records_damaged: facts(500, "Records are damaged on the disk"),
-  records_missing: facts(500, "Records are missing from the bucket"),
-  internal_error: facts(500, "Node failed to handle the request"),
+  missing_topic: spec(400, "Topic name is required", "api/produce"),
+  missing_source: spec(400, "Source is required"),
+  missing_join_keys: spec(400, "Join keys are required"),
+  invalid_parameter: spec(400, "Parameter is invalid"),
+  invalid_schema: spec(400, "Schema is invalid"),
+  invalid_sql: spec(400, "SQL statement is invalid"),
+  no_valid_messages: spec(400, "Request body has no messages: every line is empty"),
+  unauthorized: spec(401, "Authorization header must carry a known bearer token"),
+  invalid_signature: spec(401, "Signature of the webhook is not valid"),
+  forbidden: spec(403, "Token does not allow this request"),
+  not_found: spec(404, "Nothing is stored under this name"),
+  topic_not_found: spec(404, "Topic does not exist"),
+  partition_not_found: spec(404, "Partition does not exist"),
+  schedule_not_found: spec(404, "Schedule does not exist"),
+  route_not_found: spec(404, "No route has this path"),
+  method_not_allowed: spec(405, "Route does not support this method"),
+  cas_mismatch: spec(409, "Current value is not the expected one"),
+  not_a_counter: spec(409, "Value of the key is not a whole number"),
+  topic_exists: spec(409, "Topic exists with other settings"),
+  node_exists: spec(409, "Node or address belongs to the cluster already"),
+  offset_mismatch: spec(409, "Record would not get the expected offset"),
+  out_of_sequence: spec(409, "Batch does not continue the sequence of its producer"),
+  stale_epoch: spec(409, "Producer has a newer epoch"),
+  wrong_group_mode: spec(409, "Group is not of the mode that this needs"),
+  lease_expired: spec(409, "Another worker may have the message"),
+  partition_reassigned: spec(409, "Another member of the group may have the partition"),
+  change_in_progress: spec(409, "Another change is in progress"),
+  confirmation_needed: spec(409, "Request would do harm unless it is meant"),
+  upgrade_pending: spec(409, "Some nodes of the cluster run a version that does not support this"),
+  redirect_to_leader: spec(307, "Writes go to the leader"),
+  offset_out_of_range: spec(410, "Offset was removed by retention"),
+  payload_too_large: spec(413, "Request is too large"),
+  unsupported_encoding: spec(415, "Content-Encoding is not known"),
+  idempotency_key_reused: spec(422, "Idempotency key was used for another request"),
+  limit_exceeded: spec(422, "Request exceeds a limit"),
+  event_time_ahead: spec(422, "Event time is too far ahead"),
+  event_time_behind: spec(422, "Event time is too far in the past"),
+  undecodable_record: spec(422, "Record cannot be decoded"),
+  rate_limited: spec(429, "Token is over its rate limit"),
+  not_leader: spec(503, "No leader is known"),
+  no_quorum: spec(503, "Leader cannot reach a majority"),
+  not_ready: spec(503, "Node is not ready"),
+  overloaded: spec(503, "Node has too much work in flight"),
+  bucket_unavailable: spec(503, "Bucket with the records cannot be read"),
+  timeout: spec(504, "Write was not committed in time"),
+  disk_full: spec(507, "Disk is full: the node serves reads only"),
+  records_damaged: spec(500, "Records are damaged on the disk"),
+  records_missing: spec(500, "Records are missing from the bucket"),
+  internal_error: spec(500, "Node failed to handle the request"),
 };
 
 /** The HTTP status, default message and documentation link of every error code. Frozen. */
-export const ERRORS: Readonly<Record<ErrorCode, ErrorFacts>> = Object.freeze(
+export const ERRORS: Readonly<Record<ErrorCode, ErrorSpec>> = Object.freeze(
   Object.fromEntries(
     Object.entries(TABLE).map(([code, { docs, ...rest }]) => [
       code,
       Object.freeze({ ...rest, docs: docs ?? `reference/errors#${code}` }),
     ]),
-  ) as Record<ErrorCode, ErrorFacts>,
+  ) as Record<ErrorCode, ErrorSpec>,
 );
 
 /** Creates the HTTP error replies for refused requests. */

@@ -10,13 +10,13 @@ import { StrictQuery } from "./reply/warnings.ts";
 import { type HeaderDoc, isWrite, type RouteDoc } from "./route.ts";
 import type { ParameterSchema } from "./schemas/check.ts";
 import { BODY_EXAMPLES, ORDER, pathExample } from "./schemas/examples.ts";
-import type { ParameterFacts } from "./schemas/parameters.ts";
+import type { ParameterSpec } from "./schemas/parameters.ts";
 import {
   ErrorReply,
-  GroupFacts,
+  GroupInfo,
   RecordReply,
   RedirectReply,
-  TopicFacts,
+  TopicInfo,
   warnings,
 } from "./schemas/replies.ts";
 import { ConditionBody } from "./schemas/streams.ts";
@@ -38,8 +38,8 @@ const TAGS: Readonly<Record<RouteDoc["tag"], string>> = {
 /** Schemas that several request or reply schemas share, by their name in the OpenAPI document. */
 const PARTS = {
   Message: RecordReply,
-  Topic: TopicFacts,
-  Group: GroupFacts,
+  Topic: TopicInfo,
+  Group: GroupInfo,
   Condition: ConditionBody,
   Error: ErrorReply,
   Redirect: RedirectReply,
@@ -117,14 +117,14 @@ function parametersOf(
   return Object.entries(schema?.entries ?? {}).map(([name, entry]) => {
     const described =
       (entry as { readonly wrapped?: v.GenericSchema }).wrapped ?? (entry as v.GenericSchema);
-    const facts = v.getMetadata(described) as unknown as ParameterFacts;
+    const spec = v.getMetadata(described) as unknown as ParameterSpec;
     return {
       name,
       in: place,
       required: place === "path",
       description: v.getDescription(described),
-      schema: facts.schema,
-      ...(route && { example: pathExample(route, name) ?? facts.example }),
+      schema: spec.schema,
+      ...(route && { example: pathExample(route, name) ?? spec.example }),
     };
   });
 }

@@ -1,7 +1,7 @@
 // Turns the records of one partition into the batches of a reply to Fetch: copies whole batches, and converts the others.
 
 import { AT } from "../../base/model/batches/layout.ts";
-import { factsOf, packedCodecOf } from "../../base/model/batches/whole.ts";
+import { metadataOf, packedCodecOf } from "../../base/model/batches/whole.ts";
 import type { RecordCursor, RecordSlice } from "../../base/model/record.ts";
 import { type HeldTopic, Overtaken } from "../serving/mod.ts";
 import { BatchWriter, type HoleForm } from "./batches/batch-writer.ts";
@@ -41,7 +41,7 @@ export class Conversion implements Scan {
   readonly batches = {
     /** A reader must get the records of a batch in its codec, and be able to wait for room for all of it. */
     wants: (batch: RecordSlice): boolean =>
-      this.form.codecs[factsOf(batch).codec] === packedCodecOf(batch) &&
+      this.form.codecs[metadataOf(batch).codec] === packedCodecOf(batch) &&
       batch.end - batch.start <= this.form.wholeBytesMax,
     visit: (batch: RecordSlice): boolean => this.#addBatch(batch),
   };
@@ -128,11 +128,11 @@ export class Conversion implements Scan {
     this.#batchBytes = batch.end - batch.start;
     if (!writer.addBatch(batch, this.#limit(writer.length))) return false;
     this.#used(this.#batchBytes);
-    const facts = factsOf(batch);
+    const metadata = metadataOf(batch);
     this.#next = batch.baseOffset + batch.count;
     this.#count += batch.count;
-    this.#valueBytes += facts.valueBytes;
-    this.#savedBytes += AT.records + facts.unpackedBytes - this.#batchBytes;
+    this.#valueBytes += metadata.valueBytes;
+    this.#savedBytes += AT.records + metadata.unpackedBytes - this.#batchBytes;
     return true;
   }
 

@@ -9,7 +9,7 @@ import { problem } from "./problems.ts";
 const ROTATION_MINUTES = 5;
 
 /** What this node knows of its own tokens and users. */
-export interface AccessFacts {
+export interface AccessReadings {
   readonly cluster: Pick<NonNullable<Config["cluster"]>, "tls" | "secret"> | undefined;
   readonly holders: () => readonly Holder[];
   /** What the node could not reload. */
@@ -33,7 +33,7 @@ function textOf(holder: Holder, shown: (secret: string) => string): string {
  */
 export function digestOf(
   holders: readonly Holder[],
-  { tls, secret }: NonNullable<AccessFacts["cluster"]>,
+  { tls, secret }: NonNullable<AccessReadings["cluster"]>,
 ): HoldersDigest {
   // With TLS the secret is not in use, and nodes need not agree on it.
   const key = tls === undefined ? secret : "tls";
@@ -47,19 +47,19 @@ export function digestOf(
 
 /** Compares the tokens and users of the members. */
 export class AccessWatch {
-  readonly #facts: AccessFacts;
+  readonly #readings: AccessReadings;
   #own: { readonly holders: readonly Holder[]; readonly digest: HoldersDigest } | undefined;
   #agreedMs: number | undefined;
   /** The problem of members that have differed for longer than a rotation takes. */
   differing: readonly Problem[] = [];
 
-  constructor(facts: AccessFacts) {
-    this.#facts = facts;
+  constructor(readings: AccessReadings) {
+    this.#readings = readings;
   }
 
   /** The digest for this node's report; undefined without a cluster. */
   get digest(): HoldersDigest | undefined {
-    const [{ cluster }, holders] = [this.#facts, this.#facts.holders()];
+    const [{ cluster }, holders] = [this.#readings, this.#readings.holders()];
     if (cluster !== undefined && this.#own?.holders !== holders)
       this.#own = { holders, digest: digestOf(holders, cluster) };
     return this.#own?.digest;
@@ -67,7 +67,7 @@ export class AccessWatch {
 
   /** The problems of this node's refused reloads. Every reader sees them, so the cause, which may name users, stays in the log. */
   problemsOf(node: string): readonly Problem[] {
-    return this.#facts.refused().map((what) => {
+    return this.#readings.refused().map((what) => {
       const message = `Node ${node} has refused to reload ${what}, and goes on with the old ones. Its log says why.`;
       return problem("renewal_refused", { node }, message);
     });

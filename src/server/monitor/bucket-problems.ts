@@ -5,7 +5,7 @@ import type { BucketSettings, BucketStatus, BucketWork } from "../../engine/buck
 import { counted, problem, size } from "./problems.ts";
 
 /** What the monitor reads of a node's bucket. */
-export interface BucketFacts {
+export interface BucketReadings {
   readonly status: BucketStatus;
   readonly settings: BucketSettings;
 }
@@ -38,7 +38,7 @@ const WORKS = {
 /** The problems of a node's bucket. */
 export function* problemsOfBucket(
   node: string,
-  { status, settings }: BucketFacts,
+  { status, settings }: BucketReadings,
 ): Iterable<Problem> {
   const { fence, backupLagMs, missingPacks, backlogBytes } = status;
   const isFenced = fence !== undefined && fence !== "unchecked";

@@ -23,8 +23,8 @@ import type {
 } from "../../base/model/vitals.ts";
 import { type Broker, Survey } from "../../engine/broker/mod.ts";
 import type { Hooks, Refusals, Traffic } from "../serving/mod.ts";
-import { type AccessFacts, AccessWatch } from "./access-problems.ts";
-import { type BucketFacts, problemsOfBucket } from "./bucket-problems.ts";
+import { type AccessReadings, AccessWatch } from "./access-problems.ts";
+import { type BucketReadings, problemsOfBucket } from "./bucket-problems.ts";
 import { HISTORY_STEP_MS, History, latencySince } from "./history.ts";
 import { problemsOfHooks } from "./hook-problems.ts";
 import { problemsOfListeners } from "./listener-problems.ts";
@@ -62,8 +62,8 @@ interface MonitorSources {
   readonly hooks?: Hooks;
   readonly refusals?: Refusals;
   readonly issuer?: { readonly trouble: string | undefined } | undefined;
-  readonly access?: AccessFacts;
-  readonly bucket?: BucketFacts | undefined;
+  readonly access?: AccessReadings;
+  readonly bucket?: BucketReadings | undefined;
   readonly resources: () => Omit<Resources, "diskFreeBytes">;
 }
 

@@ -95,7 +95,7 @@ export function duration(ms: number): string {
 }
 
 /** What a node knows of itself. */
-export interface NodeFacts extends Resources {
+export interface NodeReadings extends Resources {
   readonly node: string;
   readonly wallMs: number;
   readonly reserveBytes: number;
@@ -129,7 +129,7 @@ function slownessOf({
   diskWaitMs = 0,
   diskWriteMs = 0,
   peersWriteMs = [],
-}: NodeFacts): string | undefined {
+}: NodeReadings): string | undefined {
   if (diskWaitMs >= DISK_WAIT_MS_MAX)
     return `a write has waited ${(diskWaitMs / 1000).toFixed(1)} s for it`;
   const usualMs =
@@ -140,14 +140,14 @@ function slownessOf({
 }
 
 /** The problems that a node has by itself. Its report takes them to the other nodes. */
-export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
-  const { node, diskFreeBytes = Infinity, reserveBytes, memoryBytes, memoryBytesMax } = facts;
-  const { reclaimableBytes = 0 } = facts;
+export function* problemsOfNode(readings: NodeReadings): Iterable<Problem> {
+  const { node, diskFreeBytes = Infinity, reserveBytes, memoryBytes, memoryBytesMax } = readings;
+  const { reclaimableBytes = 0 } = readings;
   const coming = reclaimableBytes < 2 ** 20 ? "" : `, and ${size(reclaimableBytes)} to reclaim`;
   const free = `${size(diskFreeBytes)} free${coming}`;
-  if ((facts.lackingBytes ?? 0) > 0) {
-    const lacking = size(Math.ceil((facts.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
-    const { quarantinedBytes = 0 } = facts;
+  if ((readings.lackingBytes ?? 0) > 0) {
+    const lacking = size(Math.ceil((readings.lackingBytes ?? 0) / 2 ** 20) * 2 ** 20);
+    const { quarantinedBytes = 0 } = readings;
     const held = quarantinedBytes > 0 ? `, and quarantine/ holds ${size(quarantinedBytes)}` : "";
     const message = `Node ${node} cannot copy the cluster's data: its disk lacks ${lacking}${held}.`;
     yield problem("disk_too_small", { node }, message);
@@ -158,30 +158,30 @@ export function* problemsOfNode(facts: NodeFacts): Iterable<Problem> {
       { node },
       `The disk of ${node} is full (${free}), so it takes no records.`,
     );
-  else if (diskFreeBytes < Math.max(2 * reserveBytes, FREE_SHARE_MIN * facts.diskBytes))
+  else if (diskFreeBytes < Math.max(2 * reserveBytes, FREE_SHARE_MIN * readings.diskBytes))
     yield problem("disk_short", { node }, `The disk of ${node} has only ${free}.`);
-  const slowness = slownessOf(facts);
+  const slowness = slownessOf(readings);
   if (slowness !== undefined)
     yield problem("disk_slow", { node }, `The disk of ${node} is slow: ${slowness}.`);
   if (memoryBytes > MEMORY_SHARE_MAX * memoryBytesMax) {
     const used = `${size(memoryBytes)} of its ${size(memoryBytesMax)}`;
     yield problem("memory_short", { node }, `Node ${node} uses ${used} of memory.`);
   }
-  if (facts.hasTooManyKeys === true)
+  if (readings.hasTooManyKeys === true)
     yield problem(
       "keys_over_budget",
       { node },
       `Node ${node} holds more keys than its RF_KV_BYTES or RF_SHARED_ENTRIES allows.`,
     );
-  if (facts.damagedFiles > 0) {
-    const files = counted(facts.damagedFiles, "file");
+  if (readings.damagedFiles > 0) {
+    const files = counted(readings.damagedFiles, "file");
     yield problem("records_damaged", { node }, `Node ${node} has damaged records in ${files}.`);
   }
-  if ((facts.missingRecords ?? 0) > 0) {
-    const records = counted(facts.missingRecords ?? 0, "record");
+  if ((readings.missingRecords ?? 0) > 0) {
+    const records = counted(readings.missingRecords ?? 0, "record");
     yield problem("records_missing", { node }, `The log of ${node} lacks ${records}.`);
   }
-  const days = ((facts.certificateEndsMs ?? Infinity) - facts.wallMs) / DAY_MS;
+  const days = ((readings.certificateEndsMs ?? Infinity) - readings.wallMs) / DAY_MS;
   if (days <= 0)
     yield problem("certificate_expired", { node }, `A certificate of ${node} has expired.`);
   else if (days < CERTIFICATE_DAYS_MIN) {

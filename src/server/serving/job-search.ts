@@ -75,9 +75,9 @@ export async function searchJobs<T>(
         if (matches?.(cursor) === false) return undefined;
         const { lenses, partition } = parts[at] as Part;
         for (const lens of lenses) {
-          const facts = lens.factsOf(cursor, partition);
-          if (facts === undefined) continue;
-          return keep(Object.assign(facts, { record: viewOf(cursor) }), lens.queueTopic);
+          const metadata = lens.metadataOf(cursor, partition);
+          if (metadata === undefined) continue;
+          return keep(Object.assign(metadata, { record: viewOf(cursor) }), lens.queueTopic);
         }
         return undefined;
       },

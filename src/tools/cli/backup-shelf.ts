@@ -60,8 +60,8 @@ export const storedIn = (path: string, descriptor: number, name = THE_BACKUP): S
 /** Whether a file is the backup with this creation time and checksum. False for an unreadable file. */
 function isBackup(path: string, { createdMs, checksum, bytes }: BackupMark): boolean {
   // A backup file is larger than its recorded content size, so smaller files cannot match. Skip pipes too: opening one would block.
-  const facts = statSync(path, { throwIfNoEntry: false });
-  if (facts?.isFile() !== true || facts.size <= bytes) return false;
+  const stats = statSync(path, { throwIfNoEntry: false });
+  if (stats?.isFile() !== true || stats.size <= bytes) return false;
   try {
     using shelf = new BackupShelf(path);
     const { mark } = identify(shelf.open(path));

@@ -24,7 +24,7 @@ import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./ba
 import { dataDirectory } from "./data-directory.ts";
 import { heldIn, wireOf } from "./held-files.ts";
 import { usageOf } from "./help.ts";
-import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
+import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import {
   NodeUnavailable,
   openDownload,
@@ -237,7 +237,7 @@ function report(found: VerifiedBackup, asJson: boolean, output: Output, leftOut?
   return missing.length === 0 ? EXIT_CODES.ok : EXIT_CODES.log_corrupt;
 }
 
-const leftOutFacts = (leftOut: LeftOut) => ({
+const leftOutDetails = (leftOut: LeftOut) => ({
   first_index: leftOut.firstIndex,
   last_index: leftOut.lastIndex,
   first_at: new Date(leftOut.firstMs).toISOString(),
@@ -248,8 +248,8 @@ const leftOutFacts = (leftOut: LeftOut) => ({
 });
 
 function leftOutLine(leftOut: LeftOut): string {
-  const facts = leftOutFacts(leftOut);
-  return `Left out: entries ${facts.first_index} to ${facts.last_index}, written from ${facts.first_at} to ${facts.last_at}. Records: ${facts.records}, changes of keys: ${facts.key_changes}, other commands: ${facts.other_commands}`;
+  const details = leftOutDetails(leftOut);
+  return `Left out: entries ${details.first_index} to ${details.last_index}, written from ${details.first_at} to ${details.last_at}. Records: ${details.records}, changes of keys: ${details.key_changes}, other commands: ${details.other_commands}`;
 }
 
 /** The summary of a backup in one line. */
@@ -271,9 +271,9 @@ function summaryOf(
       earlier_bytes: earlierBytes,
       node_id: nodeId,
       state_hash: stateHash,
-      missing: missingFacts(missing),
-      ...packedFacts(packed),
-      ...(leftOut !== undefined && { left_out: leftOutFacts(leftOut) }),
+      missing: missingDetails(missing),
+      ...packedDetails(packed),
+      ...(leftOut !== undefined && { left_out: leftOutDetails(leftOut) }),
     });
   const rest = earlierBytes === 0 ? "" : ` and ${earlierBytes} in earlier backups`;
   return `Backup of ${nodeId} at ${takenAt}, index ${applied.index}: ${bytes} bytes${rest}, state hash ${stateHash ?? "not taken"}`;

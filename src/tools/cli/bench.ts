@@ -52,12 +52,12 @@ export async function bench(given: Given<"bench">, output: Output): Promise<numb
     for (const line of asText(result, values, output)) output.print(line);
     return isGood ? EXIT_CODES.ok : EXIT_CODES.check_failed;
   }
-  const facts = asJson(url, values, result);
+  const details = asJson(url, values, result);
   if (!isGood) {
     const failure = new FatalError("check_failed", "Some requests failed");
-    return reportFailure(failure, true, output, facts);
+    return reportFailure(failure, true, output, details);
   }
-  output.print(JSON.stringify({ ok: true, ...facts }));
+  output.print(JSON.stringify({ ok: true, ...details }));
   return EXIT_CODES.ok;
 }
 

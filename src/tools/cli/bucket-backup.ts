@@ -27,14 +27,14 @@ import {
 } from "../../engine/bucket/mod.ts";
 import type { Files } from "../../engine/log/mod.ts";
 import {
-  type ClusterFacts,
+  type ClusterInfo,
+  detailsOf,
   type Folders,
   factLines,
-  factsOf,
   folderLines,
 } from "./cluster-text.ts";
 import { reportFailure } from "./failure.ts";
-import { missingFacts, missingLines } from "./missing-records.ts";
+import { missingDetails, missingLines } from "./missing-records.ts";
 import { patient } from "./patient-bucket.ts";
 import type { Output } from "./terminal.ts";
 import { inSnakeCase } from "./wire.ts";
@@ -68,15 +68,15 @@ export class BucketBackup {
     const heirs = await readHeirs(this.#ports.bucket);
     for (const clusterId of wanted) {
       const { place, contents } = await this.#read(clusterId);
-      const facts = factsOf(clusterId, await summaryOf(place, contents), heirs);
-      clusters.push({ ...facts, ranges: rangesOf(contents) });
+      const details = detailsOf(clusterId, await summaryOf(place, contents), heirs);
+      clusters.push({ ...details, ranges: rangesOf(contents) });
     }
     this.#output.progress("");
     if (asJson) this.#output.print(JSON.stringify(inSnakeCase({ ok: true, clusters })));
     else
-      for (const facts of clusters) {
-        this.#printRanges(facts.clusterId, facts.ranges);
-        for (const line of factLines(facts)) this.#output.print(line);
+      for (const details of clusters) {
+        this.#printRanges(details.clusterId, details.ranges);
+        for (const line of factLines(details)) this.#output.print(line);
       }
     return EXIT_CODES.ok;
   }
@@ -92,9 +92,9 @@ export class BucketBackup {
       logObjects: contents.log.length,
       packs,
     };
-    const facts = {
+    const details = {
       ...inSnakeCase({ clusterId, ...counts, ranges, problems }),
-      missing: missingFacts(missing),
+      missing: missingDetails(missing),
     };
     this.#output.progress("");
     if (problems.length > 0)
@@ -102,9 +102,9 @@ export class BucketBackup {
         new FatalError("backup_damaged", problems.join("\n")),
         asJson,
         this.#output,
-        facts,
+        details,
       );
-    if (asJson) this.#output.print(JSON.stringify({ ok: true, ...facts }));
+    if (asJson) this.#output.print(JSON.stringify({ ok: true, ...details }));
     else {
       this.#printRanges(clusterId, ranges);
       this.#output.print(
@@ -165,7 +165,7 @@ export class BucketBackup {
     sourceId: string,
     insteadOf: string | undefined,
     opened: Opened | undefined,
-  ): Promise<readonly ClusterFacts[]> {
+  ): Promise<readonly ClusterInfo[]> {
     const { bucket } = this.#ports;
     const plan = await planTakeOver(bucket, sourceId, insteadOf);
     await rehearseTakeOver(bucket, plan);
@@ -173,11 +173,11 @@ export class BucketBackup {
     for (const id of plan.clusters) {
       if (id !== sourceId && !plan.heirs.has(id)) continue;
       const { place, contents } = (id === sourceId && opened) || (await this.#read(id));
-      const facts = factsOf(id, await summaryOf(place, contents), plan.heirs);
+      const details = detailsOf(id, await summaryOf(place, contents), plan.heirs);
       this.#output.progress("");
-      for (const line of [`Taking over cluster ${id}`, ...factLines(facts)])
+      for (const line of [`Taking over cluster ${id}`, ...factLines(details)])
         this.#output.complain(line);
-      replaced.push(facts);
+      replaced.push(details);
     }
     return replaced;
   }

@@ -26,8 +26,8 @@ export async function checkConfig(
   const notices = loaded.ok
     ? loaded.value.notices.concat((await reachNotice(loaded.value.config.cluster)) ?? [])
     : loaded.error.notices;
-  const failed = (error: FatalError, facts: object): number => {
-    const status = reportFailure(error, values.json, output, { ...facts, notices });
+  const failed = (error: FatalError, details: object): number => {
+    const status = reportFailure(error, values.json, output, { ...details, notices });
     for (const notice of notices) output.complain(lineOf(notice));
     return status;
   };
@@ -40,7 +40,7 @@ export async function checkConfig(
   if (insecure !== undefined) return failed(new FatalError("insecure_cluster", insecure), {});
   const all = kafka?.listeners ?? [];
   const listeners = all.some(({ name }) => name !== UNNAMED_LISTENER)
-    ? all.map(factsOf)
+    ? all.map(detailsOf)
     : undefined;
   if (values.json) {
     output.print(JSON.stringify({ ok: true, notices, listeners }));
@@ -56,7 +56,7 @@ export async function checkConfig(
 }
 
 /** A listener's settings with their defaults filled in. */
-const factsOf = (listener: ListenerConfig) => ({
+const detailsOf = (listener: ListenerConfig) => ({
   name: listener.name === UNNAMED_LISTENER ? null : listener.name,
   addr: shownAddress(listener),
   advertise: shownAddress({
@@ -67,8 +67,8 @@ const factsOf = (listener: ListenerConfig) => ({
 });
 
 function lineOf({ level, event, fields }: ConfigNotice): string {
-  const { message, ...facts } = fields;
+  const { message, ...details } = fields;
   const said =
-    message ?? [event, ...Object.entries(facts).map((fact) => fact.join(" "))].join(", ");
+    message ?? [event, ...Object.entries(details).map((fact) => fact.join(" "))].join(", ");
   return `${level === "warn" ? "Warning" : "Notice"}: ${said}`;
 }

@@ -3,7 +3,7 @@
 import { type Heirs, ownerOf, type Summary } from "../../engine/bucket/mod.ts";
 
 /** A cluster in a bucket, and its relations to the others. */
-export interface ClusterFacts extends Omit<Summary, "packFolders"> {
+export interface ClusterInfo extends Omit<Summary, "packFolders"> {
   readonly clusterId: string;
   /** The cluster that has taken it over. */
   readonly heir: string | null;
@@ -21,11 +21,11 @@ export interface Folders {
 }
 
 /** Joins the summary of a cluster with what the heirs say. */
-export function factsOf(
+export function detailsOf(
   clusterId: string,
   { packFolders, ...summary }: Summary,
   heirs: Heirs,
-): ClusterFacts {
+): ClusterInfo {
   const owner = ownerOf(heirs, clusterId).id;
   return {
     clusterId,
@@ -37,19 +37,19 @@ export function factsOf(
 }
 
 /** The lines below the heading of a cluster. */
-export function factLines(facts: ClusterFacts): readonly string[] {
-  const { topics, topicCount, describedAtMs, lastWriteMs, heir } = facts;
+export function factLines(details: ClusterInfo): readonly string[] {
+  const { topics, topicCount, describedAtMs, lastWriteMs, heir } = details;
   const unnamed = topicCount - topics.length;
   const more = topics.length > 0 ? `and ${unnamed} more` : `${unnamed}, whose names are not listed`;
   const asOf = describedAtMs === lastWriteMs ? "" : ` at ${timeText(describedAtMs ?? 0)}`;
   const names = topicCount === 0 ? ["none"] : [...topics, ...(unnamed > 0 ? [more] : [])];
   return listLines([
     [`topics${asOf}`, describedAtMs === null ? [] : names],
-    ["nodes", facts.nodes],
+    ["nodes", details.nodes],
     ["last write", lastWriteMs === null ? [] : [timeText(lastWriteMs)]],
     ["taken over by", heir === null ? [] : [heir]],
-    ["took over", facts.tookOver],
-    ["borrows packs of", facts.borrows],
+    ["took over", details.tookOver],
+    ["borrows packs of", details.borrows],
   ]);
 }
 

@@ -2,7 +2,7 @@
 
 import { summaryOf } from "./help.ts";
 import { allOptionsOf, flagsOf, spellingsOf } from "./lookup.ts";
-import type { Argument, CommandFacts, Option } from "./option.ts";
+import type { Argument, CommandSpec, Option } from "./option.ts";
 import { COMMAND_LIST, type CommandName, SHELLS } from "./table.ts";
 
 /** A shell for which a completion script can be generated. */
@@ -41,14 +41,14 @@ function bashScript(): string {
   const takers: string[] = [];
   const flags: string[] = [];
   const spellings: string[] = [];
-  for (const [name, facts] of COMMAND_LIST) {
+  for (const [name, spec] of COMMAND_LIST) {
     for (const other of spellingsOf(name).slice(1)) spellings.push(`${other}) command=${name} ;;`);
     flags.push(`    ${name}) flags="${flagsOf(name).join(" ")}" ;;`);
     for (const [option, of] of valueOptionsOf(name)) {
       takers.push(`"${name} --${option}"`);
       values.push(`    "${name} --${option}") ${bashReply(of) ?? ":"}; return ;;`);
     }
-    for (const [i, argument] of facts.arguments.entries()) {
+    for (const [i, argument] of spec.arguments.entries()) {
       const reply = bashReply({ ...argument, ...listed(choicesOf(argument)) });
       if (reply !== undefined) words.push(`    "${name} ${i}") ${reply}; return ;;`);
     }
@@ -105,13 +105,13 @@ function zshScript(): string {
     if (completes === undefined) return " ";
     return completes === "file" ? "_files" : "_files -/";
   };
-  const cases = COMMAND_LIST.map(([name, facts]) => {
+  const cases = COMMAND_LIST.map(([name, spec]) => {
     const options = Object.entries(allOptionsOf(name)).map(([option, of]) =>
       quoted(
         `${of.repeats === undefined ? "" : "*"}--${option}[${plain(summaryOf(of))}]${of.value === undefined ? "" : `:${of.value}:${action(of)}`}`,
       ),
     );
-    const words = facts.arguments.map((argument, i) =>
+    const words = spec.arguments.map((argument, i) =>
       quoted(
         `${i + 1}:${argument.name}:${action({ ...argument, ...listed(choicesOf(argument)) })}`,
       ),
@@ -146,7 +146,7 @@ function fishScript(): string {
   };
   for (const [name, { summary, arguments: words }] of COMMAND_LIST as readonly [
     CommandName,
-    CommandFacts,
+    CommandSpec,
   ][]) {
     lines.push(`complete -c ayder -n __fish_use_subcommand -a ${name} -d ${quoted(summary)}`);
     const isThis =

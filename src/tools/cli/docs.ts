@@ -13,21 +13,21 @@ const SECTIONS_SHOWN = 8;
 
 /** The documentation pages that are generated from code, each as text and as data for `--json`. */
 const GENERATED: Readonly<
-  Record<string, { readonly text: () => string; readonly facts: () => object }>
+  Record<string, { readonly text: () => string; readonly data: () => object }>
 > = {
-  configuration: { text: describeConfig, facts: describeSettings },
-  "command-line": { text: describeCommands, facts: () => COMMANDS },
+  configuration: { text: describeConfig, data: describeSettings },
+  "command-line": { text: describeCommands, data: () => COMMANDS },
 };
 
 /** Runs the command. Throws `FatalError` if the words name no page, and no section has them. */
 export function docs({ values, words }: Given<"docs">, { print, isTerminal }: Output): number {
   const name = words.join(" ") || "configuration";
   const markdown = PAGES_BY_NAME.get(name)?.markdown;
-  const { text, facts } =
+  const { text, data } =
     markdown === undefined
       ? found(name)
-      : (GENERATED[name] ?? { text: () => markdown, facts: () => ({ text: markdown }) });
-  if (values.json) print(JSON.stringify(inSnakeCase(facts())));
+      : (GENERATED[name] ?? { text: () => markdown, data: () => ({ text: markdown }) });
+  if (values.json) print(JSON.stringify(inSnakeCase(data())));
   else print(isTerminal ? Bun.markdown.ansi(text()).trimEnd() : text().trimEnd());
   return EXIT_CODES.ok;
 }
@@ -49,5 +49,5 @@ function found(words: string): (typeof GENERATED)[string] {
   const texts = sections.map(
     ({ page, heading, excerpt }) => `**${heading}** (\`ayder docs ${page}\`)\n${excerpt}`,
   );
-  return { text: () => texts.join("\n\n"), facts: () => ({ sections }) };
+  return { text: () => texts.join("\n\n"), data: () => ({ sections }) };
 }

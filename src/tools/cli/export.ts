@@ -18,7 +18,7 @@ import {
 import { needed } from "./client/plan.ts";
 import { dataDirectory } from "./data-directory.ts";
 import { usageOf } from "./help.ts";
-import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
+import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import type { Given } from "./parse.ts";
 import type { Output } from "./terminal.ts";
 
@@ -111,10 +111,10 @@ function printDirectory(directory: string, { values }: Given<"export">, output: 
             ok: false,
             records: count,
             damaged_places: damagedPlaces,
-            missing: missingFacts(missing),
+            missing: missingDetails(missing),
             ...(isInUse && { in_use: true }),
             ...(problems.length > 0 && { problems }),
-            ...packedFacts(packed),
+            ...packedDetails(packed),
           })
         : [
             `Exported ${count} records, skipped ${damagedPlaces} damaged parts`,
@@ -128,7 +128,7 @@ function printDirectory(directory: string, { values }: Given<"export">, output: 
         ok: true,
         records: count,
         ...(isInUse && { in_use: true }),
-        ...packedFacts(packed),
+        ...packedDetails(packed),
       }),
     );
   else if (count === 0 && packed.length === 0 && values.topic !== "")

@@ -7,13 +7,13 @@ import { escapingOutput, type Output } from "./terminal.ts";
 
 /**
  * Prints why a command failed on standard error, and with `--json` also on standard output. Returns the exit status.
- * @param facts Additional fields of the JSON output.
+ * @param details Additional fields of the JSON output.
  */
 export function reportFailure(
   error: unknown,
   asJson: boolean,
   output: Output,
-  facts: object = {},
+  details: object = {},
 ): number {
   const reason = reasonOf(error);
   const message = error instanceof Error ? error.message : String(error);
@@ -23,6 +23,6 @@ export function reportFailure(
   const isOneLine = reason === "node_unavailable" && process.stderr.isTTY;
   output.complain(placeOf(error) ?? (isOneLine ? escaped(message) : message));
   if (asJson)
-    escapingOutput(output).print(JSON.stringify({ ok: false, error: reason, message, ...facts }));
+    escapingOutput(output).print(JSON.stringify({ ok: false, error: reason, message, ...details }));
   return EXIT_CODES[reason];
 }

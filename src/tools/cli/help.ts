@@ -2,7 +2,7 @@
 
 import { listOf } from "../../base/lib/words.ts";
 import { allOptionsOf } from "./lookup.ts";
-import type { Argument, CommandFacts, Option } from "./option.ts";
+import type { Argument, CommandSpec, Option } from "./option.ts";
 import { COMMAND_GROUPS, COMMANDS, type CommandName } from "./table.ts";
 import type { Style } from "./terminal.ts";
 
@@ -13,12 +13,12 @@ const LINE_CHARS_MAX = 100;
 export const usageOf = (name: CommandName): string => usagePartsOf(name).join(" ");
 
 function usagePartsOf(name: CommandName): readonly string[] {
-  const { arguments: words }: CommandFacts = COMMANDS[name];
+  const { arguments: words }: CommandSpec = COMMANDS[name];
   const parts = words.map(argumentText);
-  for (const [option, facts] of Object.entries(allOptionsOf(name))) {
+  for (const [option, spec] of Object.entries(allOptionsOf(name))) {
     if (option === "help") continue;
-    const text = optionText(option, facts);
-    parts.push(facts.isRequired ? text : `[${text}]`);
+    const text = optionText(option, spec);
+    parts.push(spec.isRequired ? text : `[${text}]`);
   }
   const shown = name === "serve" ? "[serve]" : name;
   return ["Usage: ayder", shown, ...parts];
@@ -34,13 +34,13 @@ export const summaryOf = ({ summary, actions }: Pick<Option, "summary" | "action
 export function explain(of: Option): string {
   const { choices, range, fallback, variable, repeats } = of;
   const summary = summaryOf(of);
-  const facts: string[] = [];
-  if (choices !== undefined) facts.push(listOf(choices));
-  if (range !== undefined) facts.push(`${range[0]} to ${range[1]}`);
+  const details: string[] = [];
+  if (choices !== undefined) details.push(listOf(choices));
+  if (range !== undefined) details.push(`${range[0]} to ${range[1]}`);
   const first = variable === undefined ? "" : `${variable}, or `;
-  if (fallback !== undefined && fallback !== "") facts.push(`default ${first}${fallback}`);
-  if (repeats !== undefined) facts.push("repeatable");
-  return facts.length === 0 ? summary : `${summary} (${facts.join("; ")})`;
+  if (fallback !== undefined && fallback !== "") details.push(`default ${first}${fallback}`);
+  if (repeats !== undefined) details.push("repeatable");
+  return details.length === 0 ? summary : `${summary} (${details.join("; ")})`;
 }
 
 /** Formats a command-line option for the help text, as the user types it. */
@@ -58,7 +58,7 @@ export const argumentText = (argument: Argument): string => {
 
 /** Returns the help text of one CLI command. */
 export function helpOf(name: CommandName, style: Style): string {
-  const { summary, details, arguments: words, examples }: CommandFacts = COMMANDS[name];
+  const { summary, details, arguments: words, examples }: CommandSpec = COMMANDS[name];
   const title = `ayder ${name}`;
   const lines = [wrapped(`${title}: ${summary}`.split(" ")).replace(title, style.bold(title))];
   for (const paragraph of details?.split("\n\n") ?? [])
@@ -73,7 +73,7 @@ export function helpOf(name: CommandName, style: Style): string {
   const options = Object.entries(allOptionsOf(name));
   lines.push("", style.bold("Options"));
   lines.push(
-    ...inColumns(options.map(([option, facts]) => [optionText(option, facts), explain(facts)])),
+    ...inColumns(options.map(([option, spec]) => [optionText(option, spec), explain(spec)])),
   );
   lines.push("", style.bold("Examples"), ...examples.map((line) => `  ${line}`));
   return lines.join("\n");

@@ -2,7 +2,7 @@
 
 import { describeFlags } from "../../base/config/mod.ts";
 import { nearOf } from "../../base/lib/nearest.ts";
-import type { CommandFacts, Option } from "./option.ts";
+import type { CommandSpec, Option } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
 const isCommand = (name: string): name is CommandName => Object.hasOwn(COMMANDS, name);
@@ -47,7 +47,7 @@ export const flagsOf = (name: CommandName): readonly string[] =>
 
 /** The options of a CLI command, including those that all commands have. Commands such as `serve` also have a flag per setting. */
 export function allOptionsOf(name: CommandName): Readonly<Record<string, Option>> {
-  const { options, takesSettings }: CommandFacts = COMMANDS[name];
+  const { options, takesSettings }: CommandSpec = COMMANDS[name];
   const settings = (takesSettings === undefined ? [] : describeFlags()).map(
     ({ name: flag, summary, fallback }) =>
       [

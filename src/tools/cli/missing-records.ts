@@ -3,7 +3,7 @@
 import type { MissingRecords } from "../../engine/log/mod.ts";
 
 /** Converts the ranges of damaged, unreadable records into objects for `--json` output. */
-export const missingFacts = (missing: readonly MissingRecords[]): readonly object[] =>
+export const missingDetails = (missing: readonly MissingRecords[]): readonly object[] =>
   missing.map(({ topicId, topic, partition, offset, endOffset }) => ({
     ...(topic === undefined ? { topic_id: topicId } : { topic }),
     partition,
@@ -19,8 +19,8 @@ export const missingLines = (missing: readonly MissingRecords[]): readonly strin
   );
 
 /** The member `packed` of `--json` output; none if no record is in the bucket. */
-export const packedFacts = (packed: readonly MissingRecords[]): object =>
-  packed.length === 0 ? {} : { packed: missingFacts(packed) };
+export const packedDetails = (packed: readonly MissingRecords[]): object =>
+  packed.length === 0 ? {} : { packed: missingDetails(packed) };
 
 /** Formats each range of records that are in the bucket as one line of text. */
 export const packedLines = (packed: readonly MissingRecords[]): readonly string[] =>

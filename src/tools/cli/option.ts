@@ -58,7 +58,7 @@ export interface Argument {
 }
 
 /** The definition of a CLI command: its help text, arguments and options. */
-export interface CommandFacts {
+export interface CommandSpec {
   /** What the CLI command does, in one sentence for the help text. */
   readonly summary: string;
   /** A longer description for the help text of the CLI command. Empty lines separate its paragraphs. */
@@ -87,6 +87,6 @@ export type ValueOf<Of extends Option> = Of extends { readonly repeats: "list" }
     : boolean;
 
 /** The types of the parsed options of a CLI command. */
-export type Values<Facts extends CommandFacts> = {
-  readonly [Name in keyof Facts["options"]]: ValueOf<Facts["options"][Name]>;
+export type Values<Spec extends CommandSpec> = {
+  readonly [Name in keyof Spec["options"]]: ValueOf<Spec["options"][Name]>;
 };

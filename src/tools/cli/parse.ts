@@ -7,7 +7,7 @@ import { bareValue } from "../../base/lib/user-text.ts";
 import { flagIn, listOf, wordIn } from "../../base/lib/words.ts";
 import { usageOf } from "./help.ts";
 import { commandOf, flagsOf, unknownCommand } from "./lookup.ts";
-import type { CommandFacts, Option, Source, Values } from "./option.ts";
+import type { CommandSpec, Option, Source, Values } from "./option.ts";
 import { COMMANDS, type CommandName } from "./table.ts";
 
 /** The CLI command to run, and its arguments. */
@@ -64,12 +64,12 @@ export function parseArguments<Name extends CommandName>(
   argv: readonly string[],
   env: Readonly<Record<string, string | undefined>> = {},
 ): Result<Given<Name>, string> {
-  const facts: CommandFacts = COMMANDS[name];
-  const read = readTokens(name, facts, argv);
+  const spec: CommandSpec = COMMANDS[name];
+  const read = readTokens(name, spec, argv);
   const problems = [...read.problems];
   const values: Record<string, boolean | number | string | readonly string[] | undefined> = {};
   const named = new Set<string>();
-  for (const [option, of] of Object.entries(facts.options)) {
+  for (const [option, of] of Object.entries(spec.options)) {
     const isOverruled = read.values.has(of.variableYieldsTo ?? "");
     const set = isOverruled ? "" : bareValue(env[of.variable ?? ""] ?? "");
     const all = read.values.get(option) ?? [];
@@ -91,17 +91,17 @@ export function parseArguments<Name extends CommandName>(
     }
   }
   const words = read.words.map((word, i) =>
-    facts.arguments[i]?.isUrl ? addressOf(word) : chosen(facts.arguments[i], word),
+    spec.arguments[i]?.isUrl ? addressOf(word) : chosen(spec.arguments[i], word),
   );
-  problems.push(...wrongWords(facts, words));
+  problems.push(...wrongWords(spec, words));
   if (problems.length > 0) return fail([...problems, usageOf(name)].join("\n"));
-  const notes = unusedIn(facts, read.values, values, words);
+  const notes = unusedIn(spec, read.values, values, words);
   return succeed({ values: values as Values<(typeof COMMANDS)[Name]>, words, named, notes });
 }
 
 /** Names what a valid command line has in vain. It is not refused, because scripts may rely on that. No note shows a value, which may be a secret. */
 function unusedIn(
-  facts: CommandFacts,
+  spec: CommandSpec,
   typed: Read["values"],
   values: Readonly<Record<string, unknown>>,
   words: readonly string[],
@@ -114,7 +114,7 @@ function unusedIn(
       notes.push(`${name} is ignored: it is only for ${listOf(actions, "and")}`);
   };
   const isOn = (option: string): boolean => typed.has(option) && values[option] !== false;
-  const options = Object.entries(facts.options);
+  const options = Object.entries(spec.options);
   for (const [option, { repeats, actions, modes, source, needs, yieldsTo }] of options) {
     if (repeats === undefined && new Set(typed.get(option)).size > 1)
       notes.push(`--${option} is given more than once: only the last one counts`);
@@ -133,7 +133,7 @@ function unusedIn(
       notes.push(`--${option} is ignored: it is only for --mode ${listOf(modes)}`);
     else checkAction(`--${option}`, actions);
   }
-  for (const { name, actions } of facts.arguments.slice(0, words.length))
+  for (const { name, actions } of spec.arguments.slice(0, words.length))
     checkAction(`<${name}>`, actions);
   return notes;
 }
@@ -165,7 +165,7 @@ export function partArguments(
   name: CommandName,
   argv: readonly string[],
 ): { readonly own: readonly string[]; readonly settings: readonly string[] } {
-  const { options }: CommandFacts = COMMANDS[name];
+  const { options }: CommandSpec = COMMANDS[name];
   const own: string[] = [];
   const settings: string[] = [];
   for (let i = 0; i < argv.length; i++) {
@@ -189,9 +189,9 @@ interface Read {
 /** An argument that begins with a comment of SQL: the name of an option has no space or line break. */
 const SQL_COMMENT = /^--(?:\s|[^=]*\n)/;
 
-function readTokens(name: CommandName, facts: CommandFacts, argv: readonly string[]): Read {
+function readTokens(name: CommandName, spec: CommandSpec, argv: readonly string[]): Read {
   const options = Object.fromEntries(
-    Object.entries(facts.options).map(
+    Object.entries(spec.options).map(
       ([option, { value }]) =>
         [option, { type: value === undefined ? "boolean" : "string" }] as const,
     ),
@@ -214,9 +214,9 @@ function readTokens(name: CommandName, facts: CommandFacts, argv: readonly strin
     }
     if (token.kind === "positional" && !isValueOfUnknown) read.words.push(token.value);
     isValueOfUnknown =
-      token.kind === "option" && !(token.name in facts.options) && token.value === undefined;
+      token.kind === "option" && !(token.name in spec.options) && token.value === undefined;
     if (token.kind !== "option") continue;
-    const option = facts.options[token.name];
+    const option = spec.options[token.name];
     const takesValue = option?.value !== undefined;
     if (option === undefined || !token.rawName.startsWith("--"))
       read.problems.push(unknownOption(name, token.rawName));
@@ -245,9 +245,9 @@ function wrongOf({ choices, range }: Option, text: string): string | undefined {
   return isRight ? undefined : `a whole number from ${minimum} to ${maximum}`;
 }
 
-function wrongWords(facts: CommandFacts, words: readonly string[]): readonly string[] {
+function wrongWords(spec: CommandSpec, words: readonly string[]): readonly string[] {
   const problems: string[] = [];
-  for (const [i, { name, isOptional, isOpen, choices, isUrl }] of facts.arguments.entries()) {
+  for (const [i, { name, isOptional, isOpen, choices, isUrl }] of spec.arguments.entries()) {
     const word = words[i];
     if (word === undefined) {
       if (!isOptional) problems.push(`<${name}> is missing`);
@@ -257,8 +257,8 @@ function wrongWords(facts: CommandFacts, words: readonly string[]): readonly str
       problems.push(`<${name}> ${word}: must be an http or https address`);
     }
   }
-  if (facts.arguments.at(-1)?.isList) return problems;
-  for (const word of words.slice(facts.arguments.length))
+  if (spec.arguments.at(-1)?.isList) return problems;
+  for (const word of words.slice(spec.arguments.length))
     problems.push(`Unexpected argument ${word}`);
   return problems;
 }

@@ -33,10 +33,10 @@ function rowOf([name, option]: readonly [string, Option]): string {
 
 /** The text of `docs/reference/command-line.md`. */
 export function describeCommands(): string {
-  const sections = COMMAND_LIST.map(([name, facts]) => {
-    const lines = [`## ayder ${name}`, "", facts.summary];
-    if (facts.details !== undefined) lines.push(facts.details);
-    const rows = facts.arguments.map((word) => `- \`${argumentText(word)}\`: ${explain(word)}`);
+  const sections = COMMAND_LIST.map(([name, spec]) => {
+    const lines = [`## ayder ${name}`, "", spec.summary];
+    if (spec.details !== undefined) lines.push(spec.details);
+    const rows = spec.arguments.map((word) => `- \`${argumentText(word)}\`: ${explain(word)}`);
     const common: string[] = [];
     for (const entry of Object.entries(allOptionsOf(name))) {
       if (entry[0] === "help") continue;
@@ -45,7 +45,7 @@ export function describeCommands(): string {
       else rows.push(entry[1].isRequired ? `${row} Required.` : row);
     }
     if (common.length > 0) rows.push(`- [Common options](#common-options): ${common.join(", ")}.`);
-    lines.push("", ...rows, "", "```sh", ...facts.examples, "```");
+    lines.push("", ...rows, "", "```sh", ...spec.examples, "```");
     return lines.join("\n");
   });
   const common = ["## Common options", "", ...COMMON].join("\n");

@@ -101,7 +101,7 @@ const stepsAfterCut = (
 function* savedLines(items: Iterable<LeftOutItem>): Generator<string> {
   for (const item of items)
     if ("records" in item) yield* recordLines(item.records, item.isLeftOut);
-    else yield JSON.stringify(factsOf(item.change));
+    else yield JSON.stringify(detailsOf(item.change));
 }
 
 /** Writes and syncs a file of the data directory. Returns its name. */
@@ -123,7 +123,7 @@ function save(files: Files, name: string, lines: Iterable<string>): string {
   return name;
 }
 
-const factsOf = ({ namespace, namespaceId, key, value, expiresMs }: KeyChange): object => ({
+const detailsOf = ({ namespace, namespaceId, key, value, expiresMs }: KeyChange): object => ({
   ...(namespace === undefined ? { namespace_id: namespaceId } : { namespace }),
   ...textOrBase64("key", key),
   ...(value === undefined ? { deleted: true } : textOrBase64("value", value)),

@@ -21,7 +21,7 @@ import { isLabel, LABEL_RULE } from "../../engine/topics/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { type Fields, percentEncoded } from "./client/plan.ts";
 import { type Ask, Connection } from "./connection.ts";
-import { missingFacts, missingLines, packedFacts, packedLines } from "./missing-records.ts";
+import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import { readAuthorities, unavailable } from "./node-client.ts";
 import type { Given } from "./parse.ts";
 import type { Output } from "./terminal.ts";
@@ -56,7 +56,7 @@ export async function restoreTopic(
   const ca = readAuthorities(given.values.ca);
   using shelf = new BackupShelf(earlier ?? dirname(file));
   const topic = storedTopic(file, shelf, name);
-  const { partitions } = topic.facts ?? { partitions: 0 };
+  const { partitions } = topic.metadata ?? { partitions: 0 };
   const target = new Target(new Connection({ urls: [url], token, ca }), url, as);
   const { partitioner, replicas, ...settings } = topic.settings;
   await target.open({ partitions, partitioner, replication_factor: replicas && Number(replicas) });
@@ -88,8 +88,8 @@ export async function restoreTopic(
           stored,
           already_there: found,
           groups,
-          missing: missingFacts(missing),
-          ...packedFacts(packed),
+          missing: missingDetails(missing),
+          ...packedDetails(packed),
         })
       : `Restored ${as}: ${stored} records stored, ${found} already there, ${groups} committed offsets of groups set`,
   );
@@ -102,13 +102,13 @@ function storedTopic(file: string, shelf: BackupShelf, name: string): StoredTopi
   try {
     const { head, files } = openBackup(shelf.open(file), shelf.find, () => undefined);
     const topic = new StoredTopic(files, name, head);
-    const { facts, names } = topic;
-    if (facts === undefined)
+    const { metadata, names } = topic;
+    if (metadata === undefined)
       throw new FatalError(
         "invalid_arguments",
         `--topic ${name}: not in the backup, which has ${names.length === 0 ? "no topics" : names.join(", ")}`,
       );
-    if (facts.mode !== SEALED_MODE)
+    if (metadata.mode !== SEALED_MODE)
       throw new FatalError(
         "invalid_arguments",
         `--topic ${name}: this is a rocket topic, whose records are not included in backups`,

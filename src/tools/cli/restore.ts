@@ -27,7 +27,7 @@ import {
 import { asBackupFailure, BackupShelf, bucketAt, isBucket } from "./backup-shelf.ts";
 import type { BucketBackup } from "./bucket-backup.ts";
 import { usageOf } from "./help.ts";
-import { missingFacts, missingLines } from "./missing-records.ts";
+import { missingDetails, missingLines } from "./missing-records.ts";
 import { addressOf, type Given } from "./parse.ts";
 import { type Founder, founderOf } from "./restore-bootstrap.ts";
 import { RestoreSite } from "./restore-site.ts";
@@ -221,7 +221,7 @@ async function restoreInto(
           node_id: nodeId,
           cluster_id: built.clusterId,
           source_id: sourceId,
-          missing: missingFacts(missing),
+          missing: missingDetails(missing),
           ...(bucket !== undefined && { applied_at: time, missing_packs: missingPacks }),
           ...(taken && { take_over: inSnakeCase({ clusters: replaced, ...taken.folders }) }),
         })

@@ -196,9 +196,9 @@ async function versionCommand(
     print(values.json ? JSON.stringify({ version }) : version);
     return EXIT_CODES.ok;
   }
-  const facts = await describeBuild(build, input);
-  if (values.json) print(JSON.stringify(facts));
-  else for (const line of buildLines(facts)) print(line);
+  const details = await describeBuild(build, input);
+  if (values.json) print(JSON.stringify(details));
+  else for (const line of buildLines(details)) print(line);
   return EXIT_CODES.ok;
 }
 

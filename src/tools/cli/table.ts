@@ -10,7 +10,7 @@ import {
   TOKEN_OPTION,
 } from "./client/options.ts";
 import { CLIENT_COMMANDS } from "./client/table.ts";
-import type { CommandFacts, Option } from "./option.ts";
+import type { CommandSpec, Option } from "./option.ts";
 
 const BACKUP_ARGUMENT = {
   name: "file",
@@ -445,7 +445,7 @@ export const COMMANDS = {
     options: { json: JSON_OPTION },
     examples: ["ayder help", "ayder help bench"],
   },
-} as const satisfies Readonly<Record<string, CommandFacts>>;
+} as const satisfies Readonly<Record<string, CommandSpec>>;
 
 /** The name of a CLI command. */
 export type CommandName = keyof typeof COMMANDS;
@@ -460,5 +460,5 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandName[]>> = 
   Help: ["help", "docs", "completion", "version"],
 };
 
-/** The CLI commands as `[name, definition]` pairs, in the order of `COMMANDS`, typed as the general `CommandFacts`. */
-export const COMMAND_LIST = Object.entries(COMMANDS) as readonly [CommandName, CommandFacts][];
+/** The CLI commands as `[name, definition]` pairs, in the order of `COMMANDS`, typed as the general `CommandSpec`. */
+export const COMMAND_LIST = Object.entries(COMMANDS) as readonly [CommandName, CommandSpec][];

@@ -51,16 +51,16 @@ function scratchDirectory(): string | undefined {
 }
 
 /** Formats the output of `ayder version --verbose` as lines of text. */
-export function buildLines(facts: Awaited<ReturnType<typeof describeBuild>>): readonly string[] {
-  const usable = facts.io_uring;
+export function buildLines(details: Awaited<ReturnType<typeof describeBuild>>): readonly string[] {
+  const usable = details.io_uring;
   return [
-    ["version", facts.version],
-    ["commit", facts.commit],
-    ["target", facts.target],
-    ["bun", facts.bun],
-    ["kernel", `${facts.kernel}, ${facts.architecture}`],
+    ["version", details.version],
+    ["commit", details.commit],
+    ["target", details.target],
+    ["bun", details.bun],
+    ["kernel", `${details.kernel}, ${details.architecture}`],
     ["io_uring", usable === null ? "not tried" : usable ? "works" : "does not work here"],
-    ["liburing", facts.liburing],
-    ["disk", `${facts.disk}: ${facts.disk_reason}`],
+    ["liburing", details.liburing],
+    ["disk", `${details.disk}: ${details.disk_reason}`],
   ].map(([name = "", value = ""]) => `${name.padEnd(10)}${value}`);
 }

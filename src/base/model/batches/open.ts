@@ -9,7 +9,7 @@ import { type UnpackErrors, Unpacked } from "../../lib/unpacked.ts";
 import { CODEC, RecordCursor, type RecordSlice } from "../record.ts";
 import { convertRecords } from "./convert.ts";
 import { AT, memoryOf } from "./layout.ts";
-import { type ChunkData, factsOf, isBatch, packedCodecOf, plainBytesOf } from "./whole.ts";
+import { type ChunkData, isBatch, metadataOf, packedCodecOf, plainBytesOf } from "./whole.ts";
 
 /** Up to this output, setting up a stream of `node:zlib` costs more than the decompression. */
 const SMALL_BYTES = 4096;
@@ -71,7 +71,7 @@ export function verified<Slice extends RecordSlice>(slice: Slice): Slice {
 }
 
 function recordsOf(data: ChunkData): Uint8Array {
-  const { codec, unpackedBytes, plainBytes } = factsOf(data);
+  const { codec, unpackedBytes, plainBytes } = metadataOf(data);
   const batch = memoryOf(data.bytes.subarray(data.start, data.end));
   const packedCodec = packedCodecOf(data);
   const unpacked =

@@ -18,7 +18,7 @@ export const WHOLE_BYTES_MAX = 4 << 20;
 export type ChunkData = Pick<RecordSlice, "bytes" | "start" | "end">;
 
 /** What the log knows of a whole batch. */
-export interface BatchFacts {
+export interface BatchMetadata {
   /** The codec that is stored with its opened records; 0 for none. */
   readonly codec: number;
   readonly valueBytes: number;
@@ -30,12 +30,12 @@ const u24 = (bytes: Uint8Array, at: number): number =>
   (bytes[at] as number) | ((bytes[at + 1] as number) << 8) | ((bytes[at + 2] as number) << 16);
 
 /** Makes a batch of up to `WHOLE_BYTES_MAX`, whose header is that of a fetch, the data of a chunk. */
-export function putFacts(view: DataView, facts: BatchFacts): void {
-  view.setUint32(0, MARK | (facts.codec << 8), true);
-  view.setUint32(FACT.valueBytes, facts.valueBytes, true);
-  view.setUint16(FACT.unpackedBytes, facts.unpackedBytes, true);
-  view.setUint8(FACT.unpackedBytes + 2, facts.unpackedBytes >> 16);
-  view.setUint32(FACT.plainBytes, facts.plainBytes, true);
+export function putMetadata(view: DataView, metadata: BatchMetadata): void {
+  view.setUint32(0, MARK | (metadata.codec << 8), true);
+  view.setUint32(FACT.valueBytes, metadata.valueBytes, true);
+  view.setUint16(FACT.unpackedBytes, metadata.unpackedBytes, true);
+  view.setUint8(FACT.unpackedBytes + 2, metadata.unpackedBytes >> 16);
+  view.setUint32(FACT.plainBytes, metadata.plainBytes, true);
 }
 
 /** Whether verified data is a whole batch. */
@@ -55,8 +55,8 @@ export const batchBytesAt = (bytes: Uint8Array, start: number): number =>
 export const plainBytesOf = (data: ChunkData): number =>
   isBatch(data) ? batchBytesAt(data.bytes, data.start) : data.end - data.start;
 
-/** The facts of a whole batch. */
-export const factsOf = ({ bytes, start }: ChunkData): BatchFacts => ({
+/** The metadata of a whole batch. */
+export const metadataOf = ({ bytes, start }: ChunkData): BatchMetadata => ({
   codec: bytes[start + FACT.codec] as number,
   valueBytes: u24(bytes, start + FACT.valueBytes),
   unpackedBytes: u24(bytes, start + FACT.unpackedBytes),

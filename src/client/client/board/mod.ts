@@ -17,5 +17,13 @@ export {
   type TaskFilter,
 } from "./search.ts";
 export { sendText } from "./send.ts";
-export { isBusy, listSets, readSet, type SetFacts, setOfQueue, setsIn, setsPath } from "./sets.ts";
+export {
+  isBusy,
+  listSets,
+  readSet,
+  type SetSummary,
+  setOfQueue,
+  setsIn,
+  setsPath,
+} from "./sets.ts";
 export { type ListedTimer, searchTimers } from "./timers.ts";

@@ -23,7 +23,7 @@ interface WireQueue extends Readonly<Record<Count, number>> {
 }
 
 /** A set of tasks. What the leader does not know is undefined. */
-export interface SetFacts {
+export interface SetSummary {
   readonly set: string;
   readonly waiting: number;
   readonly running: number;
@@ -53,7 +53,7 @@ export function setOfQueue(queue: Pick<WireQueue, "topic" | "group">): string | 
 }
 
 /** Whether workers finish so many tasks that a search could slow them down. */
-export const isBusy = ({ donePerSecond = 0 }: SetFacts): boolean => donePerSecond >= 100;
+export const isBusy = ({ donePerSecond = 0 }: SetSummary): boolean => donePerSecond >= 100;
 
 /** The request behind `listSets`. A node has no more queues than its limit. */
 export const setsPath = (set?: string): string =>
@@ -64,25 +64,29 @@ export async function listSets(
   { cluster }: Client,
   only?: string,
   signal?: AbortSignal,
-): Promise<SetFacts[]> {
+): Promise<SetSummary[]> {
   const { queues } = await cluster.json<{ queues: WireQueue[] }>({ path: setsPath(only), signal });
   return setsIn(queues).filter(({ set }) => (only ?? set) === set);
 }
 
 /** The sets among some queues. */
-export function setsIn(queues: readonly WireQueue[]): SetFacts[] {
+export function setsIn(queues: readonly WireQueue[]): SetSummary[] {
   const byTopic = new Map(queues.filter(setOfQueue).map((one) => [one.topic, one]));
   return [...new Set(queues.map(setOfQueue))].sort().flatMap((set) => {
     const live = PRIORITIES.flatMap((priority) => byTopic.get(`${set}.${priority}`) ?? []);
     const isSet = set !== undefined && live.length === PRIORITIES.length;
     return isSet && live.every((one) => one.dead_letter === `${set}.dead`)
-      ? factsOf(set, live, byTopic.get(`${set}.dead`))
+      ? summaryOf(set, live, byTopic.get(`${set}.dead`))
       : [];
   });
 }
 
 /** Rejects with `not_found` if there is no such set. Unlike `ayder.tasks`, it creates none. */
-export async function readSet(ayder: Client, set: string, signal?: AbortSignal): Promise<SetFacts> {
+export async function readSet(
+  ayder: Client,
+  set: string,
+  signal?: AbortSignal,
+): Promise<SetSummary> {
   const [found] = await listSets(ayder, set, signal);
   if (found !== undefined) return found;
   throw new AyderError("not_found", `This token sees no set of tasks named ${set}`, {
@@ -90,7 +94,11 @@ export async function readSet(ayder: Client, set: string, signal?: AbortSignal):
   });
 }
 
-function factsOf(set: string, live: readonly WireQueue[], hooks: WireQueue | undefined): SetFacts {
+function summaryOf(
+  set: string,
+  live: readonly WireQueue[],
+  hooks: WireQueue | undefined,
+): SetSummary {
   const sum = (field: Count | "schedules" | "done_per_second"): number =>
     live.reduce((all, one) => all + (one[field] ?? 0), 0);
   const ages = live.filter((one) => one.ready > 0).map((one) => one.oldest_ready_ms ?? Number.NaN);

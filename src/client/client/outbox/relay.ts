@@ -215,8 +215,12 @@ export class Relay {
       this.#held.set(topic, performance.now() + (isTransient(cause) ? RETRY_MS : REFUSED_MS));
     const known = cause instanceof AyderError ? cause : undefined;
     const message = `Row ${id} of ayder_outbox ${isOwn ? "is refused by" : "holds back"} the topic ${topic}: ${known?.message ?? causeOf(cause)}`;
-    const facts = { status: known?.status ?? 0, reply: { ...known?.reply, row: id, topic }, cause };
-    this.#report(new AyderError(known?.code ?? "invalid_parameter", message, facts));
+    const details = {
+      status: known?.status ?? 0,
+      reply: { ...known?.reply, row: id, topic },
+      cause,
+    };
+    this.#report(new AyderError(known?.code ?? "invalid_parameter", message, details));
   }
 
   #report(error: unknown): void {

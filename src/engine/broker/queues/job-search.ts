@@ -36,7 +36,7 @@ export type JobState = "ready" | "leased" | "delayed" | "dead";
 export type SearchedState = JobState | "settled";
 
 /** What a queue knows of a job. */
-interface JobFacts extends PartitionOffset {
+interface JobMetadata extends PartitionOffset {
   readonly attempts: number;
   /** Set while a cancelled job is still with its worker. */
   readonly isCancelled?: true;
@@ -59,7 +59,7 @@ interface JobFacts extends PartitionOffset {
 }
 
 /** A job with its record, or its letter if it is dead. The record is missing if it is damaged or was just deleted. */
-export type Job = JobFacts & { readonly record: TimedRecord | undefined };
+export type Job = JobMetadata & { readonly record: TimedRecord | undefined };
 
 /** The result of one step. `next` is where the search continues; undefined at its end. */
 export interface FoundJobs {
@@ -93,7 +93,7 @@ export interface JobLens {
   seek(partition: number, from: number): number;
   /** There is no such job from this offset on. */
   endOffset?(partition: number): number | undefined;
-  factsOf(cursor: RecordCursor, partition: number): JobFacts | undefined;
+  metadataOf(cursor: RecordCursor, partition: number): JobMetadata | undefined;
 }
 
 /** Where a page of kept dead jobs ends. */
@@ -163,7 +163,7 @@ export class JobSearch {
     index: UnreadIndex,
     { state, from }: JobRequest,
     budget: Budget,
-  ): JobFacts | number {
+  ): JobMetadata | number {
     const [{ queue }, { partition }] = [index, from];
     const nowMs = this.#replica.writes.entryMs;
     const startOffset = topic.startOffset[partition] ?? 0;
@@ -196,8 +196,8 @@ export class JobSearch {
         topic: letters.name,
         queueTopic,
         seek: (partition, from) => Math.max(from, this.#firstLetter(letters, partition)),
-        factsOf: (cursor, partition) =>
-          this.#letterFacts(
+        metadataOf: (cursor, partition) =>
+          this.#letterMetadata(
             queue,
             letters,
             { partition, offset: cursor.offset },
@@ -218,9 +218,9 @@ export class JobSearch {
             : this.#seek(topic, index, { ...request, state }, budget);
         return typeof found === "number" ? found : found.offset;
       },
-      factsOf: (cursor, partition) => {
+      metadataOf: (cursor, partition) => {
         const unread = describeRecord(cursor, queue, partition);
-        const job = this.#factsAt(index, { partition, offset: cursor.offset }, unread);
+        const job = this.#metadataAt(index, { partition, offset: cursor.offset }, unread);
         return job.state === state && !unread.isForeign ? job : undefined;
       },
     };
@@ -254,28 +254,32 @@ export class JobSearch {
     const record = await this.record(topic, place);
     const batch = record && this.#read({ topicId: topic.id, ...place, maxRecords: 1, maxBytes: 1 });
     const found = batch instanceof Promise ? await batch : batch;
-    const [facts] = found ? describeAll(queue, partition, offset, found).records : [];
-    const job = this.#factsAt(index, place, facts);
+    const [metadata] = found ? describeAll(queue, partition, offset, found).records : [];
+    const job = this.#metadataAt(index, place, metadata);
     if (job.state !== "settled") return { ...job, record };
     const nowMs = this.#replica.writes.entryMs;
-    return { ...job, record, successor: this.#successor(queue, place, facts?.keyHash ?? 0, nowMs) };
+    return {
+      ...job,
+      record,
+      successor: this.#successor(queue, place, metadata?.keyHash ?? 0, nowMs),
+    };
   }
 
-  /** @param facts Undefined if the record cannot be read. */
-  #factsAt(
+  /** @param metadata Undefined if the record cannot be read. */
+  #metadataAt(
     index: UnreadIndex,
     place: PartitionOffset,
-    facts: UnreadRecord | undefined,
-  ): JobFacts & { readonly state: SearchedState } {
+    metadata: UnreadRecord | undefined,
+  ): JobMetadata & { readonly state: SearchedState } {
     const [{ queue }, { partition, offset }] = [index, place];
     const nowMs = this.#replica.writes.entryMs;
     const tracked = describe(queue.tracked.find(partition, offset), queue.tracked, nowMs);
-    const dead = facts && queue.dead.find(partition, offset);
+    const dead = metadata && queue.dead.find(partition, offset);
     if (tracked !== undefined)
       return { ...tracked, mergedFrom: queue.mergedFrom(partition, offset) };
     if (dead !== undefined) return { ...dead, state: "dead" };
     const job = { partition, offset, attempts: 0 };
-    const { keyHash = 0, notBeforeMs = 0, isForeign = false } = facts ?? { isForeign: true };
+    const { keyHash = 0, notBeforeMs = 0, isForeign = false } = metadata ?? { isForeign: true };
     const isFollower = offset > (queue.tracked.backlogHeadOf(partition, keyHash)?.offset ?? offset);
     const isSettled =
       isForeign ||
@@ -332,16 +336,16 @@ export class JobSearch {
     letter: PartitionOffset,
     record: TimedRecord,
   ): Job | undefined {
-    const facts = this.#letterFacts(queue, topic, letter, record.headers);
-    return facts && { ...facts, record };
+    const metadata = this.#letterMetadata(queue, topic, letter, record.headers);
+    return metadata && { ...metadata, record };
   }
 
-  #letterFacts(
+  #letterMetadata(
     queue: Queue,
     topic: Topic,
     letter: PartitionOffset,
     headers: PackedHeaders,
-  ): JobFacts | undefined {
+  ): JobMetadata | undefined {
     const origin = originOf(headers);
     if (origin?.topic !== queue.topicName || origin.group !== queue.group) return undefined;
     const marks = this.#replica.state.queues.byName(topic.id, REDRIVEN_QUEUE)?.tracked;
@@ -410,7 +414,7 @@ function describe(
   found: TrackedJob | undefined,
   keys: { waitsForKey(job: TrackedJob): boolean },
   nowMs: number,
-): (JobFacts & { readonly state: JobState }) | undefined {
+): (JobMetadata & { readonly state: JobState }) | undefined {
   if (found === undefined) return undefined;
   const { partition, offset, attempts, followers, leasedUntilMs, readyMs } = found;
   const job = { partition, offset, attempts, ...(followers !== undefined && { followers }) };

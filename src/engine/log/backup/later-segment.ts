@@ -68,7 +68,7 @@ export class LaterSegment {
     }
     this.end = chainOf(header);
     const frame = new Uint8Array(FRAME_BYTES);
-    const facts = {
+    const metadata = {
       position: this.bytes,
       entryBytes: entries.length,
       entryCount: header.index - index,
@@ -77,7 +77,7 @@ export class LaterSegment {
       previousChecksum: checksum,
       commitIndex: header.index,
     };
-    putFrame(frame, viewOf(frame), 0, facts, this.salt);
+    putFrame(frame, viewOf(frame), 0, metadata, this.salt);
     this.#files.write(this.#name, this.bytes, frame);
     this.#files.write(this.#name, this.bytes + FRAME_BYTES, entries);
     this.bytes += FRAME_BYTES + entries.length;

@@ -26,7 +26,7 @@ export interface StoredPosition {
 }
 
 /** The properties of a topic that is stored in a backup. */
-interface TopicFacts {
+interface TopicMetadata {
   readonly name: string;
   readonly partitions: number;
   readonly mode: number;
@@ -40,7 +40,7 @@ interface GroupPlace extends StoredPosition {
 /** Reads one topic's records and committed offsets from the files of a backup. */
 export class StoredTopic {
   readonly #salvage: Salvage;
-  readonly #topics = new Map<number, TopicFacts>();
+  readonly #topics = new Map<number, TopicMetadata>();
   /** The last `topicConfigured` command by topic id. */
   readonly #settings = new Map<number, { readonly text: string; readonly index: number }>();
   /** Committed offsets by topic id, then by partition and group. */
@@ -61,7 +61,7 @@ export class StoredTopic {
   }
 
   /** The topic's properties; undefined if the backup has no topic with the requested name. */
-  get facts(): Omit<TopicFacts, "name"> | undefined {
+  get metadata(): Omit<TopicMetadata, "name"> | undefined {
     return this.#topics.get(this.#topicId ?? 0);
   }
 

@@ -108,12 +108,12 @@ export class ArchiveRepair {
   #encode(key: number, slices: readonly StoredSlice[]): Uint8Array {
     const chunks = slices.map((slice) => {
       const data = slice.bytes.subarray(slice.start, slice.end);
-      const facts = {
+      const metadata = {
         bytes: data.length,
         checksum: crc32(data),
         batchBytes: batchBytesAt(data, 0),
       };
-      return { ...slice, key, data, ...facts };
+      return { ...slice, key, data, ...metadata };
     });
     const entries = layOut(this.#form, chunks, (chunk) => chunk);
     const needsLead = this.#form.isSorted && this.isEmpty && entries.length > 0;

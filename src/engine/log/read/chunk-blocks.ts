@@ -23,11 +23,11 @@ export interface ChunkBlocks extends BlockBounds {
 }
 
 /** Properties of a log entry that apply to all records of a batch in it. */
-type ChunkFacts = Pick<ChunkBlocks, "entryBytes" | "timestampMs" | "raftIndex" | "term">;
+type ChunkMetadata = Pick<ChunkBlocks, "entryBytes" | "timestampMs" | "raftIndex" | "term">;
 
 /** Divides the record batch in `bytes[start, end)` into blocks of about `blockBytes`. The batch's log entry begins at `entryStart`. */
 export function divideChunk(
-  chunk: ChunkFacts & {
+  chunk: ChunkMetadata & {
     readonly bytes: Uint8Array;
     readonly entryStart: number;
     readonly start: number;
@@ -41,8 +41,8 @@ export function divideChunk(
   const checksums = new Uint32Array(starts.length - 1);
   for (let i = 0; i < checksums.length; i++)
     checksums[i] = crc32(bytes.subarray(starts[i], starts[i + 1]));
-  const facts = { entryBytes, timestampMs, raftIndex, term };
-  return { offsets, starts: starts.map((at) => at - entryStart), checksums, ...facts };
+  const metadata = { entryBytes, timestampMs, raftIndex, term };
+  return { offsets, starts: starts.map((at) => at - entryStart), checksums, ...metadata };
 }
 
 /** Divides records into blocks of about `blockBytes`. Throws `DamagedRecords` if they are invalid. */

@@ -133,8 +133,8 @@ export class Collector {
       add(walk, part, { bytes, start, end, baseOffset, count, timestampMs, raftIndex, term });
     else {
       const entryBytes = header.dataBytes === chunk.bytes ? header.bytes : 0;
-      const facts = { entryBytes, timestampMs, raftIndex, term };
-      const whole = { ...facts, bytes, entryStart, start, end, baseOffset };
+      const metadata = { entryBytes, timestampMs, raftIndex, term };
+      const whole = { ...metadata, bytes, entryStart, start, end, baseOffset };
       const blocks = isKnown ? known : orDamage(() => divideChunk(whole, chunkBlockBytes));
       if (blocks instanceof DamagedRecords) {
         walk.leave(part, blocks);

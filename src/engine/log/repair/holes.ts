@@ -49,8 +49,8 @@ export function* holeChunks({ key, from, to, timestampMs }: Omit<Hole, "isLost">
   for (let baseOffset = from; baseOffset < to; baseOffset += SLICE_OFFSETS_MAX) {
     const count = Math.min(SLICE_OFFSETS_MAX, to - baseOffset);
     const data = holeSlice(baseOffset, count, timestampMs).bytes;
-    const facts = { bytes: data.length, checksum: crc32(data), batchBytes: 0, term: 1 };
-    yield { key, baseOffset, count, timestampMs, raftIndex, data, ...facts } satisfies HeldChunk;
+    const metadata = { bytes: data.length, checksum: crc32(data), batchBytes: 0, term: 1 };
+    yield { key, baseOffset, count, timestampMs, raftIndex, data, ...metadata } satisfies HeldChunk;
   }
 }
 

@@ -7,7 +7,7 @@ import type { MembersReply } from "../../http/schemas/members.ts";
 import type { MessagesReply as Many, MessageReply as One } from "../../http/schemas/messages.ts";
 import type { ProblemsReply } from "../../http/schemas/monitor.ts";
 import type { JobsReply, QueueReply, QueuesReply } from "../../http/schemas/queues.ts";
-import type { AllGroupsReply, GroupFacts } from "../../http/schemas/replies.ts";
+import type { AllGroupsReply, GroupInfo } from "../../http/schemas/replies.ts";
 import type { AllSchedulesReply } from "../../http/schemas/schedules.ts";
 import type { SqlReply as Rows } from "../../http/schemas/sql.ts";
 
@@ -29,7 +29,7 @@ export type Problem = ProblemList["problems"][number];
 /** A page of queues. */
 export type QueuePage = InferOutput<typeof QueuesReply>;
 /** A queue with its settings and counts. */
-export type QueueFacts = Omit<InferOutput<typeof QueueReply>, "ok">;
+export type QueueInfo = Omit<InferOutput<typeof QueueReply>, "ok">;
 /** The counters of a queue in the last hour. */
 export type QueueHistory = InferOutput<typeof QueueHistoryReply>;
 /** A page of jobs. */
@@ -37,7 +37,7 @@ export type JobPage = InferOutput<typeof JobsReply>;
 /** One job. */
 export type Job = JobPage["jobs"][number];
 
-type Group = InferOutput<typeof GroupFacts>;
+type Group = InferOutput<typeof GroupInfo>;
 /** A group as a request with `members=1` shows it. */
 export type GroupLag = Group & { members: number };
 /** A page of groups, asked for with `members=1` and `queues=0`. */

@@ -9,7 +9,7 @@ import { flagIn, wordIn } from "../../../base/lib/words.ts";
 import { isLabel, isName, LABEL_RULE, NAME_RULE } from "../../../engine/topics/mod.ts";
 
 /** The description of a URL parameter in the OpenAPI document. */
-export interface ParameterFacts {
+export interface ParameterSpec {
   readonly schema: Readonly<Record<string, unknown>>;
   /** Only for path parameters: Swagger UI sends every example, also an optional one. */
   readonly example?: string | number;
@@ -86,19 +86,19 @@ const decoded = (message: string) =>
 const optional = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,
-  facts: ParameterFacts,
+  spec: ParameterSpec,
 ): Parameter<Out | undefined> =>
   v.optional(
-    v.pipe(schema, v.description(description), v.metadata({ ...facts })),
+    v.pipe(schema, v.description(description), v.metadata({ ...spec })),
   ) as unknown as Parameter<Out | undefined>;
 
 /** Makes a schema a required path parameter, and attaches its OpenAPI description. */
 const required = <Out>(
   schema: v.GenericSchema<string, Out>,
   description: string,
-  facts: ParameterFacts,
+  spec: ParameterSpec,
 ): v.GenericSchema<string, Out> =>
-  v.pipe(schema, v.description(description), v.metadata({ ...facts }));
+  v.pipe(schema, v.description(description), v.metadata({ ...spec }));
 
 const integerOf = (minimum: number, maximum: number) => {
   const message = `must be a whole number from ${minimum} to ${maximum}`;
@@ -170,7 +170,7 @@ export const parsed = <Out>(
   parse: (text: string) => Out | undefined,
   rule: string,
   description: string,
-  example: string | ParameterFacts,
+  example: string | ParameterSpec,
 ): Parameter<Out | undefined> => {
   const read = v.rawTransform<string, Out>(({ dataset, addIssue, NEVER }) => {
     const value = parse(dataset.value);

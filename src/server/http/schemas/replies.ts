@@ -381,13 +381,13 @@ const groupEntries = {
 };
 
 /** Schema of a consumer group in a reply. */
-export const GroupFacts = v.strictObject(groupEntries);
+export const GroupInfo = v.strictObject(groupEntries);
 
 /** Reply that describes one consumer group. */
 export const GroupReply = v.strictObject({ ok: yes, ...groupEntries });
 
 /** Schema of a work queue in the listing of consumer groups. */
-const QueueFacts = v.strictObject({
+const QueueInfo = v.strictObject({
   topic: v.string(),
   group: v.string(),
   mode: v.literal("queue"),
@@ -397,7 +397,7 @@ const QueueFacts = v.strictObject({
 /** Reply that lists the consumer groups of all topics. */
 export const AllGroupsReply = v.strictObject({
   ok: yes,
-  groups: v.array(v.union([GroupFacts, QueueFacts])),
+  groups: v.array(v.union([GroupInfo, QueueInfo])),
   next_after: v.pipe(
     v.nullable(v.string()),
     v.description("The `after` of the next page; `null`: this is the last page."),
@@ -425,7 +425,7 @@ export const ResetGroupReply = v.strictObject({
 export const DeleteGroupReply = v.strictObject({ ok: yes, deleted: yes });
 
 /** Schema of a topic in a reply. */
-export const TopicFacts = v.strictObject(topicEntries);
+export const TopicInfo = v.strictObject(topicEntries);
 
 /** Reply that describes one topic. */
 export const TopicReply = v.strictObject({ ok: yes, ...topicEntries });
@@ -433,7 +433,7 @@ export const TopicReply = v.strictObject({ ok: yes, ...topicEntries });
 /** Reply with a list of topics. */
 export const TopicListReply = v.strictObject({
   ok: yes,
-  topics: v.array(TopicFacts),
+  topics: v.array(TopicInfo),
   truncated: v.boolean(),
   total: v.pipe(count, v.description("Number of matching topics on all pages.")),
 });

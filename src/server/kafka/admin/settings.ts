@@ -244,13 +244,13 @@ const incrementally =
   ({ settings: { named } }) => {
     const changes = new Map<string, string | undefined>();
     for (const { name, operation, value } of settings) {
-      const facts = TOPIC_SETTINGS.get(name);
+      const spec = TOPIC_SETTINGS.get(name);
       const isOfList = operation === OPERATION.append || operation === OPERATION.subtract;
       if (operation === OPERATION.delete) changes.set(name, undefined);
       else if (operation === OPERATION.set && value !== null) changes.set(name, value);
-      else if (isOfList && value !== null && facts?.type === "list") {
+      else if (isOfList && value !== null && spec?.type === "list") {
         const [present, given] = [
-          new Set(itemsOf(named[name] ?? facts.fallback)),
+          new Set(itemsOf(named[name] ?? spec.fallback)),
           new Set(itemsOf(value)),
         ];
         const items =

@@ -2,7 +2,7 @@
 
 import { convertRecords } from "../../../base/model/batches/convert.ts";
 import { AT, type Memory, memoryOf } from "../../../base/model/batches/layout.ts";
-import { putFacts, WHOLE_BYTES_MAX } from "../../../base/model/batches/whole.ts";
+import { putMetadata, WHOLE_BYTES_MAX } from "../../../base/model/batches/whole.ts";
 import { RECORD_BYTES_MIN } from "../../../base/model/record.ts";
 import { WHOLE_RATIO_MAX } from "../tuning.ts";
 import { putInt64 } from "../wire/writer.ts";
@@ -40,7 +40,7 @@ export class StoredForm {
     if (hasSize && this.#staysWhole(header, unpacked)) {
       const { valueBytes, plainBytes, eventMsMax } = check;
       showAsFetched(header, eventMsMax);
-      putFacts(packed.view, { codec, valueBytes, unpackedBytes, plainBytes });
+      putMetadata(packed.view, { codec, valueBytes, unpackedBytes, plainBytes });
       return packed.bytes;
     }
     this.#kept ??= memoryOf(new Uint8Array(KEPT_BYTES));

@@ -1,6 +1,6 @@
 // Defines `ayder queue`: its help text, actions and options.
 
-import type { CommandFacts } from "../option.ts";
+import type { CommandSpec } from "../option.ts";
 import { CA_OPTION, CLIENT_OPTIONS } from "./options.ts";
 
 /** The definition of `ayder queue`. */
@@ -170,4 +170,4 @@ export const QUEUE_COMMAND = {
     "ayder queue show clicks mailer",
     "ayder queue list",
   ],
-} as const satisfies CommandFacts;
+} as const satisfies CommandSpec;

@@ -1,7 +1,7 @@
 // Defines the client commands of the CLI, which use the HTTP API of a running node.
 
 import { limits } from "../../../base/config/mod.ts";
-import type { CommandFacts, Option } from "../option.ts";
+import type { CommandSpec, Option } from "../option.ts";
 import { CLIENT_OPTIONS, CONTEXT_OPTION, DECODE_OPTION } from "./options.ts";
 import { QUEUE_COMMAND } from "./queue-table.ts";
 import { TASK_COMMAND } from "./task-table.ts";
@@ -483,4 +483,4 @@ export const CLIENT_COMMANDS = {
       "ayder cluster transfer node1",
     ],
   },
-} as const satisfies Readonly<Record<string, CommandFacts>>;
+} as const satisfies Readonly<Record<string, CommandSpec>>;

@@ -5,7 +5,7 @@ import {
   type ListedTask,
   type ListedTimer,
   refText,
-  type SetFacts,
+  type SetSummary,
   type TaskDetail,
 } from "../../../client/client/board/mod.ts";
 import { ageText, type Cell, tableOf } from "../terminal.ts";
@@ -44,7 +44,7 @@ function whenOf(timeMs: number | undefined): string | undefined {
 }
 
 /** One row for each set. */
-export const printSets = (session: Session, sets: readonly SetFacts[]): void =>
+export const printSets = (session: Session, sets: readonly SetSummary[]): void =>
   print(session, sets, {
     SET: (one) => one.set,
     WAITING: (one) => one.waiting,
@@ -108,7 +108,7 @@ export function printDetail({ output, isJson }: Session, task: TaskDetail): void
   const later = task.later && refText(task.later);
   if (task.isPartial) output.complain("This token may not read the set's results or dead tasks");
   if (isJson) return void output.print(lineOf({ task: refText(task), ...task, later }));
-  const facts = {
+  const details = {
     Task: `${task.name} (${refText(task)})`,
     Id: task.id,
     State: task.state === "ended" ? "ended, and no outcome is known" : task.state,
@@ -124,7 +124,7 @@ export function printDetail({ output, isJson }: Session, task: TaskDetail): void
     Result: task.result,
     Cause: task.cause,
   };
-  for (const [name, fact] of Object.entries(facts))
+  for (const [name, fact] of Object.entries(details))
     if (fact !== undefined) output.print(`${output.style.dim(name.padEnd(11))}${fact}`);
   for (const line of task.error ? `\n${task.error}`.split(/\r?\n/) : [])
     output.print(line.replaceAll("\t", "    "));

@@ -40,12 +40,12 @@ async function prepare(
   waits: boolean,
 ): Promise<void> {
   try {
-    const [facts] = await listSets(ayder, set);
-    if (facts === undefined) await ayder.tasks(set).setup();
+    const [details] = await listSets(ayder, set);
+    if (details === undefined) await ayder.tasks(set).setup();
     // A script that only sends has nobody to tell.
     if (!waits && !output.isTerminal) return;
-    if (facts?.paused.length) output.complain(`The set ${set} is paused`);
-    else if (!facts?.hasWorker) output.complain(`The set ${set} has no worker at the moment`);
+    if (details?.paused.length) output.complain(`The set ${set} is paused`);
+    else if (!details?.hasWorker) output.complain(`The set ${set} has no worker at the moment`);
   } catch (error) {
     if (!(error instanceof AyderError && error.code === "forbidden")) throw error;
   }

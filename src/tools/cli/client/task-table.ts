@@ -1,6 +1,6 @@
 // Defines `ayder task`: its help text, actions and options.
 
-import type { CommandFacts } from "../option.ts";
+import type { CommandSpec } from "../option.ts";
 import { CLIENT_OPTIONS } from "./options.ts";
 
 /** The definition of `ayder task`. */
@@ -101,4 +101,4 @@ export const TASK_COMMAND = {
     "ayder task cancel mail normal:0",
     "ayder task pause mail",
   ],
-} as const satisfies CommandFacts;
+} as const satisfies CommandSpec;

@@ -79,8 +79,8 @@ export function task(given: Given<"task">): Plan {
   const act = `${action === "jobs" ? "list" : action} the tasks of ${set}`;
   const whole = async (session: Session): Promise<void> => {
     await reach(session, act);
-    const facts = await readSet(session.connection.ayder, set);
-    await run(session, { ...filterOf(values), isGentle: isBusy(facts) });
+    const details = await readSet(session.connection.ayder, set);
+    await run(session, { ...filterOf(values), isGentle: isBusy(details) });
   };
   const isForEachQueue =
     ref === undefined && ["pause", "resume", "empty", "cancel"].includes(action);

@@ -163,7 +163,7 @@ async function rowsOf(
 function noteMixedTypes(files: readonly Checked[]): void {
   const firsts = new Map<string, { readonly type: string; readonly file: string }>();
   for (const { rows, reporter } of files.filter((file) => file.rows.count > 0))
-    for (const [name, type] of Object.entries(rows.facts.columns ?? {})) {
+    for (const [name, type] of Object.entries(rows.details.columns ?? {})) {
       const first = firsts.getOrInsert(name, { type, file: reporter.name });
       if (first.type !== type)
         reporter.note(
@@ -226,7 +226,7 @@ async function preview(
   { output, isJson }: Session,
   { rows, reporter, source }: Checked,
 ): Promise<void> {
-  const { facts, count } = rows;
+  const { details, count } = rows;
   let left = PREVIEW_ROWS;
   for await (const some of rows.read()) {
     output.progress("");
@@ -245,9 +245,9 @@ async function preview(
     file: reporter.name,
     rows: count,
     encoding: source.encoding,
-    ...facts,
+    ...details,
   };
-  const sentence = `${reporter.name}: ${count} rows of ${facts.format.toUpperCase()}. ${NOTHING_STORED}`;
+  const sentence = `${reporter.name}: ${count} rows of ${details.format.toUpperCase()}. ${NOTHING_STORED}`;
   output.print(isJson ? JSON.stringify(summary) : sentence);
 }
 
@@ -265,7 +265,7 @@ async function compare(
   for (const file of files) {
     const marks = await destination.marksOf(
       file.source,
-      file.rows.facts.format === "json" ? items : undefined,
+      file.rows.details.format === "json" ? items : undefined,
     );
     loads.push({ ...file, marks, topic, partition, isAgain, skipped: 0 });
   }

@@ -131,7 +131,7 @@ async function typedRows(
     return { line: row.line, cells: row.cells, key: keyOf(row, keyAt, nulls), value: `${value}}` };
   };
   return {
-    facts: {
+    details: {
       format: layout.dialect.separator === "\t" ? "tsv" : "csv",
       separator: layout.dialect.separator,
       header_line: layout.header === undefined ? null : layout.firstLine,

@@ -41,7 +41,7 @@ export async function jsonRows(
   if (count === 1 && items === undefined && advice !== "")
     note(`The file is one object, and so one record${advice}`, "uncertain");
   return {
-    facts: { format: "json" },
+    details: { format: "json" },
     count,
     keyless,
     longest: longest && rowOf(longest),

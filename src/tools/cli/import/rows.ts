@@ -22,7 +22,7 @@ export interface Row {
 /** A file all of whose rows have been checked. */
 export interface Rows {
   /** The format, and for a table its layout and its columns with their types. */
-  readonly facts: {
+  readonly details: {
     readonly format: string;
     readonly separator?: string;
     readonly header_line?: number | null;

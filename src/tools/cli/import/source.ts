@@ -101,9 +101,9 @@ export async function openSource(
 }
 
 function isRegular(name: string): boolean {
-  const facts = statSync(name);
-  if (facts.isDirectory()) throw new Error("It is a directory: name its files");
-  return facts.isFile();
+  const stats = statSync(name);
+  if (stats.isDirectory()) throw new Error("It is a directory: name its files");
+  return stats.isFile();
 }
 
 /** Copies a pipe to a temporary file without a name, which even a killed process does not leave behind. */

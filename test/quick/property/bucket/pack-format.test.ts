@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { viewOf } from "../../../../src/base/lib/bytes.ts";
 import { crc32 } from "../../../../src/base/lib/checksum.ts";
-import { isBatch, putFacts } from "../../../../src/base/model/batches/whole.ts";
+import { isBatch, putMetadata } from "../../../../src/base/model/batches/whole.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../../src/base/model/record.ts";
 import {
   encodePack,
@@ -29,7 +29,7 @@ const batch = fc
   .tuple(fc.uint8Array({ minLength: 62, maxLength: 99 }), fc.integer({ min: 1, max: 2 ** 22 }))
   .map(([drawn, plainBytes]) => {
     const bytes = drawn.slice();
-    putFacts(viewOf(bytes), { codec: 0, valueBytes: 1, unpackedBytes: 1, plainBytes });
+    putMetadata(viewOf(bytes), { codec: 0, valueBytes: 1, unpackedBytes: 1, plainBytes });
     return bytes;
   });
 const chunk = fc.record({

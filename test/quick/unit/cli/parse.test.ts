@@ -192,15 +192,15 @@ test.each([
 );
 
 describe("help", () => {
-  test.each(COMMAND_LIST)("of %s has a usage line, every option and an example", (name, facts) => {
+  test.each(COMMAND_LIST)("of %s has a usage line, every option and an example", (name, spec) => {
     const help = helpOf(name, PLAIN);
 
     expect(help.replaceAll(/\n +/g, " ")).toContain(usageOf(name));
     const text = help.slice(0, help.indexOf("\nExamples\n"));
     expect(text.split("\n").filter(({ length }) => length > 100)).toEqual([]);
     for (const option of Object.keys(allOptionsOf(name))) expect(help).toContain(`--${option}`);
-    expect(facts.examples.length).toBeGreaterThan(0);
-    for (const line of facts.examples) expect(help).toContain(line);
+    expect(spec.examples.length).toBeGreaterThan(0);
+    for (const line of spec.examples) expect(help).toContain(line);
   });
 
   test("the overview has every command in one group", () => {

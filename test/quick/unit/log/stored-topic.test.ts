@@ -49,7 +49,7 @@ test("records and committed offsets are the same as those of the node", () => {
 
     const stored = storedTopic(node, "t");
 
-    expect(stored.facts).toMatchObject({ partitions: 2, mode: 0 });
+    expect(stored.metadata).toMatchObject({ partitions: 2, mode: 0 });
     expect(stored.names).toEqual(["t"]);
     const values: Uint8Array[][] = [[], []];
     for (const { partition, value } of stored.records()) values[partition]?.push(value);

@@ -7,7 +7,7 @@ import { useLoaded } from "../../loading.ts";
 import { ask } from "../../node.ts";
 import { Chart } from "../../parts/chart.tsx";
 import { Card } from "../../parts/layout.tsx";
-import type { QueueFacts, QueueHistory } from "../../replies.ts";
+import type { QueueHistory, QueueInfo } from "../../replies.ts";
 import { groupPath } from "../groups/reset.tsx";
 import { pointsOf, type Reading, sumOf, withReading } from "./samples.ts";
 
@@ -18,7 +18,7 @@ interface Props {
   readonly topics: readonly string[];
   readonly group: string;
   /** Their sums, as a new object after each refresh. */
-  readonly counters: Pick<QueueFacts, "done" | "retried" | "merged" | "runs" | "run_ms">;
+  readonly counters: Pick<QueueInfo, "done" | "retried" | "merged" | "runs" | "run_ms">;
 }
 
 /** The leader's readings, by the browser's clock. */

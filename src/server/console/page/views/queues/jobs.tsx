@@ -13,7 +13,7 @@ import { Search } from "../../parts/field.tsx";
 import { Card, Empty, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
 import { bytesOf, Preview, textOf, ValueView } from "../../parts/value.tsx";
-import type { Job, JobPage, QueueFacts } from "../../replies.ts";
+import type { Job, JobPage, QueueInfo } from "../../replies.ts";
 import { useMay } from "../../rights.ts";
 import { groupPath } from "../groups/reset.tsx";
 import { Discard, JOBS_MAX } from "./admin.tsx";
@@ -46,7 +46,7 @@ function reasonOf({ reason = "", followers }: Job, state: State): string | undef
 const taskOf = ({ headers }: Job): string | undefined => headers?.["task"];
 
 /** The value of Celery's task is an envelope, so its transport puts the arguments into a header. */
-const celeryArgsOf = ({ group }: QueueFacts, { headers }: Job): string | undefined =>
+const celeryArgsOf = ({ group }: QueueInfo, { headers }: Job): string | undefined =>
   group === "celery" ? headers?.["args"] : undefined;
 
 /** A job can die twice, so one with a letter is known by that. */
@@ -62,7 +62,7 @@ export const timeOf = (timeMs: number | null | undefined): VNode =>
   );
 
 /** Letters take the route that also works during an upgrade. */
-function redrive(queue: QueueFacts, hasLetters: boolean, which: object): Call {
+function redrive(queue: QueueInfo, hasLetters: boolean, which: object): Call {
   const { dead_letter: from, topic, group } = queue;
   return hasLetters
     ? withJson("/broker/redrive", { from, topic, group, ...which })
@@ -84,7 +84,7 @@ function Detail({
   state,
   job,
 }: {
-  readonly queue: QueueFacts;
+  readonly queue: QueueInfo;
   readonly state: State;
   readonly job: Job;
 }): VNode {
@@ -103,7 +103,7 @@ function Detail({
   const key = keyBytes?.length === job.key_bytes ? textOf(keyBytes as Uint8Array) : undefined;
   const reason = reasonOf(job, state);
   const isLong = reason?.includes("\n") === true;
-  const facts: Readonly<Record<string, ComponentChildren>> = {
+  const details: Readonly<Record<string, ComponentChildren>> = {
     Task: taskOf(job),
     Arguments: celeryArgsOf(queue, job),
     Reason: !isLong && reason,
@@ -121,7 +121,7 @@ function Detail({
   return (
     <div class="job">
       <dl>
-        {Object.entries(facts).flatMap(([name, fact]) =>
+        {Object.entries(details).flatMap(([name, fact]) =>
           fact ? [<dt key={name}>{name}</dt>, <dd key={`${name} is`}>{fact}</dd>] : [],
         )}
       </dl>
@@ -149,7 +149,7 @@ function Detail({
 }
 
 function columnsOf(
-  queue: QueueFacts,
+  queue: QueueInfo,
   state: State,
   jobs: readonly Job[],
   link: (job: Job) => VNode,
@@ -225,7 +225,7 @@ function columnsOf(
   return columns.filter((column) => column !== false);
 }
 
-function NoJobs({ queue, state }: { readonly queue: QueueFacts; readonly state: State }): VNode {
+function NoJobs({ queue, state }: { readonly queue: QueueInfo; readonly state: State }): VNode {
   const { topic, group, dead, dead_letter: letters } = queue;
   const produce = (query: string): Call => ({
     path: path`/broker/topics/${topic}/produce` + query,
@@ -253,7 +253,7 @@ function NoJobs({ queue, state }: { readonly queue: QueueFacts; readonly state: 
 function Retry({
   queue,
   ...props
-}: { readonly queue: QueueFacts } & Omit<
+}: { readonly queue: QueueInfo } & Omit<
   Parameters<typeof Action>[0],
   "needs" | "done"
 >): VNode | null {
@@ -265,7 +265,7 @@ const RetryAll = ({
   queue,
   only,
 }: {
-  readonly queue: QueueFacts;
+  readonly queue: QueueInfo;
   readonly only: string | undefined;
 }): VNode => (
   <Retry
@@ -285,7 +285,7 @@ export function Jobs({
   state,
   query: { after, job: opened, key },
 }: {
-  readonly queue: QueueFacts;
+  readonly queue: QueueInfo;
   readonly state: State;
   readonly query: Address["query"];
 }): VNode {

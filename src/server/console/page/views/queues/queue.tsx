@@ -10,7 +10,7 @@ import { named } from "../../names.ts";
 import { Action } from "../../parts/action.tsx";
 import { Badge, Page, Shown, Tabs } from "../../parts/layout.tsx";
 import { Words } from "../../parts/words.tsx";
-import type { QueueFacts } from "../../replies.ts";
+import type { QueueInfo } from "../../replies.ts";
 import { ROOT } from "../../root.ts";
 import { type GroupName, groupPath } from "../groups/reset.tsx";
 import { Activity } from "./activity.tsx";
@@ -33,7 +33,7 @@ const DeleteQueue = (name: GroupName): VNode => (
   />
 );
 
-function tabsOf(queue: QueueFacts): Parameters<typeof Tabs>[0]["tabs"] {
+function tabsOf(queue: QueueInfo): Parameters<typeof Tabs>[0]["tabs"] {
   const here = ["queues", queue.topic, queue.group];
   const states = Object.entries(STATES).map(([state, { label, tone }]) => ({
     id: state,
@@ -59,7 +59,7 @@ export function Queue({
   readonly query: Address["query"];
 }): VNode {
   const { topic, group } = name;
-  const loaded = useReply<QueueFacts>(groupPath(name));
+  const loaded = useReply<QueueInfo>(groupPath(name));
   const { data } = loaded;
   const stuck = useStuck()(name);
   const isGroup = data !== undefined && data.mode !== "queue";
@@ -130,7 +130,7 @@ export function Queue({
   );
 }
 
-function Retained({ queue }: { readonly queue: QueueFacts }): VNode | null {
+function Retained({ queue }: { readonly queue: QueueInfo }): VNode | null {
   const { retaining_job: job, retained_bytes: bytes } = queue;
   if (job === undefined) return null;
   return (

@@ -4,14 +4,14 @@ import type { VNode } from "preact";
 import { named, sentenceOf, unmarked } from "../../names.ts";
 import { Badge } from "../../parts/layout.tsx";
 import { useProblems } from "../../problems.ts";
-import type { QueueFacts } from "../../replies.ts";
+import type { QueueInfo } from "../../replies.ts";
 import type { GroupName } from "../groups/reset.tsx";
 
 /** Short jobs are done between two looks, so a queue works for this long after its last one. */
 const WORKING_MS = 10_000;
 
 /** Why a queue is blocked, and what helps. */
-export function troubleOf({ trouble, dead_letter: letters }: QueueFacts): string {
+export function troubleOf({ trouble, dead_letter: letters }: QueueInfo): string {
   const words: Readonly<Record<string, string>> = {
     dead_letter_topic_missing: `Failed jobs stay in the queue, because the dead-letter topic ${named(letters)} is missing. Save the settings to create it.`,
     dead_letter_refused: `Failed jobs stay in the queue, because the settings of the dead-letter topic ${named(letters)} refuse them.`,
@@ -36,7 +36,7 @@ export function useStuck(): (queue: GroupName) => string | undefined {
 }
 
 /** The badge of a queue. */
-export function stateOf(queue: QueueFacts, stuck: string | undefined): VNode {
+export function stateOf(queue: QueueInfo, stuck: string | undefined): VNode {
   if (queue.trouble !== null)
     return (
       <span title={unmarked(troubleOf(queue))}>

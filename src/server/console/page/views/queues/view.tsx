@@ -10,7 +10,7 @@ import { ask, queryOf, withJson } from "../../node.ts";
 import { Icon } from "../../parts/icon.tsx";
 import { Badge, Card, Empty, Page, Shown } from "../../parts/layout.tsx";
 import { type Column, Pager, Table } from "../../parts/table.tsx";
-import type { QueueFacts, QueuePage } from "../../replies.ts";
+import type { QueueInfo, QueuePage } from "../../replies.ts";
 import { STATES, type State } from "./jobs.tsx";
 import { Queue } from "./queue.tsx";
 import { NewQueue } from "./settings.tsx";
@@ -19,7 +19,7 @@ import { stateOf, useStuck } from "./state.tsx";
 const PAGE_QUEUES = 50;
 
 /** A queue, or with `set` the sum of the queues of a set of tasks. */
-type Row = QueueFacts & { readonly set?: string };
+type Row = QueueInfo & { readonly set?: string };
 
 function linkTo({ topic, group, set }: Row, state?: string): string {
   if (set === undefined) return href(["queues", topic, group], { state });
@@ -27,17 +27,17 @@ function linkTo({ topic, group, set }: Row, state?: string): string {
 }
 
 /** Gives each set one row, in the place of its normal priority. @param all The queues of all sets, which a page may split. */
-function folded(page: readonly QueueFacts[], all: readonly QueueFacts[]): Row[] {
-  const sets = new Map(setsIn(all).map((facts) => [facts.set, facts]));
+function folded(page: readonly QueueInfo[], all: readonly QueueInfo[]): Row[] {
+  const sets = new Map(setsIn(all).map((summary) => [summary.set, summary]));
   return page.flatMap((queue): Row[] => {
-    const facts = sets.get(setOfQueue(queue) ?? "");
-    if (facts === undefined) return [queue];
-    const { set, waiting: ready, running: leased, scheduled: delayed, dead } = facts;
+    const summary = sets.get(setOfQueue(queue) ?? "");
+    if (summary === undefined) return [queue];
+    const { set, waiting: ready, running: leased, scheduled: delayed, dead } = summary;
     if (queue.topic !== `${set}.normal`) return [];
     const own = all.filter((one) => setOfQueue(one) === set);
     const trouble = own.find((one) => one.trouble !== null)?.trouble ?? null;
     const agoMs = Math.min(...own.map((one) => one.done_ago_ms ?? Infinity));
-    const state = { trouble, paused: facts.paused.length > 0, done_ago_ms: agoMs };
+    const state = { trouble, paused: summary.paused.length > 0, done_ago_ms: agoMs };
     return [{ ...queue, ...state, set, ready, leased, delayed, dead }];
   });
 }

@@ -57,14 +57,14 @@ const columnsOf = (set: string): Column<Cause>[] => [
 ];
 
 /** The card; nothing without dead tasks. */
-export function CauseList({ facts, filter }: ListProps): VNode | null {
-  const { set } = facts;
+export function CauseList({ summary, filter }: ListProps): VNode | null {
+  const { set } = summary;
   const [rows, setRows] = useState(FIRST_ROWS);
   const loaded = useSearch<Causes>(JSON.stringify(filter), async (signal, show) => {
     let last: Causes | undefined;
     for await (last of searchCauses(ayder, set, {
       ...filter,
-      isGentle: isBusy(facts),
+      isGentle: isBusy(summary),
       signal,
     }))
       show(last);

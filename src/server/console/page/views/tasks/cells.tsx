@@ -5,7 +5,7 @@ import {
   type ListedTask,
   PRIORITIES,
   refText,
-  type SetFacts,
+  type SetSummary,
   type TaskRef,
 } from "../../../../../client/client/board/mod.ts";
 import { href } from "../../address.ts";
@@ -50,7 +50,7 @@ export const TaskState = ({ state }: Pick<ListedTask, "state">): VNode => (
 );
 
 /** The badges of a set. */
-export const SetState = ({ blocked, paused, hasWorker, waiting }: SetFacts): VNode => (
+export const SetState = ({ blocked, paused, hasWorker, waiting }: SetSummary): VNode => (
   <span class="badges">
     {blocked.length > 0 && <Badge tone="bad">blocked</Badge>}
     {paused.length > 0 && (

@@ -7,7 +7,7 @@ import {
   type ListedTask,
   type ListedTimer,
   refText,
-  type SetFacts,
+  type SetSummary,
   searchPath,
   searchTasks,
   searchTimers,
@@ -29,7 +29,7 @@ import { TaskActions } from "./verbs.tsx";
 
 /** What the lists of a tab get. */
 export interface ListProps {
-  readonly facts: SetFacts;
+  readonly summary: SetSummary;
   readonly tab: Tab;
   readonly filter: Pick<TaskFilter, "name" | "id" | "priority" | "cause">;
   readonly query: Address["query"];
@@ -56,7 +56,7 @@ interface PagedProps<T> extends ListProps {
 }
 
 function Paged<T>({
-  facts,
+  summary,
   tab,
   filter,
   query,
@@ -66,12 +66,12 @@ function Paged<T>({
   search,
   ...table
 }: PagedProps<T>): VNode {
-  const [after, isGentle] = [query[mark], isBusy(facts)];
+  const [after, isGentle] = [query[mark], isBusy(summary)];
   const loaded = useSearch<Found<T>>(JSON.stringify([tab, filter, after]), (signal, show) =>
     joined(search({ ...filter, after, isGentle, signal }, limit), show),
   );
   const to = (next?: string): string =>
-    href(["tasks", facts.set], { tab, ...filter, [mark]: next });
+    href(["tasks", summary.set], { tab, ...filter, [mark]: next });
   const none = `No ${after ? "further " : ""}${noun}s${Object.values(filter).some(Boolean) ? " match" : ""}`;
   return (
     <Shown of={loaded}>
@@ -179,7 +179,7 @@ function columnsOf(set: string, tab: Tab): Column<ListedTask>[] {
 
 /** A page of tasks. */
 export function TaskList(props: ListProps): VNode {
-  const [{ tab, filter }, { set }] = [props, props.facts];
+  const [{ tab, filter }, { set }] = [props, props.summary];
   return (
     <Card title={TITLES[tab]} call={{ path: searchPath(set, tab, filter) }} isFlush>
       <Paged<ListedTask>
@@ -197,7 +197,7 @@ export function TaskList(props: ListProps): VNode {
 
 /** A page of debounces and recurring schedules. */
 export function TimerList(props: ListProps): VNode {
-  const { set } = props.facts;
+  const { set } = props.summary;
   const topicOf = ({ priority }: ListedTimer): string => `${set}.${priority}`;
   const remove = (timer: ListedTimer): VNode => (
     <Action

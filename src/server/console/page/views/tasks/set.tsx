@@ -6,7 +6,7 @@ import {
   GROUP,
   PRIORITIES,
   readSet,
-  type SetFacts,
+  type SetSummary,
   TABS,
   type Tab,
   type TaskFilter,
@@ -51,7 +51,7 @@ function Filters({ set, query }: { readonly set: string; readonly query: Query }
   );
 }
 
-const Notices = ({ set, blocked, failedHooks }: SetFacts): VNode => (
+const Notices = ({ set, blocked, failedHooks }: SetSummary): VNode => (
   <>
     {blocked.map((topic) => (
       <p key={topic} class="notice">
@@ -68,10 +68,12 @@ const Notices = ({ set, blocked, failedHooks }: SetFacts): VNode => (
   </>
 );
 
-function Lists({ facts, query }: { readonly facts: SetFacts; readonly query: Query }): VNode {
-  const { set } = facts;
+function Lists({ summary, query }: { readonly summary: SetSummary; readonly query: Query }): VNode {
+  const { set } = summary;
   // The first tab with tasks is chosen once, so that the page does not jump.
-  const [first] = useState(NAMES.find((one) => one === "finished" || facts[one] > 0) ?? "waiting");
+  const [first] = useState(
+    NAMES.find((one) => one === "finished" || summary[one] > 0) ?? "waiting",
+  );
   const tab = NAMES.find((one) => one === query["tab"]) ?? first;
   const [name, id] = [query["name"] || undefined, query["id"] || undefined];
   const priority = PRIORITIES.find((one) => one === query["priority"]);
@@ -84,12 +86,12 @@ function Lists({ facts, query }: { readonly facts: SetFacts; readonly query: Que
       <>
         {titleOf(one)}{" "}
         {one !== "finished" && (
-          <Badge tone={facts[one] > 0 ? toneOf(one) : undefined}>{whole(facts[one])}</Badge>
+          <Badge tone={summary[one] > 0 ? toneOf(one) : undefined}>{whole(summary[one])}</Badge>
         )}
       </>
     ),
   }));
-  const common = { facts, tab, filter, query };
+  const common = { summary, tab, filter, query };
   return (
     <>
       <Tabs current={tab} tabs={tabs} />
@@ -97,7 +99,7 @@ function Lists({ facts, query }: { readonly facts: SetFacts; readonly query: Que
       {tab === "dead" && id === undefined && query["after"] === undefined && (
         <CauseList {...common} />
       )}
-      {tab === "scheduled" && facts.timers > 0 && <TimerList {...common} />}
+      {tab === "scheduled" && summary.timers > 0 && <TimerList {...common} />}
       <TaskList {...common} />
     </>
   );
@@ -124,11 +126,11 @@ export function TaskSet({ set, query }: { readonly set: string; readonly query: 
       actions={data && <SetVerbs {...data} />}
     >
       <Shown of={loaded}>
-        {(facts) => (
+        {(summary) => (
           <>
-            <Notices {...facts} />
-            <Lists facts={facts} query={query} />
-            <Activity topics={topics} group={GROUP} counters={facts.counters} />
+            <Notices {...summary} />
+            <Lists summary={summary} query={query} />
+            <Activity topics={topics} group={GROUP} counters={summary.counters} />
             <p class="quiet badges">
               Limits and settings:
               {topics.map((topic) => (

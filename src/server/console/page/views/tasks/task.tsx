@@ -72,10 +72,10 @@ function Json({ title, text }: { readonly title: string; readonly text: string }
   );
 }
 
-function Facts({ set, task }: Props): VNode {
+function Details({ set, task }: Props): VNode {
   const { name, id, cause, priority, partition, offset, later, state } = task;
   const when = (timeMs: number | undefined) => timeMs && `${moment(timeMs)}, ${relative(timeMs)}`;
-  const facts: [string, ComponentChildren][] = Object.entries({
+  const details: [string, ComponentChildren][] = Object.entries({
     Id: id,
     Priority: priority,
     Attempts: task.attempts?.toString() ?? (
@@ -105,7 +105,7 @@ function Facts({ set, task }: Props): VNode {
     <Card title="Facts">
       <div class="job">
         <dl>
-          {facts.flatMap(([label, fact]) =>
+          {details.flatMap(([label, fact]) =>
             fact ? [<dt key={label}>{label}</dt>, <dd key={`${label} is`}>{fact}</dd>] : [],
           )}
         </dl>
@@ -185,7 +185,7 @@ export function Task({ set, at }: { readonly set: string; readonly at: TaskRef }
                   ([title, text]) =>
                     text !== undefined && <Json key={title} title={title} text={text} />,
                 )}
-                <Facts set={set} task={task} />
+                <Details set={set} task={task} />
               </div>
             </>
           )

@@ -15,7 +15,7 @@ import {
   retriedText,
   retryCauses,
   retryTask,
-  type SetFacts,
+  type SetSummary,
 } from "../../../../../client/client/board/mod.ts";
 import { counted, whole } from "../../format.ts";
 import { refreshAll } from "../../loading.ts";
@@ -191,7 +191,7 @@ export function RetryMany({
 }
 
 /** Pauses, resumes and empties a set. */
-export function SetVerbs({ set, paused }: SetFacts): VNode {
+export function SetVerbs({ set, paused }: SetSummary): VNode {
   const common = { set, parts: PRIORITIES };
   const switching = (verb: "pause" | "resume", told: string) => (): Planned => ({
     run: () =>

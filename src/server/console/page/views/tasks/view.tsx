@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import {
   listSets,
   refIn,
-  type SetFacts,
+  type SetSummary,
   setsPath,
 } from "../../../../../client/client/board/mod.ts";
 import { type Address, href } from "../../address.ts";
@@ -20,7 +20,7 @@ import { Task } from "./task.tsx";
 import "./tasks.css";
 import { Questions } from "./verbs.tsx";
 
-const countColumn = (tab: "waiting" | "running" | "scheduled" | "dead"): Column<SetFacts> => ({
+const countColumn = (tab: "waiting" | "running" | "scheduled" | "dead"): Column<SetSummary> => ({
   label: titleOf(tab),
   kind: "number",
   isMinor: tab === "scheduled",
@@ -37,13 +37,13 @@ const countColumn = (tab: "waiting" | "running" | "scheduled" | "dead"): Column<
 const figure = (value: number | undefined, format: (value: number) => string): VNode | string =>
   value === undefined ? <span class="quiet">–</span> : format(value);
 
-const COLUMNS: readonly Column<SetFacts>[] = [
+const COLUMNS: readonly Column<SetSummary>[] = [
   {
     label: "Set",
     kind: "wide",
-    cell: (facts) => (
+    cell: (summary) => (
       <span class="badges">
-        <a href={href(["tasks", facts.set])}>{facts.set}</a> <SetState {...facts} />
+        <a href={href(["tasks", summary.set])}>{summary.set}</a> <SetState {...summary} />
       </span>
     ),
   },

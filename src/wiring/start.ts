@@ -62,7 +62,7 @@ import { startTicks } from "./ticks.ts";
 
 /** Milliseconds between two warnings about expiring certificates, and between two checks for renewed ones. */
 const CERTIFICATE_WARNING_MS = 24 * 3600 * 1000;
-const RENEWAL_LOOK_MS = 1000;
+const RENEWAL_CHECK_MS = 1000;
 
 /** The listeners of a node. The first is HTTP, whose address is the node's. */
 type Listeners = readonly [HttpServer] | readonly [HttpServer, NodeListener];
@@ -108,9 +108,9 @@ export async function startNode(
   const transport = openTransport(config, logger);
   if (config.tls !== undefined) peersOf(transport)?.vouchFor(readPem(config.tls.certPath));
   const renewal = createRenewal(serving, argv, listeners, transport, logger);
-  signals.renew = () => renewal.look(true);
+  signals.renew = () => renewal.check(true);
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
-  setInterval(() => renewal.look(), RENEWAL_LOOK_MS).unref();
+  setInterval(() => renewal.check(), RENEWAL_CHECK_MS).unref();
   const parts = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
   let isStopping = false;
   const node = createNode(config, parts, {

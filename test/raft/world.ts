@@ -75,7 +75,7 @@ export class World {
   run(acts: number): void {
     for (let i = 0; i < acts; i += 1) {
       this.#act();
-      this.#look();
+      this.#check();
     }
   }
 
@@ -93,7 +93,7 @@ export class World {
         this.#collect();
         for (const parcel of this.#wires.splice(0)) {
           this.#nodes.get(parcel.message.to)?.receive(parcel);
-          this.#look();
+          this.#check();
         }
         for (const node of this.#nodes.values()) {
           node.sync();
@@ -102,7 +102,7 @@ export class World {
       }
       if (i === 50) this.#leader()?.propose("last");
     }
-    this.#look();
+    this.#check();
     // Progress is required only with pre-vote and check-quorum: otherwise a removed node can disrupt the cluster forever.
     if (!this.#isLively) return;
     const leader = this.#leader();
@@ -230,7 +230,7 @@ export class World {
   }
 
   /** Checks the guarantees of Raft without using random numbers. */
-  #look(): void {
+  #check(): void {
     for (const node of this.#nodes.values()) {
       this.#lookAtLeader(node);
       this.#lookAtApplied(node);

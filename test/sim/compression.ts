@@ -16,7 +16,7 @@ export function drawCompression(seed: Prng, { zstd }: Weights<"zstd">): Partial<
   return {
     compresses: true,
     compressAgeMs: pick([0, 0, 300]),
-    compressLookMs: pick([0, 100]),
+    compressCheckMs: pick([0, 100]),
     compressBytesPerSecond: pick([1 << 18, 1 << 30]),
     compressBlockBytes: pick([700, 4096, 65_536]),
     compressPieceBytes: pick([8000, 1 << 20]),

@@ -21,7 +21,7 @@ export function drawSorting(seed: Prng, { sorting }: Weights<"sorting">): Partia
   return {
     sorts: true,
     scatteredChunkBytes: pick([2000, 8000, 1 << 20, 1 << 20, 1 << 20]),
-    sortLookMs: pick([0, 100]),
+    sortCheckMs: pick([0, 100]),
     sortKeysAgeMs: pick([0, 300, 300, 2000]),
     // Few seeds fill more segments than a log keeps by default.
     ...(prng.chance(0.7) && { segmentsKept: 0 }),

@@ -82,7 +82,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   pieceAgainMs: [500],
   offerAgainMs: [700],
   filesPerEntriesMax: [0.5, 100],
-  filesLookMs: [0],
+  filesCheckMs: [0],
   filesGiveUpMs: [5000],
   filesAgainMs: [0, 3000],
 
@@ -96,11 +96,11 @@ const REPLICA: Choices<ReplicaTuning> = {
 
 const BROKER: Choices<BrokerTuning> = {
   expiryIntervalMs: [0, 1000],
-  expiredPerLookMax: [1, 3],
+  expiredPerCheckMax: [1, 3],
   tombstonesMin: [0, 0, 1, 5],
   tombstonesShare: [1, 10],
   tombstoneBytesShare: [1e6],
-  floorsPerLookMax: [1, 3],
+  floorsPerCheckMax: [1, 3],
   sweptPerTickMax: [2, 3, 5],
   listedPerStepMax: [1, 3],
   keyEntryBytesMax: [],
@@ -112,11 +112,11 @@ const BROKER: Choices<BrokerTuning> = {
 
   leavingKeysShare: [4],
   youngKeysMs: [0, 1000],
-  leavingKeysPerLookMax: [1, 5],
-  looksPerRenewal: [1, 3],
+  leavingKeysPerCheckMax: [1, 5],
+  checksPerRenewal: [1, 3],
 
   groupRoundMs: [0, 1000],
-  groupsPerLookMax: [1, 3],
+  groupsPerCheckMax: [1, 3],
   busiestGroupsMax: [1, 2],
 
   retentionPassMs: [0],
@@ -272,7 +272,7 @@ const KV: Choices<NonNullable<NodeTuning["kv"]>> = {
 const LOG: Choices<LogTuning> = {
   // These tuning thresholds get no values here, because the simulation's plan (plan.ts) chooses them.
   compressAgeMs: [],
-  compressLookMs: [],
+  compressCheckMs: [],
   compressBytesPerSecond: [],
   compressYieldFactor: [],
   compressBusyShare: [],
@@ -286,14 +286,14 @@ const LOG: Choices<LogTuning> = {
   archiveEntryBytes: [1, 100, 1000],
   // `drawSorting` draws these.
   scatteredChunkBytes: [],
-  sortLookMs: [],
+  sortCheckMs: [],
   sortKeysAgeMs: [],
   sortGrowthMax: [],
   blockCacheBytes: [0, 5000],
   indexCacheBytes: [0, 8192],
   keyMapBytes: [],
   keyPieceBytes: [],
-  keyLookMs: [],
+  keyCheckMs: [],
   keyPrepareMs: [],
   keyRestFactor: [0, 1],
   keyWorkPerNewByte: [1, 1000],
@@ -354,7 +354,7 @@ export interface DrawnTuning {
 const BUCKET: Choices<BucketTuning> = {
   backoffMsMin: [1, 50],
   backoffMsMax: [100],
-  lookMs: [50, 1000],
+  checkIntervalMs: [50, 1000],
   probeAgainMs: [100],
   sweepMs: [100, 1000],
   logObjectBytes: [500, 5000],
@@ -381,6 +381,18 @@ const BUCKET: Choices<BucketTuning> = {
   quietShare: [0, 0.5],
 };
 
+/** A renamed threshold is drawn by its first name, or the recorded seeds of the planted bugs would change. */
+const FIRST_NAMES: Readonly<Record<string, string>> = {
+  maintenanceIntervalMs: "upkeepIntervalMs",
+  filesCheckMs: "filesLookMs",
+  expiredPerCheckMax: "expiredPerLookMax",
+  floorsPerCheckMax: "floorsPerLookMax",
+  leavingKeysPerCheckMax: "leavingKeysPerLookMax",
+  checksPerRenewal: "looksPerRenewal",
+  groupsPerCheckMax: "groupsPerLookMax",
+  checkIntervalMs: "lookMs",
+};
+
 /** Returns a function that chooses thresholds. Some seeds keep most defaults, because many small values can hide each other's effects. */
 function drawing(prng: Prng) {
   const share = [0, 0.2, 0.5, 0.9][prng.below(4)] as number;
@@ -388,7 +400,7 @@ function drawing(prng: Prng) {
     const drawn: Record<string, number> = {};
     for (const [name, values] of Object.entries<readonly number[]>(choices)) {
       // Each tuning threshold has its own random number generator, so that adding a threshold does not change the others' values.
-      const own = prng.fork(name);
+      const own = prng.fork(FIRST_NAMES[name] ?? name);
       if (values.length > 0 && own.chance(share))
         drawn[name] = values[own.below(values.length)] as number;
     }

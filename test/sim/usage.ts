@@ -190,9 +190,9 @@ class Usage {
     this.#settle();
     this.#endRecords();
     this.#rest();
-    this.#look();
+    this.#check();
     this.#restart();
-    this.#look();
+    this.#check();
     this.#leave(memoryBytes);
     const quiet = writeQuietTopic(this.node, this.#prng.fork("quiet"));
     // Time to compress its files.
@@ -370,7 +370,7 @@ class Usage {
   }
 
   /** Checks that the key-value store contains exactly the expected keys. */
-  #look(): void {
+  #check(): void {
     const { kv } = this.node.replica;
     let found = 0;
     for (const namespace of kv.namespaces())

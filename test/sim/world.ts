@@ -102,7 +102,7 @@ export class World {
     this.trace.step += 1;
     this.trace.now = this.now;
     this.#guard(() => this.#act());
-    this.#guard(() => this.#look());
+    this.#guard(() => this.#check());
   }
 
   #act(): void {
@@ -132,7 +132,7 @@ export class World {
     this.#pass(1 + this.scheduler.below(this.plan.elapsedMsMax));
   }
 
-  #look(): void {
+  #check(): void {
     drainMicrotasks();
     const thrown = this.#thrown.shift();
     if (thrown !== undefined) throw thrown;
@@ -308,7 +308,7 @@ export class World {
     for (let i = 0; i < 2000 && !node.replica.isIdle; i++) {
       if (node.isTurnRequested) node.turn();
       if (!this.disk.step()) this.#pass(5);
-      this.#look();
+      this.#check();
     }
     if (!node.replica.isIdle) {
       this.processDies("stopping took too long");
@@ -319,7 +319,7 @@ export class World {
       "A node that stopped in good order left writes unanswered",
     );
     this.disk.completeAll();
-    this.#look();
+    this.#check();
     node.replica.log.close();
     this.processDies("stopped");
   }
@@ -337,7 +337,7 @@ export class World {
         else if (node.isTurnRequested) node.turn();
         else if (!this.disk.step()) this.#pass(10);
       });
-      this.#guard(() => this.#look());
+      this.#guard(() => this.#check());
       const { node } = this;
       if (node?.isSettled !== true || node.replica.log.isFull) continue;
       // Queued retention passes run one after the other, perhaps a partition in each step.
@@ -359,7 +359,7 @@ export class World {
         else if (this.node.isTurnRequested) this.node.turn();
         else if (!this.disk.step()) this.#pass(10);
       });
-      this.#guard(() => this.#look());
+      this.#guard(() => this.#check());
       if (this.node?.isSettled === true) return;
     }
     claim(this.isOver, "A healed node does not become ready");

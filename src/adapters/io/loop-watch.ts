@@ -9,7 +9,7 @@ import { type LoopState, readLoop } from "../../base/lib/loop-trace.ts";
 import { loadLibc } from "./ffi-libc.ts";
 
 /** Number of checks in a row that must find the event loop blocked before the process is ended. */
-const LOOKS = 30;
+const CHECKS = 30;
 /** Milliseconds that the watchdog waits to write its last log line. Then it ends the process, even if nobody reads standard error. */
 const LAST_LINE_MS = 1000;
 
@@ -25,33 +25,33 @@ export interface LoopWatchOrder {
  * Counts consecutive watchdog checks that found the event loop blocked. It counts checks, not time:
  * a stopped process or a suspended machine runs no checks, so such a pause counts as only one.
  */
-export class StillLooks {
+export class StillChecks {
   #beats = -1;
-  #looks = 0;
+  #checks = 0;
 
-  /** Records one watchdog check. Returns whether the event loop was blocked at `LOOKS` checks in a row. */
+  /** Records one watchdog check. Returns whether the event loop was blocked at `CHECKS` checks in a row. */
   isOver({ beats, isPaused }: LoopState, isTraced: () => boolean): boolean {
     if (beats !== this.#beats || isPaused) {
       this.#beats = beats;
-      this.#looks = 0;
+      this.#checks = 0;
       return false;
     }
-    this.#looks += 1;
-    if (this.#looks < LOOKS) return false;
+    this.#checks += 1;
+    if (this.#checks < CHECKS) return false;
     // A debugger stops the threads of the process one by one, so under a debugger a blocked event loop may be a false alarm.
     if (!isTraced()) return true;
-    this.#looks = 0;
+    this.#checks = 0;
     return false;
   }
 }
 
 /** Starts the event-loop watchdog in the calling thread. */
 export function watchLoop({ memory, stillMsMax }: LoopWatchOrder): void {
-  const looks = new StillLooks();
+  const checks = new StillChecks();
   setInterval(() => {
     const state = readLoop(memory);
-    if (looks.isOver(state, isTraced)) endProcess(state, stillMsMax);
-  }, stillMsMax / LOOKS);
+    if (checks.isOver(state, isTraced)) endProcess(state, stillMsMax);
+  }, stillMsMax / CHECKS);
 }
 
 /** Whether a debugger such as gdb or strace is attached. */

@@ -88,11 +88,11 @@ export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
 /** Milliseconds that the turns of one lane of readers may take in a pass of the event loop, and those of a lane of idle ones. */
-export const LOOK_PASS_MS = 3;
+export const POLL_PASS_MS = 3;
 export const IDLE_PASS_MS = 1;
 /** A lane in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
-export const LOOK_PASS_SHARE = 1 / 4;
-export const LOOK_PASS_MS_MAX = 8;
+export const POLL_PASS_SHARE = 1 / 4;
+export const POLL_PASS_MS_MAX = 8;
 /** A reader of more partitions takes its turns in the lane of wide readers. */
 export const NARROW_PARTITIONS_MAX = 32;
 /** Maximum number of reply chunks for consumers that are read from disk at the same time. */
@@ -119,7 +119,7 @@ export const TAIL_STALL_MS = 60_000;
 /** Milliseconds after which a client that reads nothing is disconnected, if other requests need the memory of its reply. */
 export const PRESSED_STALL_MS = 5000;
 /** Milliseconds between two checks whether there is free memory for the next chunk of a waiting HTTP reply. */
-export const REPLY_ROOM_LOOK_MS = 250;
+export const REPLY_ROOM_CHECK_MS = 250;
 /**
  * Bytes up to which a reply is handed to the socket at once. A larger reply is buffered, and its memory is counted until
  * the client has read it.
@@ -186,7 +186,7 @@ export const QUERY_CHUNK_BYTES = 131_072;
 /** A reply to a query process has records of all partitions that the query has room for, up to about this many bytes. */
 export const QUERY_REPLY_BYTES = 524_288;
 /** Most milliseconds between two checks of the memory usage of query processes. The checks get more frequent as memory runs out. */
-export const QUERY_LOOK_MS = 100;
+export const QUERY_CHECK_MS = 100;
 /** Milliseconds of running a query after which a query process gets a lower CPU priority than the node. */
 export const QUERY_QUICK_MS = 400;
 /** Milliseconds after which an idle query process is stopped. */
@@ -254,7 +254,7 @@ export const CONNECTION_DESCRIPTORS_SHARE = 0.75;
 /** No tail or watch opens while this share of the connections is in use. */
 export const CROWDED_CONNECTIONS_SHARE = 7 / 8;
 /** Milliseconds between two counts of the open client connections. Thousands may be opened or closed in between. */
-export const CONNECTION_LOOK_MS = 100;
+export const CONNECTION_CHECK_MS = 100;
 /**
  * Seconds without traffic after which a connection is closed: the longest that Bun supports, and longer than every wait.
  */

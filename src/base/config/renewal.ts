@@ -89,9 +89,9 @@ export class Renewal {
    * Checks whether certificate or token files have changed, which takes a few microseconds.
    * @param isAsked An operator has requested the reload: the files are completely written, and the outcome must be logged.
    */
-  look(isAsked = false): void {
+  check(isAsked = false): void {
     const nowMs = this.#options.now();
-    const changed = this.#watched.filter(([, files]) => files.look(nowMs, isAsked));
+    const changed = this.#watched.filter(([, files]) => files.check(nowMs, isAsked));
     if (isAsked && changed.length === 0) this.#options.logger.info("nothing_to_renew");
   }
 

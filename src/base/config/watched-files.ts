@@ -46,7 +46,7 @@ export class WatchedFiles {
    * @param isAsked The files are known to be completely written: reload them at once.
    * @returns whether the files differ from those in use.
    */
-  look(nowMs: number, isAsked: boolean): boolean {
+  check(nowMs: number, isAsked: boolean): boolean {
     const stamp = this.#stamp();
     if (stamp === this.#taken) {
       if (this.#refused !== stamp) this.#refused = undefined;

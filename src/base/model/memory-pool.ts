@@ -2,7 +2,7 @@
 //
 // The limits of the tables add up to more than a small node has, but most nodes fill only a few
 // tables. So they draw from one pool: the memory less a margin, and less what the process is
-// measured to take beyond the counted bytes. At each tick, `look` takes these steps:
+// measured to take beyond the counted bytes. At each tick, `check` takes these steps:
 //
 // 1. It adds up the bytes that the owners count, which gives the free bytes of the pool.
 // 2. It grants each table what it has plus the free bytes. Caches and keys get somewhat less, so
@@ -109,7 +109,7 @@ const UNLIMITED: PoolSize = {
 /** The memory of one node's state. */
 export class MemoryPool {
   readonly size: PoolSize;
-  /** The bytes of all owners at the last look. */
+  /** The bytes of all owners at the last check. */
   usedBytes = 0;
   /** What the process takes beyond its owners' counts, without passing garbage. */
   measuredBytes = 0;
@@ -218,7 +218,7 @@ export class MemoryPool {
   }
 
   /** @param isNewLeader Whether another node has admitted what the tables have. They may then keep it. */
-  look(isNewLeader = false): void {
+  check(isNewLeader = false): void {
     let usedBytes = 0;
     for (const count of this.#owners.values()) usedBytes += count();
     this.usedBytes = usedBytes;

@@ -32,7 +32,7 @@ export class SilenceWatch {
   /** Calls `giveUp` if the node goes silent. Returns a function that ends the watch. */
   add(giveUp: () => void): () => void {
     this.#waiting.add(giveUp);
-    if (this.#timer === undefined) this.#lookLater();
+    if (this.#timer === undefined) this.#checkLater();
     return () => this.#waiting.delete(giveUp);
   }
 
@@ -41,14 +41,14 @@ export class SilenceWatch {
     this.#wasHeard = true;
   }
 
-  #lookLater(): void {
+  #checkLater(): void {
     this.#wasHeard = false;
-    this.#timer = setTimeout(() => void this.#look(), this.#silenceMs);
+    this.#timer = setTimeout(() => void this.#check(), this.#silenceMs);
     // The requests keep a program running, not their watch. Browsers have no `unref`.
     (this.#timer as { unref?: () => void }).unref?.();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     if (this.#waiting.size > 0 && !this.#wasHeard) {
       const late = AbortSignal.timeout(this.#silenceMs);
       await this.#probe(late).catch(() => undefined);
@@ -56,6 +56,6 @@ export class SilenceWatch {
       if (late.aborted && !this.#wasHeard) for (const giveUp of [...this.#waiting]) giveUp();
     }
     this.#timer = undefined;
-    if (this.#waiting.size > 0) this.#lookLater();
+    if (this.#waiting.size > 0) this.#checkLater();
   }
 }

@@ -188,7 +188,7 @@ export class Broker {
       relayed: (nodeId, message) => relay.told(nodeId, message),
       advertised: (nodeId, address) => this.#numbers.told(nodeId, address),
       tick: (isResting, later = atOnce) => {
-        if (!isResting) later(() => this.shares.pool.look());
+        if (!isResting) later(() => this.shares.pool.check());
         later(() => this.#keyValues.tick());
         this.retentionPass.step(later);
         later(() => {

@@ -220,14 +220,14 @@ export class Controls {
     const floor = Math.max(start, packedEnd);
     const below = (floor === start ? topic.bytesBelow : topic.packedBytes)[partition] ?? 0;
     const { peerRepair, log } = this.#replica;
-    const [gap] = peerRepair.gaps.look(partitionKey(topic.id, partition));
+    const [gap] = peerRepair.gaps.findIn(partitionKey(topic.id, partition));
     if (gap !== undefined && gap.offset < offset) {
       // Nobody knows the size of a gap, so count what stays.
       const [end = 0, total = 0] = [topic.nextOffset[partition], topic.bytesTotal[partition]];
       const kept = total - removedBytesOf(topic, partition);
       return bytesBetween(log, topic.id, partition, offset, end).then((bytes) => {
         if (bytes !== undefined) return succeed(Math.max(below, kept - bytes));
-        const last = peerRepair.gaps.look(gap.key).at(-1);
+        const last = peerRepair.gaps.findIn(gap.key).at(-1);
         return last && last.endOffset > offset ? fail(beforeGapEnd(last.endOffset)) : undefined;
       });
     }

@@ -77,7 +77,7 @@ export class KeyShares implements KeyGuard {
     const allowed = mayPropose ? this.#allowed() : 0;
     if (mayPropose) this.#nextMax = this.#fittingMax(allowed);
     // The keys that a lower limit would evict too early are renewed before it.
-    const isProtected = this.#protect(this.#tuning.leavingKeysPerLookMax);
+    const isProtected = this.#protect(this.#tuning.leavingKeysPerCheckMax);
     if (!mayPropose || !isProtected) return;
     this.#evictSurplus();
     if (this.#nextMax === undefined) return;
@@ -122,8 +122,8 @@ export class KeyShares implements KeyGuard {
     const { state, time } = this.#replica;
     const { keys } = state;
     if (wantedBytes === 0 || keys.size <= least) return Math.max(1, max);
-    const { leavingKeysPerLookMax, youngKeysMs } = this.#tuning;
-    keys.passUpTo(this.#firstYoung, time.now() - youngKeysMs, leavingKeysPerLookMax);
+    const { leavingKeysPerCheckMax, youngKeysMs } = this.#tuning;
+    keys.passUpTo(this.#firstYoung, time.now() - youngKeysMs, leavingKeysPerCheckMax);
     const fitting = keys.size * (1 - wantedBytes / keys.usedBytes);
     return Math.max(1, Math.min(max, Math.ceil(Math.max(fitting, least, this.#youngCount + 1))));
   }
@@ -153,7 +153,7 @@ export class KeyShares implements KeyGuard {
     if (count === 0 || this.#shares.scopes.length === 1) return;
     // With so many renewals per new key, even a window full of protected keys uses up only half of the lead over eviction.
     const renewals = count * 2 * this.#tuning.leavingKeysShare;
-    this.#protect(renewals * this.#tuning.looksPerRenewal, count);
+    this.#protect(renewals * this.#tuning.checksPerRenewal, count);
   }
 
   keyAdded(): void {
@@ -170,12 +170,12 @@ export class KeyShares implements KeyGuard {
   }
 
   /** Checks each idempotency key that is close to eviction once, and logs it again if it is to be kept. False: more are to be checked. */
-  #protect(looksMax: number, coming = 0): boolean {
+  #protect(checksMax: number, coming = 0): boolean {
     const replica = this.#replica;
     const tuning = this.#tuning;
     const owners = this.#currentOwners();
     this.#owners = owners;
-    owners?.follow(looksMax);
+    owners?.follow(checksMax);
     const { keys, idempotencyTtlMs } = replica.state;
     const idempotencyKeysMax = this.#keysMax;
     const soon =
@@ -185,7 +185,7 @@ export class KeyShares implements KeyGuard {
     const share = idempotencyKeysMax / keys.scopeCount / 2;
     const expiredMs = replica.time.now() - idempotencyTtlMs;
     const outcome = this.#outcome;
-    for (let left = looksMax; left > 0; left--) {
+    for (let left = checksMax; left > 0; left--) {
       const key = keys.pass(this.#cursor, soon + this.#underWay.weight, outcome);
       if (key === undefined) return true;
       if (outcome.timestampMs <= expiredMs) continue;
@@ -193,7 +193,7 @@ export class KeyShares implements KeyGuard {
       // An earlier leader may have renewed it.
       if (owners !== undefined && keys.hasCopyFrom(this.#cursor, key, outcome)) continue;
       this.#renew(key);
-      left -= tuning.looksPerRenewal - 1;
+      left -= tuning.checksPerRenewal - 1;
     }
     return false;
   }

@@ -17,7 +17,7 @@ type Owners = Readonly<
 /** Has the pool count a broker's state, and start anew from it in each term as the leader. */
 export function joinPool(pool: MemoryPool, broker: Owners): void {
   pool.count(ownersOf(broker));
-  broker.replica.leadership.onBegin(() => pool.look(true));
+  broker.replica.leadership.onBegin(() => pool.check(true));
 }
 
 /** The bytes of the state, by the names that metrics show. */

@@ -6,7 +6,7 @@
 //
 // A pass has three phases:
 //
-// 1. `#look` compares each partition with its limits. `#oldest` caches the time of its oldest
+// 1. `#check` compares each partition with its limits. `#oldest` caches the time of its oldest
 //    batch, so most partitions need no read. The others get a search, which stops at the first
 //    record that a work queue keeps. A search that ends in the bucket goes to `PackedRetention`.
 // 2. `#walk` runs all searches in one walk over the log.
@@ -30,7 +30,7 @@ import type { RocketTopics } from "./rocket/rocket-topics.ts";
 import type { BrokerTuning } from "./tuning.ts";
 
 /** A step checks its partitions in so many parts, between which requests are served. */
-const LOOK_PARTS = 5;
+const CHECK_PARTS = 5;
 
 type LimitsOf = (topic: Topic, partition: number) => RetentionRule;
 
@@ -176,10 +176,10 @@ export class RetentionPass {
 
   /** Continues the current retention pass for about a millisecond, in parts. */
   step(later = atOnce): void {
-    for (let part = 1; part < LOOK_PARTS && this.#pass !== undefined; part++)
+    for (let part = 1; part < CHECK_PARTS && this.#pass !== undefined; part++)
       later(() => {
         const pass = this.#pass;
-        if (pass?.isWaiting === false && this.#replica.isLeading) this.#look(pass);
+        if (pass?.isWaiting === false && this.#replica.isLeading) this.#check(pass);
       });
     later(() => this.#lastPart());
   }
@@ -194,7 +194,7 @@ export class RetentionPass {
       this.#end(pass);
       return;
     }
-    if (pass.topicAt < pass.topicIds.length) this.#look(pass);
+    if (pass.topicAt < pass.topicIds.length) this.#check(pass);
     if (pass.topicAt < pass.topicIds.length) return;
     if (!pass.walk.isDone) this.#walk(pass);
     if (!pass.walk.isDone || pass.isWaiting) return;
@@ -219,10 +219,10 @@ export class RetentionPass {
   }
 
   /** Checks the next partitions, and searches for a new start offset in those that may exceed their retention limits. */
-  #look(pass: Pass): void {
+  #check(pass: Pass): void {
     const nowMs = this.#replica.time.now();
-    const partitionsMax = Math.ceil(this.#tuning.partitionsPerStepMax / LOOK_PARTS);
-    for (let looked = 0; looked < partitionsMax; ) {
+    const partitionsMax = Math.ceil(this.#tuning.partitionsPerStepMax / CHECK_PARTS);
+    for (let examined = 0; examined < partitionsMax; ) {
       const topicId = pass.topicIds[pass.topicAt];
       if (topicId === undefined) return;
       const topic = this.#replica.state.byId(topicId);
@@ -231,22 +231,34 @@ export class RetentionPass {
         // Most topics have one retention rule for all partitions, so look it up only once.
         const common = topic.partitionRules.size === 0 ? pass.limitsOf(topic, 0) : undefined;
         const hasNone = common?.ttlMs === 0 && common.maxBytes === 0;
-        for (; !hasNone && pass.partitionAt < topic.partitions; looked++) {
-          if (looked >= partitionsMax) return;
+        for (; !hasNone && pass.partitionAt < topic.partitions; examined++) {
+          if (examined >= partitionsMax) return;
           const partition = pass.partitionAt++;
-          this.#lookAt(pass, topic, partition, common ?? pass.limitsOf(topic, partition), nowMs);
+          this.#checkPartition(
+            pass,
+            topic,
+            partition,
+            common ?? pass.limitsOf(topic, partition),
+            nowMs,
+          );
         }
       }
       if (pass.dueMs <= nowMs) pass.agenda?.wake(topicId);
       else pass.agenda?.wakeAt(topicId, pass.dueMs);
-      looked += 1;
+      examined += 1;
       pass.topicAt += 1;
       pass.partitionAt = 0;
       pass.dueMs = Infinity;
     }
   }
 
-  #lookAt(pass: Pass, topic: Topic, partition: number, rule: RetentionRule, nowMs: number): void {
+  #checkPartition(
+    pass: Pass,
+    topic: Topic,
+    partition: number,
+    rule: RetentionRule,
+    nowMs: number,
+  ): void {
     // By the whole rule: no event tells when the size of a compacted partition has been measured.
     pass.dueMs = Math.min(pass.dueMs, this.#dueMs(topic, partition, rule));
     const isSized = this.#replica.compaction.isSizeKnown(topic, partition);

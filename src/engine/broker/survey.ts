@@ -67,14 +67,14 @@ export interface QueueFinding extends Reader {
   readonly isEmpty: boolean;
 }
 
-/** One step of a survey. `looks` is its cost: a group in a partition is one look. */
+/** One step of a survey. A group in a partition has a `cost` of one. */
 type Finding = (
   | TopicFinding
   | GroupFinding
   | QueueFinding
   | { readonly kind: "deleted"; readonly topicId: number }
   | { readonly kind: "members"; readonly topicId: number; readonly name: string }
-) & { readonly looks: number };
+) & { readonly cost: number };
 
 const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => sum + one, 0);
 
@@ -103,7 +103,7 @@ export class Survey {
     // Kafka's members read without naming their group.
     for (const { topicId, group: name } of this.broker.groupMembers.groups()) {
       this.broker.newReaders.note(topicId, name);
-      yield { kind: "members", topicId, name, looks: 2 };
+      yield { kind: "members", topicId, name, cost: 2 };
     }
     const nowMs = time.now();
     // Only a leader knows the counts of queues, and groups age by the hour.
@@ -114,16 +114,16 @@ export class Survey {
     for (const topicId of this.agenda.take(nowMs, all)) {
       const topic = state.byId(topicId);
       if (topic === undefined) {
-        yield { kind: "deleted", topicId, looks: 1 };
+        yield { kind: "deleted", topicId, cost: 1 };
         continue;
       }
       const { name, partitions } = topic;
       const isSealed = topic.mode === "sealed";
       const written = isSealed ? sumOf(topic.writtenOffset) : undefined;
       const bytes = sumOf(topic.bytesTotal.map((_, partition) => storedBytesOf(topic, partition)));
-      const [heldBy, looks] = [this.#heldBy(topic), 1 + (partitions >> 4)];
+      const [heldBy, cost] = [this.#heldBy(topic), 1 + (partitions >> 4)];
       const refused = this.broker.firings.refusedIn(topic);
-      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, looks };
+      yield { kind: "topic", topicId, topic: name, written, bytes, heldBy, refused, cost };
       // Only the leader knows the offsets of a rocket topic.
       if (isSealed || this.broker.replica.isLeading) yield* this.#groupsOf(topic);
       for (const queue of state.queues.all(topicId)) yield this.#queueOf(topic, queue);
@@ -144,7 +144,7 @@ export class Survey {
         topic: topic.name,
         name,
         ...figures,
-        looks: 4 + topic.partitions,
+        cost: 4 + topic.partitions,
       };
     }
   }
@@ -191,7 +191,7 @@ export class Survey {
         lag,
         ownLag,
         idleHours,
-        looks: 4 + topic.partitions,
+        cost: 4 + topic.partitions,
       };
     }
   }
@@ -230,7 +230,7 @@ export class Survey {
       free: seen?.free ?? 0,
       stall: seen?.stall,
       isEmpty: !hasJobs && !mayHaveLetters,
-      looks:
+      cost:
         10 + topic.partitions + (seen?.cost ?? 0) + (status?.retainedBytes ? log.segments.size : 0),
     };
   }

@@ -189,8 +189,8 @@ export class Transactions {
     for (const [at, one] of kv.entries()) {
       if (one.by === undefined) continue;
       const name = nameOf(one);
-      const looked = keyValues.look(one.namespace, one.key, nowMs);
-      const step = keyValues.addition(one, one.by, looked, sums.get(name));
+      const lookup = keyValues.lookUp(one.namespace, one.key, nowMs);
+      const step = keyValues.addition(one, one.by, lookup, sums.get(name));
       if (!step.ok) return fail({ refusal: step.error, at });
       steps[at] = step.value;
       sums.set(name, step.value.added?.sum);
@@ -215,7 +215,7 @@ export class Transactions {
     for (const message of acked) queues.acknowledge(message);
     for (const { write } of scheduled) if (write !== undefined) schedules.add(write);
     const cas = kv.map((step) => {
-      const { current, isExpired } = keyValues.look(step.namespace, step.key, nowMs);
+      const { current, isExpired } = keyValues.lookUp(step.namespace, step.key, nowMs);
       const isPut = step.value !== undefined;
       // If a transaction deletes an expired key, no separate expiry is logged: the deletion is enough.
       if (!isPut && current === 0 && !isExpired) return 0;
@@ -247,7 +247,7 @@ export class Transactions {
     const { keyValues, groupCommits } = this.#parts;
     if (expectation.kind === "key") {
       const { namespace, key, cas } = expectation;
-      const { current, isExpired } = keyValues.look(namespace, key, nowMs);
+      const { current, isExpired } = keyValues.lookUp(namespace, key, nowMs);
       if (cas === current) return undefined;
       // The compare-and-set refusal reports an expired key as missing. Log the expiry, so that no node returns the key's value afterwards.
       if (isExpired) keyValues.expire(namespace, key);

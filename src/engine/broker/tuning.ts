@@ -6,14 +6,14 @@ export interface BrokerTuning {
   // -- thresholds of the key-value store
   /** Milliseconds between two scans for expired keys of the key-value store, and the most keys that one scan deletes, or namespaces that it removes. */
   readonly expiryIntervalMs: number;
-  readonly expiredPerLookMax: number;
+  readonly expiredPerCheckMax: number;
   /** Number of key-value tombstones that are always kept, and of empty namespaces. Beyond that, at most one tombstone is kept per `tombstonesShare` live keys. */
   readonly tombstonesMin: number;
   readonly tombstonesShare: number;
   /** Tombstones and empty namespaces may take 1 / `tombstoneBytesShare` of the key-value store's memory limit (`RF_KV_BYTES`). */
   readonly tombstoneBytesShare: number;
   /** Maximum number of key-value namespaces whose tombstones are dropped in one expiry scan. */
-  readonly floorsPerLookMax: number;
+  readonly floorsPerCheckMax: number;
   /** Maximum number of tombstones that one background tick checks, to free the memory of expired ones. */
   readonly sweptPerTickMax: number;
   /** Maximum number of keys that one step of a key-value listing examines, tombstones included. */
@@ -36,16 +36,16 @@ export interface BrokerTuning {
   /** When the idempotency key table is full, its oldest 1 / `leavingKeysShare` counts as close to eviction. At least 4. */
   readonly leavingKeysShare: number;
   /** Maximum number of idempotency keys that the leader checks per timer tick for early eviction. Checking that many takes a millisecond. */
-  readonly leavingKeysPerLookMax: number;
+  readonly leavingKeysPerCheckMax: number;
   /** Idempotency keys of less than this age never give way to other state. */
   readonly youngKeysMs: number;
   /** How many key checks one rewrite of an idempotency key to the log counts as, in the work limit per timer tick. At least 1. */
-  readonly looksPerRenewal: number;
+  readonly checksPerRenewal: number;
 
   // -- thresholds of the periodic scan that deletes idle consumer groups and picks the busiest groups for metrics
   /** Milliseconds between the starts of two scans for idle consumer groups, and the number of groups scanned per step. */
   readonly groupRoundMs: number;
-  readonly groupsPerLookMax: number;
+  readonly groupsPerCheckMax: number;
   /** Number of consumer groups that get their own metrics, counted per partition. The groups with the most commits are chosen. */
   readonly busiestGroupsMax: number;
 
@@ -268,11 +268,11 @@ export interface BrokerTuning {
 /** The broker's thresholds in production. */
 export const BROKER_TUNING: BrokerTuning = Object.freeze({
   expiryIntervalMs: 100,
-  expiredPerLookMax: 1000,
+  expiredPerCheckMax: 1000,
   tombstonesMin: 1024,
   tombstonesShare: 2,
   tombstoneBytesShare: 8,
-  floorsPerLookMax: 100,
+  floorsPerCheckMax: 100,
   sweptPerTickMax: 512,
   listedPerStepMax: 2000,
   keyEntryBytesMax: 4 << 20,
@@ -284,12 +284,12 @@ export const BROKER_TUNING: BrokerTuning = Object.freeze({
   watchHoldsMax: 10_000,
 
   leavingKeysShare: 16,
-  leavingKeysPerLookMax: 20_000,
+  leavingKeysPerCheckMax: 20_000,
   youngKeysMs: 3_600_000,
-  looksPerRenewal: 20,
+  checksPerRenewal: 20,
 
   groupRoundMs: 60_000,
-  groupsPerLookMax: 1000,
+  groupsPerCheckMax: 1000,
   busiestGroupsMax: 500,
 
   retentionPassMs: 1000,

@@ -56,9 +56,9 @@ export class BucketStatus {
   isContested = false;
   /** Folders that version 0.3.0 has taken over for this cluster, and that its source may only have borrowed. Nothing is deleted there. */
   unclearFolders: readonly string[] = [];
-  /** Whether the bucket answered this node's last look; undefined before the first. */
+  /** Whether the bucket answered this node's last check; undefined before the first. */
   isReachable: boolean | undefined;
-  /** Why the last look failed; empty after a success. */
+  /** Why the last check failed; empty after a success. */
   trouble = "";
   /** The work that keeps failing. */
   readonly failures = new Map<BucketWork, Failure>();

@@ -39,11 +39,11 @@ export class Reach {
 
   get #pauseMs(): number {
     const { status, tuning } = this.#parts;
-    const { lookMs, sweepMs } = rhythmOf(this.#parts);
-    if (status.isReachable === false) return Math.min(lookMs, tuning.probeAgainMs);
+    const { checkIntervalMs, sweepMs } = rhythmOf(this.#parts);
+    if (status.isReachable === false) return Math.min(checkIntervalMs, tuning.probeAgainMs);
     // Only a request renews credentials.
     const isUnreliable = this.#hasFailed || status.failures.has("credentials");
-    return isUnreliable ? Math.min(lookMs, sweepMs) : sweepMs;
+    return isUnreliable ? Math.min(checkIntervalMs, sweepMs) : sweepMs;
   }
 
   async #probe(): Promise<void> {

@@ -6,12 +6,12 @@ export interface BucketTuning {
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
   /** A leader that writes looks this often for signs of another writer. A follower holds its log this long without a report. */
-  readonly lookMs: number;
-  /** The pause before the next look at a bucket that did not answer. */
+  readonly checkIntervalMs: number;
+  /** The pause before the next check of a bucket that did not answer. */
   readonly probeAgainMs: number;
   /** With more claims in the log, a leader drops those before its own. While the bucket is away, up to eight times as many gather. */
   readonly claimsKept: number;
-  /** The pause between deletions of old objects, and between the looks of an idle node. */
+  /** The pause between deletions of old objects, and between the checks of an idle node. */
   readonly sweepMs: number;
   /** Uncompressed bytes of entries at which a log object is uploaded early. */
   readonly logObjectBytes: number;
@@ -49,7 +49,7 @@ export interface BucketTuning {
   readonly roundExtraShare: number;
   /** The pause after a round that found nothing to do, unless the local files change. */
   readonly roundIdleMs: number;
-  /** The pause between two looks for packs that have only deleted records. */
+  /** The pause between two checks for packs that have only deleted records. */
   readonly packDropMs: number;
 }
 
@@ -57,7 +57,7 @@ export interface BucketTuning {
 export const BUCKET_TUNING: BucketTuning = {
   backoffMsMin: 250,
   backoffMsMax: 30_000,
-  lookMs: 60_000,
+  checkIntervalMs: 60_000,
   probeAgainMs: 5000,
   claimsKept: 8,
   sweepMs: 3_600_000,

@@ -416,7 +416,7 @@ class Changes {
   /** Counts the lost jobs that a queue tracks, or has not read yet. */
   #countLost(topic: Topic, partition: number, lost: readonly Span[]): void {
     for (const queue of this.#state.queues.all(topic.id)) {
-      const [position, looks] = [queue.positionOf(partition), { left: Infinity }];
+      const [position, budget] = [queue.positionOf(partition), { left: Infinity }];
       const offsets = queue.tracked.offsetsOf(partition);
       let { lostCount } = position;
       for (const [from, to] of lost) {
@@ -426,9 +426,9 @@ class Changes {
           lostCount -= 1;
         }
         for (
-          let at = offsets.seek(from, to, looks);
+          let at = offsets.seek(from, to, budget);
           at < to;
-          at = offsets.seek(at + 1, to, looks)
+          at = offsets.seek(at + 1, to, budget)
         ) {
           const message = queue.tracked.find(partition, at);
           // It also stands for later records of its key, which the leader must still find.

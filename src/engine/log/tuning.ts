@@ -47,7 +47,7 @@ export interface LogTuning {
   /** A segment is scattered if it has one chunk in so many bytes, besides those of its busiest partition. */
   readonly scatteredChunkBytes: number;
   /** Milliseconds between two searches for a segment to sort, and the age from which one with changes of keys is sorted. */
-  readonly sortLookMs: number;
+  readonly sortCheckMs: number;
   readonly sortKeysAgeMs: number;
   /** Records keep their order of time if that by partition would multiply their disk space by more than this. */
   readonly sortGrowthMax: number;
@@ -56,7 +56,7 @@ export interface LogTuning {
   /** A file is compressed this many milliseconds after it got its index, or after the start. */
   readonly compressAgeMs: number;
   /** Milliseconds between two searches for a file to compress. */
-  readonly compressLookMs: number;
+  readonly compressCheckMs: number;
   /** Plain bytes that are compressed per second, less `compressYieldFactor` for each byte that is appended to the log. */
   readonly compressBytesPerSecond: number;
   readonly compressYieldFactor: number;
@@ -76,7 +76,7 @@ export interface LogTuning {
   /** Bytes of records whose keys one job hashes. */
   readonly keyPieceBytes: number;
   /** Milliseconds between two checks whether a pass of compaction by key is due, and between two pauses of a pass. */
-  readonly keyLookMs: number;
+  readonly keyCheckMs: number;
   /** A pass waits at most this many milliseconds for a segment to be sealed, and as long for a base, and for held files. */
   readonly keyPrepareMs: number;
   /** After a pass, the next timed one waits this many times as long as the pass took. */
@@ -158,12 +158,12 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   rewriteWindowBytes: 32 << 20,
   archiveEntryBytes: 4 << 10,
   scatteredChunkBytes: 8 << 10,
-  sortLookMs: 250,
+  sortCheckMs: 250,
   sortKeysAgeMs: 24 * 3600 * 1000,
   sortGrowthMax: 1.2,
   rangesPerStepMax: 2000,
   compressAgeMs: 30_000,
-  compressLookMs: 500,
+  compressCheckMs: 500,
   compressBytesPerSecond: 64 << 20,
   compressYieldFactor: 2,
   compressBusyShare: 1 / 16,
@@ -174,7 +174,7 @@ export const LOG_TUNING: LogTuning = Object.freeze({
   indexCacheBytes: 8 << 20,
   keyMapBytes: 16 << 20,
   keyPieceBytes: 256 << 10,
-  keyLookMs: 250,
+  keyCheckMs: 250,
   keyPrepareMs: 60_000,
   keyRestFactor: 4,
   keyWorkPerNewByte: 16,

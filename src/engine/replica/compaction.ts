@@ -47,7 +47,7 @@ export class Compaction {
   readonly #parts: Parts;
   /** The leader writes no marks until it has applied its last ones. */
   #written = { term: 0, index: 0 };
-  #lookMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
   /** The `removedBytes` that this leader has measured in its files, valid for one `stamp`. */
   #sizes = { stamp: "", removed: new Map<number, number>() };
   /** Number of measurements under way. */
@@ -126,10 +126,10 @@ export class Compaction {
 
   /** Writes the marks that are due, if this node leads. Call periodically. */
   tick(nowMs: number): void {
-    if (nowMs < this.#lookMs) return;
+    if (nowMs < this.#nextCheckMs) return;
     const { consensus, gate, writes, appliedIndex } = this.#parts;
     const { term } = consensus.raft;
-    this.#lookMs = nowMs + consensus.tuning.marksIntervalMs;
+    this.#nextCheckMs = nowMs + consensus.tuning.marksIntervalMs;
     const partitions = this.#partitions().filter(({ topic }) => !topic.isBeingDeleted);
     this.#forgetRanges(partitions);
     const waiting = partitions.flatMap(({ topic, key, marks = NO_MARKS }): [number, number][] =>
@@ -151,7 +151,7 @@ export class Compaction {
       this.#written = { term, index };
       if (--left === 0) break;
     }
-    if (left === 0) this.#lookMs = nowMs;
+    if (left === 0) this.#nextCheckMs = nowMs;
     if (this.#measuring > 0) return;
     const unknown = partitions.filter(({ key }) => !this.#sizes.removed.has(key));
     for (const marked of unknown.slice(0, consensus.tuning.marksPerStepMax)) this.#measure(marked);

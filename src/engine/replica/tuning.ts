@@ -147,7 +147,7 @@ export interface ReplicaTuning {
   /** A snapshot is sent only if it is at most this many times as large as the entries that the follower lacks. */
   readonly filesPerEntriesMax: number;
   /** Milliseconds between two checks whether a lagging follower should get a snapshot instead of log entries. */
-  readonly filesLookMs: number;
+  readonly filesCheckMs: number;
   /** Milliseconds without progress after which a snapshot transfer has failed. */
   readonly filesGiveUpMs: number;
   /** Milliseconds after a failed snapshot transfer in which the follower gets log entries instead, as long as the log has them. */
@@ -241,7 +241,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   offerAgainMs: 3000,
   // Snapshot files cost a follower less than log entries: it only writes the files, but must also apply entries.
   filesPerEntriesMax: 2,
-  filesLookMs: 500,
+  filesCheckMs: 500,
   filesGiveUpMs: 30_000,
   filesAgainMs: 30_000,
 

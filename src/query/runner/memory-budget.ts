@@ -7,7 +7,7 @@ import { reserveBytesOf } from "../../base/lib/process-memory.ts";
 
 /** How fast a process is assumed to fill new memory: 2 GB a second. */
 const GROWTH_BYTES_PER_MS = 2_000_000;
-const LOOK_MS_MIN = 4;
+const CHECK_MS_MIN = 4;
 /** What a query process takes before its first record. */
 export const PROCESS_BYTES = 12 << 20;
 /** Memory that must be free for one more query to begin beside others: a new process and its first records. */
@@ -61,10 +61,10 @@ export class MemoryBudget {
   }
 
   /** Milliseconds until the next measurement: the time in which the queries and the node could fill the free memory. */
-  lookMs(running: readonly number[]): number {
+  checkIntervalMs(running: readonly number[]): number {
     const freeBytes = this.bytesFor(running.length) - sum(running);
     const fullMs = freeBytes / (GROWTH_BYTES_PER_MS * (running.length + 1));
-    return Math.max(LOOK_MS_MIN, Math.min(limits.QUERY_LOOK_MS, Math.floor(fullMs)));
+    return Math.max(CHECK_MS_MIN, Math.min(limits.QUERY_CHECK_MS, Math.floor(fullMs)));
   }
 }
 

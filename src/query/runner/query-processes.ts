@@ -8,7 +8,7 @@
 // 1. The query waits for an idle or a new process. A free one goes to the tenant (scope) that runs
 //    the fewest queries. The wait counts against the query's time limit.
 // 2. `#converse` answers the process's requests for tables and records, and passes its reply on.
-// 3. Meanwhile the timer `#look` measures the processes. It lowers the priority of a slow one, and
+// 3. Meanwhile the timer `#check` measures the processes. It lowers the priority of a slow one, and
 //    kills one that exceeds its own limit. If all together take too much, `giveWay` kills the idle
 //    ones first, and then running ones.
 // 4. The process returns to the pool, unless it was slowed down or has grown large.
@@ -101,7 +101,7 @@ export class QueryProcesses {
   readonly #running = new Set<Run>();
   readonly #waiting = new Set<Run>();
   readonly #starting = new Set<QueryProcess>();
-  /** The timer of the next `#look`. */
+  /** The timer of the next `#check`. */
   #watch: { readonly atMs: number; readonly timer: ReturnType<typeof setTimeout> } | undefined;
   #isStopped = false;
   /** The memory that the node is about to take for the requests that it has admitted. */
@@ -427,19 +427,19 @@ export class QueryProcesses {
     run.wake();
   }
 
-  /** Sets the time of the next `#look`, unless an earlier one is due. Idle processes are watched too: the node may need their memory. */
+  /** Sets the time of the next `#check`, unless an earlier one is due. Idle processes are watched too: the node may need their memory. */
   #watchMemory(): void {
     if (this.#size === 0 || this.#isStopped) return;
     const running = bytesOf(this.#alive);
-    const lookMs = this.#budget().lookMs(running);
-    const atMs = performance.now() + lookMs;
+    const checkIntervalMs = this.#budget().checkIntervalMs(running);
+    const atMs = performance.now() + checkIntervalMs;
     if (this.#watch !== undefined && this.#watch.atMs <= atMs) return;
     clearTimeout(this.#watch?.timer);
-    this.#watch = { atMs, timer: setTimeout(() => this.#look(), lookMs).unref() };
+    this.#watch = { atMs, timer: setTimeout(() => this.#check(), checkIntervalMs).unref() };
   }
 
   /** Lowers the priority of long-running query processes, enforces the memory limits, and lets a waiting query begin. */
-  #look(): void {
+  #check(): void {
     this.#watch = undefined;
     const slowMs = performance.now() - limits.QUERY_QUICK_MS;
     for (const run of this.#running) {

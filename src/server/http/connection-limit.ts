@@ -5,7 +5,7 @@ import { limits } from "../../base/config/mod.ts";
 import type { Logger } from "../../base/lib/logger.ts";
 
 /** Counting the open connections may take at most 1/100 of the thread's time: on old kernels it requires listing all file descriptors. */
-const LOOK_COST_FACTOR = 100;
+const CHECK_COST_FACTOR = 100;
 /** The node logs a warning at start if it can accept fewer connections than this. */
 const FEW_CONNECTIONS = 1000;
 /** Minimum milliseconds between two log warnings about the connection limit. */
@@ -40,7 +40,7 @@ export class ConnectionLimit {
   #isFull = false;
   #counted = 0;
   #shortages = 0;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   #nextSayMs = 0;
 
   /** @param readersMax How many readers may wait, each on its own connection. */
@@ -69,18 +69,18 @@ export class ConnectionLimit {
 
   /** Whether few connections are left. */
   isCrowded(): boolean {
-    this.look();
+    this.check();
     return this.#counted >= limits.CROWDED_CONNECTIONS_SHARE * this.connectionsMax;
   }
 
-  /** Counts the open client connections and enforces their limit. Must be called every `CONNECTION_LOOK_MS`. */
-  look(): void {
+  /** Counts the open client connections and enforces their limit. Must be called every `CONNECTION_CHECK_MS`. */
+  check(): void {
     const startedMs = this.#now();
-    if (startedMs < this.#nextLookMs) return;
+    if (startedMs < this.#nextCheckMs) return;
     const connections = this.#listener.connections();
     this.#counted = connections;
     const endedMs = this.#now();
-    this.#nextLookMs = endedMs + (endedMs - startedMs) * LOOK_COST_FACTOR;
+    this.#nextCheckMs = endedMs + (endedMs - startedMs) * CHECK_COST_FACTOR;
     if (this.#listener.shortages > this.#shortages)
       this.#logger.warn("descriptors_exhausted", { descriptors: this.#listener.descriptorsMax });
     this.#shortages = this.#listener.shortages;

@@ -105,8 +105,8 @@ export function listen(
   return app.server as Bun.Server<unknown>;
 }
 
-/** Milliseconds between two looks at the requests of a stopping server. */
-const STOP_LOOK_MS = 100;
+/** Milliseconds between two checks of the requests of a stopping server. */
+const STOP_CHECK_MS = 100;
 
 /**
  * Stops servers. Resolves when all requests in flight are answered; at once if `isForced`. A connection that has not sent a
@@ -120,14 +120,14 @@ export async function stopServers(
   for (const server of servers) server.closeIdleConnections();
   const answered = Promise.withResolvers<void>();
   let wasQuiet = false;
-  // Two looks in a row, so that a head that is on its way still arrives, and the last reply leaves.
-  const look = setInterval(() => {
+  // Two checks in a row, so that a head that is on its way still arrives, and the last reply leaves.
+  const check = setInterval(() => {
     const isQuiet = servers.every((server) => server.pendingRequests === 0);
     if (isQuiet && wasQuiet) answered.resolve();
     wasQuiet = isQuiet;
-  }, STOP_LOOK_MS);
+  }, STOP_CHECK_MS);
   await Promise.race([closed, answered.promise]);
-  clearInterval(look);
+  clearInterval(check);
 }
 
 function tlsOf({ tls }: Config, place: Place | undefined) {

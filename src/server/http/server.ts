@@ -89,7 +89,7 @@ export class HttpServer implements NodeListener {
   #listener: ListenerPort | undefined;
   #connections: ConnectionLimit | undefined;
   readonly #every: Every;
-  #endLooks: () => void = () => undefined;
+  #endChecks: () => void = () => undefined;
   #cancelLetGo: () => void = () => undefined;
   #app: App | undefined;
   #server: Bun.Server<unknown> | undefined;
@@ -289,7 +289,7 @@ export class HttpServer implements NodeListener {
     const connections = new ConnectionLimit(listener, this.#logger, config.waitingReadersMax);
     longPolls.isCrowded = () => connections.isCrowded();
     this.#connections = connections;
-    this.#endLooks = this.#every(limits.CONNECTION_LOOK_MS, () => connections.look());
+    this.#endChecks = this.#every(limits.CONNECTION_CHECK_MS, () => connections.check());
   }
 
   /**
@@ -361,7 +361,7 @@ export class HttpServer implements NodeListener {
   async stop(isForced: boolean): Promise<void> {
     if (this.#server !== undefined) this.#stopping = [...new Set([this.#server, ...this.#former])];
     this.#server = undefined;
-    this.#endLooks();
+    this.#endChecks();
     await Promise.all([stopServers(this.#stopping, isForced), this.#threads?.stop(isForced)]);
   }
 }

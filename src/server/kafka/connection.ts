@@ -129,7 +129,7 @@ export class Connection implements Line {
   /** Whether the last request came after the handshake and the login. */
   #isInUse = false;
   readonly openedMs = performance.now();
-  /** Set by every step forward, and turned into a time by `look`, so that requests do not read the clock. */
+  /** Set by every step forward, and turned into a time by `check`, so that requests do not read the clock. */
   #hasMoved = false;
   #movedMs = this.openedMs;
   #endMs = Infinity;
@@ -257,11 +257,11 @@ export class Connection implements Line {
 
   /** A Fetch waits for its turn before it reserves memory, which writes need too. */
   #takeTurn(size: number): void {
-    const { looking } = this.shared.serving;
-    const turn = looking.take(laneOf(size / tuning.FETCH_PARTITION_BYTES));
+    const { pollScheduler } = this.shared.serving;
+    const turn = pollScheduler.take(laneOf(size / tuning.FETCH_PARTITION_BYTES));
     const begin = (): void => {
       this.#stage = "due";
-      if (!this.#input.isWhole && !this.isClosed) looking.spend();
+      if (!this.#input.isWhole && !this.isClosed) pollScheduler.spend();
     };
     this.#stage = "in line";
     if (turn === undefined) begin();
@@ -550,7 +550,7 @@ export class Connection implements Line {
   }
 
   /** Closes the connection if a deadline has passed or its token has ended. */
-  look(nowMs: number): void {
+  check(nowMs: number): void {
     if (this.#hasMoved) this.#movedMs = nowMs;
     this.#hasMoved = false;
     const fault = this.#faultAt(nowMs);

@@ -71,11 +71,11 @@ export async function waitOnce(
 
 /**
  * Waits until a request has an error or enough bytes of records, or until its wait ends.
- * @param look Finds the request's partitions.
+ * @param findPartitions Finds the request's partitions.
  */
 export async function waitForBytes(
   call: ConnectionCall,
-  look: () => Wanted[],
+  findPartitions: () => Wanted[],
   wait: Wait,
 ): Promise<Wanted[]> {
   const { minBytes } = wait;
@@ -83,7 +83,7 @@ export async function waitForBytes(
   const countedTo: number[] = [];
   let missing = minBytes;
   for (;;) {
-    const wanted = look();
+    const wanted = findPartitions();
     if (missing <= 0 || !mayWait(call, wait)) return wanted;
     if (wanted.length === 0 || !wanted.every(isFound)) return wanted;
     if (wanted.reduce((sum, one) => sum + bytesAtLeast(one), 0) >= minBytes) return wanted;
@@ -102,7 +102,7 @@ export async function waitForBytes(
     const hasRecords = wanted.some(({ count }) => count > 0);
     // The partitions as they are now take more memory than the request, and are found anew after the wait.
     wanted.length = 0;
-    if (!(await waitOnce(call, watch, wait, hasRecords))) return look();
+    if (!(await waitOnce(call, watch, wait, hasRecords))) return findPartitions();
   }
 }
 

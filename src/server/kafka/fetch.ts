@@ -105,7 +105,11 @@ const finderOf =
     });
 
 /** Returns a function that finds a request's partitions anew. A topic that is created again during the request is not its topic. */
-function lookFor(call: Call, request: Request, first: (HeldTopic | undefined)[]): () => Wanted[] {
+function partitionFinder(
+  call: Call,
+  request: Request,
+  first: (HeldTopic | undefined)[],
+): () => Wanted[] {
   const { topics, isolation } = request;
   const find = finderOf(call, request, first);
   return () => {
@@ -157,15 +161,15 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
       return quiet;
     }
   }
-  const look = lookFor(call, request, first);
+  const findPartitions = partitionFinder(call, request, first);
   if (knowsLaterLeader(call, request) && !(await confirmLead(call)))
-    return look().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
-  let wanted = await waitForBytes(call, look, wait);
+    return findPartitions().map(({ index }) => ({ index, error: CODE.unknownLeaderEpoch }));
+  let wanted = await waitForBytes(call, findPartitions, wait);
   // These errors make a consumer reset its offset, so a deposed leader must not give them.
   const resets: readonly number[] = [CODE.offsetOutOfRange, CODE.unknownTopicOrPartition];
   if (wanted.some(({ error }) => resets.includes(error))) {
     const isLeading = await confirmLead(call);
-    wanted = look();
+    wanted = findPartitions();
     if (!isLeading) return wanted.map(({ index }) => ({ index, error: CODE.notLeader }));
   }
   if (wanted.length > tuning.STEP_POSITIONS) await new Pace().rest();
@@ -195,7 +199,7 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
       ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })),
       leftMs === Infinity ? undefined : (wake) => call.serving.alarms.after(leftMs, wake),
     );
-    wanted = look();
+    wanted = findPartitions();
     // The next fetch gets such an error, once the lead is confirmed.
     if (!wanted.every(isFound)) return finished();
   }

@@ -72,7 +72,7 @@ export class KafkaListener implements NodeListener, Owner {
   readonly #saidMs = new Map<CloseReason, number>();
   readonly #servers = new Map<ListenerConfig, Server>();
   readonly #names = new WeakMap<Line, string>();
-  #lookedMs = 0;
+  #checkedMs = 0;
   #allClosed: (() => void) | undefined;
 
   constructor(serving: ServingParts, config: KafkaConfig, parts: KafkaParts) {
@@ -191,14 +191,14 @@ export class KafkaListener implements NodeListener, Owner {
     this.serving.broker.relay.serve(this.#serveRelayed);
     this.serving.broker.kafkaTransactions.onConnectionsTooOld(this.#reconnectOldClients);
     this.#pumpWaiting();
-    this.writes.turns.look();
+    this.writes.turns.check();
     const nowMs = performance.now();
-    if (nowMs - this.#lookedMs < tuning.LOOK_MS) return;
-    this.#lookedMs = nowMs;
+    if (nowMs - this.#checkedMs < tuning.CHECK_MS) return;
+    this.#checkedMs = nowMs;
     this.writes.expire(nowMs);
     this.ranges.expire(nowMs);
     buffers.shrink();
-    for (const connection of this.#connections) connection.look(nowMs);
+    for (const connection of this.#connections) connection.check(nowMs);
   }
 
   /** kafkajs does not repeat an `EndTxn` whose connection closes, but it replaces a connection that has closed before. */

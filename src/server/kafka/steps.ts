@@ -5,7 +5,7 @@ import { relieveMemory } from "../../base/lib/collector.ts";
 import { STEP_MS } from "./tuning.ts";
 
 /** Reading the clock takes about as long as a light item does. */
-const ITEMS_PER_LOOK = 16;
+const ITEMS_PER_CHECK = 16;
 
 /** The clock of one request's steps. */
 export class Pace {
@@ -15,7 +15,7 @@ export class Pace {
   /** Counts items, and tells whether the step has had its time. Then `rest` is due. */
   isOver(items = 1): boolean {
     this.#items += items;
-    if (this.#items < ITEMS_PER_LOOK) return false;
+    if (this.#items < ITEMS_PER_CHECK) return false;
     this.#items = 0;
     return performance.now() >= this.#endMs;
   }

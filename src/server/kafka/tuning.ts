@@ -53,7 +53,7 @@ export const STALL_MS = 60_000;
 /** Milliseconds for which the requests of a client that has left, or of a node that stops, are still worked on. */
 export const LAST_REQUESTS_MS = 2000;
 /** Milliseconds between two checks of all connections for deadlines and tokens. */
-export const LOOK_MS = 250;
+export const CHECK_MS = 250;
 /** The buffer in which replies are encoded is kept up to this size. */
 export const KEPT_REPLY_BYTES = 4_194_304;
 /** Buffers from this size on are reused, and sent without a copy. */

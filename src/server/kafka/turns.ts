@@ -23,12 +23,12 @@ export class Turns {
   next(scope: Scope): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#line.push({ scope, go: resolve });
-    this.look();
+    this.check();
     return promise;
   }
 
   /** Call it when the log may have room again. */
-  look(): void {
+  check(): void {
     if (this.#isDue || this.#line.length === 0) return;
     this.#isDue = true;
     setImmediate(this.#give);
@@ -41,6 +41,6 @@ export class Turns {
     const [next] = this.#line.splice(at, 1);
     this.#admitOthers();
     next?.go();
-    this.look();
+    this.check();
   };
 }

@@ -116,7 +116,7 @@ export class Writes implements WriteOwner {
   #release(id: number): void {
     this.#waiting[id] = undefined;
     this.#free.push(id);
-    this.turns.look();
+    this.turns.check();
   }
 
   #end(id: number, error: number, isNew = true): void {

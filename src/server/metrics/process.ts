@@ -7,7 +7,7 @@ import type { Every } from "../../base/lib/periodic.ts";
 import { counter, gauge, gauges } from "./series.ts";
 
 /** Milliseconds between two samples of the event loop's delay. */
-const LOOP_LOOK_MS = 50;
+const LOOP_CHECK_MS = 50;
 
 /** Counts garbage collections. Each collection frees an unreferenced dummy object, which triggers a `FinalizationRegistry` callback. */
 function countCollections(): () => number {
@@ -26,7 +26,7 @@ export function processMetrics(every: Every): readonly Metric[] {
   const collections = countCollections();
   const loop = createHistogram();
   // The histogram takes whole nanoseconds from 1 on. The runtime's `monitorEventLoopDelay` would need a timer of its own.
-  every(LOOP_LOOK_MS, (lateMs) => loop.record(Math.max(1, Math.round(lateMs * 1e6))));
+  every(LOOP_CHECK_MS, (lateMs) => loop.record(Math.max(1, Math.round(lateMs * 1e6))));
   return [
     counter("process_cpu_seconds_total", "Processor time used, in seconds.", () => {
       const { user, system } = process.cpuUsage();

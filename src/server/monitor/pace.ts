@@ -11,8 +11,8 @@ const WINDOW_MS = 15_000;
 const BEHIND_MS_MIN = 10_000;
 const LAG_MIN = 100;
 
-/** One look at a group or a queue. */
-export interface Look {
+/** One sample of a group or a queue. */
+export interface Sample {
   readonly nowMs: number;
   readonly position: number;
   readonly lag: number;
@@ -22,7 +22,7 @@ export interface Look {
 
 /** The recent progress of one group or queue. */
 export class Pace {
-  /** Whether the last look found it abandoned. Only progress or members can change that. */
+  /** Whether the last sample found it abandoned. Only progress or members can change that. */
   isAbandoned = false;
   #position: number | undefined;
   /** Since when records have waited without any progress; undefined if none wait. */
@@ -33,14 +33,14 @@ export class Pace {
   #lagBefore = Infinity;
   #rises = 0;
 
-  /** @param isAbandoned Whether records have waited since long before the first look. */
+  /** @param isAbandoned Whether records have waited since long before the first sample. */
   constructor(isAbandoned: boolean) {
     if (isAbandoned) this.#waitingSinceMs = -Infinity;
   }
 
-  /** Takes the next look, and says what is wrong. `stuck`: it has stopped although it has members. */
-  judge(look: Look): "stopped" | "stuck" | "growing" | undefined {
-    const { nowMs, position, lag } = look;
+  /** Takes the next sample, and says what is wrong. `stuck`: it has stopped although it has members. */
+  judge(sample: Sample): "stopped" | "stuck" | "growing" | undefined {
+    const { nowMs, position, lag } = sample;
     this.isAbandoned = false;
     const hasMoved = position !== (this.#position ?? position);
     this.#position = position;
@@ -50,21 +50,21 @@ export class Pace {
     }
     if (hasMoved || lag === 0) this.#waitingSinceMs = undefined;
     if (lag > 0) this.#waitingSinceMs ??= nowMs;
-    this.#noteLag(look, hasMoved);
+    this.#noteLag(sample, hasMoved);
     const stillMs = nowMs - (this.#waitingSinceMs ?? nowMs);
     if (stillMs >= Math.max(STILL_MS_MIN, 2 * this.#usualMs)) {
-      if (!look.hasMembers()) {
+      if (!sample.hasMembers()) {
         this.isAbandoned = stillMs >= ABANDONED_MS;
         return this.isAbandoned ? undefined : "stopped";
       }
       if (stillMs >= STUCK_MS_MIN && stillMs < Infinity) return "stuck";
     }
-    const usualLag = (look.writesPerSecond * Math.max(BEHIND_MS_MIN, 2 * this.#usualMs)) / 1000;
+    const usualLag = (sample.writesPerSecond * Math.max(BEHIND_MS_MIN, 2 * this.#usualMs)) / 1000;
     return this.#rises >= 2 && lag > Math.max(LAG_MIN, usualLag) ? "growing" : undefined;
   }
 
   /** A window ends only after progress, so that it includes the low lag right after a commit. */
-  #noteLag({ nowMs, lag }: Look, hasMoved: boolean): void {
+  #noteLag({ nowMs, lag }: Sample, hasMoved: boolean): void {
     const window = this.#window;
     window.lagMin = Math.min(window.lagMin, lag);
     window.hasMoved ||= hasMoved;

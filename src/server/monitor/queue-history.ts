@@ -40,7 +40,7 @@ export class QueueHistory {
     this.#lastMs = timeMs;
   }
 
-  /** A queue without readings had done nothing at the last look. */
+  /** A queue without readings had done nothing at the last check. */
   #beforeFirst(): Reading[] {
     const timeMs = this.#lastMs;
     return timeMs === undefined ? [] : [{ timeMs, done: 0, retried: 0, runs: 0, runMs: 0 }];

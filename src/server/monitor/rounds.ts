@@ -20,7 +20,7 @@ import { deadLimitInWords, retainedInWords } from "./queue-problems.ts";
 const ROUND_MS_MIN = 1000;
 /** The work of one tick, which takes about a millisecond, is done in parts. */
 const PARTS_PER_TICK = 5;
-const LOOKS_PER_PART = 400;
+const COST_PER_PART = 400;
 /** The time constant of the moving averages of rates. */
 const RATE_MS = 3000;
 const RATE_MIN = 0.05;
@@ -48,13 +48,13 @@ export interface TopicRates {
   bytes: number;
   writes: number;
   reads: number;
-  /** The counters at the last look. */
+  /** The counters at the last check. */
   written: number;
   read: number;
   atMs: number;
 }
 
-/** What the rounds remember of a topic. Each `round` is that of the last look. */
+/** What the rounds remember of a topic. Each `round` is that of the last check. */
 interface Known extends TopicRates {
   round: number;
   /** The lag of its groups that have committed. */
@@ -137,12 +137,12 @@ export class Rounds {
   }
 
   #goOn(onRound: () => void): void {
-    for (let looks = 0; this.#steps !== undefined && looks < LOOKS_PER_PART; ) {
+    for (let cost = 0; this.#steps !== undefined && cost < COST_PER_PART; ) {
       const step = this.#steps.next();
       if (step.done === true) {
         this.#steps = undefined;
         onRound();
-      } else looks += step.value;
+      } else cost += step.value;
     }
   }
 
@@ -157,7 +157,7 @@ export class Rounds {
       else if (finding.kind === "members") this.#members(finding.topicId, finding.name);
       else this.#reader(finding);
       if (this.#next.problems.length >= 2 * PROBLEMS_MAX) this.#cutProblems();
-      yield finding.looks;
+      yield finding.cost;
     }
     for (const { groups, queues } of visited)
       for (const table of [groups, queues])

@@ -10,9 +10,9 @@ import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { Subscribe } from "./long-polls.ts";
-import { type Lane, readerLane } from "./look-turns.ts";
 import type { ServingParts } from "./parts.ts";
 import type { Claim } from "./permits.ts";
+import { type Lane, readerLane } from "./poll-scheduler.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
@@ -113,7 +113,7 @@ export function fetchRecords<T>(
 /** The request of a member is also its heartbeat, so it takes no turn before it has joined. */
 function beginInTurn<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
   const lane = laneOfPoll(services, poll);
-  const turn = lane === "member" ? undefined : services.looking.take(lane);
+  const turn = lane === "member" ? undefined : services.pollScheduler.take(lane);
   return turn === undefined ? begin(services, poll) : turn.then(() => begin(services, poll));
 }
 
@@ -124,19 +124,19 @@ const laneOfPoll = <T>({ broker }: ServingParts, { request }: Poll<T>): Lane =>
 function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
   const { grant, topic: name, partition, sinceMs } = poll.request;
   if (sinceMs === undefined || readGate(services) !== undefined)
-    return look(services, poll, undefined);
+    return pollTopic(services, poll, undefined);
   const found = findReadable(services, grant, name, partition ?? 0);
   const topic = found.ok ? found.value : undefined;
-  if (topic === undefined) return look(services, poll, undefined);
+  if (topic === undefined) return pollTopic(services, poll, undefined);
   return outcomeOf(topic.offsetsSince(partitionsOf(topic, partition), sinceMs)).then((first) =>
     first.ok
-      ? look(services, poll, { topicId: topic.id, offsets: first.value })
+      ? pollTopic(services, poll, { topicId: topic.id, offsets: first.value })
       : begin(services, poll),
   );
 }
 
 /** Answers a consume request with the available records, or waits and checks again. A missing topic is treated as empty. */
-function look<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined): Answer<T> {
+function pollTopic<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined): Answer<T> {
   const { broker, lifecycle } = services;
   const { request } = poll;
   // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
@@ -153,13 +153,13 @@ function look<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined
   }
   if ((known ?? request.offset ?? request.offsets) === undefined)
     broker.newReaders.note(topic.id, request.group);
-  if (request.joining !== undefined) return lookAsMember(services, poll, topic, request.joining);
+  if (request.joining !== undefined) return pollAsMember(services, poll, topic, request.joining);
   const offsets = offsetsOf(services, poll, topic, known);
-  return lookAt(services, poll, topic, partitionsOf(topic, request.partition), offsets);
+  return pollPartitions(services, poll, topic, partitionsOf(topic, request.partition), offsets);
 }
 
-/** Like `look`, for the partitions that a member holds now. */
-function lookAsMember<T>(
+/** Like `pollTopic`, for the partitions that a member holds now. */
+function pollAsMember<T>(
   services: ServingParts,
   poll: Poll<T>,
   topic: HeldTopic,
@@ -183,10 +183,10 @@ function lookAsMember<T>(
   const offsets = share.committed
     .filter((_, i) => !paused.has(share.partitions[i] ?? -1))
     .map((offset) => (offset < 0 ? -1 : offset + 1));
-  return lookAt(services, poll, topic, partitions, offsets, share);
+  return pollPartitions(services, poll, topic, partitions, offsets, share);
 }
 
-function lookAt<T>(
+function pollPartitions<T>(
   services: ServingParts,
   poll: Poll<T>,
   topic: HeldTopic,
@@ -213,7 +213,9 @@ function lookAt<T>(
   const answer = answerOf(services, poll, { topic, parts, share });
   if (!(answer instanceof Promise)) return answer;
   // A consumer follows the topic's name, so a page that is overtaken begins again with a new handle.
-  return outcomeOf(answer).then((page) => (page.ok ? page.value : look(services, poll, wanted)));
+  return outcomeOf(answer).then((page) =>
+    page.ok ? page.value : pollTopic(services, poll, wanted),
+  );
 }
 
 /** Builds the page. That of a member first waits for the leader's confirmation, because a later leader accepts its commit. */
@@ -316,6 +318,6 @@ function wait<T>(
     .then((over) => {
       permit.release();
       if (permit.refusal !== undefined) return fail(permit.refusal);
-      return over.ok ? look(services, poll, known) : over;
+      return over.ok ? pollTopic(services, poll, known) : over;
     });
 }

@@ -8,7 +8,7 @@ import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import { type AnyLane, IDLE_LANES, type Lane, type LookTurns } from "./look-turns.ts";
+import { type AnyLane, IDLE_LANES, type Lane, type PollScheduler } from "./poll-scheduler.ts";
 
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
 export interface ClientSignal {
@@ -24,7 +24,7 @@ interface Parts {
   readonly alarms: Alarms;
   readonly lifecycle: Lifecycle;
   readonly shares: Shares;
-  readonly looking: LookTurns;
+  readonly pollScheduler: PollScheduler;
 }
 
 const SETTING = "RF_WAITING_READERS_MAX";
@@ -111,7 +111,7 @@ export class LongPolls {
   ): Promise<Result<undefined, Refusal>> {
     const refusal = this.refusalOf(scope);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
-    const { lifecycle, looking } = this.#parts;
+    const { lifecycle, pollScheduler } = this.#parts;
     if (lifecycle.isStopping) return Promise.resolve(succeed(undefined));
     const { promise, resolve } = Promise.withResolvers<Result<undefined, Refusal>>();
     const ends: (() => void)[] = [() => this.countPoll(scope, -1)];
@@ -119,7 +119,7 @@ export class LongPolls {
       if (ends.length === 0) return;
       for (const end of ends.splice(0)) end();
       if (isInTurn) resolve(succeed(undefined));
-      else looking.enter(lane, () => resolve(succeed(undefined)));
+      else pollScheduler.enter(lane, () => resolve(succeed(undefined)));
     };
     this.countPoll(scope, 1);
     ends.push(
@@ -154,11 +154,11 @@ export class LongPolls {
     leave: (isInTurn: boolean) => void,
     lane?: AnyLane,
   ): () => void {
-    const { alarms, lifecycle, looking } = this.#parts;
+    const { alarms, lifecycle, pollScheduler } = this.#parts;
     const leaveNow = (): void => leave(false);
     const expire = (): void => {
       if (lane === undefined) leave(false);
-      else ends.push(looking.enter(lane, () => leave(true)));
+      else ends.push(pollScheduler.enter(lane, () => leave(true)));
     };
     const ends = waitMs > 0 ? [alarms.after(waitMs, expire), lifecycle.onStop(leaveNow)] : [];
     if (signal.aborted) queueMicrotask(leaveNow);

@@ -13,9 +13,9 @@ import type { Completions } from "./completions.ts";
 import type { Hooks } from "./hooks.ts";
 import type { Lifecycle } from "./lifecycle.ts";
 import type { LongPolls } from "./long-polls.ts";
-import type { LookTurns } from "./look-turns.ts";
 import type { MemoryGate } from "./memory-gate.ts";
 import type { Permits } from "./permits.ts";
+import type { PollScheduler } from "./poll-scheduler.ts";
 import type { ReadTurns } from "./read-turns.ts";
 import type { Refusals } from "./refusals.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
@@ -41,7 +41,7 @@ export interface ServingParts {
   readonly lifecycle: Lifecycle;
   readonly longPolls: LongPolls;
   readonly permits: Permits;
-  readonly looking: LookTurns;
+  readonly pollScheduler: PollScheduler;
   readonly reading: ReadTurns;
   readonly traffic: Traffic;
   /** The processes that run queries, joins and SQL statements. */

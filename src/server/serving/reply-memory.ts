@@ -45,7 +45,7 @@ export class ReplyMemory {
   readonly #gate: ReplyParts["memoryGate"];
   readonly #budget: Budget;
   /** Cancels the timer that checks whether waiting replies can get memory. */
-  #cancelLook: (() => void) | undefined;
+  #cancelCheck: (() => void) | undefined;
   /** Number of clients that were disconnected because they read nothing for too long. */
   cutOff = 0;
 
@@ -99,7 +99,7 @@ export class ReplyMemory {
   room(scope: Scope): Promise<void> | undefined {
     const owner = this.#shares.ownerOf(scope);
     if (!this.#waiting.has(owner) && this.hasRoom(owner)) return undefined;
-    this.#cancelLook ??= this.#alarms.after(limits.REPLY_ROOM_LOOK_MS, this.#look);
+    this.#cancelCheck ??= this.#alarms.after(limits.REPLY_ROOM_CHECK_MS, this.#check);
     return new Promise((resolve) => {
       const line = this.#waiting.get(owner) ?? [];
       line.push(resolve);
@@ -108,11 +108,11 @@ export class ReplyMemory {
   }
 
   /** Runs on a timer while replies wait for memory: no event signals that a stalled client can be disconnected. */
-  readonly #look = (): void => {
-    this.#cancelLook = undefined;
+  readonly #check = (): void => {
+    this.#cancelCheck = undefined;
     this.#wake();
     if (this.#waiting.size > 0)
-      this.#cancelLook = this.#alarms.after(limits.REPLY_ROOM_LOOK_MS, this.#look);
+      this.#cancelCheck = this.#alarms.after(limits.REPLY_ROOM_CHECK_MS, this.#check);
   };
 
   /** Resumes as many waiting replies as fit into the free memory, one chunk each. */

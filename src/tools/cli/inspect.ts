@@ -43,8 +43,8 @@ const TOPIC_HEAD = ["topic", "id", "mode", "partitions", "records", "ever writte
  * Maximum number of attempts to inspect a data directory, whose files a running node may change meanwhile.
  * Damage or a missing file is reported only if every attempt finds it.
  */
-const LOOKS_MAX = 4;
-const LOOK_PAUSE_MS = 150;
+const ATTEMPTS_MAX = 4;
+const RETRY_PAUSE_MS = 150;
 
 /**
  * Runs `ayder inspect` on a data directory. Returns the exit status: 3 when durable data is damaged.
@@ -56,7 +56,7 @@ export async function inspect(
 ): Promise<number> {
   const { print, style } = output;
   const files = dataDirectory(directory, "inspect");
-  const report = await lookAt(files);
+  const report = await inspectWithRetries(files);
   if (values.json && report.isDamaged) {
     const failure = new FatalError("log_corrupt", report.problems.join("; "));
     return reportFailure(failure, true, output, inSnakeCase(report));
@@ -83,17 +83,17 @@ export async function inspect(
   return report.isDamaged ? EXIT_CODES.log_corrupt : EXIT_CODES.ok;
 }
 
-async function lookAt(files: Files): Promise<DirectoryReport> {
-  for (let look = 1; ; look++) {
+async function inspectWithRetries(files: Files): Promise<DirectoryReport> {
+  for (let attempt = 1; ; attempt++) {
     try {
       const report = inspectLog(files);
-      if (!report.isDamaged || look === LOOKS_MAX) return report;
+      if (!report.isDamaged || attempt === ATTEMPTS_MAX) return report;
     } catch (error) {
       // A file is missing if a running node deleted it after the data directory was listed.
       const isGone = error instanceof FileError && error.kind === "not_found";
-      if (!isGone || look === LOOKS_MAX) throw error;
+      if (!isGone || attempt === ATTEMPTS_MAX) throw error;
     }
-    await Bun.sleep(LOOK_PAUSE_MS);
+    await Bun.sleep(RETRY_PAUSE_MS);
   }
 }
 

@@ -35,7 +35,7 @@ import type { ClusterWorld } from "./world.ts";
 
 /** A window up to this length passes within a simulation. */
 const SHORT_WINDOW_MS = 10_000;
-const LOOK_MS = 250;
+const CHECK_MS = 250;
 
 /** Returns the outcome of work that waits for nothing but promises. */
 function atOnce<T>(work: Promise<T>): T {
@@ -132,7 +132,7 @@ export class BackupJudge {
       let nextMs = 0;
       until(() => {
         if (world.now < nextMs) return false;
-        nextMs = world.now + LOOK_MS;
+        nextMs = world.now + CHECK_MS;
         return isDone();
       }, complaint);
     };

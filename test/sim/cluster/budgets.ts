@@ -52,7 +52,7 @@ export class Budgets {
   }
 
   /** Checks the memory of a node's keys. */
-  look({ id, replica }: ClusterNode): void {
+  check({ id, replica }: ClusterNode): void {
     const { pageBytes = KV_TUNING.pageBytes } = this.#world.plan.tuning.kv ?? {};
     const memoryBytes = replica?.kv.memoryBytes ?? 0;
     if (memoryBytes > MEMORY_FACTOR * this.#countedBytesMax + SPARE_PAGES * pageBytes)

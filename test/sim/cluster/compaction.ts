@@ -37,7 +37,7 @@ export function withCompaction(drawn: ClusterPlan, prng: Prng): ClusterPlan {
       ...plan.limits,
       keyMapBytes: pick([400, 1000, 20_000]),
       keyPieceBytes: pick([100, 2000, 50_000]),
-      keyLookMs: pick([10, 100]),
+      keyCheckMs: pick([10, 100]),
       keyPrepareMs: pick([500, 5000]),
     },
   };

@@ -61,12 +61,12 @@ export class Invariants {
   }
 
   /** Checks the invariants of one node after a simulation event. */
-  look(node: ClusterNode): void {
+  check(node: ClusterNode): void {
     claim(!node.servesTooEarly, `${node.id} serves requests before its new log files are open`);
     const { replica } = node;
     if (replica === undefined) return;
     this.#order(node);
-    this.#world.budgets.look(node);
+    this.#world.budgets.check(node);
     const { ledger } = this.#world;
     if (
       replica.appliedIndex === ledger.lastIndex &&

@@ -202,7 +202,7 @@ export class ClusterNode {
   #tick(): void {
     this.tickMs = this.#world.now + this.#world.plan.tickMs / this.rate;
     this.#node?.tick();
-    this.#world.promptness.look(this);
+    this.#world.promptness.check(this);
     // Run no retention during the simulation's final checks: it would look like a difference between nodes.
     if (!this.#world.clients.isClosing) this.broker?.retentionPass.tick(this.#world.now);
   }

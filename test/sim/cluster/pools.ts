@@ -41,9 +41,9 @@ export class Pools {
     });
     const periodMs = pick(300, 1000, 4000);
     let [ballast, phase] = [ROOMY, 0];
-    const look = pool.look.bind(pool);
+    const check = pool.check.bind(pool);
     pool.count({ ballast: () => ballast });
-    pool.look = (isNewLeader) => {
+    pool.check = (isNewLeader) => {
       const { now, isHealed, ledger } = this.#world;
       const next = this.isDraining
         ? 3
@@ -58,7 +58,7 @@ export class Pools {
         this.wasShort = true;
       }
       phase = next;
-      look(isNewLeader);
+      check(isNewLeader);
     };
     return pool;
   }

@@ -27,7 +27,7 @@ export class Promptness {
   }
 
   /** Must be called after each tick of a node. */
-  look(node: ClusterNode): void {
+  check(node: ClusterNode): void {
     const { replica } = node;
     if (replica === undefined || !replica.isLeading) return;
     const { tickMs } = this.#world.plan;

@@ -60,7 +60,7 @@ const ATTENDED_MS = 200;
 const MENDING_MS = 200;
 const COMPACTING_MS = 1000;
 /** Maximum number of attempts at the simulation's final check, which is repeated after a node has found and repaired damage. */
-const LOOKS_MAX = 20;
+const CHECKS_MAX = 20;
 /** Longest time until the simulation restarts a stopped node, in milliseconds. */
 const DOWN_MS_MAX = 1500;
 
@@ -275,9 +275,9 @@ export class ClusterWorld {
   }
 
   /** Runs a check of a node's reply. If the check fails, its error is thrown after the current simulation event. */
-  judge(node: ClusterNode, look: () => void): void {
+  judge(node: ClusterNode, check: () => void): void {
     try {
-      look();
+      check();
     } catch (error) {
       this.#thrown.push({ node, error });
     }
@@ -466,7 +466,7 @@ export class ClusterWorld {
       looked = this.nodes;
     }
     this.#settle();
-    for (const one of looked) this.guard(one, () => this.#invariants.look(one));
+    for (const one of looked) this.guard(one, () => this.#invariants.check(one));
   }
 
   /** Runs all pending promise callbacks. An error in a callback is handled as a failure of the node that created the promise. */
@@ -561,7 +561,7 @@ export class ClusterWorld {
   /** Reads all data on every node. Repeats the check after a node has found damage and repaired it from its peers. */
   #lookAtAll(): void {
     const endMs = this.now + SETTLE_MS_MAX;
-    for (let round = 0; round < LOOKS_MAX; ) {
+    for (let round = 0; round < CHECKS_MAX; ) {
       const { lastIndex } = this.ledger;
       const wasWhole = this.live().map((node) => checkNode(this, node));
       if (wasWhole.every(Boolean)) return;

@@ -68,13 +68,13 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
       reclaimAgainMs: 5 * SECOND_MS,
       compresses: features.zstd > 0,
       compressAgeMs: pick(prng, [0, 30 * SECOND_MS]),
-      compressLookMs: SECOND_MS / 2,
+      compressCheckMs: SECOND_MS / 2,
       compressBytesPerSecond: rateOf(LOG_TUNING.compressBytesPerSecond),
       compressBlockBytes: 8 * KIB,
       compressPieceBytes: 32 * KIB,
       ...drawSorting(seed, features),
       keyMapBytes: 16 * KIB,
-      keyLookMs: SECOND_MS / 4,
+      keyCheckMs: SECOND_MS / 4,
       keyPrepareMs: 60 * SECOND_MS,
     },
     nodeTuning: {
@@ -87,7 +87,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
         offerAgainMs: 6 * SECOND_MS,
         filesGiveUpMs: 60 * SECOND_MS,
         filesAgainMs: 30 * SECOND_MS,
-        filesLookMs: SECOND_MS / 2,
+        filesCheckMs: SECOND_MS / 2,
       },
     },
     settings: {
@@ -99,7 +99,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
     tuning: {
       backoffMsMin: 20,
       backoffMsMax: 100,
-      lookMs: 60 * SECOND_MS,
+      checkIntervalMs: 60 * SECOND_MS,
       logObjectBytes: 16 * KIB,
       purgeWaitMsMin: 5 * SECOND_MS,
       packBytesMin: 4 * KIB,

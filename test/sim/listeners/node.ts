@@ -116,7 +116,7 @@ export class Listeners {
     const nowMs = performance.now();
     this.serving.broker.advertise({ host: this.id, port: 9092 });
     this.#kafka.tick();
-    for (const connection of this.#connections) connection.look(nowMs);
+    for (const connection of this.#connections) connection.check(nowMs);
     this.#monitor.tick(nowMs, Date.now());
     this.#broker?.retentionPass.tick(nowMs);
   }

@@ -191,9 +191,9 @@ export class Values {
       wanted.intersection(facts).size + (facts.has(this.focus) ? FOCUS_WEIGHT : 0);
     this.#followed = undefined;
     for (
-      let looks = this.#isFaithful ? 64 : this.pick([0, 1, 8, 64]);
-      looks > 0 && candidates.length > 0;
-      looks--
+      let checks = this.#isFaithful ? 64 : this.pick([0, 1, 8, 64]);
+      checks > 0 && candidates.length > 0;
+      checks--
     ) {
       const facts = this.pick(candidates);
       if (this.#followed === undefined || shared(facts) > shared(this.#followed))

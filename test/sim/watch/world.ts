@@ -65,7 +65,7 @@ class Watch {
         tuning: {
           backoffMsMin: 20,
           backoffMsMax: 100,
-          lookMs: 1000,
+          checkIntervalMs: 1000,
           checkpointPartBytes: 30_000,
           roundIdleMs: 200,
         },

@@ -4,7 +4,7 @@ import { AyderError } from "../errors.ts";
 import { queryOf } from "../paths.ts";
 import { type Client, GROUP, PRIORITIES } from "../tasks/record.ts";
 
-/** A worker with short tasks is between two requests at most looks. */
+/** A worker with short tasks is between two requests at most checks. */
 const WORKING_MS = 10_000;
 
 type Counter = "done" | "retried" | "merged" | "runs" | "run_ms";

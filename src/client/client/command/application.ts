@@ -10,7 +10,7 @@ import { pause } from "../waiting.ts";
 
 /** How long the module's `shutdown` may take. */
 export const SHUTDOWN_MS = 5000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 const TYPESCRIPT_HINT =
   "To run TypeScript, compile it first, or install tsx and set NODE_OPTIONS=--import=tsx";
 
@@ -100,7 +100,7 @@ export async function exit(code: number, application?: Application): Promise<nev
     } catch (error) {
       complain(error);
     }
-  while (application?.ports.some((port) => port.isWriting())) await pause(LOOK_MS);
+  while (application?.ports.some((port) => port.isWriting())) await pause(POLL_MS);
   for (const stream of [process.stdout, process.stderr])
     await new Promise((done) => stream.write("", done));
   process.exit(code);

@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from "node:fs";
 
 const MARK = "npm_lifecycle_event";
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 function statusOf(pid: string): { parent: string; group: string } {
   const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
@@ -41,6 +41,6 @@ export function endOfNpm(): Promise<void> {
     // biome-ignore lint/style/noProcessEnv: it is npm's mark, and no setting.
     if (process.env[MARK] === undefined) return;
     const pids = launchers();
-    setInterval(() => pids.some(isGone) && resolve(), LOOK_MS).unref();
+    setInterval(() => pids.some(isGone) && resolve(), POLL_MS).unref();
   });
 }

@@ -28,7 +28,7 @@ const FREE = `WITH refused AS (SELECT id, topic, key FROM ayder_outbox
     AND (key IS NULL OR (topic, key) NOT IN (SELECT topic, key FROM refused WHERE key IS NOT NULL))
   ORDER BY id`;
 /** The oldest row, the first free one, and the oldest's age in ms if its `uuid` has a time. */
-const LOOK = `SELECT id::text, (SELECT id::text FROM (${FREE} LIMIT 1) one) AS free,
+const POLL = `SELECT id::text, (SELECT id::text FROM (${FREE} LIMIT 1) one) AS free,
   (CASE WHEN substr(uuid::text, 15, 1) = '7' THEN extract(epoch FROM clock_timestamp()) * 1000
     - ('x' || left(replace(uuid::text, '-', ''), 12))::bit(48)::bigint ELSE 0 END)::text AS age
   FROM ayder_outbox ORDER BY ayder_outbox.id LIMIT 1`;
@@ -130,7 +130,7 @@ export class Relay {
     );
     let rows: Row[] = [];
     let isLockedOut = false;
-    if (await this.#look(held))
+    if (await this.#poll(held))
       await inTransaction(this.#pool, async (query) => {
         isLockedOut = (await query(LOCK, [`${this.#lockMs}`])).length === 0;
         if (isLockedOut) return;
@@ -154,9 +154,9 @@ export class Relay {
   }
 
   /** Notes the oldest row, and returns whether any can move. It needs no lock. */
-  async #look(held: string[]): Promise<boolean> {
+  async #poll(held: string[]): Promise<boolean> {
     const [row] = await queryOf(this.#pool)<{ id: string; free: string | null; age: string }>(
-      LOOK,
+      POLL,
       held,
     );
     if (row?.id !== this.#oldest?.id)

@@ -1,7 +1,7 @@
 // The handle of a sent task: its state, its progress, its result and its cancellation.
 //
 // The node has no state for a task as such. A handle derives it from two sources: the outcome that
-// a worker has stored under a key, and the state of the task's job in its queue. `#look` polls
+// a worker has stored under a key, and the state of the task's job in its queue. `#poll` polls
 // both:
 //
 // 1. It reads the outcome. For a send with an id, that is the first one at or after its offset,
@@ -53,10 +53,10 @@ export interface TaskHandle<Result = unknown> {
   toJSON(): string;
 }
 
-type Look = { readonly state: TaskState; readonly outcome?: Outcome };
+type Status = { readonly state: TaskState; readonly outcome?: Outcome };
 
-const LOOK_MS_MIN = 250;
-const LOOK_MS_MAX = 10_000;
+const POLL_MS_MIN = 250;
+const POLL_MS_MAX = 10_000;
 const RUNNING: Partial<Record<JobState, TaskState>> = {
   ready: "waiting",
   delayed: "waiting",
@@ -68,7 +68,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   readonly #shared: Shared;
   readonly #place: Place;
   /** The end that it has reported. The end of a later send with its id must not replace that. */
-  #end: Look | undefined;
+  #end: Status | undefined;
   #seen: ReadonlySet<string> | undefined;
 
   /** @param seen `Results.seen` from before the send. */
@@ -99,15 +99,15 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   /** Its state, with its outcome if it has one. */
-  async status(): Promise<Look> {
-    return this.#keep(await this.#look(true));
+  async status(): Promise<Status> {
+    return this.#keep(await this.#poll(true));
   }
 
   /** A failure is not kept, since a dead task can be run again. */
-  #keep(look: Look): Look {
-    if (this.#place.id !== undefined && ["done", "cancelled", "ended"].includes(look.state))
-      this.#end = look;
-    return look;
+  #keep(status: Status): Status {
+    if (this.#place.id !== undefined && ["done", "cancelled", "ended"].includes(status.state))
+      this.#end = status;
+    return status;
   }
 
   /** Whether the first outcome at or after this send is its own, as far as anything tells. */
@@ -124,7 +124,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   }
 
   /** @param isThorough Whether a task without an outcome is looked up in its queue. */
-  async #look(isThorough: boolean, signal?: AbortSignal): Promise<Look> {
+  async #poll(isThorough: boolean, signal?: AbortSignal): Promise<Status> {
     if (this.#end?.outcome !== undefined) return this.#end;
     const { results } = this.#shared;
     const { offset, id } = this.#place;
@@ -157,7 +157,7 @@ export class Handle<Result> implements TaskHandle<Result> {
   async result({ timeoutMs, signal }: CallOptions = {}): Promise<Result> {
     checkMs("timeoutMs", timeoutMs);
     // A stalled watch must not make a short wait miss a stored result.
-    if ((timeoutMs ?? Infinity) < 4 * LOOK_MS_MIN) this.#seen = undefined;
+    if ((timeoutMs ?? Infinity) < 4 * POLL_MS_MIN) this.#seen = undefined;
     const end = new AbortController();
     const forget = onAbort(signal, () => end.abort(signal?.reason));
     const late = () =>
@@ -171,9 +171,9 @@ export class Handle<Result> implements TaskHandle<Result> {
     );
     const nap = async (ms: number): Promise<Outcome | null | undefined> => {
       await orAbort(pause(ms, poke.signal), end.signal);
-      const told = poke.signal.reason;
+      const announced = poke.signal.reason;
       poke = new AbortController();
-      return told;
+      return announced;
     };
     try {
       return resultOf(await orAbort(this.#outcome(nap, end.signal), end.signal)) as Result;
@@ -192,31 +192,31 @@ export class Handle<Result> implements TaskHandle<Result> {
     signal: AbortSignal,
   ): Promise<Outcome> {
     const { results } = this.#shared;
-    let [pauseMs, isThorough, wasEnded] = [LOOK_MS_MIN, false, false];
-    // A watch that is older than the task cannot miss its outcome, so the first look can wait.
+    let [pauseMs, isThorough, wasEnded] = [POLL_MS_MIN, false, false];
+    // A watch that is older than the task cannot miss its outcome, so the first check can wait.
     if (this.#seen === results.seen && this.#seen?.has(keyOf("r", this.#place)) === false) {
       this.#seen = undefined;
-      const told = await nap(pauseMs);
-      if (told && told.error?.code !== "task_failed") return told;
-      isThorough = told === undefined;
+      const announced = await nap(pauseMs);
+      if (announced && announced.error?.code !== "task_failed") return announced;
+      isThorough = announced === undefined;
     }
     for (;;) {
       await results.watch();
-      const look = await results
-        .inTurn(() => this.#look(isThorough, signal))
+      const status = await results
+        .inTurn(() => this.#poll(isThorough, signal))
         .catch(unlessTransient);
-      if (look && (look.outcome || wasEnded)) this.#keep(look);
-      if (look?.outcome !== undefined) return look.outcome;
+      if (status && (status.outcome || wasEnded)) this.#keep(status);
+      if (status?.outcome !== undefined) return status.outcome;
       // A cancellation stores its outcome after it has ended the task.
-      if (wasEnded && look?.state === "ended") {
+      if (wasEnded && status?.state === "ended") {
         const message = `The task ${this} has ended, and no result is stored: it needs resultTtlMs, or that time is over`;
         return { error: { code: "result_unavailable", message } };
       }
-      wasEnded = look?.state === "ended";
-      const told = await nap(wasEnded ? LOOK_MS_MIN : pauseMs);
-      if (told && told.error?.code !== "task_failed") return told;
-      isThorough = told === undefined;
-      pauseMs = isThorough ? Math.min(2 * pauseMs, LOOK_MS_MAX) : LOOK_MS_MIN;
+      wasEnded = status?.state === "ended";
+      const announced = await nap(wasEnded ? POLL_MS_MIN : pauseMs);
+      if (announced && announced.error?.code !== "task_failed") return announced;
+      isThorough = announced === undefined;
+      pauseMs = isThorough ? Math.min(2 * pauseMs, POLL_MS_MAX) : POLL_MS_MIN;
     }
   }
 

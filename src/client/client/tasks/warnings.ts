@@ -7,7 +7,7 @@ import { RETENTION_MS } from "./setup.ts";
 
 /** A shorter delay is not worth a request. */
 const DELAY_MS_MIN = 1000;
-const LOOK_MS = 2000;
+const CHECK_MS = 2000;
 
 /** @param json The arguments as they are stored. */
 export function warnOfNonFinite(name: string, args: unknown, json: string, warn: Warn): void {
@@ -43,7 +43,7 @@ export function delayCheck(
     cluster
       .json<{ retention: { ttl_ms: number } }>({
         path: `/broker/topics/${topic}`,
-        timeoutMs: LOOK_MS,
+        timeoutMs: CHECK_MS,
         attemptsMax: 2,
       })
       .then(({ retention }) => retention.ttl_ms || Infinity)

@@ -83,7 +83,7 @@ export class Coordinator {
   #generation = 0;
   readonly #changed: (place: GroupPlace) => void;
   #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
-  #lookMs = Number.POSITIVE_INFINITY;
+  #nextCheckMs = Number.POSITIVE_INFINITY;
   /** Number of members of all groups. */
   size = 0;
 
@@ -189,7 +189,7 @@ export class Coordinator {
       if (group.owners.has(partition)) continue;
       if (isHeldBack && !group.handedIn.has(partition)) {
         group.freeMs = Math.min(group.freeMs, mayBeHeldMs);
-        this.#lookMs = Math.min(this.#lookMs, mayBeHeldMs);
+        this.#nextCheckMs = Math.min(this.#nextCheckMs, mayBeHeldMs);
         continue;
       }
       group.generation = ++this.#generation;
@@ -244,18 +244,18 @@ export class Coordinator {
 
   /** Removes the members whose session is over. */
   tick(nowMs: number): void {
-    if (nowMs < this.#lookMs) return;
-    this.#lookMs = Number.POSITIVE_INFINITY;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = Number.POSITIVE_INFINITY;
     for (const group of this.#groups.values()) {
       for (const member of group.members.values()) {
         if (member.deadlineMs <= nowMs) this.#remove(member);
-        else this.#lookMs = Math.min(this.#lookMs, member.deadlineMs);
+        else this.#nextCheckMs = Math.min(this.#nextCheckMs, member.deadlineMs);
       }
       if (group.freeMs <= nowMs) {
         group.freeMs = Number.POSITIVE_INFINITY;
         wakeAll(group);
       }
-      this.#lookMs = Math.min(this.#lookMs, group.freeMs);
+      this.#nextCheckMs = Math.min(this.#nextCheckMs, group.freeMs);
     }
   }
 
@@ -292,7 +292,7 @@ export class Coordinator {
 
   #extend(member: Member, fromMs: number): void {
     member.deadlineMs = fromMs + member.sessionMs;
-    this.#lookMs = Math.min(this.#lookMs, member.deadlineMs);
+    this.#nextCheckMs = Math.min(this.#nextCheckMs, member.deadlineMs);
   }
 
   #touch(member: Member): void {

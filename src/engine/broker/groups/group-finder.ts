@@ -29,12 +29,12 @@ export interface GroupUser {
   /** The topics that it may write. Default: its scope. */
   readonly produced?: Scope;
   /** Whether its request changes nothing. */
-  readonly isLooking?: boolean;
+  readonly isReadOnly?: boolean;
 }
 
 /** Whether a client has a say in the groups of a scope, whatever they read. */
-const governs = ({ scope, topics, isLooking = false }: GroupUser, owner: Scope): boolean =>
-  covers(scope, owner) || (isLooking && covers(topics, owner));
+const governs = ({ scope, topics, isReadOnly = false }: GroupUser, owner: Scope): boolean =>
+  covers(scope, owner) || (isReadOnly && covers(topics, owner));
 
 /** What a request says about its group besides the name. */
 export interface Hints {

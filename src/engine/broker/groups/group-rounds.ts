@@ -73,10 +73,10 @@ export class GroupRounds {
   /** Continues the scan for idle and busy consumer groups with the next batch of groups. */
   tick(): void {
     const replica = this.#replica;
-    const { groupRoundMs, groupsPerLookMax } = this.#tuning;
+    const { groupRoundMs, groupsPerCheckMax } = this.#tuning;
     const { state } = replica;
     this.#hour = hourOf(replica.time.now());
-    state.groups.sweep(groupsPerLookMax);
+    state.groups.sweep(groupsPerCheckMax);
     if (this.#topicIds.length === 0) {
       const nowMs = replica.clock.monotonicMs();
       if (nowMs - this.#lastRoundMs < groupRoundMs) return;
@@ -89,16 +89,16 @@ export class GroupRounds {
         (id) => state.groups.sizeOf(id) > 0,
       );
     }
-    let left = groupsPerLookMax;
+    let left = groupsPerCheckMax;
     while (left > 0) {
       const topicId = this.#topicIds[0];
       if (topicId === undefined) return;
-      left -= this.#look(topicId, left);
+      left -= this.#check(topicId, left);
     }
   }
 
   /** Scans `max` (consumer group, partition) pairs of a topic, or a few more to finish the last group. Returns the number scanned. */
-  #look(topicId: number, max: number): number {
+  #check(topicId: number, max: number): number {
     const { state } = this.#replica;
     const hour = this.#hour;
     const mayEnd =
@@ -107,7 +107,7 @@ export class GroupRounds {
       this.#replica.isLeading &&
       this.#replica.gate.refusal === undefined;
     const idle: { readonly name: Uint8Array; readonly partitions: number[] }[] = [];
-    let looked = 0;
+    let examined = 0;
     let name: Uint8Array | undefined;
     let partitions: number[] = [];
     let isIdle = false;
@@ -122,7 +122,7 @@ export class GroupRounds {
     for (const slot of state.groups.slots(topicId, this.#after)) {
       if (name === undefined || Buffer.compare(name, slot.name) !== 0) {
         finish();
-        if (looked >= max) {
+        if (examined >= max) {
           isOver = false;
           break;
         }
@@ -138,7 +138,7 @@ export class GroupRounds {
         // The progress of redrives must not expire: they are rare, and would send old letters again.
         isIdle = mayEnd && !hasMembers && text !== REDRIVE_GROUP;
       }
-      looked += 1;
+      examined += 1;
       partitions.push(slot.partition);
       if (slot.commits > this.#rankMin) this.#rank(topicId, name, slot);
       if (hasMembers) inUse.push({ name, partition: slot.partition });
@@ -161,7 +161,7 @@ export class GroupRounds {
       const topic = state.byId(topicId)?.name ?? "";
       this.#replica.logger.info("groups_expired", { topic, groups });
     }
-    return Math.max(1, looked);
+    return Math.max(1, examined);
   }
 
   #rank(

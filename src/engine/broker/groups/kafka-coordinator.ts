@@ -232,9 +232,9 @@ export class KafkaCoordinator {
     this.#searchOn(nowMs);
     for (const name of this.#vacancies.surplus(this.#vacant.keys(), (one) => this.scopeOf(one)))
       this.forget(name);
-    let looks = 0;
+    let checks = 0;
     for (const [name, { group, untilMs }] of this.#vacant) {
-      if (untilMs > nowMs || ++looks > this.#tuning.emptyGroupsPerScan) break;
+      if (untilMs > nowMs || ++checks > this.#tuning.emptyGroupsPerScan) break;
       if (this.#host.hasPositions(name)) this.#vacate(name, group, nowMs);
       else this.forget(name);
     }

@@ -174,8 +174,8 @@ export class KeyBudget {
 
   #removeEmpty(keptMax: number, isInUse: (namespace: Namespace) => boolean): void {
     const namespaces = this.#namespaces;
-    const { expiredPerLookMax, sweptPerTickMax } = this.#tuning;
-    for (let left = expiredPerLookMax; left > 0; left--) {
+    const { expiredPerCheckMax, sweptPerTickMax } = this.#tuning;
+    for (let left = expiredPerCheckMax; left > 0; left--) {
       this.#empty ??= this.#replica.kv.empty.values();
       const isEnough = this.#emptyCount - namespaces.removedCount <= keptMax;
       const namespace: Namespace | undefined = isEnough ? undefined : this.#empty.next().value;
@@ -201,7 +201,7 @@ export class KeyBudget {
     let bytes = this.#tombstoneBytes;
     let floors = 0;
     for (const namespace of kv.remembering()) {
-      if ((count <= countMax && bytes <= bytesMax) || floors === tuning.floorsPerLookMax) return;
+      if ((count <= countMax && bytes <= bytesMax) || floors === tuning.floorsPerCheckMax) return;
       floors += 1;
       count -= namespace.tombstones;
       bytes -= (namespace.tombstones / kv.tombstoneCount) * bytes;

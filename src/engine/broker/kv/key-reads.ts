@@ -57,15 +57,15 @@ export class KeyReads {
     const known = kv.namespace(request.namespace);
     if (known === undefined) return undefined;
     const over: Uint8Array[] = [];
-    let looked = 0;
+    let examined = 0;
     let next: Uint8Array | undefined;
     for (const item of kv.items(known, request.first, request.isAfter)) {
-      looked += 1;
+      examined += 1;
       if (item.isLive) {
         if (this.#isOver(item)) over.push(item.key.slice());
         else if (!take(item)) break;
       }
-      if (looked === this.#listedPerStepMax) {
+      if (examined === this.#listedPerStepMax) {
         next = item.key.slice();
         break;
       }

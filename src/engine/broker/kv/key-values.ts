@@ -59,7 +59,7 @@ interface PendingKey extends KeyView {
 }
 
 /** A key's `cas` as clients see it, and whether its value has expired without that being logged. */
-interface Looked {
+interface KeyLookup {
   readonly current: number;
   readonly isExpired: boolean;
 }
@@ -73,7 +73,7 @@ export class KeyValues {
   /** Unapplied key-value changes, by namespace and key. */
   readonly #pending: Pending<PendingKey>;
   readonly #namespaces: Namespaces;
-  #lastLookMs = Number.NEGATIVE_INFINITY;
+  #lastCheckMs = Number.NEGATIVE_INFINITY;
 
   constructor(
     replica: Replica,
@@ -101,17 +101,17 @@ export class KeyValues {
       return undefined;
     const full = value !== undefined ? replica.gate.diskRefusal : replica.gate.refusal;
     if (full !== undefined) return full;
-    const looked = this.look(request.namespace, key);
-    const { current, isExpired } = looked;
+    const lookup = this.lookUp(request.namespace, key);
+    const { current, isExpired } = lookup;
     if (expectedCas >= 0 && expectedCas !== current) {
       // The compare-and-set refusal reports an expired key as missing. Log the expiry, so that no node returns the key's value afterwards.
       if (isExpired) this.expire(request.namespace, key);
       this.#keys.refuseLater(waiter, casMismatch(expectedCas, current));
       return undefined;
     }
-    if (addition === undefined) return this.#change(waiter, request, request, looked);
-    const step = this.addition(request, addition.by, looked);
-    if (step.ok) return this.#change(waiter, request, step.value, looked);
+    if (addition === undefined) return this.#change(waiter, request, request, lookup);
+    const step = this.addition(request, addition.by, lookup);
+    if (step.ok) return this.#change(waiter, request, step.value, lookup);
     this.#keys.refuseLater(waiter, step.error);
     return undefined;
   }
@@ -140,7 +140,7 @@ export class KeyValues {
     waiter: number,
     request: KvWrite,
     step: KvStep,
-    { current, isExpired }: Looked,
+    { current, isExpired }: KeyLookup,
   ): Refusal | undefined {
     const replica = this.#replica;
     const { idempotencyKey, key, value, addition } = request;
@@ -187,7 +187,7 @@ export class KeyValues {
   addition(
     { namespace, key, ttlMs }: KvStep,
     by: number,
-    { current }: Looked,
+    { current }: KeyLookup,
     earlier?: number,
   ): Result<KvStep, Refusal> {
     const sum = sumOf(key, earlier ?? (current > 0 ? this.#counter(namespace, key) : 0), by);
@@ -223,7 +223,7 @@ export class KeyValues {
       replica.confirm(again, (reason) => sink.refused(waiter, reason));
       return undefined;
     }
-    const { current, isExpired } = this.look(namespace, key);
+    const { current, isExpired } = this.lookUp(namespace, key);
     if (isExpired) this.expire(namespace, key);
     const entry = known && current > 0 ? kv.get(known, key) : undefined;
     if (
@@ -280,9 +280,9 @@ export class KeyValues {
 
   /**
    * Returns a key's version (`cas`) as clients see it: 0 if the key has no value or has expired.
-   * @param nowMs The log time at which expiry is judged. All looks of one request must share it.
+   * @param nowMs The log time at which expiry is judged. All lookups of one request must share it.
    */
-  look(namespace: string, key: Uint8Array, nowMs?: number): Looked {
+  lookUp(namespace: string, key: Uint8Array, nowMs?: number): KeyLookup {
     const view = this.#view(namespace, key);
     const isExpired = this.#isExpired(view, nowMs);
     return { current: view.isLive && !isExpired ? view.cas : 0, isExpired };
@@ -416,15 +416,15 @@ export class KeyValues {
   /** On the leader, deletes expired keys of the key-value store, and removes tombstones and empty namespaces when there are too many. */
   tick(): void {
     const replica = this.#replica;
-    const { expiredPerLookMax, expiryIntervalMs, sweptPerTickMax } = this.#tuning;
+    const { expiredPerCheckMax, expiryIntervalMs, sweptPerTickMax } = this.#tuning;
     replica.kv.sweep(sweptPerTickMax);
     if (replica.kv.namespaceCount === 0) return;
     this.budget.warnIfOver();
     const nowMs = replica.clock.monotonicMs();
-    if (!replica.isLeading || nowMs - this.#lastLookMs < expiryIntervalMs) return;
+    if (!replica.isLeading || nowMs - this.#lastCheckMs < expiryIntervalMs) return;
     if (replica.gate.refusal !== undefined) return;
-    this.#lastLookMs = nowMs;
-    replica.kv.forExpired(replica.time.now(), expiredPerLookMax, (namespace, key) => {
+    this.#lastCheckMs = nowMs;
+    replica.kv.forExpired(replica.time.now(), expiredPerCheckMax, (namespace, key) => {
       if (this.#isExpired(this.#view(namespace.name, key))) this.expire(namespace.name, key);
     });
     let changing: ReadonlySet<number> | undefined;

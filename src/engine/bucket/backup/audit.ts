@@ -29,12 +29,12 @@ export class Audit {
   start(first: Found): void {
     const lead = this.#lead;
     const { status } = lead.parts;
-    const { checkpointMs, lookMs, sweepMs } = rhythmOf(lead.parts);
+    const { checkpointMs, checkIntervalMs, sweepMs } = rhythmOf(lead.parts);
     const options = { restMs: sweepMs / 12 };
     lead.run(async () => {
       for (let found = first; ; ) {
-        // A leader that uploads pays for one page of the log with each look.
-        const busyMs = lookMs * (1 + Math.floor(found.count / PAGE_OBJECTS));
+        // A leader that uploads pays for one page of the log with each check.
+        const busyMs = checkIntervalMs * (1 + Math.floor(found.count / PAGE_OBJECTS));
         const [fromMs, shipped] = [lead.nowMs, this.#shipper.shipped];
         const pauseMs = (): number =>
           this.#shipper.shipped === shipped ? sweepMs : Math.min(sweepMs, busyMs);

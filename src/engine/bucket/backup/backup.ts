@@ -42,7 +42,7 @@ export class Backup {
     parts.broker.backups.claimBucket = (request) => this.#claim(request);
   }
 
-  /** Pauses the backup for an operator's claim. It then begins again with a first look. */
+  /** Pauses the backup for an operator's claim. It then begins again with a first check. */
   async #claim(request: BucketClaim): Promise<Result<BucketClaimed, Refusal>> {
     const { gate } = this.#parts.replica;
     if (gate.refusal !== undefined) return fail(gate.refusal);

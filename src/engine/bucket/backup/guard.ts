@@ -3,7 +3,7 @@
 // log. If it cannot tell which of two copies is the original, it contests the folder, and neither
 // deletes anything until an operator names one.
 //
-// A check of the folder (a "look") lists its marker objects and its newest log objects.
+// A check of the folder lists its marker objects and its newest log objects.
 //
 // - `first` begins a term. It commits a claim, compares the end of the backup with the log, uploads
 //   the claim, and lists the claims again. Of two copies that do so at once, one sees the other.
@@ -57,31 +57,31 @@ const FENCES = {
 
 /** Stands for the window of a version that recorded none. */
 const UNKNOWN_WINDOW_MS = Number.MAX_SAFE_INTEGER;
-/** One look allows this many deletions, which start together. A listing costs as much as an upload. */
+/** One check allows this many deletions, which start together. A listing costs as much as an upload. */
 const DELETIONS_AT_ONCE = 16;
 
-/** The looks of one leader at its folder. */
+/** The checks that one leader makes of its folder. */
 export class Guard {
-  /** The keys that this leader has uploaded since its last look. They need no comparison. */
+  /** The keys that this leader has uploaded since its last check. They need no comparison. */
   readonly uploaded = new Set<string>();
-  /** What the last look has seen. */
+  /** What the last check has seen. */
   signs: Signs | undefined;
-  /** What the first look has found, even if it could not write its claim. */
+  /** What the first check has found, even if it could not write its claim. */
   found: Found | undefined;
   /** The windows of the leaders before this one. */
   windows: readonly number[] = [];
   readonly #lead: Loops;
-  /** The next look lists the log objects after this key. */
+  /** The next check lists the log objects after this key. */
   #after: string | undefined;
-  #lookedMs = -Infinity;
-  #looking: Promise<void> | undefined;
+  #checkedMs = -Infinity;
+  #checking: Promise<void> | undefined;
   #hasDrawn = false;
 
   constructor(lead: Loops) {
     this.#lead = lead;
   }
 
-  /** The first look of a term. Rejects if the leader is fenced. */
+  /** The first check of a term. Rejects if the leader is fenced. */
   async first(): Promise<Found> {
     const lead = this.#lead;
     const { nowMs, parts } = lead;
@@ -91,7 +91,7 @@ export class Guard {
     const found = await findEnd(lead);
     this.found = found;
     // A claim is in the bucket before its leader's objects, so it is listed after them.
-    const signs = await this.#lookAtSigns();
+    const signs = await this.#checkSigns();
     const ends = endsOf(found);
     let differs = false;
     for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
@@ -111,35 +111,35 @@ export class Guard {
     return found;
   }
 
-  /** Of two copies that show their claims at once, at least one sees the other's in the look that follows. */
+  /** Of two copies that show their claims at once, at least one sees the other's in the check that follows. */
   async #showClaim(): Promise<void> {
     const lead = this.#lead;
     const { history } = claimsOf(lead.parts.replica);
     const own = history.at(-1);
     if (own === undefined) return;
     await lead.bucket.put(claimKey(lead.clusterId, own), encodeText(lead.clusterId));
-    await this.#lookAtSigns();
+    await this.#checkSigns();
     if (history.length > lead.parts.tuning.claimsKept)
       await changeClaims(lead, () => ({ history: [own] }));
   }
 
-  /** Rejects if the leader is fenced. Looks again if the last look is older than `ageMsMax`. */
-  async permit(ageMsMax = rhythmOf(this.#lead.parts).lookMs): Promise<void> {
+  /** Rejects if the leader is fenced. Checks again if the last check is older than `ageMsMax`. */
+  async permit(ageMsMax = rhythmOf(this.#lead.parts).checkIntervalMs): Promise<void> {
     const { nowMs, parts } = this.#lead;
     this.#refuseIfDiverged();
-    if (parts.status.fence === undefined && nowMs - this.#lookedMs < ageMsMax) return;
-    this.#looking ??= this.#look().finally(() => {
-      this.#looking = undefined;
+    if (parts.status.fence === undefined && nowMs - this.#checkedMs < ageMsMax) return;
+    this.#checking ??= this.#check().finally(() => {
+      this.#checking = undefined;
     });
-    await this.#looking;
+    await this.#checking;
   }
 
-  /** Deletes objects straight after a look, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
+  /** Deletes objects straight after a check, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
   async delete(...keys: readonly string[]): Promise<void> {
     const { bucket, parts } = this.#lead;
     if (keys.length === 0) return;
     await this.permit();
-    if (parts.status.isContested || (await this.#lookAtSigns()).isContested) return;
+    if (parts.status.isContested || (await this.#checkSigns()).isContested) return;
     if (parts.status.fence !== undefined) throw new NotNow("Another look has found a copy");
     await Promise.all(keys.map((key) => bucket.delete(key)));
   }
@@ -152,7 +152,7 @@ export class Guard {
     await this.delete(...batch);
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const lead = this.#lead;
     const { bucket, clusterId, nowMs } = lead;
     let newest: LogName | undefined;
@@ -163,7 +163,7 @@ export class Guard {
       if (!this.uploaded.has(key) && name.last > (newest?.last ?? 0)) newest = name;
       after = key;
     }
-    const signs = await this.#lookAtSigns();
+    const signs = await this.#checkSigns();
     const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
     const { replica, settings } = lead.parts;
     // The folder was emptied, or has lost a sign of this leader, so the backup must begin again.
@@ -182,7 +182,7 @@ export class Guard {
   }
 
   /** Fences the leader if its folder has an heir, or the signs of a copy. */
-  async #lookAtSigns(): Promise<Signs> {
+  async #checkSigns(): Promise<Signs> {
     const lead = this.#lead;
     const { replica } = lead.parts;
     const signs = await readSigns(lead.bucket, lead.clusterId);
@@ -218,10 +218,10 @@ export class Guard {
     return own !== checksum;
   }
 
-  #passed(lookedMs: number): void {
+  #passed(checkedMs: number): void {
     this.#lead.check();
     this.#lead.parts.status.fence = undefined;
-    this.#lookedMs = lookedMs;
+    this.#checkedMs = checkedMs;
   }
 
   async #contest(): Promise<void> {

@@ -26,7 +26,7 @@ export class NotNow extends Error {}
 
 /** How often the backup does each kind of work. A short window shortens all of them. */
 export const rhythmOf = ({ settings, tuning }: BucketParts, keepMs = settings.keepMs) => ({
-  lookMs: Math.min(tuning.lookMs, keepMs / 3),
+  checkIntervalMs: Math.min(tuning.checkIntervalMs, keepMs / 3),
   sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
   checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),
 });

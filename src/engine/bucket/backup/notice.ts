@@ -8,7 +8,7 @@ import { type Claims, changeClaims, claimsOf } from "./claims.ts";
 import type { Guard } from "./guard.ts";
 import { isPassing, type Loops, rhythmOf } from "./loops.ts";
 
-/** Each step of the period ends with a look, so an outage of the bucket counts for one step at most. */
+/** Each step of the period ends with a check, so an outage of the bucket counts for one step at most. */
 const STEPS = 8;
 
 /** The notice period of one term. */
@@ -38,9 +38,9 @@ export class Notice {
   start(): void {
     const [lead, guard] = [this.#lead, this.#guard];
     const { replica, settings } = lead.parts;
-    const { lookMs, sweepMs } = rhythmOf(lead.parts, Math.max(0, ...guard.windows));
+    const { checkIntervalMs, sweepMs } = rhythmOf(lead.parts, Math.max(0, ...guard.windows));
     // An idle leader looks at every sweep, and may miss one.
-    const periodMs = 2 * sweepMs + lookMs;
+    const periodMs = 2 * sweepMs + checkIntervalMs;
     lead.run(async () => {
       for (let step = 0; step < STEPS && periodMs > 0; step++) {
         await lead.sleep(periodMs / STEPS);

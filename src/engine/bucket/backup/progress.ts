@@ -20,7 +20,7 @@ export class Progress {
 
   constructor(parts: BucketParts) {
     this.#parts = parts;
-    this.#endMs = this.#nowMs + parts.tuning.lookMs;
+    this.#endMs = this.#nowMs + parts.tuning.checkIntervalMs;
     parts.replica.log.holds.add(() => this.holds());
   }
 
@@ -55,7 +55,7 @@ export class Progress {
     const isDue = shipped !== this.#shipped || this.#nowMs >= this.#reportMs;
     this.#note(shipped, lackingMs);
     if (!isDue || this.#isFenced || !this.#hasReports) return;
-    this.#reportMs = this.#nowMs + Math.min(REPORT_MS, tuning.lookMs / 4);
+    this.#reportMs = this.#nowMs + Math.min(REPORT_MS, tuning.checkIntervalMs / 4);
     for (const { nodeId } of replica.membership.members)
       if (nodeId !== replica.self.nodeId)
         replica.consensus.sendControl(nodeId, { kind: "uploaded", index: shipped, lackingMs });
@@ -69,12 +69,13 @@ export class Progress {
     if (report !== undefined) this.#note(report.index, report.lackingMs);
     else if (this.#nowMs >= this.#endMs) [this.#shipped, this.#lackingMs] = [0, undefined];
     // Without a leader nobody can report, and the log does not grow.
-    else if (replica.raft.leaderId === undefined) this.#endMs = this.#nowMs + tuning.lookMs;
+    else if (replica.raft.leaderId === undefined)
+      this.#endMs = this.#nowMs + tuning.checkIntervalMs;
   }
 
   #note(shipped: number, lackingMs: number): void {
     this.#shipped = shipped;
     this.#lackingMs = lackingMs;
-    this.#endMs = this.#nowMs + this.#parts.tuning.lookMs;
+    this.#endMs = this.#nowMs + this.#parts.tuning.checkIntervalMs;
   }
 }

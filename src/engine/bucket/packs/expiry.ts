@@ -33,7 +33,7 @@ function bytesBefore(block: PackedRange, slices: readonly RecordSlice[]): number
 export class PackExpiry implements PackedFloors {
   readonly #parts: BucketParts;
   readonly #finder: PackFinder;
-  /** For each topic, the sum of its start offsets and its next pack at the last complete look. */
+  /** For each topic, the sum of its start offsets and its next pack at the last complete check. */
   readonly #seen = new WeakMap<Topic, string>();
   #nextMs = 0;
   #isBusy = false;

@@ -56,7 +56,7 @@ export class StoredTopic {
       lastIndex: applied.index,
       onCommand: (command, index) => this.#note(command, index),
     });
-    this.#salvage.look();
+    this.#salvage.scan();
     this.#topicId = [...this.#topics].find(([, topic]) => topic.name === name)?.[0];
   }
 

@@ -127,7 +127,7 @@ function verifyParts(files: ReadableFiles, head: BackupHead, tally: TopicTally):
   const { offer, open, applied, clusterId } = head;
   const { segments, archives, base } = offer;
   let isWhole = true;
-  const look = (
+  const check = (
     file: { readonly sequence: number; readonly lastIndex: number },
     kind: FileKind,
     act: () => void,
@@ -145,7 +145,7 @@ function verifyParts(files: ReadableFiles, head: BackupHead, tally: TopicTally):
   for (const segment of segments) {
     const { sequence, salt, validBytes, lastIndex } = segment;
     const chain = beforeIn(offer, segment, end);
-    look(segment, "log", () =>
+    check(segment, "log", () =>
       verifySegment(
         files,
         { sequence, salt, clusterId, validBytes, chain, lastIndex },
@@ -155,7 +155,7 @@ function verifyParts(files: ReadableFiles, head: BackupHead, tally: TopicTally):
     end = endOf(segment);
   }
   for (const archive of archives)
-    look(archive, "archive", () =>
+    check(archive, "archive", () =>
       scanArchive(files, { ...archive, clusterId }, tally.visitArchive),
     );
   const baseName = fileName(base?.sequence ?? 0, "base");

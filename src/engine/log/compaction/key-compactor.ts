@@ -80,7 +80,7 @@ export class KeyCompactor {
   #map: SharedArrayBuffer | undefined;
   #isRequested = false;
   #nowMs = 0;
-  #lookMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
   #spare = DiskBytes.NONE;
   /** How often the last pass has filtered its files. */
   #rounds = 1;
@@ -116,7 +116,7 @@ export class KeyCompactor {
   /** Requests a pass that removes every replaced record, also from the active segment. */
   hurry(): void {
     this.#isRequested = true;
-    this.#lookMs = Number.NEGATIVE_INFINITY;
+    this.#nextCheckMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Voids what passes have found, also the running one: a repair may bring records back that this node had removed. */
@@ -135,8 +135,8 @@ export class KeyCompactor {
   /** The steps of a pass, if one is due. No other pass may be running. */
   due(floorOf: FloorOf): KeySteps | undefined {
     const nowMs = this.#nowMs;
-    if (nowMs < this.#lookMs) return undefined;
-    this.#lookMs = nowMs + this.#options.tuning.keyLookMs;
+    if (nowMs < this.#nextCheckMs) return undefined;
+    this.#nextCheckMs = nowMs + this.#options.tuning.keyCheckMs;
     const rules = this.rules();
     if (rules === undefined) return undefined;
     const { holds, manifest, space } = this.#options;

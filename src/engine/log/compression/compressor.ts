@@ -29,7 +29,7 @@ export class Compressor {
   #nowMs: number | undefined;
   #writtenBytes = 0;
   #readBytes = 0;
-  #lookMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
   /** Whether the manifest has notes of incompressible files that may not be written yet. */
   #hasNotes = false;
 
@@ -60,11 +60,12 @@ export class Compressor {
     lane.allowance = Math.max(-rate, Math.min(lane.allowance + earned, rate / 4));
     if (lane.isBusy && this.#file !== undefined && !segments.has(this.#file)) lane.cancel();
     lane.continue();
-    if (lane.isBusy || !mayBegin || (nowMs < this.#lookMs && !this.#options.space.isShort)) return;
+    if (lane.isBusy || !mayBegin || (nowMs < this.#nextCheckMs && !this.#options.space.isShort))
+      return;
     this.#file = this.#next();
     if (this.#file !== undefined) lane.begin(this.#compress(this.#file));
     else {
-      this.#lookMs = nowMs + tuning.compressLookMs;
+      this.#nextCheckMs = nowMs + tuning.compressCheckMs;
       if (this.#hasNotes) manifest.save(() => undefined);
       this.#hasNotes = false;
     }

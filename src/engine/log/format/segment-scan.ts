@@ -159,8 +159,8 @@ export function scanSegment(
       }
       if (!verifyEntry(window.bytes, at, header))
         return done("an entry whose checksum does not match");
-      const isLookedAt = options.skipsRecords !== true;
-      if (isLookedAt && !verifyChunks(window.bytes, window.view, at, header))
+      const isChecked = options.skipsRecords !== true;
+      if (isChecked && !verifyChunks(window.bytes, window.view, at, header))
         return done("records whose checksum does not match");
       visit(window.bytes, window.view, at, header, position);
       ({ index, term, checksum, timestampMs } = header);

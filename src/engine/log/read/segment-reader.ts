@@ -194,10 +194,10 @@ export class SegmentReader {
       const { strideBytes } = walk;
       const walked = this.#collector.entries(walk, { bytes, view, start, end, isFromDisk: false });
       // Passing a large entry in memory costs only its commands.
-      const looked = Math.min(walked, strideBytes);
-      this.files.walkedBytes += looked;
-      walk.passedBytes += looked;
-      walk.passed(looked);
+      const examined = Math.min(walked, strideBytes);
+      this.files.walkedBytes += examined;
+      walk.passedBytes += examined;
+      walk.passed(examined);
     }
   }
 

@@ -150,7 +150,7 @@ export class Reclaimer {
     if (lane.isBusy) return;
     // Free the temporary file. On a short disk, the next pass uses none.
     if (this.#hasSpill && space.isShort) this.#endPass(true);
-    this.#look(floors, rival);
+    this.#check(floors, rival);
     if (lane.isBusy || rival.isPositive) return;
     const dirty = this.purge.next(floors, this.#baseIndex);
     if (dirty === "base") this.wantsBase = true;
@@ -169,7 +169,7 @@ export class Reclaimer {
   }
 
   /** Begins to reclaim files, if some are worth it. */
-  #look(floors: Floors, rival: DiskBytes): void {
+  #check(floors: Floors, rival: DiskBytes): void {
     const { holds, manifest, rewriter, segments, space, tuning } = this.#options;
     const sealed = segments.all().filter((file) => file.isDerived);
     const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version} ${rewriter.isSorted}`;
@@ -299,7 +299,7 @@ export class Reclaimer {
   *#turnOf(pass: KeySteps): Task {
     const { jobs, rewriter, tuning } = this.#options;
     // A pause lasts until the next step of the reclaimer. With many small files, it would take longer than the work.
-    const endMs = this.#nowMs + tuning.keyLookMs;
+    const endMs = this.#nowMs + tuning.keyCheckMs;
     let olds: readonly LiveSegment[] = [];
     try {
       for (let result: JobResult | undefined; ; ) {

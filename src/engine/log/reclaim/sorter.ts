@@ -21,7 +21,7 @@ export class Sorter {
   logMs: () => number = () => 0;
   readonly #options: SorterOptions;
   readonly #shares: LiveShares;
-  #lookMs = Number.NEGATIVE_INFINITY;
+  #nextCheckMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: SorterOptions, shares: LiveShares) {
     this.#options = options;
@@ -31,7 +31,7 @@ export class Sorter {
   /** The segment to sort now, or `base` if the full state snapshot must cover it first. */
   next(nowMs: number): LiveSegment | "base" | undefined {
     const { manifest, rewriter, segments, space, tuning } = this.#options;
-    if (nowMs < this.#lookMs) return undefined;
+    if (nowMs < this.#nextCheckMs) return undefined;
     const scattered = segments
       .all()
       .filter((file) => this.#isScattered(file) && !rewriter.wouldGrow(file));
@@ -43,7 +43,7 @@ export class Sorter {
     const { lastIndex: baseIndex = 0, bytes: baseBytes = 0 } = manifest.current.base ?? {};
     const [oldest] = due;
     if (oldest !== undefined && oldest.chain.index <= baseIndex) return oldest;
-    this.#lookMs = nowMs + tuning.sortLookMs;
+    this.#nextCheckMs = nowMs + tuning.sortCheckMs;
     return due.reduce((sum, { position }) => sum + position, 0) > baseBytes ? "base" : undefined;
   }
 

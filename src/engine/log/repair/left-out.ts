@@ -88,7 +88,7 @@ export class BehindCut {
       else if (command !== undefined && index > cutIndex) this.#noteTopic(command, index);
     };
     this.salvage = new Salvage(files, { onCommand });
-    this.salvage.look();
+    this.salvage.scan();
   }
 
   /** A topic was deleted if a later one has its name, even if that command is lost. @param idOf Finds a topic of before the cut. */

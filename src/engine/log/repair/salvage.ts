@@ -5,7 +5,7 @@
 // A later command can delete a topic, raise a start offset or abort a transaction. So there are two
 // passes:
 //
-// 1. `look` reads the commands of the state files and of all intact entries. It learns the names of
+// 1. `scan` reads the commands of the state files and of all intact entries. It learns the names of
 //    topics, what is deleted or in the bucket, and how transactions have ended. It orders the files
 //    by their first index.
 // 2. `records` reads the files in that order, and yields each chunk whose checksum matches. It
@@ -139,22 +139,22 @@ export class Salvage {
    * Makes the first pass over the damaged log, which reads all commands. `records` runs this pass if it has not run yet.
    * Throws `FatalError` for an unknown feature level.
    */
-  look(): void {
+  scan(): void {
     if (this.#logFiles !== undefined) return;
     const commands = new CommandCursor();
     this.#readStateFiles(commands);
-    this.#logFiles = this.#look(commands, this.#indexedFiles());
+    this.#logFiles = this.#scan(commands, this.#indexedFiles());
     this.damagedPlaces = 0;
     for (const [key, { nextOffset }] of this.#packed.ends)
       this.#floors.set(key, Math.max(this.#floors.get(key) ?? 0, nextOffset));
   }
 
-  /** The records that are in the bucket. They are neither salvaged nor missing. Complete after `look`. */
+  /** The records that are in the bucket. They are neither salvaged nor missing. Complete after `scan`. */
   get packed(): readonly RecordRange[] {
     return this.#packed.ranges();
   }
 
-  /** The offsets of a partition that `records` hides. Complete after `look`. */
+  /** The offsets of a partition that `records` hides. Complete after `scan`. */
   uncommitted(key: number): Uncommitted {
     return this.#transactions.outcomes(key);
   }
@@ -180,7 +180,7 @@ export class Salvage {
   /** Yields all intact records, in offset order within each partition, with holes for those of open and aborted transactions. Scans each file twice. Throws `FileError`. */
   *records(): Generator<SalvagedRecords> {
     const chunk = new ChunkCursor();
-    this.look();
+    this.scan();
     this.#ends.clear();
     this.missing.length = 0;
     const wanted = this.#topicIds();
@@ -265,7 +265,7 @@ export class Salvage {
   }
 
   /** Reads the commands of all log entries outside the `indexed` files once, and returns the log's files in log order. */
-  #look(
+  #scan(
     commands: CommandCursor,
     indexed: ReadonlyMap<string, IndexedFile>,
   ): readonly SalvagedFile[] {

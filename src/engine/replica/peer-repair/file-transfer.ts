@@ -112,7 +112,7 @@ export class FileSender {
       return undefined;
     const isRemembered =
       now - (this.#tooMuchMs.get(to) ?? Number.NEGATIVE_INFINITY) <
-      this.#options.tuning.filesLookMs;
+      this.#options.tuning.filesCheckMs;
     if (isRemembered && Number.isFinite(entryBytes)) return undefined;
     const offer = this.#options.log.offer();
     if (offer === undefined || offer.index < nextIndex) return undefined;

@@ -242,7 +242,7 @@ export class GapRepairs {
       return false;
     }
     this.#silences = 0;
-    for (const { key } of gaps) this.#gaps.look(key);
+    for (const { key } of gaps) this.#gaps.findIn(key);
     const records = gaps.reduce((sum, { offset, endOffset }) => sum + endOffset - offset, 0);
     logger.info("gap_repaired", { records, by: repair.sequence });
     // A peer that has deleted the records sends none, and the gap stays until this node has applied that.

@@ -50,7 +50,7 @@ export class Gaps {
 
   /** Searches all partitions at once, for a command that has opened the log of a single node. */
   findAll(): readonly MissingRecords[] {
-    return this.ranges([...this.#offsets.durableKeys()].flatMap((key) => this.look(key)));
+    return this.ranges([...this.#offsets.durableKeys()].flatMap((key) => this.findIn(key)));
   }
 
   ranges(gaps = this.all()): readonly MissingRecords[] {
@@ -67,7 +67,7 @@ export class Gaps {
   refuse(key: number, offset: number): void {
     if (offset < this.#offsets.floorOf(key)) return;
     const isNew = !this.#byKey.has(key);
-    const gap = this.look(key).find((one) => one.offset <= offset && offset < one.endOffset);
+    const gap = this.findIn(key).find((one) => one.offset <= offset && offset < one.endOffset);
     if (gap === undefined) return;
     // The file that had these records may have had those of other partitions.
     if (isNew && this.isKnown) [this.isKnown, this.#search] = [false, undefined];
@@ -80,7 +80,7 @@ export class Gaps {
   }
 
   /** Judges a partition anew, and returns its gaps. */
-  look(key: number): readonly KnownGap[] {
+  findIn(key: number): readonly KnownGap[] {
     const { floorOf, endOf } = this.#offsets;
     const known = this.#byKey.get(key);
     const gaps = gapsOf(this.#consensus.log.segments, key, floorOf(key), endOf(key)).map((gap) => ({
@@ -106,7 +106,7 @@ export class Gaps {
         this.#ended();
         return;
       }
-      this.look(next.value);
+      this.findIn(next.value);
       left -= 1 + log.segments.of(next.value).length;
     }
   }

@@ -19,7 +19,7 @@ export class Shortage {
   /** The end of the durable log, and since when entries have waited there. */
   #stand = { index: 0, sinceMs: 0 };
   #lacking = DiskBytes.NONE;
-  /** What `quarantine/` holds, as of the last look while room was needed. */
+  /** What `quarantine/` holds, as of the last check while room was needed. */
   quarantinedBytes = 0;
   /** Since when the node has needed room or last looked, and the entry that the others must have. */
   #need: { index: number; sinceMs: number } | undefined;
@@ -96,7 +96,7 @@ export class Shortage {
   }
 
   /** Looks at `quarantine/` now and then while room is needed, also only for the reserve. */
-  #lookAtQuarantine(): void {
+  #checkQuarantine(): void {
     const { clock, log, raft, tuning } = this.#consensus;
     if (!this.#lacking.isPositive && !log.isFull) {
       this.#need = undefined;
@@ -128,7 +128,7 @@ export class Shortage {
     if (lacking.isPositive && !this.#lacking.isPositive)
       logger.error("disk_too_small", { lacking_bytes: lacking.count });
     this.#lacking = lacking;
-    this.#lookAtQuarantine();
+    this.#checkQuarantine();
   }
 
   #forEntries(): DiskBytes | undefined {

@@ -23,7 +23,7 @@ export class HeldWrites {
   hold(mustWait: () => boolean): Promise<void> {
     return new Promise((release) => {
       this.#line.add({ mustWait, release });
-      this.#alarms.everyTick(this.#look);
+      this.#alarms.everyTick(this.#check);
       this.#listen();
     });
   }
@@ -31,11 +31,11 @@ export class HeldWrites {
   /** The line moves in the very turn that ends a change, so that held writes lose no time. */
   #listen(): void {
     const { leaderChange } = this.#broker();
-    if (leaderChange.isUnderWay) leaderChange.onEnd(this.#look);
+    if (leaderChange.isUnderWay) leaderChange.onEnd(this.#check);
   }
 
   /** Returns whether writes still wait. */
-  readonly #look = (): boolean => {
+  readonly #check = (): boolean => {
     for (const held of this.#line) {
       if (held.mustWait()) continue;
       this.#line.delete(held);

@@ -19,8 +19,8 @@ export class StreamEnd {
   }
 }
 
-/** The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `look again`: no output yet, but more data to scan. */
-export type NextPiece = Uint8Array | StreamEnd | "look again" | undefined;
+/** The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `poll again`: no output yet, but more data to scan. */
+export type NextPiece = Uint8Array | StreamEnd | "poll again" | undefined;
 
 /** The source of a live stream's data: a tail of a topic or a watch of keys. */
 export interface StreamSource {
@@ -46,7 +46,7 @@ export interface StreamSource {
 
 type Services = Pick<
   HttpServices,
-  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "looking" | "permits"
+  "alarms" | "lifecycle" | "replyMemory" | "longPolls" | "pollScheduler" | "permits"
 >;
 type Controller = ReadableStreamDefaultController<Uint8Array>;
 
@@ -119,7 +119,7 @@ class LiveStream {
       if (next instanceof Uint8Array) return this.#send(controller, next);
       const leftMs = dueMs - performance.now();
       if (leftMs <= 0) return this.#send(controller, source.keepAlive());
-      if (next === "look again" || this.#permit.refusal !== undefined) continue;
+      if (next === "poll again" || this.#permit.refusal !== undefined) continue;
       if (!this.#hasSent && source.hello) return this.#send(controller, source.hello);
       const validMs = Math.max(1, this.#expiresMs - Date.now());
       const isWoken = await this.#wait(Math.min(leftMs, validMs));
@@ -154,7 +154,7 @@ class LiveStream {
 
   /** Waits until the stream's source may have something to send. Returns false when `leftMs` have passed instead. Resolves in a turn. */
   #wait(leftMs: number): Promise<boolean> {
-    const { alarms, lifecycle, looking } = this.#services;
+    const { alarms, lifecycle, pollScheduler } = this.#services;
     const { promise, resolve } = Promise.withResolvers<boolean>();
     const ends: (() => void)[] = [];
     const finish = (): void => {
@@ -167,11 +167,11 @@ class LiveStream {
     this.#wake = () => {
       if (ends.length === 0) return;
       finish();
-      looking.enter(this.#source.lane ?? "narrow", () => resolve(true));
+      pollScheduler.enter(this.#source.lane ?? "narrow", () => resolve(true));
     };
     ends.push(
       alarms.after(leftMs, () => {
-        const leave = looking.enter("idleNarrow", expire);
+        const leave = pollScheduler.enter("idleNarrow", expire);
         if (ends.length > 0) ends.push(leave);
       }),
       lifecycle.onStop(this.#wake),

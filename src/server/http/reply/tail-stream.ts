@@ -152,7 +152,7 @@ export class TailSource implements StreamSource {
     if (topic === undefined || !next?.length) return undefined;
     await this.#services.replyMemory.room(this.#request.scope);
     const piece = await this.#read(topic, next);
-    return typeof piece === "string" ? this.end(piece, true) : (piece ?? "look again");
+    return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
   }
 
   /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */

@@ -169,7 +169,7 @@ class Watch implements StreamSource {
     if (this.#lastKey !== undefined) {
       const keys = await this.#keysAfter(this.#lastKey);
       if (keys === undefined) return this.end("not_ready");
-      return keys.length > 0 ? keys : "look again";
+      return keys.length > 0 ? keys : "poll again";
     }
     const found = await reading.run(() =>
       broker.keyChanges(this.#asked.namespace, this.#nextIndex),
@@ -179,7 +179,7 @@ class Watch implements StreamSource {
     this.#nextIndex = found.nextIndex;
     const piece = await this.#pieceOf(found.changes);
     if (piece.length > 0) return piece;
-    return hasMore ? "look again" : undefined;
+    return hasMore ? "poll again" : undefined;
   }
 
   /** The next page of the watch's initial key listing, as events; undefined when the keys cannot be read. */

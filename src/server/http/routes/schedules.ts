@@ -336,7 +336,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
   });
 }
 
-/** Costs a look at each topic and a seek in those with schedules, however many schedules there are. */
+/** Costs a check of each topic and a seek in those with schedules, however many schedules there are. */
 async function listAll(services: HttpServices, call: Call): Promise<Outcome> {
   const { request, grant } = call;
   const query = checkQuery(AllSchedulesQuery, request.url);

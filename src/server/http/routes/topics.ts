@@ -239,10 +239,10 @@ async function listTopics(
     .flatMap((name) => holdTopic(services, name) ?? []);
   const shown: string[] = [];
   let chars = 0;
-  let looked = 0;
+  let examined = 0;
   for (const topic of topics) {
     if (shown.length === limit || chars > limits.TOPIC_LIST_CHARS_MAX) break;
-    looked += 1;
+    examined += 1;
     const text = await services.reading.run(() =>
       // A topic that is deleted meanwhile is left out.
       topic.refusal?.code === "topic_not_found"
@@ -253,7 +253,7 @@ async function listTopics(
     shown.push(text);
     chars += text.length;
   }
-  const isTruncated = looked < topics.length;
+  const isTruncated = examined < topics.length;
   const text = `{"ok":true,"topics":[${shown.join()}],"truncated":${isTruncated},"total":${matching.length}}`;
   return largeTextReply(services, scope, text);
 }

@@ -32,7 +32,7 @@ export const groupUserOf = ({ grant }: Call, need: Access): GroupUser => ({
   user: grant.user,
   produced: grant.produced,
   topics: grant.topicsOf(need === "full" ? "consume" : need),
-  isLooking: need === "read",
+  isReadOnly: need === "read",
 });
 
 /** The group that a client means by a name. Use it in the same turn. */

@@ -175,8 +175,8 @@ function set(topic: string, path: string, values: Values): Plan {
     ...(ttlMs !== undefined && { "retention.ms": kafkaLimit(ttlMs) }),
     ...(bytesMax !== undefined && { "retention.bytes": kafkaLimit(bytesMax) }),
   };
-  const needsLook = (partitions ?? partitioner) !== undefined;
-  if (!needsLook && Object.keys(settings).length === 0)
+  const needsCurrent = (partitions ?? partitioner) !== undefined;
+  if (!needsCurrent && Object.keys(settings).length === 0)
     throw new FatalError(
       "invalid_arguments",
       "Name what to change: --ttl, --max-bytes, --cleanup, --partitions or --setting",
@@ -184,7 +184,7 @@ function set(topic: string, path: string, values: Values): Plan {
   const act = `change the topic ${topic}`;
   const request = { act, method: "POST", path: `${path}/settings`, body: { settings } } as const;
   // A change of nothing shows the topic as the leader has it. A follower may lag.
-  const look = { ...request, body: { settings: {} } };
+  const readCurrent = { ...request, body: { settings: {} } };
   const growth = {
     act: `add partitions to the topic ${topic}, whose other changes are made,`,
     method: "POST",
@@ -195,12 +195,12 @@ function set(topic: string, path: string, values: Values): Plan {
     request,
     sequel: partitions === undefined ? undefined : { note: "Then:", request: growth },
     run: async (session) => {
-      if (needsLook) checkFixed((await sendForJson(session, look)) as Topic, values);
+      if (needsCurrent) checkFixed((await sendForJson(session, readCurrent)) as Topic, values);
       let reply = (await sendForJson(session, request)) as Topic;
       // This comes last, because it cannot be undone.
       if (partitions !== undefined && partitions > reply.partitions) {
         await sendForJson(session, growth);
-        reply = (await sendForJson(session, look)) as Topic;
+        reply = (await sendForJson(session, readCurrent)) as Topic;
       }
       printOutcome(session, reply, settingsText(reply));
       if (!isDeleting(reply) && [ttlMs, bytesMax].some((limit) => limit && limit < UNLIMITED))

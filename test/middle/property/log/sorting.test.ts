@@ -40,7 +40,7 @@ class Twins {
       ...{ segmentBytes: 1 << 15, slabBytes: 1 << 14, tailBytes: 1 << 14, segmentsKept: 0 },
       ...{
         sorts: false,
-        sortLookMs: 0,
+        sortCheckMs: 0,
         sortGrowthMax: this.#pick(0, 9),
         scatteredChunkBytes: 1 << 20,
       },
@@ -213,7 +213,7 @@ class Twins {
   }
 
   /** Returns a function that asks every reader of a node, each time with the same limits. */
-  #drawLook(): (side: KafkaNode) => Promise<unknown> {
+  #drawCheck(): (side: KafkaNode) => Promise<unknown> {
     const limit = this.#pick(13, 100, 1000);
     const small = [this.#pick(1000, 5000), this.#pick(1, 300, 1 << 20)] as const;
     const appendMs =
@@ -239,7 +239,7 @@ class Twins {
   }
 
   async sort(): Promise<void> {
-    const look = this.#drawLook();
+    const look = this.#drawCheck();
     const before = await this.#both("before sorting", look);
     this.#limits.sorts = true;
     this.#sorting.restart();
@@ -256,7 +256,7 @@ class Twins {
   }
 
   async compareAll(): Promise<void> {
-    await this.#both("at the end", this.#drawLook());
+    await this.#both("at the end", this.#drawCheck());
   }
 }
 

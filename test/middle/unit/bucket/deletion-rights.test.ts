@@ -8,7 +8,7 @@ import { runFor } from "../../../support/sim/tiered-node.ts";
 
 const KEEP_MS = 30_000;
 /** The longest pauses between looks. With them a notice period is 50 s, and with those of `KEEP_MS` 20 s. */
-const TUNING = { sweepMs: 20_000, lookMs: 10_000 };
+const TUNING = { sweepMs: 20_000, checkIntervalMs: 10_000 };
 const NOTICE_MS = 20_000;
 
 /** A node whose backup has objects that its window still needs. */

@@ -18,7 +18,7 @@ test("an idle connection is closed in order, not with a reset", async () => {
   const calls: string[] = [];
   const socket = { end: () => calls.push("end"), terminate: () => calls.push("terminate") };
 
-  new Connection(socket as never, owner).look(performance.now() + 2 * IDLE_MS);
+  new Connection(socket as never, owner).check(performance.now() + 2 * IDLE_MS);
 
   await node.stop();
   expect(calls).toEqual(["end"]);

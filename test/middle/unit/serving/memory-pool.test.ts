@@ -22,9 +22,9 @@ async function start(env: Record<string, string> = { RF_BEARER_TOKENS: "dev" }, 
   let ballast = 10 * MIB;
   pool.count({ ballast: () => ballast });
   const leave = (bytes: number) => {
-    pool.look();
+    pool.check();
     ballast += pool.fullBytes - pool.usedBytes - bytes;
-    pool.look();
+    pool.check();
   };
   const ask = async (method: string, path: string, body?: string | object) =>
     (await scene.http("dev", method, path, body)).json;
@@ -292,7 +292,7 @@ test("the operator is told at three quarters, and of a larger leader", async () 
 test("RF_MEMORY_BYTES=off refuses nothing", async () => {
   await using node = await start({ RF_MEMORY_BYTES: "off" });
   node.pool.count({ ballast: () => 2 ** 40 });
-  node.pool.look();
+  node.pool.check();
   expect((await node.post("topics", { name: "c", partitions: 256 })).ok).toBe(true);
   expect((await node.ask("GET", "/admin/shares")).memory.max_bytes).toBeNull();
 });
@@ -342,12 +342,12 @@ test("beyond a quarter of the memory, keys leave room for timers, and warn by na
   const put = async () => (await node.ask("PUT", `/kv/results/${count++}`, "v".repeat(60_000))).ok;
   while (node.pool.usedBytes < node.pool.fullBytes - 1.8 * MIB) {
     expect(await put()).toBe(true);
-    node.pool.look();
+    node.pool.check();
   }
   expect(await until(() => node.told("table_full"))).toMatch(
     /namespace is results, .*(room lasts for|No room)/,
   );
-  while (await put()) node.pool.look();
+  while (await put()) node.pool.check();
   await until(() => node.told("memory_full"));
   const schedule = range(60, (i) => ({
     topic: "a.t",

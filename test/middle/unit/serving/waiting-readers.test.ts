@@ -109,7 +109,7 @@ test("writes and heartbeats are answered while no reader gets a turn", async () 
   const [reader, kafka] = [await scene.kafka("dev"), await scene.kafka("dev")];
   const { beat } = await member(kafka, joining("k", ["a.t"]));
   const turn = Promise.withResolvers<void>();
-  using turns = spyOn(scene.node.serving.looking, "take").mockReturnValue(turn.promise);
+  using turns = spyOn(scene.node.serving.pollScheduler, "take").mockReturnValue(turn.promise);
   let answered = 0;
   const reads = [
     reader.ask(FETCH, { ...waitingFetch(2000, "a.t"), waitMs: 0 }),

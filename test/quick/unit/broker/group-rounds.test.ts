@@ -13,7 +13,7 @@ const HOUR_MS = 3_600_000;
 const OPTIONS: SimNodeOptions = {
   brokerLimits: { groupIdleMsMax: 48 * HOUR_MS },
   limits: { segmentBytes: 1 << 16 },
-  tuning: { broker: { groupRoundMs: 0, groupsPerLookMax: 10 }, topics: { groupPageBytes: 4096 } },
+  tuning: { broker: { groupRoundMs: 0, groupsPerCheckMax: 10 }, topics: { groupPageBytes: 4096 } },
 };
 
 const groupsOf = (node: SimNode, topic: number): string[] => [

@@ -8,7 +8,7 @@ const SMALL = { segmentBytes: 1 << 14, slabBytes: 1 << 13, tailBytes: 1 << 15, s
 
 /** A cluster with a topic, a claim and a checkpoint. */
 function backedUp(options: ConstructorParameters<typeof BucketCluster>[0] = {}) {
-  const site = new BucketCluster({ limits: SMALL, tuning: { lookMs: 1000 }, ...options });
+  const site = new BucketCluster({ limits: SMALL, tuning: { checkIntervalMs: 1000 }, ...options });
   const { cluster } = site;
   const topic = cluster.topic("t");
   const write = (count = 1): number => {
@@ -127,7 +127,7 @@ test.each([
   ["has no bucket", { without: ["n1"] }],
   ["is of an older version", { featureLevels: { n1: 3 } }],
 ])("followers hold nothing for a leader that %s", (_, options) => {
-  const tuning = { lookMs: 1000 };
+  const tuning = { checkIntervalMs: 1000 };
   const { cluster } = new BucketCluster({ ...options, priorities: [200, 100, 100], tuning });
   cluster.until(() => cluster.leader().id === "n1");
   cluster.topic("t");
@@ -136,7 +136,10 @@ test.each([
 });
 
 test("an idle cluster makes no request between two sweeps", () => {
-  const { site, cluster } = backedUp({ settings: { intervalMs: 100 }, tuning: { lookMs: 500 } });
+  const { site, cluster } = backedUp({
+    settings: { intervalMs: 100 },
+    tuning: { checkIntervalMs: 500 },
+  });
   cluster.pass(3000);
   const counts = { ...site.store.counts };
   cluster.pass(10_000);

@@ -10,7 +10,7 @@ test("followers sort only once a leader has reported the upload", () => {
   const { cluster } = new BucketCluster({
     limits: { segmentBytes: 1 << 14, slabBytes: 1 << 13, segmentsKept: 0, sorts: true },
     settings: { intervalMs: 100 },
-    tuning: { lookMs: 500 },
+    tuning: { checkIntervalMs: 500 },
     priorities: [200, 100, 100],
     without: ["n1"],
   });

@@ -78,31 +78,31 @@ const PEERS = {
 
 test("a certificate that is written in several steps is used after its files have stopped changing", () => {
   const subject = renewal(CLIENTS);
-  subject.look();
+  subject.check();
   put(CERT, textOf("node2.pem"));
-  subject.look();
+  subject.check();
   put(KEY, textOf("node2.key"));
-  subject.look();
+  subject.check();
   expect(taken).toEqual([]);
 
-  subject.look();
-  subject.look();
+  subject.check();
+  subject.check();
   expect(taken).toMatchObject([{ cert: textOf("node2.pem"), key: textOf("node2.key") }]);
   expect(lines).toMatchObject([{ event: "certificate_renewed", for: "clients", file: CERT }]);
 });
 
 test("an explicit request checks the files immediately, and logs a result even if nothing has changed", () => {
   const subject = renewal(CLIENTS);
-  subject.look(true);
+  subject.check(true);
   expect(lines).toMatchObject([{ event: "nothing_to_renew" }]);
 
   put(KEY, textOf("node2.key"));
-  subject.look(true);
+  subject.check(true);
   expect(taken).toEqual([]);
   expect(lines.at(-1)).toMatchObject({ event: "renewal_refused", variable: "RF_TLS_KEY" });
 
   put(CERT, textOf("node2.pem"));
-  subject.look(true);
+  subject.check(true);
   expect(taken).toHaveLength(1);
 });
 
@@ -110,7 +110,7 @@ test("an invalid file is logged once per minute, and checked again", () => {
   const subject = renewal(PEERS);
   put(CERT, "not a certificate");
   for (let second = 0; second < 65; second++) {
-    subject.look();
+    subject.check();
     nowMs += 1000;
   }
   expect(lines.map(({ event, variable }) => [event, variable])).toEqual([
@@ -120,8 +120,8 @@ test("an invalid file is logged once per minute, and checked again", () => {
 
   put(CERT, textOf("node1.pem"));
   put(CA, textOf("ca.pem") + textOf("ca.pem"));
-  subject.look();
-  subject.look();
+  subject.check();
+  subject.check();
   expect(taken).toMatchObject([{ cert: textOf("node1.pem") }]);
   expect(lines.at(-1)).toMatchObject({ for: "nodes", authorities: 2 });
 });
@@ -133,7 +133,7 @@ test("an expired certificate does not replace another one, and an expired certif
   expect(lines).toMatchObject([{ event: "certificate_expired", file: CERT }]);
 
   put(CERT, textOf("node1.pem"));
-  subject.look(true);
+  subject.check(true);
   expect(taken).toEqual([]);
   expect(lines.at(-1)).toMatchObject({
     event: "renewal_refused",
@@ -144,7 +144,7 @@ test("an expired certificate does not replace another one, and an expired certif
 test("if a new certificate needs a restart, the log says so", () => {
   const subject = renewal(CLIENTS, false);
   put(CERT, textOf("node1.pem"));
-  subject.look(true);
+  subject.check(true);
   expect(lines).toMatchObject([
     { event: "renewal_refused", range: expect.stringContaining("restart") },
   ]);
@@ -154,7 +154,7 @@ test("a refusal stands until a reload of those files succeeds, or the old ones a
   const subject = renewal(CLIENTS);
   const after = (path: string, text: string) => {
     put(path, text);
-    subject.look(true);
+    subject.check(true);
     return subject.refused;
   };
   const [tls, tokens] = ["its TLS files for clients", "its tokens, users and hooks"];
@@ -167,25 +167,25 @@ test("a refusal stands until a reload of those files succeeds, or the old ones a
   const inUse = stamps.get(FILE) ?? 0;
   expect(after(FILE, "")).toEqual([tokens]);
   stamps.set(FILE, inUse);
-  subject.look();
+  subject.check();
   expect(subject.refused).toEqual([]);
 });
 
 test("a certificate that a listener refuses later stays refused", async () => {
   const subject = renewal(CLIENTS, Promise.resolve(false));
   put(CERT, textOf("node1.pem"));
-  subject.look(true);
+  subject.check(true);
   await Bun.sleep(0);
-  subject.look();
+  subject.check();
   expect(subject.refused).toEqual(["its TLS files for clients"]);
 });
 
 test("new tokens in the file of --config are used, and all other changes in it are ignored", () => {
   const subject = renewal({});
   put(FILE, `bearer_tokens = "${LONG.join()}"\nlog_level = "debug"`);
-  subject.look(true);
+  subject.check(true);
   put(FILE, `bearer_tokens = "${LONG.join()}"\n`);
-  subject.look(true);
+  subject.check(true);
 
   expect(taken).toEqual([LONG]);
   expect(lines).toMatchObject([{ event: "tokens_renewed", tokens: 2 }]);
@@ -203,7 +203,7 @@ test.each([
 ])("new tokens are refused: %s", (_, env, text) => {
   const subject = renewal(env);
   put(FILE, text);
-  subject.look(true);
+  subject.check(true);
 
   expect(taken).toEqual([]);
   expect(lines).toMatchObject([{ event: "renewal_refused" }]);
@@ -215,7 +215,7 @@ test("a generated token outlasts a reload, ends with configured tokens, and does
   const subject = renewal({ RF_HTTP_ADDR: "0.0.0.0", RF_GENERATE_TOKEN: "1" });
   for (const text of ["# no tokens yet", `bearer_tokens = "${LONG[0]}"`, ""]) {
     put(FILE, text);
-    subject.look(true);
+    subject.check(true);
   }
 
   expect(taken).toEqual([[LONG[0]]]);

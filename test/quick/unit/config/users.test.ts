@@ -92,7 +92,7 @@ test("users are not reloaded under another issuer or claim than they were writte
   });
 
   text = toml("second", "new");
-  renewal.look(true);
+  renewal.check(true);
 
   expect([taken, errors]).toEqual([[], ["renewal_refused"]]);
 });
@@ -131,7 +131,7 @@ test("a changed secret file or right is reloaded, and a wrong one leaves the use
     ["/c", ""],
   ]) {
     files.set(path, text);
-    renewal.look(true);
+    renewal.check(true);
   }
 
   expect(taken).toMatchObject([

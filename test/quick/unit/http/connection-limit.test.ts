@@ -8,7 +8,7 @@ import { ConnectionLimit } from "../../../../src/server/http/connection-limit.ts
 /** A connection limit with a simulated listening socket. */
 function limited(descriptorsMax: number, lookMs = 0) {
   const events: string[] = [];
-  const world = { nowMs: 0, connections: 0, looks: 0, doors: [] as boolean[], works: true };
+  const world = { nowMs: 0, connections: 0, checks: 0, doors: [] as boolean[], works: true };
   const logger = createLogger({
     level: "info",
     component: "http",
@@ -22,7 +22,7 @@ function limited(descriptorsMax: number, lookMs = 0) {
       return world.doors.at(-1) ?? true;
     },
     connections: () => {
-      world.looks += 1;
+      world.checks += 1;
       world.nowMs += lookMs;
       return world.connections;
     },
@@ -40,9 +40,9 @@ function limited(descriptorsMax: number, lookMs = 0) {
 test("the node stops accepting connections at the limit, continues below it, and logs this once in ten seconds", () => {
   const { limit, world, events } = limited(1e6);
   for (const connections of [0, 19_999, 20_000, 25_000, 19_999, 20_000, 20_001, 5]) {
-    world.nowMs += limits.CONNECTION_LOOK_MS;
+    world.nowMs += limits.CONNECTION_CHECK_MS;
     world.connections = connections;
-    limit.look();
+    limit.check();
   }
 
   expect(limit.connectionsMax).toBe(20_000);
@@ -62,12 +62,12 @@ test("if the kernel does not stop accepting connections, the node logs this once
   world.works = false;
   world.connections = 30_000;
   for (let i = 0; i < 5; i++) {
-    world.nowMs += limits.CONNECTION_LOOK_MS;
-    limit.look();
+    world.nowMs += limits.CONNECTION_CHECK_MS;
+    limit.check();
   }
   world.works = true;
-  world.nowMs += limits.CONNECTION_LOOK_MS;
-  limit.look();
+  world.nowMs += limits.CONNECTION_CHECK_MS;
+  limit.check();
 
   expect(events).toEqual(["connections_unbounded"]);
   expect(world.doors).toEqual([false]);
@@ -77,11 +77,11 @@ test("if counting the connections takes long, the node counts them less often", 
   const { limit, world } = limited(1e6, 10);
   const endMs = 60_000;
   while (world.nowMs < endMs) {
-    limit.look();
-    world.nowMs += limits.CONNECTION_LOOK_MS;
+    limit.check();
+    world.nowMs += limits.CONNECTION_CHECK_MS;
   }
 
-  expect(world.looks * 10).toBeLessThan(endMs / 80);
+  expect(world.checks * 10).toBeLessThan(endMs / 80);
 });
 
 test("a node is crowded from seven eighths of its connections on", () => {

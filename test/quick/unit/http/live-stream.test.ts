@@ -12,7 +12,7 @@ import {
   type StreamSource,
 } from "../../../../src/server/http/reply/live-stream.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
-import { LookTurns } from "../../../../src/server/serving/look-turns.ts";
+import { PollScheduler } from "../../../../src/server/serving/poll-scheduler.ts";
 import { ReplyMemory } from "../../../../src/server/serving/reply-memory.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -63,7 +63,7 @@ function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
     replyMemory,
     longPolls: stats,
     lifecycle: new Lifecycle(),
-    looking: new LookTurns(),
+    looking: new PollScheduler(),
     permits: { hold: () => permit },
   };
   const reader = openStream(
@@ -82,7 +82,7 @@ const textOf = async (piece: Promise<{ value?: Uint8Array | undefined }>): Promi
   new TextDecoder().decode((await piece).value);
 
 test("a stream sends a first event, keep-alives, and the reason for its end", async () => {
-  const { reader, seen, ring, stats } = streamOf(["look again", undefined, undefined]);
+  const { reader, seen, ring, stats } = streamOf(["poll again", undefined, undefined]);
 
   expect(await textOf(reader.read())).toBe("hello");
   const alive = reader.read();
@@ -105,7 +105,7 @@ test("changes that the client does not get do not delay its keep-alive", async (
 });
 
 test("a source that never stops looking does not delay the keep-alive", async () => {
-  const next = () => Bun.sleep(1).then(() => "look again" as const);
+  const next = () => Bun.sleep(1).then(() => "poll again" as const);
   const { reader } = streamOf([], { keepAliveMs: 20, next });
 
   expect(await textOf(reader.read())).toBe("alive");
@@ -152,7 +152,7 @@ test("a client that stops reading is disconnected", async () => {
 });
 
 test("a source is not read after the client has disconnected", async () => {
-  const { reader, seen } = streamOf(Array.from({ length: 1000 }, () => "look again" as const));
+  const { reader, seen } = streamOf(Array.from({ length: 1000 }, () => "poll again" as const));
   const piece = reader.read();
   while (seen.looks < 2) await Bun.sleep(0);
 

@@ -2,21 +2,21 @@
 // as blocked.
 
 import { expect, test } from "bun:test";
-import { StillLooks } from "../../../../src/adapters/io/loop-watch.ts";
+import { StillChecks } from "../../../../src/adapters/io/loop-watch.ts";
 import { LoopTrace, readLoop } from "../../../../src/base/lib/loop-trace.ts";
 
 const never = (): boolean => false;
 
 test("the loop counts as blocked after 30 checks without progress", () => {
   const trace = new LoopTrace();
-  const looks = new StillLooks();
-  const look = (isTraced = never): boolean => looks.isOver(readLoop(trace.memory), isTraced);
+  const checks = new StillChecks();
+  const check = (isTraced = never): boolean => checks.isOver(readLoop(trace.memory), isTraced);
 
   trace.beat();
-  const until = Array.from({ length: 30 }, () => look());
+  const until = Array.from({ length: 30 }, () => check());
   trace.beat();
-  const beaten = look();
-  const rest = Array.from({ length: 30 }, () => look());
+  const beaten = check();
+  const rest = Array.from({ length: 30 }, () => check());
 
   expect(until).not.toContain(true);
   expect(beaten).toBeFalse();
@@ -25,13 +25,13 @@ test("the loop counts as blocked after 30 checks without progress", () => {
 
 test("announced pauses and time in a debugger do not count", () => {
   const trace = new LoopTrace();
-  const looks = new StillLooks();
-  const look = (isTraced = never): boolean => looks.isOver(readLoop(trace.memory), isTraced);
+  const checks = new StillChecks();
+  const check = (isTraced = never): boolean => checks.isOver(readLoop(trace.memory), isTraced);
 
   trace.pause(true);
-  for (let i = 0; i < 100; i++) expect(look()).toBeFalse();
+  for (let i = 0; i < 100; i++) expect(check()).toBeFalse();
   trace.pause(false);
-  for (let i = 0; i < 100; i++) expect(look(() => true)).toBeFalse();
+  for (let i = 0; i < 100; i++) expect(check(() => true)).toBeFalse();
 });
 
 test("another thread can read the latest request and the running part of the turn", () => {

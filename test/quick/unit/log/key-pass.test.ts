@@ -13,7 +13,7 @@ const OPTIONS = {
     slabBytes: 1 << 15,
     tailBytes: 1 << 17,
     // The pass pauses after each file, and the base covers each sealed file at once.
-    keyLookMs: 0,
+    keyCheckMs: 0,
     mergeDeltasMax: 1,
   },
 };

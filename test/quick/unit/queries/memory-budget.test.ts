@@ -28,5 +28,5 @@ test("the victim is the newest query with more than an equal share", () => {
 test("measurements get more frequent as the memory fills", () => {
   const states = [running(30), running(300, 300, 300), running(430, 430, 430)];
 
-  expect(states.map((state) => budget.lookMs(state))).toEqual([100, 51, 4]);
+  expect(states.map((state) => budget.checkIntervalMs(state))).toEqual([100, 51, 4]);
 });

@@ -25,7 +25,7 @@ function metered(parts) {
   let nowMs = 0;
   made.after = (seconds) => {
     for (const endMs = nowMs + 1000 * seconds; nowMs < endMs; nowMs += 100) {
-      pool.look();
+      pool.check();
       meter.tick(nowMs);
     }
     return pool.fullBytes / MIB;

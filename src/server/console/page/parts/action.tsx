@@ -166,10 +166,10 @@ export function Action(props: ActionProps & { readonly isPrimary?: boolean }): V
     showToast({ text, isBad: true }),
   );
   if (!useMay(props.needs, props.on)) return null;
-  const look = props.isPrimary ? "primary" : props.warning === undefined ? "" : "danger";
+  const variant = props.isPrimary ? "primary" : props.warning === undefined ? "" : "danger";
   return (
     <span class="action">
-      <button type="button" class={look} aria-disabled={isBusy} onClick={() => begin({})}>
+      <button type="button" class={variant} aria-disabled={isBusy} onClick={() => begin({})}>
         {props.label}
       </button>
       {props.warning === undefined && <CopyCurl call={() => props.call({})} isTerse />}

@@ -30,7 +30,7 @@ export function Charts(): VNode {
     <div class="charts">
       <Shown of={loaded}>
         {(history) =>
-          CHARTS.map(({ title, lines, ...look }) => (
+          CHARTS.map(({ title, lines, ...appearance }) => (
             <Card key={title} title={title} call={HISTORY}>
               <Chart
                 label={title}
@@ -40,7 +40,7 @@ export function Charts(): VNode {
                   values: history[field],
                 }))}
                 height={HEIGHT}
-                {...look}
+                {...appearance}
               />
             </Card>
           ))

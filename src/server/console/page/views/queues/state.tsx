@@ -7,7 +7,7 @@ import { useProblems } from "../../problems.ts";
 import type { QueueInfo } from "../../replies.ts";
 import type { GroupName } from "../groups/reset.tsx";
 
-/** Short jobs are done between two looks, so a queue works for this long after its last one. */
+/** Short jobs are done between two checks, so a queue works for this long after its last one. */
 const WORKING_MS = 10_000;
 
 /** Why a queue is blocked, and what helps. */

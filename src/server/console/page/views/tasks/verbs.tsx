@@ -38,7 +38,7 @@ interface VerbProps {
   readonly set: string;
   /** The topics of the set on which it needs `write`. */
   readonly parts: readonly string[];
-  readonly look?: "primary" | "danger" | undefined;
+  readonly variant?: "primary" | "danger" | undefined;
   readonly plan: () => Planned | Promise<Planned>;
 }
 
@@ -61,7 +61,7 @@ export function Questions(): VNode | null {
   return <Question {...asked} refusal="Back" answer={answer} />;
 }
 
-function Verb({ label, confirmation = label, set, parts, look, plan }: VerbProps): VNode | null {
+function Verb({ label, confirmation = label, set, parts, variant, plan }: VerbProps): VNode | null {
   const rights = useContext(RightsContext);
   const [isBusy, setBusy] = useState(false);
   const running = useRef(false);
@@ -85,7 +85,7 @@ function Verb({ label, confirmation = label, set, parts, look, plan }: VerbProps
   if (!parts.every((part) => may(rights, "write", { name: `${set}.${part}`, group: GROUP })))
     return null;
   return (
-    <button type="button" class={look} aria-disabled={isBusy} onClick={() => void click()}>
+    <button type="button" class={variant} aria-disabled={isBusy} onClick={() => void click()}>
       {label}
     </button>
   );
@@ -118,7 +118,7 @@ export function TaskActions({
     <Verb
       label="Cancel"
       confirmation="Cancel task"
-      look="danger"
+      variant="danger"
       set={set}
       parts={[priority]}
       plan={plan}
@@ -153,7 +153,7 @@ export function Discard({ set, tasks, priority, label }: DiscardProps): VNode {
     <Verb
       label={label}
       confirmation="Discard for good"
-      look="danger"
+      variant="danger"
       set={set}
       parts={parts}
       plan={plan}
@@ -216,7 +216,7 @@ export function SetVerbs({ set, paused }: SetSummary): VNode {
         <Verb
           {...common}
           label="Resume"
-          look="primary"
+          variant="primary"
           plan={switching("resume", "The set is resumed")}
         />
       )}
@@ -227,7 +227,7 @@ export function SetVerbs({ set, paused }: SetSummary): VNode {
           plan={switching("pause", "The set is paused. Running tasks go on")}
         />
       )}
-      <Verb {...common} label="Empty" confirmation="Empty set" look="danger" plan={emptying} />
+      <Verb {...common} label="Empty" confirmation="Empty set" variant="danger" plan={emptying} />
     </>
   );
 }

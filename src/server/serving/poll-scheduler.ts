@@ -1,5 +1,5 @@
 // Shares the thread between the requests of readers and all other work. A reader that finds no record still costs time for each of
-// its partitions, when it begins, wakes or times out. Each of these looks takes a turn, and the turns of one pass of the event loop
+// its partitions, when it begins, wakes or times out. Each of these polls takes a turn, and the turns of one pass of the event loop
 // have a few milliseconds. Writes and heartbeats take no turn, so they wait no longer however many readers there are.
 
 import { limits } from "../../base/config/mod.ts";
@@ -41,11 +41,11 @@ const lineOf = (passMs: number): Line => ({ waiting: new Set(), passMs, leftMs: 
  * Gives readers their turns, one at a time and in order within a lane. A turn lasts until no microtask is left, so it includes
  * all that the reader does before its next real wait, such as encoding and sending its reply.
  */
-export class LookTurns {
+export class PollScheduler {
   readonly #lanes: Readonly<Record<AnyLane, Line>> = {
-    narrow: lineOf(limits.LOOK_PASS_MS),
-    wide: lineOf(limits.LOOK_PASS_MS),
-    member: lineOf(limits.LOOK_PASS_MS),
+    narrow: lineOf(limits.POLL_PASS_MS),
+    wide: lineOf(limits.POLL_PASS_MS),
+    member: lineOf(limits.POLL_PASS_MS),
     idleNarrow: lineOf(limits.IDLE_PASS_MS),
     idleWide: lineOf(limits.IDLE_PASS_MS),
   };
@@ -62,11 +62,11 @@ export class LookTurns {
     return new Promise((resolve) => line.waiting.add(resolve));
   }
 
-  /** Calls `look` in a turn, at once if there is time. Returns a function that gives up the place in the line. */
-  enter(lane: AnyLane, look: () => void): () => void {
+  /** Calls `poll` in a turn, at once if there is time. Returns a function that gives up the place in the line. */
+  enter(lane: AnyLane, poll: () => void): () => void {
     const line = this.#lanes[lane];
-    const own = (): void => look();
-    if (this.#tryBegin(line)) look();
+    const own = (): void => poll();
+    if (this.#tryBegin(line)) poll();
     else line.waiting.add(own);
     return () => void line.waiting.delete(own);
   }
@@ -115,10 +115,10 @@ export class LookTurns {
     this.#end();
     for (const line of this.#lines) {
       if (line.leftMs <= 0) continue;
-      for (const look of line.waiting) {
-        line.waiting.delete(look);
+      for (const poll of line.waiting) {
+        line.waiting.delete(poll);
         this.#begin(line);
-        look();
+        poll();
         return;
       }
     }
@@ -128,7 +128,7 @@ export class LookTurns {
     this.#end();
     // Where other work makes the passes long, a fixed time would starve the readers.
     const othersMs = performance.now() - (this.#othersSinceMs ?? 0);
-    const shareMs = Math.min(othersMs * limits.LOOK_PASS_SHARE, limits.LOOK_PASS_MS_MAX);
+    const shareMs = Math.min(othersMs * limits.POLL_PASS_SHARE, limits.POLL_PASS_MS_MAX);
     for (const line of this.#lines)
       line.leftMs = Math.max(line.passMs, line.waiting.size > 0 ? shareMs : 0);
     this.#othersSinceMs = undefined;

@@ -6,7 +6,7 @@ import { Shares } from "../../../../src/base/model/shares.ts";
 import type { Alarms } from "../../../../src/server/serving/alarms.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
 import { LongPolls } from "../../../../src/server/serving/long-polls.ts";
-import { type AnyLane, LookTurns } from "../../../../src/server/serving/look-turns.ts";
+import { type AnyLane, PollScheduler } from "../../../../src/server/serving/poll-scheduler.ts";
 
 let nowMs = 0;
 let clock: Disposable;
@@ -44,16 +44,16 @@ function passesOf(count: number, begin: (done: string[]) => void, othersMs = 0) 
   return promise;
 }
 
-function enter(turns: LookTurns, lane: AnyLane, count: number, done: string[]): void {
+function enter(turns: PollScheduler, lane: AnyLane, count: number, done: string[]): void {
   for (let i = 0; i < count; i++) turns.enter(lane, () => void work(`${lane[0]}${i}`, done));
 }
 
 test("a reader alone does not wait for its turn", () => {
-  expect(new LookTurns().take("wide")).toBeUndefined();
+  expect(new PollScheduler().take("wide")).toBeUndefined();
 });
 
 test("each lane gets its own time in a pass, in order, and work in microtasks counts", async () => {
-  const turns = new LookTurns();
+  const turns = new PollScheduler();
 
   const passes = await passesOf(12, (done) => {
     enter(turns, "wide", 7, done);
@@ -66,9 +66,9 @@ test("each lane gets its own time in a pass, in order, and work in microtasks co
 
 test.each([
   [16, 4],
-  [1000, limits.LOOK_PASS_MS_MAX],
+  [1000, limits.POLL_PASS_MS_MAX],
 ])("after %d ms of other work, a lane with a line gets %d ms", async (othersMs, count) => {
-  const turns = new LookTurns();
+  const turns = new PollScheduler();
 
   const passes = await passesOf(17, (done) => enter(turns, "idleWide", 17, done), othersMs);
 
@@ -76,7 +76,7 @@ test.each([
 });
 
 test("a turn whose work comes later is the last of its lane in the pass", async () => {
-  const turns = new LookTurns();
+  const turns = new PollScheduler();
 
   const passes = await passesOf(3, (done) => {
     turns.enter("wide", () => turns.spend());
@@ -95,7 +95,10 @@ test("polls that time out together end one after the other, and a record or a me
   };
   const alarms = { after } as Alarms;
   const parts = { alarms, lifecycle: new Lifecycle(), shares: new Shares() };
-  const polls = new LongPolls({ ...parts, looking: new LookTurns() }, { waitingReadersMax: 10 });
+  const polls = new LongPolls(
+    { ...parts, looking: new PollScheduler() },
+    { waitingReadersMax: 10 },
+  );
   const { signal } = new AbortController();
 
   const passes = await passesOf(5, (done) => {

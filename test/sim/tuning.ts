@@ -29,7 +29,7 @@ const REPLICA: Choices<ReplicaTuning> = {
   sliceWaitMs: [0, 50],
   idleFrameMs: [0, 500],
   restAfterMs: [0, 100],
-  roomIntervalMs: [0, 100],
+  freeSpaceIntervalMs: [0, 100],
   scrubIntervalMsMin: [200],
 
   entryDataBytesMax: [0, 1, 500],
@@ -384,6 +384,7 @@ const BUCKET: Choices<BucketTuning> = {
 /** A renamed threshold is drawn by its first name, or the recorded seeds of the planted bugs would change. */
 const FIRST_NAMES: Readonly<Record<string, string>> = {
   maintenanceIntervalMs: "upkeepIntervalMs",
+  freeSpaceIntervalMs: "roomIntervalMs",
   filesCheckMs: "filesLookMs",
   expiredPerCheckMax: "expiredPerLookMax",
   floorsPerCheckMax: "floorsPerLookMax",

@@ -178,12 +178,15 @@ export function diskSuite(
 
       test("keepRoom() reserves space in no listed file, which is given up once", () => {
         const { files } = disk;
-        const sizes = [65_536, 131_072, 0].map((bytes) => files.keepRoom(bytes));
+        const sizes = [65_536, 131_072, 0].map((bytes) => files.keepBallast(bytes));
 
         expect(sizes).toEqual([65_536, 131_072, 131_072]);
         expect(files.list()).toEqual([]);
-        expect([files.giveRoom("freeing"), files.giveRoom("freeing")]).toEqual([true, false]);
-        expect(files.keepRoom(0)).toBe(0);
+        expect([files.releaseBallast("freeing"), files.releaseBallast("freeing")]).toEqual([
+          true,
+          false,
+        ]);
+        expect(files.keepBallast(0)).toBe(0);
       });
 
       test("list() returns all data files and nothing else", () => {

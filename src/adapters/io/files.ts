@@ -19,7 +19,7 @@ import {
 import { join } from "node:path";
 import { assert } from "../../base/lib/assert.ts";
 import { relieveMemory } from "../../base/lib/collector.ts";
-import { FileError, type Files, type RoomPurpose } from "../../engine/log/mod.ts";
+import { type BallastPurpose, FileError, type Files } from "../../engine/log/mod.ts";
 import { openDescriptor, withDescriptor } from "./descriptors.ts";
 import { loadLibc } from "./ffi-libc.ts";
 import { asReadError, attempt } from "./file-errors.ts";
@@ -27,14 +27,14 @@ import { platform } from "./platform.ts";
 
 /** Names of two files that listings of the data directory leave out: the lock file, and the file that reserves disk space. */
 export const LOCK_NAME = "lock";
-const ROOM_NAME = "room";
+const BALLAST_NAME = "room";
 /** The space that is reserved for writes on a copy-on-write file system: enough for thousands of small writes and their overhead. */
-const ROOM_BYTES = 16 << 20;
+const BALLAST_BYTES = 16 << 20;
 /** The part that only small files get, a piece at a time: whatever has filled the disk may take each piece that is freed. */
-const SMALL_ROOM_BYTES = 256 << 10;
-const ROOM_PIECE_BYTES = 16 << 10;
+const SMALL_BALLAST_BYTES = 256 << 10;
+const BALLAST_PIECE_BYTES = 16 << 10;
 /** The file grows by at most so much in one job, which shares the disk with the log. */
-const ROOM_STEP_BYTES = 8 << 20;
+const BALLAST_STEP_BYTES = 8 << 20;
 const RANDOM_BYTES_MAX = 65_536;
 /** The `statfs` types of the copy-on-write file systems btrfs, zfs and bcachefs. */
 const COPIES_ON_WRITE: readonly number[] = [0x91_23_68_3e, 0x2f_c1_2f_c1, 0xca_45_1a_4e];
@@ -68,7 +68,8 @@ export class NodeFiles implements Files {
     return attempt(`list ${this.#directory}`, () =>
       withDescriptor(() => readdirSync(this.#directory, { withFileTypes: true }))
         .filter(
-          (entry) => !entry.isDirectory() && entry.name !== LOCK_NAME && entry.name !== ROOM_NAME,
+          (entry) =>
+            !entry.isDirectory() && entry.name !== LOCK_NAME && entry.name !== BALLAST_NAME,
         )
         .map((entry) => entry.name),
     );
@@ -211,24 +212,28 @@ export class NodeFiles implements Files {
     });
   }
 
-  keepRoom(bytes: number): number {
-    if (!this.#writesInPlace && this.#roomBytes < ROOM_BYTES && this.freeBytes() >= 8 * ROOM_BYTES)
-      this.#growRoom(ROOM_BYTES);
-    const below = this.#roomForWrites + SMALL_ROOM_BYTES;
+  keepBallast(bytes: number): number {
+    if (
+      !this.#writesInPlace &&
+      this.#ballastBytes < BALLAST_BYTES &&
+      this.freeBytes() >= 8 * BALLAST_BYTES
+    )
+      this.#growBallast(BALLAST_BYTES);
+    const below = this.#ballastForWrites + SMALL_BALLAST_BYTES;
     const wanted = below + Math.ceil(bytes / RANDOM_BYTES_MAX) * RANDOM_BYTES_MAX;
-    const fits = bytes > 0 && this.freeBytes() >= 2 * (bytes + SMALL_ROOM_BYTES);
-    if (this.#roomBytes < wanted && fits)
-      this.#growRoom(Math.min(wanted, this.#roomBytes + ROOM_STEP_BYTES));
-    return Math.max(0, this.#roomBytes - below);
+    const fits = bytes > 0 && this.freeBytes() >= 2 * (bytes + SMALL_BALLAST_BYTES);
+    if (this.#ballastBytes < wanted && fits)
+      this.#growBallast(Math.min(wanted, this.#ballastBytes + BALLAST_STEP_BYTES));
+    return Math.max(0, this.#ballastBytes - below);
   }
 
-  #growRoom(bytes: number): void {
-    attempt(`write ${ROOM_NAME}`, () => {
-      const descriptor = openDescriptor(this.#path(ROOM_NAME), "a", FILE_MODE);
+  #growBallast(bytes: number): void {
+    attempt(`write ${BALLAST_NAME}`, () => {
+      const descriptor = openDescriptor(this.#path(BALLAST_NAME), "a", FILE_MODE);
       try {
         // Write random bytes: on a compressing file system, zeros would reserve almost no space.
         const piece = new Uint8Array(RANDOM_BYTES_MAX);
-        for (let at = this.#roomBytes; at < bytes; at += piece.length)
+        for (let at = this.#ballastBytes; at < bytes; at += piece.length)
           writeSync(descriptor, crypto.getRandomValues(piece));
         platform.sync(descriptor);
       } finally {
@@ -237,25 +242,25 @@ export class NodeFiles implements Files {
     });
   }
 
-  giveRoom(purpose: RoomPurpose): boolean {
+  releaseBallast(purpose: BallastPurpose): boolean {
     const kept = {
       writing: 0,
-      freeing: this.#roomForWrites + SMALL_ROOM_BYTES,
-      "small file": Math.max(this.#roomForWrites, this.#roomBytes - ROOM_PIECE_BYTES),
+      freeing: this.#ballastForWrites + SMALL_BALLAST_BYTES,
+      "small file": Math.max(this.#ballastForWrites, this.#ballastBytes - BALLAST_PIECE_BYTES),
     }[purpose];
-    if (this.#roomBytes <= kept) return false;
-    if (kept === 0) this.remove(ROOM_NAME);
-    else this.truncate(ROOM_NAME, kept);
+    if (this.#ballastBytes <= kept) return false;
+    if (kept === 0) this.remove(BALLAST_NAME);
+    else this.truncate(BALLAST_NAME, kept);
     return true;
   }
 
-  get #roomBytes(): number {
-    return this.size(ROOM_NAME) ?? 0;
+  get #ballastBytes(): number {
+    return this.size(BALLAST_NAME) ?? 0;
   }
 
   /** The first part of the file, without which a full copy-on-write file system would stop the node. */
-  get #roomForWrites(): number {
-    return this.#writesInPlace || this.#roomBytes < ROOM_BYTES ? 0 : ROOM_BYTES;
+  get #ballastForWrites(): number {
+    return this.#writesInPlace || this.#ballastBytes < BALLAST_BYTES ? 0 : BALLAST_BYTES;
   }
 
   get #writesInPlace(): boolean {

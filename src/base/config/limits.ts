@@ -119,7 +119,7 @@ export const TAIL_STALL_MS = 60_000;
 /** Milliseconds after which a client that reads nothing is disconnected, if other requests need the memory of its reply. */
 export const PRESSED_STALL_MS = 5000;
 /** Milliseconds between two checks whether there is free memory for the next chunk of a waiting HTTP reply. */
-export const REPLY_ROOM_CHECK_MS = 250;
+export const REPLY_HEADROOM_CHECK_MS = 250;
 /**
  * Bytes up to which a reply is handed to the socket at once. A larger reply is buffered, and its memory is counted until
  * the client has read it.

@@ -192,10 +192,10 @@ export function memoryNotices(
   const { limitBytes, marginBytes, processBytes } = poolSizeOf(config);
   const poolBytes = limitBytes - marginBytes - processBytes;
   return Object.entries(UNIT_BYTES).flatMap(([setting, unitBytes]) => {
-    const roomBytes = poolBytes + (setting === "RF_QUERY_BYTES" ? marginBytes : 0);
+    const headroomBytes = poolBytes + (setting === "RF_QUERY_BYTES" ? marginBytes : 0);
     const bytes = unitBytes * (given(setting as keyof typeof UNIT_BYTES) ?? 0);
-    const message = `${setting} allows ${inMib(bytes)}, but it can get only ${inMib(roomBytes)} of the node's ${inMib(config.memoryBytes)}`;
-    return bytes > roomBytes
+    const message = `${setting} allows ${inMib(bytes)}, but it can get only ${inMib(headroomBytes)} of the node's ${inMib(config.memoryBytes)}`;
+    return bytes > headroomBytes
       ? { level: "warn", event: "memory_overcommitted", fields: { message } }
       : [];
   });

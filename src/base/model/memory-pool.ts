@@ -6,7 +6,7 @@
 //
 // 1. It adds up the bytes that the owners count, which gives the free bytes of the pool.
 // 2. It grants each table what it has plus the free bytes. Caches and keys get somewhat less, so
-//    that other tables can still grow, and tracked jobs get somewhat more (`#roomOf`).
+//    that other tables can still grow, and tracked jobs get somewhat more (`#headroomOf`).
 // 3. It converts the grant into the table's own unit, as `Allowance.max`.
 //
 // In a full pool a grant stays as it is, so a table can replace what it loses, and evicts nothing
@@ -186,8 +186,8 @@ export class MemoryPool {
 
   /** Sets memory aside for as many of the wanted HTTP threads as there is room for, and returns their number. */
   admitThreads(wanted: number): number {
-    const roomBytes = Math.max(0, this.fullBytes - this.usedBytes) * THREADS_PART;
-    const count = Math.min(wanted, Math.floor(roomBytes / THREAD_BYTES));
+    const headroomBytes = Math.max(0, this.fullBytes - this.usedBytes) * THREADS_PART;
+    const count = Math.min(wanted, Math.floor(headroomBytes / THREAD_BYTES));
     this.#threadBytes = count * THREAD_BYTES;
     return count;
   }
@@ -234,9 +234,10 @@ export class MemoryPool {
     const { table, kind, itemBytes } = member;
     const total = table.total();
     const hasBytes = (total > 0 && table.bytes?.()) || total * itemBytes;
-    const roomBytes = this.#roomOf(member, total, freeBytes);
+    const headroomBytes = this.#headroomOf(member, total, freeBytes);
     // Without room, a grant stays. So a table can replace what it loses, and evicts nothing for another owner.
-    if (roomBytes > 0 || isNewLeader) member.grantedBytes = hasBytes + Math.max(0, roomBytes);
+    if (headroomBytes > 0 || isNewLeader)
+      member.grantedBytes = hasBytes + Math.max(0, headroomBytes);
     else if (table.name === "idempotency_keys" && this.wantedBytes > 0)
       member.grantedBytes = Math.min(member.grantedBytes, hasBytes);
     else if (this.#hadRoom)
@@ -252,7 +253,7 @@ export class MemoryPool {
   }
 
   /** How much of the free bytes a table may take. */
-  #roomOf({ table, kind, itemBytes }: Member, total: number, freeBytes: number): number {
+  #headroomOf({ table, kind, itemBytes }: Member, total: number, freeBytes: number): number {
     const unitBytes = this.#unitBytes;
     if (kind === "evicting" && table.isRolling) return freeBytes - CACHES_LEAVE_UNITS * unitBytes;
     if (table.name === JOBS.table) return freeBytes + JOBS.extraUnits * unitBytes;

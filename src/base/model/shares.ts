@@ -250,7 +250,7 @@ export class SharedLimit {
   }
 
   /** How much more a scope may take of the table's own limit, whatever the memory allows. */
-  room(scope: Scope): number {
+  freeFor(scope: Scope): number {
     const { max } = this.table;
     const [free, reserve] = [max - this.table.total(), this.#shares.reserveOf(max)];
     return free >= reserve

@@ -81,13 +81,13 @@ export interface Files {
    * copy-on-write file system such as btrfs the file has a part for writes too, because there even overwriting fails once the disk
    * is full. Returns the size of the part for freeing.
    */
-  keepRoom(bytes: number): number;
-  /** Gives up space that `keepRoom` has reserved, so that a failed step can be retried. Returns whether there was any. */
-  giveRoom(purpose: RoomPurpose): boolean;
+  keepBallast(bytes: number): number;
+  /** Gives up space that `keepBallast` has reserved, so that a failed step can be retried. Returns whether there was any. */
+  releaseBallast(purpose: BallastPurpose): boolean;
 }
 
 /** A write to the log gets all reserved space. Work that frees space gets only its own part, and a small file one piece. */
-export type RoomPurpose = "writing" | "freeing" | "small file";
+export type BallastPurpose = "writing" | "freeing" | "small file";
 
 /** The operations needed to read files that do not change. */
 export type ReadableFiles = Pick<Files, "read" | "size">;

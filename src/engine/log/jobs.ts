@@ -304,8 +304,8 @@ export type DiskJob =
   | { readonly kind: "remove_files"; readonly names: readonly string[] }
   /** Deletes a folder in `quarantine/`. */
   | { readonly kind: "drop_quarantined"; readonly folder: string }
-  /** Returns the free disk space. First it reserves `roomBytes` in a file that can be deleted when the disk is full. */
-  | { readonly kind: "free_bytes"; readonly roomBytes?: number }
+  /** Returns the free disk space. First it reserves `ballastBytes` in a file that can be deleted when the disk is full. */
+  | { readonly kind: "free_bytes"; readonly ballastBytes?: number }
   /** Cuts the unused end off a sealed segment. */
   | { readonly kind: "trim_file"; readonly name: string; readonly bytes: number }
   | { readonly kind: "keep_sources"; readonly sources: ReadonlyMap<string, BlockLayout> }
@@ -328,7 +328,7 @@ export type DiskJob =
 export interface JobResult {
   readonly freeBytes?: number;
   /** Result of the `free_bytes` job: what is reserved for work that frees space. */
-  readonly roomBytes?: number;
+  readonly ballastBytes?: number;
   /** The segment is prepared, without written zeros. */
   readonly isUnwritten?: boolean;
   /** Result of the `free_bytes` job: `meta.json` is missing, so the data directory was removed, replaced or unmounted. */

@@ -28,13 +28,13 @@ export { missingIn, openBackup, type VerifiedBackup, verifyBackup } from "./back
 export type { KeyRule } from "./compaction/key-compactor.ts";
 export { PlainFiles } from "./compression/plain-files.ts";
 export {
+  type BallastPurpose,
   type Disk,
   type DiskCompletion,
   type DiskFile,
   FileError,
   type FileErrorKind,
   type Files,
-  type RoomPurpose,
 } from "./disk.ts";
 export { DiskBytes } from "./disk-bytes.ts";
 export { encodeKept, keptBytes, putKept, slicesOfKept } from "./format/archive.ts";

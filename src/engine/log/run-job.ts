@@ -71,7 +71,10 @@ export function runJob(directory: Files, job: DiskJob): JobResult {
       return {};
     case "free_bytes":
       if (!hasSmallFile(files, META_FILE)) return { isGone: true };
-      return { roomBytes: files.keepRoom(job.roomBytes ?? 0), freeBytes: files.freeBytes() };
+      return {
+        ballastBytes: files.keepBallast(job.ballastBytes ?? 0),
+        freeBytes: files.freeBytes(),
+      };
     case "derive_segment":
       return deriveSegment(files, job);
     case "rederive":

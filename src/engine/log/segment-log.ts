@@ -618,8 +618,8 @@ export class SegmentLog {
   }
 
   /** Starts a background check of the free disk space. A refused write is its own check: `statfs` may not know of a quota. */
-  askRoom(): void {
-    if (this.#refused === undefined) this.#maintenance.askRoom();
+  measureFreeSpace(): void {
+    if (this.#refused === undefined) this.#maintenance.measureFreeSpace();
     else this.#appendAgain(this.#refused);
   }
 

@@ -101,7 +101,7 @@ export class Gate {
   }
 
   /** Logs when the disk is full and records are refused, and when they are accepted again. */
-  logRoom(): void {
+  logFullDisk(): void {
     const { log, logger } = this.#consensus;
     const { isFull } = log;
     if (isFull === this.#wasFull) return;

@@ -8,7 +8,7 @@ export class MaintenanceTimes {
   readonly #consensus: Consensus;
   readonly #scrubPassMs: number;
   #roundMs = Number.NEGATIVE_INFINITY;
-  #roomMs = Number.NEGATIVE_INFINITY;
+  #freeSpaceMs = Number.NEGATIVE_INFINITY;
   #nextScrubMs = 0;
   #positionMs = 0;
   /** A sum of counters that changes with each entry and job, and when the log last had work. */
@@ -27,9 +27,9 @@ export class MaintenanceTimes {
     return true;
   }
 
-  takesRoomCheck(nowMs: number): boolean {
-    if (nowMs - this.#roomMs < this.#consensus.tuning.roomIntervalMs) return false;
-    this.#roomMs = nowMs;
+  takesFreeSpaceCheck(nowMs: number): boolean {
+    if (nowMs - this.#freeSpaceMs < this.#consensus.tuning.freeSpaceIntervalMs) return false;
+    this.#freeSpaceMs = nowMs;
     return true;
   }
 

@@ -494,17 +494,17 @@ export class Replica {
   /** Adds one round of background work to the slices. */
   #beginRound(now: number): void {
     const { add } = this.slices;
-    const checksRoom = this.#times.takesRoomCheck(now);
-    if (checksRoom) add("log upkeep", () => this.#checkRoom());
+    const checksFreeSpace = this.#times.takesFreeSpaceCheck(now);
+    if (checksFreeSpace) add("log upkeep", () => this.#checkFreeSpace());
     this.isResting = this.#times.isResting(
       now,
       this.appliedIndex,
       this.peerRepair.gaps.isSearching,
     );
-    const keepsFiles = !this.isResting || checksRoom;
+    const keepsFiles = !this.isResting || checksFreeSpace;
     // The timeouts of peers run also while the log rests.
     const keepsCluster = keepsFiles || !this.isReady || !this.consensus.transport.hasNoPeers;
-    this.gate.logRoom();
+    this.gate.logFullDisk();
     if (keepsCluster) {
       this.time.tick(now);
       this.#holds.tick(now);
@@ -517,8 +517,8 @@ export class Replica {
     if (keepsCluster) add("upkeep", () => this.#keepCluster());
   }
 
-  #checkRoom(): void {
-    this.log.askRoom();
+  #checkFreeSpace(): void {
+    this.log.measureFreeSpace();
     this.log.reader.shrink();
     this.log.indexes.shrink();
     this.disk.shrink();

@@ -23,7 +23,7 @@ export interface ReplicaTuning {
   /** Milliseconds without entries and jobs after which the maintenance of the log's files runs only with each check of the free space. */
   readonly restAfterMs: number;
   /** Milliseconds between two checks of the free disk space. */
-  readonly roomIntervalMs: number;
+  readonly freeSpaceIntervalMs: number;
   /** Milliseconds between two steps of the leader's work on the marks of compacted partitions. */
   readonly marksIntervalMs: number;
   /** Most marks that the leader writes or asks its members about, and most partitions that it measures, in one step. */
@@ -184,7 +184,7 @@ export const REPLICA_TUNING: ReplicaTuning = Object.freeze({
   rangesReleasedMax: 5000,
   compactionWaitMsMax: 600_000,
   restAfterMs: 2000,
-  roomIntervalMs: 1000,
+  freeSpaceIntervalMs: 1000,
   scrubIntervalMsMin: 1000,
 
   entryDataBytesMax: 1 << 20,

@@ -324,10 +324,10 @@ export class QueryProcesses {
   /** Assigns a child process to a query. Waits when no process is free, or no memory. */
   async #takeProcess(run: Run): Promise<void> {
     if (this.#isStopped) run.interruption ??= "node_stopping";
-    const roomBytes = this.#size === 0 ? this.#budget().bytesFor(1) : Infinity;
+    const headroomBytes = this.#size === 0 ? this.#budget().bytesFor(1) : Infinity;
     // The start of a process alone could have the node killed.
-    if (roomBytes < PROCESS_BYTES) {
-      run.bytesMax = roomBytes;
+    if (headroomBytes < PROCESS_BYTES) {
+      run.bytesMax = headroomBytes;
       run.interruption ??= this.#aloneBytes < PROCESS_BYTES ? "memory_bytes" : "memory_shared";
     }
     if (run.interruption !== undefined) return;

@@ -22,7 +22,7 @@ export interface Form {
 }
 
 /** The room that the conversions of a reply share while they run. */
-export interface Room {
+export interface ByteBudget {
   left: number;
   /** Whether the reply has no batch yet. Its first record is sent whatever its size, so that a client always gets on. */
   isEmpty: boolean;
@@ -47,7 +47,7 @@ export class Conversion implements Scan {
   };
   /** Made with the first record, because many partitions of a wide reply may get none. */
   #writer: BatchWriter | undefined;
-  readonly #room: Room;
+  readonly #budget: ByteBudget;
   readonly #bytesMax: number;
   #capacity: number;
   #next: number;
@@ -57,14 +57,14 @@ export class Conversion implements Scan {
   #savedBytes = 0;
 
   /** @param capacity The size with which its buffer begins. */
-  constructor(wanted: Found, form: Form, room: Room, capacity: number) {
+  constructor(wanted: Found, form: Form, budget: ByteBudget, capacity: number) {
     this.topic = wanted.topic;
     this.partition = wanted.index;
     this.from = wanted.offset;
     this.to = wanted.nextOffset;
     this.form = form;
-    this.#room = room;
-    this.#bytesMax = Math.min(wanted.maxBytes, room.left);
+    this.#budget = budget;
+    this.#bytesMax = Math.min(wanted.maxBytes, budget.left);
     this.#capacity = capacity;
     this.#next = wanted.offset;
   }
@@ -72,7 +72,7 @@ export class Conversion implements Scan {
   visit(cursor: RecordCursor): boolean {
     const writer = this.#open();
     const { length } = writer;
-    if (!writer.add(cursor, this.#room.isEmpty ? Infinity : this.#limit(length))) return false;
+    if (!writer.add(cursor, this.#budget.isEmpty ? Infinity : this.#limit(length))) return false;
     this.#used(writer.length - length);
     this.#next = cursor.offset + 1;
     this.#count += 1;
@@ -92,7 +92,7 @@ export class Conversion implements Scan {
     const length = this.#writer?.length ?? 0;
     const left = this.#limit(length) - length;
     const isWorthIt = left > FETCH_SLACK_SHARE * this.#bytesMax && left >= this.#batchBytes;
-    return Math.max(this.#room.isEmpty ? 1 : 0, isWorthIt ? left : 0);
+    return Math.max(this.#budget.isEmpty ? 1 : 0, isWorthIt ? left : 0);
   }
 
   /** Ends the batches. Those that name a codec are not compressed yet, and none has its leader epoch. */
@@ -102,7 +102,7 @@ export class Conversion implements Scan {
     if (failure === undefined && reached > this.#next && (reached === this.to || isHeldUp)) {
       const writer = this.#open();
       const { length } = writer;
-      const bytesMax = this.#room.isEmpty ? Infinity : this.#limit(length);
+      const bytesMax = this.#budget.isEmpty ? Infinity : this.#limit(length);
       writer.passHole(this.#next, reached, this.form.holeForm, bytesMax);
       this.#used(writer.length - length);
       this.#next = reached;
@@ -143,12 +143,12 @@ export class Conversion implements Scan {
 
   /** The size up to which its batches may grow from `length`. */
   #limit(length: number): number {
-    return Math.min(this.#bytesMax, length + this.#room.left);
+    return Math.min(this.#bytesMax, length + this.#budget.left);
   }
 
   #used(bytes: number): void {
-    this.#room.left -= bytes;
-    if (bytes > 0) this.#room.isEmpty = false;
+    this.#budget.left -= bytes;
+    if (bytes > 0) this.#budget.isEmpty = false;
   }
 }
 

@@ -9,7 +9,7 @@ import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
 import { servedCodecs } from "./compression.ts";
 import { leaderEpochOf, stampEpoch } from "./epochs.ts";
-import { Conversion, type Form, RECORD_GROWTH_BYTES, type Room } from "./fetch-conversion.ts";
+import { type ByteBudget, Conversion, type Form, RECORD_GROWTH_BYTES } from "./fetch-conversion.ts";
 import { type Found, isFound, type Wanted } from "./fetch-wait.ts";
 import { isSpent, type Scanned, type ScanPage, scanSet } from "./scan.ts";
 import type { Asked, Range } from "./shared-ranges.ts";
@@ -69,7 +69,7 @@ class Page implements ScanPage {
   readonly cold: ColdPartitions;
   passedBytes = 0;
   /** The room of the conversions that run now. */
-  #room: Room = { left: 0, isEmpty: true };
+  #budget: ByteBudget = { left: 0, isEmpty: true };
   #bytes = 0;
   /** Its bytes before compression. */
   #plainBytes = 0;
@@ -92,8 +92,8 @@ class Page implements ScanPage {
     this.#held.release();
   }
 
-  room(): number {
-    const { left, isEmpty } = this.#room;
+  bytesLeft(): number {
+    const { left, isEmpty } = this.#budget;
     return isEmpty ? Math.max(1, left) : isSpent(this) ? 0 : left;
   }
 
@@ -109,9 +109,9 @@ class Page implements ScanPage {
   /** Reads partitions in one pass over the log. The oldest records get the room, but for a share that is left for short reads. */
   async readSet(set: readonly Found[]): Promise<PartitionReply[]> {
     const left = (this.#bytesMax - this.#bytes) * (1 - tuning.FETCH_SLACK_SHARE);
-    const room = this.#newRoom(Math.floor(Math.min(left, tuning.SET_BYTES_MAX)));
+    const budget = this.#newBudget(Math.floor(Math.min(left, tuning.SET_BYTES_MAX)));
     const reserved = Math.min(
-      room.left,
+      budget.left,
       set.reduce((sum, wanted) => sum + capacityOf(wanted, wanted.maxBytes), 0),
     );
     this.#held.add(reserved);
@@ -119,17 +119,17 @@ class Page implements ScanPage {
     const conversions = set.map((wanted) => {
       const { id } = wanted.topic;
       const form = forms.getOrInsertComputed(id, () => this.#formOf(wanted, 0));
-      const wholeBytesMax = Math.min(wanted.maxBytes, room.left);
+      const wholeBytesMax = Math.min(wanted.maxBytes, budget.left);
       const capacity = capacityOf(
         wanted,
-        Math.min(wanted.maxBytes, (1.25 * room.left) / set.length),
+        Math.min(wanted.maxBytes, (1.25 * budget.left) / set.length),
       );
-      return new Conversion(wanted, { ...form, wholeBytesMax }, room, Math.floor(capacity));
+      return new Conversion(wanted, { ...form, wholeBytesMax }, budget, Math.floor(capacity));
     });
-    const before = room.left;
+    const before = budget.left;
     const scanned = await scanSet(this.#call, conversions, this);
     // Buffers double as they grow.
-    this.#held.add(Math.max(0, 2 * (before - room.left) - reserved));
+    this.#held.add(Math.max(0, 2 * (before - budget.left) - reserved));
     const replies: PartitionReply[] = [];
     for (const [i, wanted] of set.entries()) {
       const finished = this.#finish(conversions[i] as Conversion, scanned[i] as Scanned, Infinity);
@@ -142,16 +142,16 @@ class Page implements ScanPage {
 
   /** Reads the next few records of a partition, outside the page's budget. `rest` is what may follow them in the reply. */
   async readShort(wanted: Found): Promise<{ reply: PartitionReply; rest?: Found }> {
-    const room = this.#newRoom(this.#bytesMax - this.#bytes);
-    const { left, isEmpty } = room;
+    const budget = this.#newBudget(this.#bytesMax - this.#bytes);
+    const { left, isEmpty } = budget;
     const stepBytes = Math.min(tuning.SHORT_READ_BYTES, isEmpty ? Infinity : left);
     const form = this.#formOf(wanted, Math.min(wanted.maxBytes, left));
-    const conversion = new Conversion(wanted, form, room, 0);
+    const conversion = new Conversion(wanted, form, budget, 0);
     const [scanned] = await scanSet(this.#call, [conversion], {
       cold: this.cold,
       passedBytes: 0,
       maxPassedBytes: limits.PAGE_FAIR_BYTES,
-      room: () => (room.left < left ? 0 : stepBytes),
+      bytesLeft: () => (budget.left < left ? 0 : stepBytes),
     });
     const range = await this.#finish(conversion, scanned as Scanned, 0);
     this.#count(wanted.topic.id, range);
@@ -173,8 +173,8 @@ class Page implements ScanPage {
     const enough = this.#bytes + Math.min(wanted.maxBytes, this.#bytesMax - this.#bytes) / 2;
     const plainEnough = this.#plainBytes + plainBytesMax;
     // A batch that needs most of the reply would never be sent while an earlier partition has a few records each time.
-    const room = Math.max(this.#bytesMax - this.#bytes, this.#bytesMax / 2);
-    const wholeBytesMax = Math.min(wanted.maxBytes, room);
+    const budget = Math.max(this.#bytesMax - this.#bytes, this.#bytesMax / 2);
+    const wholeBytesMax = Math.min(wanted.maxBytes, budget);
     const first = await this.#round(wanted, wholeBytesMax);
     const parts = [first.records];
     for (let { rest } = first; rest && this.#bytes < enough && this.#plainBytes < plainEnough; ) {
@@ -238,9 +238,9 @@ class Page implements ScanPage {
     return { isAppendTime, codecs, epoch: leaderEpochOf(broker), holeForm, wholeBytesMax };
   }
 
-  #newRoom(left: number): Room {
-    this.#room = { left, isEmpty: this.#bytes === 0 };
-    return this.#room;
+  #newBudget(left: number): ByteBudget {
+    this.#budget = { left, isEmpty: this.#bytes === 0 };
+    return this.#budget;
   }
 
   #count(topicId: number, range: Range): void {
@@ -258,7 +258,7 @@ class Page implements ScanPage {
   }
 
   async #convert(wanted: Found, form: Form, bytesMax: number, capacity: number): Promise<Range> {
-    const conversion = new Conversion(wanted, form, this.#newRoom(bytesMax), capacity);
+    const conversion = new Conversion(wanted, form, this.#newBudget(bytesMax), capacity);
     const [scanned] = await scanSet(this.#call, [conversion], this);
     return this.#finish(conversion, scanned as Scanned, capacity);
   }
@@ -351,7 +351,8 @@ export async function readPage(
   // Nothing may come between this check and the first reservation, or all who have waited would take the same room.
   const { replyMemory } = call.serving;
   const { scope } = call.grant;
-  while (!replyMemory.hasRoom(scope) && !call.signal.aborted) await replyMemory.room(scope);
+  while (!replyMemory.hasRoom(scope) && !call.signal.aborted)
+    await replyMemory.waitForHeadroom(scope);
   const page = new Page(call, bytesMax, cold);
   const replies = new Map<Wanted, PartitionReply>();
   try {

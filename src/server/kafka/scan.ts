@@ -44,7 +44,7 @@ export interface ScanPage {
   /** Bytes of the log that the scans have looked at in vain. */
   passedBytes: number;
   /** The bytes that the next step may read; 0 ends the scans. */
-  room(): number;
+  bytesLeft(): number;
   /** A step that has found a record ends when it has passed so many. */
   readonly maxPassedBytes?: number;
 }
@@ -87,7 +87,7 @@ export async function scanSet(
   // The first step plans for all, so every reply has the oldest records and no partition is left behind.
   let likely: readonly Running[] | undefined;
   const step = (): undefined | Promise<undefined> => {
-    const maxBytes = Math.min(SCAN_STEP_BYTES, page?.room() ?? Infinity);
+    const maxBytes = Math.min(SCAN_STEP_BYTES, page?.bytesLeft() ?? Infinity);
     const reads: SetRead[] = [];
     const planned = (likely ?? open).filter((one) => {
       const read = maxBytes > 0 ? nextRead(one, page?.cold) : undefined;

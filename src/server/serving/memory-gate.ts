@@ -127,7 +127,7 @@ export class MemoryGate {
   }
 
   /** What further work may take now. */
-  roomBytes(): number {
+  headroomBytes(): number {
     // A node that lives above its ceiling keeps a little room, or nobody could drain it.
     const ceilingBytes = Math.max(
       this.#limitBytes - this.#reserveBytes,
@@ -139,14 +139,14 @@ export class MemoryGate {
   /** Whether there is room for so many bytes, if need be after a collection. For work that cannot wait, such as an arriving body. */
   hasRoom(bytes: number): boolean {
     collector()?.relieve(bytes);
-    if (bytes <= SLIGHT_BYTES || bytes <= this.roomBytes()) return true;
+    if (bytes <= SLIGHT_BYTES || bytes <= this.headroomBytes()) return true;
     collector()?.demand();
-    return bytes <= this.roomBytes();
+    return bytes <= this.headroomBytes();
   }
 
   /** The refusal of work that has no room now. */
   overloaded(bytes: number): Refusal {
-    const room = Math.max(0, Math.floor(this.roomBytes()));
+    const room = Math.max(0, Math.floor(this.headroomBytes()));
     return this.#refusal(
       `Requests need about ${bytes} bytes of memory: the node's memory limit of ${this.#limitBytes} leaves ${room} for them now`,
     );
@@ -218,7 +218,8 @@ export class MemoryGate {
     const neededBytes = step.bytes + (this.#numbers[AT.queries] as number);
     // A slight step in an empty lane begins whatever the memory, so it saves the measurement.
     const isSure = lane.running === 0 && step.bytes <= SLIGHT_BYTES;
-    const hasMuch = isSure || this.roomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
+    const hasMuch =
+      isSure || this.headroomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
     if (lane.running >= (hasMuch ? LANE_STEPS_MAX : 1) || !this.hasRoom(step.bytes)) return false;
     step.isWaiting = false;
     this.#count(lane, step, 1);

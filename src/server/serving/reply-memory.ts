@@ -31,7 +31,7 @@ interface Holder {
 interface ReplyParts {
   readonly alarms: Pick<Alarms, "after">;
   readonly shares: Shares;
-  readonly memoryGate: Pick<MemoryGate, "roomBytes">;
+  readonly memoryGate: Pick<MemoryGate, "headroomBytes">;
 }
 
 /** Counts and limits the memory of all HTTP replies that clients have not read yet. */
@@ -65,7 +65,7 @@ export class ReplyMemory {
     const bytesMax = Math.min(this.#budget.limit.max, this.#shares.pool.bufferBytes());
     if (this.bytes < SLIGHT_BYTES) return bytesMax;
     relieveMemory();
-    return Math.min(bytesMax, Math.max(SLIGHT_BYTES, this.bytes + this.#gate.roomBytes()));
+    return Math.min(bytesMax, Math.max(SLIGHT_BYTES, this.bytes + this.#gate.headroomBytes()));
   }
 
   get bytes(): number {
@@ -96,10 +96,10 @@ export class ReplyMemory {
   }
 
   /** Resolves when there is memory for another reply chunk. Returns undefined if there is memory now. */
-  room(scope: Scope): Promise<void> | undefined {
+  waitForHeadroom(scope: Scope): Promise<void> | undefined {
     const owner = this.#shares.ownerOf(scope);
     if (!this.#waiting.has(owner) && this.hasRoom(owner)) return undefined;
-    this.#cancelCheck ??= this.#alarms.after(limits.REPLY_ROOM_CHECK_MS, this.#check);
+    this.#cancelCheck ??= this.#alarms.after(limits.REPLY_HEADROOM_CHECK_MS, this.#check);
     return new Promise((resolve) => {
       const line = this.#waiting.get(owner) ?? [];
       line.push(resolve);
@@ -112,7 +112,7 @@ export class ReplyMemory {
     this.#cancelCheck = undefined;
     this.#wake();
     if (this.#waiting.size > 0)
-      this.#cancelCheck = this.#alarms.after(limits.REPLY_ROOM_CHECK_MS, this.#check);
+      this.#cancelCheck = this.#alarms.after(limits.REPLY_HEADROOM_CHECK_MS, this.#check);
   };
 
   /** Resumes as many waiting replies as fit into the free memory, one chunk each. */

@@ -80,7 +80,7 @@ export function drawDiskPlan(seed: Prng, overrides: Overrides<DiskFeature> = {})
     nodeTuning: {
       replica: {
         maintenanceIntervalMs: 20,
-        roomIntervalMs: SECOND_MS,
+        freeSpaceIntervalMs: SECOND_MS,
         appendBytes: 8 * KIB,
         caughtUpEntriesMax: 5,
         fullMs: 5 * SECOND_MS,

@@ -92,7 +92,7 @@ export class ByteFiles implements Files {
     // An in-memory directory has nothing to sync.
   }
 
-  keepRoom(): number {
+  keepBallast(): number {
     // An in-memory directory never fills up, so it reserves no space.
     return 0;
   }
@@ -101,7 +101,7 @@ export class ByteFiles implements Files {
     return false;
   }
 
-  giveRoom(): boolean {
+  releaseBallast(): boolean {
     return false;
   }
 

@@ -53,7 +53,7 @@ export class SimDirectory implements Files {
   #primitivesUntilCrash = Number.POSITIVE_INFINITY;
   #failsNextSync = false;
   #generation = 0;
-  #roomBytes = 0;
+  #ballastBytes = 0;
 
   constructor(prng: Prng, sectorBytes: number, freeBytesLimit: number) {
     this.#prng = prng;
@@ -261,19 +261,19 @@ export class SimDirectory implements Files {
     this.#syncNames();
   }
 
-  keepRoom(bytes: number): number {
-    if (this.#roomBytes < bytes && this.freeBytesLimit >= 2 * bytes) {
-      this.freeBytesLimit -= bytes - this.#roomBytes;
-      this.#roomBytes = bytes;
+  keepBallast(bytes: number): number {
+    if (this.#ballastBytes < bytes && this.freeBytesLimit >= 2 * bytes) {
+      this.freeBytesLimit -= bytes - this.#ballastBytes;
+      this.#ballastBytes = bytes;
     }
-    return this.#roomBytes;
+    return this.#ballastBytes;
   }
 
   /** Simulated files are overwritten in place, so there is no part for writes. */
-  giveRoom(): boolean {
-    const bytes = this.#roomBytes;
+  releaseBallast(): boolean {
+    const bytes = this.#ballastBytes;
     this.freeBytesLimit += bytes;
-    this.#roomBytes = 0;
+    this.#ballastBytes = 0;
     return bytes > 0;
   }
 

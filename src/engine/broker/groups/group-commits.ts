@@ -106,7 +106,7 @@ export class GroupCommits {
    * Returns a function that takes room for one position of a group after the other, all for one entry. It names the limit that a
    * position would exceed.
    */
-  room(
+  limitCheck(
     group: Uint8Array,
   ): (topicId: number, partition: number, note: GroupNote) => "groups" | "notes" | undefined {
     const [takeOffset, takeBytes] = [this.#offsets.taker(), this.#notes.taker()];

@@ -367,7 +367,7 @@ export class KafkaGroups {
     const { commits } = this.#parts;
     const positions = given.map((one) => (one.nextOffset === EARLIEST ? this.#atStart(one) : one));
     const group = encodeText(name);
-    const room = commits.room(group);
+    const limitCheck = commits.limitCheck(group);
     const writes: (() => void)[] = [];
     let bytes = 0;
     const errors = positions.map((position): GroupError | undefined => {
@@ -376,7 +376,7 @@ export class KafkaGroups {
       if (topic === undefined) return "unknownTopicOrPartition";
       if (this.#isOtherKind(topic, name)) return "inconsistentGroupProtocol";
       if (metadata.length > METADATA_BYTES_MAX) return "offsetMetadataTooLarge";
-      const lack = nextOffset < 0 ? undefined : room(topic.id, partition, position);
+      const lack = nextOffset < 0 ? undefined : limitCheck(topic.id, partition, position);
       if (lack !== undefined)
         return lack === "notes" ? "offsetMetadataTooLarge" : "invalidCommitOffsetSize";
       const offset = Math.min(nextOffset, Number.MAX_SAFE_INTEGER) - 1;

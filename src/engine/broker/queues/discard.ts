@@ -240,7 +240,7 @@ export class Discard {
     const job = queue.tracked.find(partition, offset);
     if (job !== undefined) this.#takeTracked(run, job);
     else if (head !== undefined && head.offset < offset && !this.#mark(run, match))
-      return changes.roomFor(queue) > 0
+      return changes.capacityFor(queue) > 0
         ? after(backlogs.open(queue, head))
         : Promise.resolve(TOO_FAR);
     return undefined;
@@ -256,7 +256,8 @@ export class Discard {
 
   #trackUpTo({ queue, topic }: Run, { partition, offset }: Match, end: number): Wait {
     const { changes, handOut } = this.#parts;
-    const fits = changes.roomFor(queue) > offset - changes.unreadOffset(queue, topic, partition);
+    const fits =
+      changes.capacityFor(queue) > offset - changes.unreadOffset(queue, topic, partition);
     return fits
       ? after(handOut.trackAhead(queue, topic, partition, end))
       : Promise.resolve(TOO_FAR);

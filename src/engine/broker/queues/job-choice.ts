@@ -213,8 +213,8 @@ export class JobChoice {
       return undefined;
     }
     // Unreadable later records must not hold the job back either: it then merges with those that are tracked.
-    const room = this.#parts.changes.roomAheadFor(queue);
-    const reading = this.#scan.trackAhead(partition, step.trackBelow, room)?.catch(() => {
+    const capacity = this.#parts.changes.capacityAheadFor(queue);
+    const reading = this.#scan.trackAhead(partition, step.trackBelow, capacity)?.catch(() => {
       search.ends[partition] = 0;
     });
     this.#unfinished = { reading };

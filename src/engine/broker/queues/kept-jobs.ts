@@ -282,7 +282,7 @@ export class KeptJobs {
       if (!isWanted || this.#find(queue, job) !== job) continue;
       taken.more = taken.count === max;
       if (taken.more) break;
-      if (isReviving && changes.roomFor(queue) === 0) return fail(QUEUES_FULL);
+      if (isReviving && changes.capacityFor(queue) === 0) return fail(QUEUES_FULL);
       writes.together(REMOVAL_RESERVED_BYTES + MESSAGE_HELD_BYTES, () => {
         this.#release(queue, job);
         if (isReviving) changes.revive(queue, job, keyHashOf(queue, record.key));

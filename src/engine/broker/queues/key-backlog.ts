@@ -108,9 +108,9 @@ export class KeyBacklogs {
   #take(search: Search, batch: RecordBatch, endOffset: number): void {
     const { queue, head, found } = search;
     const { queueChainMax } = this.#tuning;
-    const room = this.#changes.roomFor(queue);
+    const capacity = this.#changes.capacityFor(queue);
     // The head makes room for one more job when it is settled.
-    const foundMax = Math.max(1, Math.min(queueChainMax, room >> 1));
+    const foundMax = Math.max(1, Math.min(queueChainMax, capacity >> 1));
     const { offsets, records, to } = describeAll(queue, head.partition, search.offset, batch);
     for (const [i, record] of records.entries()) {
       const offset = offsets[i] ?? 0;

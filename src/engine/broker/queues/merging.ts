@@ -104,7 +104,7 @@ export class Merging {
       [search.ends, search.beganMs] = [[...topic.reservedOffset], replica.writes.entryMs];
     const end = Math.min(search.ends[partition] ?? 0, topic.nextOffset[partition] ?? 0);
     const isBehind = queue.nextOf(partition) < Math.min(end, offset + window);
-    if (isBehind && changes.roomAheadFor(queue) > queueStepJobsMax)
+    if (isBehind && changes.capacityAheadFor(queue) > queueStepJobsMax)
       return { trackBelow: Math.min(end, mergeWindowEnd(topic, offset, this.#tuning)) };
     // One entry must take them all.
     const max = Math.min(queueChainMax, replica.log.writeBytesMax / (8 * MESSAGE_HELD_BYTES));

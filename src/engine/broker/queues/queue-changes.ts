@@ -3,7 +3,7 @@
 // The replicated state lags behind the leader's decisions by the entries in flight. A decision by
 // that state alone could lease a job twice, or exceed a limit. So each method that adds a command
 // (`track`, `settle`, `advance`, `mark`) also notes its effect in a `Pending` map, and the queries
-// (`latest`, `positionOf`, `leasesLeft`, `roomFor`) combine those notes with the applied state. A
+// (`latest`, `positionOf`, `leasesLeft`, `capacityFor`) combine those notes with the applied state. A
 // note goes when its entry is applied, or when the node loses the lead.
 //
 // Callers must keep two rules:
@@ -133,23 +133,23 @@ export class QueueChanges {
    * Number of further jobs that a work queue can track. It may track at most as many as remain free for its
    * scope, so that other queues can always track some. Settlements in flight do not count yet.
    */
-  roomFor(queue: Queue): number {
-    return this.#roomWithin(queue, 2 * this.#ownJobs);
+  capacityFor(queue: Queue): number {
+    return this.#capacityWithin(queue, 2 * this.#ownJobs);
   }
 
-  /** Like `roomFor`, for jobs that are tracked without a lease: delayed ones, and those ahead of a merge. */
-  roomAheadFor(queue: Queue): number {
-    return this.#roomWithin(queue, this.#ownJobs);
+  /** Like `capacityFor`, for jobs that are tracked without a lease: delayed ones, and those ahead of a merge. */
+  capacityAheadFor(queue: Queue): number {
+    return this.#capacityWithin(queue, this.#ownJobs);
   }
 
   /** In full memory a queue may have `own` jobs more than when the room ended. It has paid for them at its creation. */
-  #roomWithin(queue: Queue, own: number): number {
+  #capacityWithin(queue: Queue, own: number): number {
     const { tracked, topicName } = queue;
     const shared = this.#limit.allowance.max - this.#limit.table.total();
     if (shared > 0) this.#sizeWhenFull.delete(queue);
     const base = shared > 0 ? tracked.size : this.#sizeWhenFull.getOrInsert(queue, tracked.size);
     const inMemory = Math.max(shared, base + own - tracked.size);
-    const free = this.#limit.room(this.#shares.ownerOfName(topicName));
+    const free = this.#limit.freeFor(this.#shares.ownerOfName(topicName));
     return Math.max(0, Math.min(inMemory, Math.ceil((free - tracked.size) / 2)));
   }
 
@@ -162,7 +162,7 @@ export class QueueChanges {
   isFull(queue: Queue): boolean {
     const job = this.#unadmitted.get(queue);
     const isWaiting = job !== undefined && queue.nextOf(job.partition) <= job.offset;
-    return (isWaiting ? this.roomAheadFor(queue) : this.roomFor(queue)) === 0;
+    return (isWaiting ? this.capacityAheadFor(queue) : this.capacityFor(queue)) === 0;
   }
 
   /** Whether an unapplied entry makes a job of a queue ready, which jobs of later queues must not overtake. */

@@ -78,7 +78,7 @@ export class Revival {
   }
 
   hasRoom(queue: Queue): boolean {
-    return this.#changes.roomFor(queue) > 0;
+    return this.#changes.capacityFor(queue) > 0;
   }
 
   /** Writes a letter's job and `progress` into one log entry. Writes nothing if the letter is skipped. */

@@ -69,11 +69,11 @@ export class UnreadScan {
     const mayRead = !this.#isScattered || readAhead.isStraggler(queue, partition);
     const wantsMore = (): boolean =>
       entry.leasedCount < limit && this.#unleased < tuning.queueStepJobsMax;
-    const roomAhead = changes.roomAheadFor(queue);
+    const capacityAhead = changes.capacityAheadFor(queue);
     let windowEnd: number | undefined;
     void this.#walk({ partition, end, mayRead, wantsMore }, (offset, record) => {
       const job = jobOf(partition, offset, record, replica.writes.entryMs);
-      if (job.readyMs > 0 && this.#unleased >= roomAhead) {
+      if (job.readyMs > 0 && this.#unleased >= capacityAhead) {
         changes.noteUnadmitted(queue, job);
         return false;
       }
@@ -86,7 +86,7 @@ export class UnreadScan {
       return true;
     });
     if (windowEnd !== undefined)
-      void this.trackAhead(partition, windowEnd, Math.max(roomAhead, this.#unleased + 1));
+      void this.trackAhead(partition, windowEnd, Math.max(capacityAhead, this.#unleased + 1));
     this.isBehind ||= this.#positionOf(partition) < end;
   }
 
@@ -108,7 +108,7 @@ export class UnreadScan {
       record?.keyHash !== 0 ||
       record.notBeforeMs > 0 ||
       record.isForeign ||
-      changes.roomFor(queue) === 0
+      changes.capacityFor(queue) === 0
     )
       return;
     this.#add(jobOf(partition, offset, record, 0), true);
@@ -116,9 +116,9 @@ export class UnreadScan {
   }
 
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */
-  trackAhead(partition: number, end: number, room = Infinity): Promise<void> | undefined {
+  trackAhead(partition: number, end: number, capacity = Infinity): Promise<void> | undefined {
     const wantsMore = (): boolean =>
-      this.#unleased < Math.min(room, this.#parts.tuning.queueTrackedAheadMax);
+      this.#unleased < Math.min(capacity, this.#parts.tuning.queueTrackedAheadMax);
     const nowMs = this.#parts.replica.writes.entryMs;
     return this.#walk({ partition, end, mayRead: true, wantsMore }, (offset, record) => {
       this.#add(jobOf(partition, offset, record, nowMs), false);
@@ -139,7 +139,7 @@ export class UnreadScan {
     const { changes, tuning } = this.#parts;
     const entry = this.#entry;
     const { queue, topic } = entry;
-    const room = changes.roomFor(queue);
+    const capacity = changes.capacityFor(queue);
     const position = this.#positionOf(partition);
     let offset = Math.max(position, topic.startOffset[partition] ?? 0);
     let reading: Promise<void> | undefined;
@@ -154,7 +154,7 @@ export class UnreadScan {
         !record.isForeign &&
         !changes.isMarked(queue, partition, offset);
       if (!isJob || this.#countInBacklog(partition, record.keyHash)) this.#skipped += 1;
-      else if (entry.newCount >= room || !take(offset, record)) break;
+      else if (entry.newCount >= capacity || !take(offset, record)) break;
       offset = Math.min(record.holeEnd ?? offset + 1, end);
     }
     if (offset > position) entry.positions.set(partition, offset);

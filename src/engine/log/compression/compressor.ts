@@ -5,7 +5,7 @@ import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import { diskBytesOf, type LiveSegment, tailOf } from "../live-segment.ts";
 import { Lane, type Task } from "../maintenance/lane.ts";
-import { NoRoom } from "../maintenance/space.ts";
+import { NoSpace } from "../maintenance/space.ts";
 import type { LogParts, Rewriter } from "../reclaim/rewriter.ts";
 
 interface CompressorOptions extends LogParts {
@@ -99,7 +99,7 @@ export class Compressor {
       this.probe.compressed += 1;
     } catch (error) {
       rewriter.failed(error, [file], this.#nowMs ?? 0);
-      if (!(error instanceof NoRoom) && segments.has(file)) this.probe.failed += 1;
+      if (!(error instanceof NoSpace) && segments.has(file)) this.probe.failed += 1;
     }
   }
 

@@ -3,12 +3,12 @@
 
 import { free } from "../../../base/lib/bytes.ts";
 import {
+  type BallastPurpose,
   damaged,
   FileError,
   type Files,
   isMissing,
   isUnreadable,
-  type RoomPurpose,
   UNREADABLE_BYTE,
 } from "../disk.ts";
 import {
@@ -173,12 +173,12 @@ export class PlainFiles implements Files {
     return this.#files.freeBytes();
   }
 
-  keepRoom(bytes: number): number {
-    return this.#files.keepRoom(bytes);
+  keepBallast(bytes: number): number {
+    return this.#files.keepBallast(bytes);
   }
 
-  giveRoom(purpose: RoomPurpose): boolean {
-    return this.#files.giveRoom(purpose);
+  releaseBallast(purpose: BallastPurpose): boolean {
+    return this.#files.releaseBallast(purpose);
   }
 
   #hasCompressed(name: string): boolean {

@@ -3,7 +3,7 @@
 import { DiskBytes } from "../disk-bytes.ts";
 import { tableBytes } from "../format/compressed.ts";
 import type { BlockLayout, BlockRow, Content, DiskJob, JobResult } from "../jobs.ts";
-import type { Room } from "../maintenance/space.ts";
+import type { SpaceGrant } from "../maintenance/space.ts";
 import type { LogTuning } from "../tuning.ts";
 
 /** Jobs to run one after the other. Each `yield` gets the result of its job. */
@@ -34,7 +34,7 @@ export function* writeBlocks(
   target: BlockLayout & { readonly name: string },
   head: Uint8Array,
   contents: Iterable<Content | DiskJob>,
-  room: Room | undefined,
+  grant: SpaceGrant | undefined,
 ): Steps<{ readonly size: DiskBytes; readonly finish: DiskJob & { kind: "finish_blocks" } }> {
   const rows: BlockRow[] = [];
   let [position, rest] = [tableBytes(target), head];
@@ -51,15 +51,15 @@ export function* writeBlocks(
       rows.push(row);
       position += row.bytes;
     }
-    room?.use(size());
+    grant?.use(size());
     // The estimate may have been too low.
-    room?.take(size());
+    grant?.take(size());
   }
   return { size: size(), finish: { kind: "finish_blocks", ...target, rows, position } };
 }
 
 interface Circumstances {
-  readonly room?: Room;
+  readonly grant?: SpaceGrant;
   /** The name of the unfinished file, which ends in `.tmp`. The caller removes it after a failure. */
   readonly temporary?: string;
   /** Runs just before the plain file is replaced. */
@@ -71,7 +71,7 @@ export function* compressFile(
   name: string,
   plainBytes: number,
   tuning: LogTuning,
-  { room, temporary = COMPRESS_FILE, check }: Circumstances = {},
+  { grant, temporary = COMPRESS_FILE, check }: Circumstances = {},
 ): Steps<DiskBytes | undefined> {
   const { compressBlockBytes: blockBytes, compressPieceBytes: pieceBytes } = tuning;
   const target = { name: temporary, plainBytes, blockBytes };
@@ -84,10 +84,10 @@ export function* compressFile(
   const samples = SAMPLED.map((at) => part(Math.floor(at * plainBytes), blockBytes));
   const expected = yield* estimate(target, samples);
   if (sizeMax.isBelow(expected)) return undefined;
-  room?.take(expected);
+  grant?.take(expected);
   const length = Math.ceil(plainBytes / pieceBytes);
   const pieces = Array.from({ length }, (_, i) => part(i * pieceBytes, pieceBytes));
-  const { size, finish } = yield* writeBlocks(target, new Uint8Array(0), pieces, room);
+  const { size, finish } = yield* writeBlocks(target, new Uint8Array(0), pieces, grant);
   if (sizeMax.isBelow(size)) {
     yield { kind: "remove_files", names: [temporary] };
     return undefined;

@@ -138,7 +138,7 @@ function replaceOne(files: Files, name: string, bytes: Uint8Array): void {
     } catch (error) {
       // No file can be removed before a new manifest is written.
       const isFull = error instanceof FileError && error.kind === "no_space";
-      if (!isFull || !files.giveRoom("small file")) throw error;
+      if (!isFull || !files.releaseBallast("small file")) throw error;
     }
   files.syncDirectory();
 }

@@ -64,8 +64,8 @@ function unchanging(files: CheckedFiles): Files {
     rename: ignore,
     sync: ignore,
     syncDirectory: ignore,
-    keepRoom: () => 0,
+    keepBallast: () => 0,
     allocate: () => false,
-    giveRoom: () => false,
+    releaseBallast: () => false,
   };
 }

@@ -33,7 +33,7 @@ import type { DiskJobs } from "./disk-jobs.ts";
 import type { FormatOwner } from "./format-owner.ts";
 import { isSurvived, Lane, type Task } from "./lane.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
-import { type DiskSpace, NoRoom } from "./space.ts";
+import { type DiskSpace, NoSpace } from "./space.ts";
 
 /** The parts of a log that its bases need. */
 export interface BasesOptions {
@@ -201,8 +201,8 @@ export class Bases {
   /** Puts a synced base in the place of its sources. Returns false, and removes it, if it or its copy came back damaged. */
   *#install(base: BaseFile, old: BaseFile | null, deltas: readonly LiveSegment[]): Task<boolean> {
     const { jobs, manifest, space } = this.#options;
-    const room = space.room(new DiskBytes(deltaBytesOf(deltas) + (old?.bytes ?? 0)));
-    room.use(new DiskBytes(base.bytes));
+    const grant = space.grant(new DiskBytes(deltaBytesOf(deltas) + (old?.bytes ?? 0)));
+    grant.use(new DiskBytes(base.bytes));
     // The copy comes before the manifest, which lets the segments go.
     let copy = this.#mayCopy(base)
       ? yield* this.#duplicate(nameOf(base), copyOf(base), base)
@@ -217,7 +217,7 @@ export class Bases {
       names = deltas.map(({ sequence }) => fileName(sequence, "delta"));
       if (old !== null) names.push(nameOf(old), copyOf(old));
     }
-    jobs.run({ kind: "remove_files", names }, () => void room.end());
+    jobs.run({ kind: "remove_files", names }, () => void grant.end());
     return copy !== "failed";
   }
 
@@ -276,7 +276,7 @@ export class Bases {
     yield this.#verify(nameOf(base));
     this.#copy = "absent";
     yield { kind: "remove_files", names: [copyOf(base)] };
-    this.#options.space.room(DiskBytes.NONE).end();
+    this.#options.space.grant(DiskBytes.NONE).end();
   }
 
   /** Copies a file, and verifies the result. Leaves no file if there is no room (`absent`) or either is damaged (`failed`). */
@@ -286,10 +286,10 @@ export class Bases {
     { bytes }: BaseFile,
   ): Task<"whole" | "absent" | "failed"> {
     const { jobs, space, tuning } = this.#options;
-    const room = space.room(DiskBytes.NONE);
+    const grant = space.grant(DiskBytes.NONE);
     const rest = new Uint8Array(0);
     try {
-      room.take(new DiskBytes(bytes));
+      grant.take(new DiskBytes(bytes));
       for (let position = 0; position < bytes; position += tuning.reclaimPieceBytes) {
         const content = {
           name: from,
@@ -297,7 +297,7 @@ export class Bases {
           bytes: Math.min(tuning.reclaimPieceBytes, bytes - position),
         };
         yield { kind: "write_archive", name, position, rest, content };
-        room.use(new DiskBytes(position + content.bytes));
+        grant.use(new DiskBytes(position + content.bytes));
       }
       yield { kind: "sync_file", name };
       yield this.#verify(name);
@@ -307,10 +307,10 @@ export class Bases {
       jobs.removeFiles([name]);
       this.#hasFailed ||= error.kind !== "no_space";
       if (error.kind !== "no_space") return "failed";
-      if (!(error instanceof NoRoom)) space.ranOut();
+      if (!(error instanceof NoSpace)) space.ranOut();
       return "absent";
     } finally {
-      room.end();
+      grant.end();
     }
   }
 }

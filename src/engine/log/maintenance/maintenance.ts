@@ -371,7 +371,7 @@ export class Maintenance {
     if (!this.space.isFull || this.space.isOut || this.#underived.length > 0) return false;
     if (!segments.hasActive || this.#deadKeys.segment !== segments.active) return false;
     // Without a next segment, a sealed log would take no further deletion.
-    if (this.spare.sequence === undefined) this.space.claim(this.spare.room);
+    if (this.spare.sequence === undefined) this.space.claim(this.spare.size);
     this.spare.prepare(true);
     return this.spare.isReady;
   }
@@ -399,7 +399,7 @@ export class Maintenance {
   }
 
   /** Starts a background check of the free disk space. */
-  askRoom(): void {
+  measureFreeSpace(): void {
     this.space.ask(() => {
       if (!this.space.isFull) this.space.isOut = false;
       this.savedState.retry();

@@ -1,5 +1,5 @@
-// The budget of the log's disk. Every decision about room is made here, in what files really occupy. Background work takes its
-// room before it writes, and uses the reserve only to free more than it takes. What it is about to give back does not count
+// The budget of the log's disk. Every decision about space is made here, in what files really occupy. Background work takes its
+// space before it writes, and uses the reserve only to free more than it takes. What it is about to give back does not count
 // against clients, so it never makes the node refuse records.
 
 import { FatalError } from "../../../base/lib/fatal.ts";
@@ -18,20 +18,20 @@ const MIB = 1 << 20;
 export const reserveFor = (segmentBytes: number, volumeBytes: number): number =>
   Math.min(2 * segmentBytes + 64 * MIB, Math.max(segmentBytes + 8 * MIB, volumeBytes / 8));
 
-/** The budget has refused a job its room. */
-export class NoRoom extends FileError {
+/** The budget has refused a job its space. */
+export class NoSpace extends FileError {
   constructor() {
     super("no_space", "The disk has no room for this work now");
   }
 }
 
-/** The room of one job that writes a file in place of others. */
-export interface Room {
-  /** Takes room for so much in all. Throws `NoRoom`. */
+/** The disk space of one job that writes a file in place of others. */
+export interface SpaceGrant {
+  /** Takes space for so much in all. Throws `NoSpace`. */
   take(needs: DiskBytes): void;
   /** Notes the present size of the new file. */
   use(size: DiskBytes): void;
-  /** Call once the removal of the old files, or of the unfinished one, is submitted. `then` follows when the room is free. */
+  /** Call once the removal of the old files, or of the unfinished one, is submitted. `then` follows when the space is free. */
   end(then?: () => void): void;
 }
 
@@ -57,7 +57,7 @@ export class DiskSpace {
   /** What jobs have taken and not written yet, and what they have written. */
   #promised = DiskBytes.NONE;
   #lent = DiskBytes.NONE;
-  /** What the file `room` holds for work that frees space. */
+  /** What the ballast file `room` holds for work that frees space. */
   #kept = DiskBytes.NONE;
   #isAsking = false;
 
@@ -103,25 +103,25 @@ export class DiskSpace {
     return !this.free.minus(this.#promised).isBelow(needs.plus(this.margin()));
   }
 
-  /** Like `has`, for a step towards freeing space. It gives up the file `room` if the step then fits. */
+  /** Like `has`, for a step towards freeing space. It gives up the ballast file `room` if the step then fits. */
   claim(needs: DiskBytes): boolean {
     if (this.has(needs)) return true;
     return this.has(needs.minus(this.#kept)) && this.claimAll() && this.has(needs);
   }
 
-  /** Gives up the file `room` for a step of unknown size. Returns whether there is any space to try it in. */
+  /** Gives up the ballast file `room` for a step of unknown size. Returns whether there is any space to try it in. */
   claimAll(): boolean {
-    if (this.#kept.isPositive && this.#options.files.giveRoom("freeing"))
+    if (this.#kept.isPositive && this.#options.files.releaseBallast("freeing"))
       this.free = this.free.plus(this.#kept);
     this.#kept = DiskBytes.NONE;
     return this.has(DiskBytes.NONE);
   }
 
   /**
-   * The size that `room` should get: the margin, which has two manifests, and as much to work in. With a large state it also has
+   * The size that `grant` should get: the margin, which has two manifests, and as much to work in. With a large state it also has
    * the segment that must follow the one with the deletions of keys. It never fills the disk.
    */
-  get #roomBytes(): number {
+  get #ballastBytes(): number {
     const { baseBytes, segmentBytes, segments } = this.#options;
     const next = baseBytes() >= segmentBytes ? segmentBytes : 0;
     const bytes = 2 * this.margin(2 * segments.all().length).count + next;
@@ -135,7 +135,7 @@ export class DiskSpace {
   }
 
   /** Opens the account of a job that removes `frees` when it succeeds. */
-  room(frees: DiskBytes): Room {
+  grant(frees: DiskBytes): SpaceGrant {
     let [taken, used] = [DiskBytes.NONE, DiskBytes.NONE];
     const unwritten = (): DiskBytes => (used.isBelow(taken) ? taken.minus(used) : DiskBytes.NONE);
     const set = (nowTaken: DiskBytes, nowUsed: DiskBytes): void => {
@@ -149,7 +149,7 @@ export class DiskSpace {
         if (!taken.isBelow(needs)) return;
         const held = used.plus(unwritten());
         if (needs.isBelow(frees)) this.claim(needs.minus(held));
-        if (!this.allows(needs, frees, held)) throw new NoRoom();
+        if (!this.allows(needs, frees, held)) throw new NoSpace();
         set(needs, used);
       },
       use: (size) => {
@@ -176,7 +176,7 @@ export class DiskSpace {
   makeRoom(): boolean {
     this.ranOut();
     this.isOut = true;
-    return this.#options.files.giveRoom("writing");
+    return this.#options.files.releaseBallast("writing");
   }
 
   /** Checks the free disk space in the background, and calls `then` when the result is known. */
@@ -190,16 +190,19 @@ export class DiskSpace {
   }
 
   #measure(then: () => void): void {
-    this.#options.jobs.run({ kind: "free_bytes", roomBytes: this.#roomBytes }, (_error, result) => {
-      if (result?.isGone === true)
-        throw new FatalError(
-          "data_unusable",
-          `Cannot find ${META_FILE}: the data directory was removed, replaced or unmounted under the running node`,
-        );
-      if (result?.freeBytes !== undefined) this.free = new DiskBytes(result.freeBytes);
-      if (result?.roomBytes !== undefined) this.#kept = new DiskBytes(result.roomBytes);
-      then();
-      return undefined;
-    });
+    this.#options.jobs.run(
+      { kind: "free_bytes", ballastBytes: this.#ballastBytes },
+      (_error, result) => {
+        if (result?.isGone === true)
+          throw new FatalError(
+            "data_unusable",
+            `Cannot find ${META_FILE}: the data directory was removed, replaced or unmounted under the running node`,
+          );
+        if (result?.freeBytes !== undefined) this.free = new DiskBytes(result.freeBytes);
+        if (result?.ballastBytes !== undefined) this.#kept = new DiskBytes(result.ballastBytes);
+        then();
+        return undefined;
+      },
+    );
   }
 }

@@ -28,7 +28,7 @@ interface SpareOptions {
 export class Spare {
   /** The segment whose file is complete. */
   prepared: SegmentHeader | undefined;
-  readonly room: DiskBytes;
+  readonly size: DiskBytes;
   readonly #options: SpareOptions;
   readonly #sizes: WriteSizes;
   #preparing: SegmentHeader | undefined;
@@ -42,9 +42,9 @@ export class Spare {
   constructor(options: SpareOptions, recovered: SegmentHeader | undefined) {
     this.#options = options;
     this.#sizes = new WriteSizes(options.tuning);
-    this.room = new DiskBytes(options.segmentBytes);
+    this.size = new DiskBytes(options.segmentBytes);
     this.prepared = recovered;
-    if (recovered === undefined) options.space.owed = this.room;
+    if (recovered === undefined) options.space.owed = this.size;
   }
 
   get isReady(): boolean {
@@ -67,7 +67,7 @@ export class Spare {
     const { prepared } = this;
     this.prepared = undefined;
     this.#isAwaited = false;
-    this.#options.space.owed = this.room;
+    this.#options.space.owed = this.size;
     this.#unwritten.active = this.#unwritten.spare;
     this.prepare();
     return prepared;
@@ -78,9 +78,9 @@ export class Spare {
     this.#isAwaited ||= isNeeded;
     if (this.sequence !== undefined) return;
     const { clusterId, isFreeing, manifest, space } = this.#options;
-    if ((space.isFull && !isNeeded) || !space.has(this.room)) return;
+    if ((space.isFull && !isNeeded) || !space.has(this.size)) return;
     // A follower that catches up would otherwise take the room in which its files can be compressed.
-    if (!space.has(this.room.times(2)) && isFreeing()) return;
+    if (!space.has(this.size.times(2)) && isFreeing()) return;
     this.#preparing = newSegmentHeader(manifest.allocate(), this.#options, clusterId);
     this.#fill(this.#preparing, 0);
   }
@@ -102,7 +102,7 @@ export class Spare {
       if (error !== undefined) {
         if (error.kind !== "no_space") throw writeFailed("Cannot prepare a segment", error);
         space.ranOut();
-        space.owed = this.room;
+        space.owed = this.size;
         this.#preparing = undefined;
       } else if (!this.#unwritten.spare && next < header.fileBytes) {
         const part = new DiskBytes(tuning.prepareJobBytes);

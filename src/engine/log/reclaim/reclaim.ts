@@ -26,7 +26,7 @@ import { isReleased, type LogHolds } from "../holds.ts";
 import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { Lane, READ_COST, type Task } from "../maintenance/lane.ts";
-import { NoRoom } from "../maintenance/space.ts";
+import { NoSpace } from "../maintenance/space.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
 import { type LogParts, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
@@ -341,7 +341,7 @@ export class Reclaimer {
       keys.probe.records += removed;
       keys.probe.bytes += Math.max(0, file.position - (archive?.position ?? 0));
     } catch (error) {
-      if (!(error instanceof NoRoom)) throw error;
+      if (!(error instanceof NoSpace)) throw error;
     }
   }
 

@@ -5,7 +5,7 @@
 // and `purge` must erase data, so it also cuts deleted records out of a chunk. Compaction by key
 // counts as a purge. A rewrite is a generator of disk jobs, with these steps:
 //
-// 1. Reserve disk space (a `Room`), and list the new file as `incoming` in the manifest.
+// 1. Reserve disk space (a `SpaceGrant`), and list the new file as `incoming` in the manifest.
 // 2. Write the archive, plain or compressed, and derive its index.
 // 3. Check that the old files are still part of the log, and that the state snapshot (the base)
 //    covers them.
@@ -52,7 +52,7 @@ import type { DiskJobs } from "../maintenance/disk-jobs.ts";
 import { isSurvived, type Task } from "../maintenance/lane.ts";
 import type { ManifestOwner } from "../maintenance/manifest-owner.ts";
 import { verifyJobOf } from "../maintenance/scrubber.ts";
-import { type DiskSpace, NoRoom, type Room } from "../maintenance/space.ts";
+import { type DiskSpace, NoSpace, type SpaceGrant } from "../maintenance/space.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
@@ -88,7 +88,7 @@ interface Choice {
 }
 
 /** Ordered by partition, records take clearly more disk space than before. */
-export class Outgrown extends NoRoom {}
+export class Outgrown extends NoSpace {}
 
 /** Rewrites the files of one log. */
 export class Rewriter {
@@ -220,18 +220,18 @@ export class Rewriter {
   *compress(file: LiveSegment): Task<DiskBytes | undefined> {
     const { files, jobs, segments, space, tuning, onCompressed } = this.#parts;
     const name = nameOf(file);
-    const room = space.room(diskBytesOf(file));
+    const grant = space.grant(diskBytesOf(file));
     const plainBytes = Math.max(file.position, files.size(name) ?? 0);
     let size: DiskBytes | undefined;
     try {
-      size = yield* compressFile(name, plainBytes, tuning, { room, check: this.#check(file) });
+      size = yield* compressFile(name, plainBytes, tuning, { grant, check: this.#check(file) });
       if (size === undefined) return undefined;
       segments.noteStored(file, size, true);
       onCompressed(file);
       return size;
     } finally {
       if (size === undefined) jobs.removeFiles([COMPRESS_FILE]);
-      room.end();
+      grant.end();
     }
   }
 
@@ -296,7 +296,7 @@ export class Rewriter {
       return yield* this.#attempt(choice, purpose, limit);
     } catch (error) {
       if (error instanceof Outgrown) for (const old of olds) this.#grown.add(old);
-      if (!(error instanceof NoRoom && limit !== undefined && this.mayKeepTime)) throw error;
+      if (!(error instanceof NoSpace && limit !== undefined && this.mayKeepTime)) throw error;
     }
     const inTime = { ...this.formFor(olds), isInTime: true };
     return yield* this.#attempt(
@@ -333,26 +333,26 @@ export class Rewriter {
     const { manifest, space } = this.#parts;
     const { olds, contents } = choice;
     this.memoryBytes = contents.memoryBytes ?? this.memoryBytes;
-    const room = space.room(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
+    const grant = space.grant(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
     const sequence = manifest.allocate();
     let archive: LiveSegment | undefined;
     try {
       if (contents.bytes > 0)
-        archive = yield* this.#archive(choice, sequence, limit ? limited(room, limit) : room);
+        archive = yield* this.#archive(choice, sequence, limit ? limited(grant, limit) : grant);
       this.#assertUnchanged(olds);
       if (!olds.every((old) => this.isCovered(old)))
         throw new FileError("not_found", "The base is being rebuilt");
     } catch (error) {
       const remove = (then?: () => void): void =>
-        this.#remove([{ sequence, kind: "archive" }], room, then);
+        this.#remove([{ sequence, kind: "archive" }], grant, then);
       // A second attempt needs the room of this one.
-      if (error instanceof NoRoom) yield remove;
+      if (error instanceof NoSpace) yield remove;
       else remove();
       throw error;
     }
     yield (then) =>
       this.replace(olds, archive, then, {
-        room,
+        grant,
         isDropping: contents.isDropping,
         isCounted: purpose !== "sort",
       });
@@ -364,7 +364,7 @@ export class Rewriter {
     return DiskBytes.sum(sizes.map((size = 0) => new DiskBytes(size)));
   }
 
-  *#archive(choice: Choice, sequence: number, room: Room): Task<LiveSegment> {
+  *#archive(choice: Choice, sequence: number, grant: SpaceGrant): Task<LiveSegment> {
     const {
       indexes,
       manifest,
@@ -381,23 +381,23 @@ export class Rewriter {
     const layout = { plainBytes: validBytes, blockBytes };
     const compressed = yield* this.#compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
-    room.take((compressed ?? stored).plus(this.#indexesOf(olds)));
+    grant.take((compressed ?? stored).plus(this.#indexesOf(olds)));
     yield (then) =>
       manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
     const name = fileName(sequence, "archive");
     const head = Buffer.concat([encodeArchiveHeader(sequence, validBytes, clusterId), lead]);
     if (form.isSorted) yield* this.formatSteps(SORTED_FORMAT);
-    if (compressed === undefined) yield* writePlain(name, head, contents.pieces, room);
+    if (compressed === undefined) yield* writePlain(name, head, contents.pieces, grant);
     else {
       yield* this.formatSteps();
       const target = { ...layout, name: compressedName(name) };
-      const { size, finish } = yield* writeBlocks(target, head, contents.pieces, room);
+      const { size, finish } = yield* writeBlocks(target, head, contents.pieces, grant);
       yield finish;
       stored = size;
     }
     const { entryBytes } = form;
     const derived = yield { kind: "derive_archive", sequence, clusterId, validBytes, entryBytes };
-    room.use(stored.plus(this.#indexesOf([{ sequence }])));
+    grant.use(stored.plus(this.#indexesOf([{ sequence }])));
     assert(derived?.index !== undefined, "A derive_archive job must return the index");
     const index = indexes.open(derived.index);
     const [firstIndex, lastIndex] = [olds[0]?.firstIndex ?? 0, olds.at(-1)?.chain.index ?? 0];
@@ -436,7 +436,7 @@ export class Rewriter {
     olds: readonly LiveSegment[],
     archive: LiveSegment | undefined,
     then: () => void,
-    { room = this.#parts.space.room(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
+    { grant = this.#parts.space.grant(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
   ): void {
     const { manifest, segments, onReclaimed } = this.#parts;
     manifest.note((newest) => {
@@ -463,7 +463,7 @@ export class Rewriter {
       if (archive !== undefined) segments.reclaim(olds, archive, compacted);
       else for (const old of olds) segments.reclaim([old], undefined, compacted);
       onReclaimed(olds);
-      this.#remove(olds, room);
+      this.#remove(olds, grant);
       then();
     });
   }
@@ -471,7 +471,7 @@ export class Rewriter {
   /** Removes files that the manifest marks for deletion. */
   #remove(
     olds: readonly Pick<LiveSegment, "sequence" | "kind">[],
-    room: Room,
+    grant: SpaceGrant,
     then?: () => void,
   ): void {
     const { jobs, manifest } = this.#parts;
@@ -482,17 +482,17 @@ export class Rewriter {
     jobs.run({ kind: "remove_files", names }, (error) => {
       if (error !== undefined) throw writeFailed("Cannot maintain the log's files", error);
       manifest.note(({ incoming }) => ({ incoming: incoming.filter((one) => !gone.has(one)) }));
-      room.end(then);
+      grant.end(then);
       return undefined;
     });
   }
 }
 
 /** A room that throws `Outgrown` as soon as its file exceeds `limit`. */
-const limited = (room: Room, limit: DiskBytes): Room => ({
-  ...room,
+const limited = (grant: SpaceGrant, limit: DiskBytes): SpaceGrant => ({
+  ...grant,
   use: (size) => {
-    room.use(size);
+    grant.use(size);
     if (limit.isBelow(size)) throw new Outgrown();
   },
 });
@@ -501,7 +501,7 @@ function* writePlain(
   name: string,
   head: Uint8Array,
   contents: Contents["pieces"],
-  room: Room,
+  grant: SpaceGrant,
 ): Steps {
   let [position, rest] = [0, head];
   for (const content of contents) {
@@ -512,7 +512,7 @@ function* writePlain(
     yield { kind: "write_archive", name, position, rest, content };
     position += rest.length + content.bytes;
     rest = new Uint8Array(0);
-    room.use(new DiskBytes(position));
+    grant.use(new DiskBytes(position));
   }
 }
 

@@ -237,12 +237,12 @@ export class TapWriter {
   }
 
   byte(byte: number): void {
-    this.#room(1);
+    this.#ensure(1);
     this.#bytes[this.#length++] = byte;
   }
 
   long(value: Integer): void {
-    this.#room(10);
+    this.#ensure(10);
     let rest = BigInt.asUintN(64, (BigInt(value) << 1n) ^ (BigInt(value) >> 63n));
     while (rest >= 128n) {
       this.#bytes[this.#length++] = Number(rest & 127n) | 128;
@@ -252,19 +252,19 @@ export class TapWriter {
   }
 
   float(value: number): void {
-    this.#room(4);
+    this.#ensure(4);
     this.#view.setFloat32(this.#length, value, true);
     this.#length += 4;
   }
 
   double(value: number): void {
-    this.#room(8);
+    this.#ensure(8);
     this.#view.setFloat64(this.#length, value, true);
     this.#length += 8;
   }
 
   raw(bytes: Uint8Array): void {
-    this.#room(bytes.length);
+    this.#ensure(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
   }
@@ -275,7 +275,7 @@ export class TapWriter {
     this.raw(bytes);
   }
 
-  #room(length: number): void {
+  #ensure(length: number): void {
     if (this.#length + length <= this.#bytes.length) return;
     const grown = new Uint8Array(Math.max(2 * this.#bytes.length, this.#length + length));
     grown.set(this.view());

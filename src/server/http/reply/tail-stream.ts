@@ -150,7 +150,7 @@ export class TailSource implements StreamSource {
     // Retention deleted records before the client read them: end the stream. The client learns the first readable offset when it resumes.
     if (next === "removed") return this.end("offset_out_of_range");
     if (topic === undefined || !next?.length) return undefined;
-    await this.#services.replyMemory.room(this.#request.scope);
+    await this.#services.replyMemory.waitForHeadroom(this.#request.scope);
     const piece = await this.#read(topic, next);
     return typeof piece === "string" ? this.end(piece, true) : (piece ?? "poll again");
   }

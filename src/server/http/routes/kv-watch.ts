@@ -165,7 +165,7 @@ class Watch implements StreamSource {
     if (lifecycle.isStopping) return this.end("stopping");
     // A re-sync may take long, and another node can go on at once.
     if (broker === WAITING_BROKER) return this.end("not_ready");
-    await replyMemory.room(this.#scope);
+    await replyMemory.waitForHeadroom(this.#scope);
     if (this.#lastKey !== undefined) {
       const keys = await this.#keysAfter(this.#lastKey);
       if (keys === undefined) return this.end("not_ready");

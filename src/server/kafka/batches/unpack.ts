@@ -34,12 +34,15 @@ const SHORT_BYTES = 16_384;
 /** Output is in memory in pieces, whole, in the log's encoding, and as an entry. */
 const OUTPUT_COPIES = 4;
 
-type Gate = Pick<MemoryGate, "roomBytes" | "hasRoom" | "overloaded">;
+type Gate = Pick<MemoryGate, "headroomBytes" | "hasRoom" | "overloaded">;
 
 /** The most output that there is memory for now, and the refusal of more. The size of an output is unknown until it is made. */
 function allowance(bytesMax: number, gate?: Gate): [max: number, beyond: () => BatchRefused] {
   relieveMemory();
-  const max = Math.max(SLIGHT_BYTES, Math.floor((gate?.roomBytes() ?? Infinity) / OUTPUT_COPIES));
+  const max = Math.max(
+    SLIGHT_BYTES,
+    Math.floor((gate?.headroomBytes() ?? Infinity) / OUTPUT_COPIES),
+  );
   if (gate === undefined || max >= bytesMax) return [bytesMax, () => tooLarge(bytesMax)];
   const beyond = (): BatchRefused => {
     // This collects, so that the producer's next attempt may find room.

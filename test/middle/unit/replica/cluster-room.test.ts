@@ -214,7 +214,7 @@ test.each([5, 4])(
 test("a repair waits for its room, and names it", () => {
   const { cluster, late, expectWhole } = filled();
   const name = compressedOf(late)[3] ?? "";
-  late.disk.files.giveRoom();
+  late.disk.files.releaseBallast();
   late.disk.files.freeBytesLimit = 20 * KIB;
   cluster.pass(2000);
   late.disk.corruptSyncedSector(name, 4200);

@@ -59,7 +59,7 @@ test("one scope may fill a table, each other keeps its reserve, and all stay wit
     const tally = new Tally();
     const max = 1120;
     const limit = shares.limit({ name: "things", max, ...tally });
-    expect(limit.room("t0.*")).toBe(max);
+    expect(limit.freeFor("t0.*")).toBe(max);
     for (let step = 0; step < 300; step++) {
       const scope = scopes[prng.below(scopes.length)] as string;
       const own = limit.usage().get(scope) ?? 0;
@@ -84,7 +84,7 @@ test("without scopes a limit is as it is given, and a reload that replaces scope
 
   for (let i = 0; i < 100; i++) {
     shares.configure([`t${i}`]);
-    tally.add(`t${i}`, Math.max(0, limit.room(`t${i}`)));
+    tally.add(`t${i}`, Math.max(0, limit.freeFor(`t${i}`)));
   }
 
   expect(tally.total()).toBe(180);

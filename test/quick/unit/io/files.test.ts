@@ -127,9 +127,9 @@ test("corruption that the file system reports is damage, by name or by number", 
 });
 
 test("small files still get room, a piece at a time, after other work has had its part", () => {
-  files.keepRoom(65_536);
-  expect(files.giveRoom("freeing")).toBe(true);
+  files.keepBallast(65_536);
+  expect(files.releaseBallast("freeing")).toBe(true);
   let pieces = 0;
-  while (files.giveRoom("small file")) pieces += 1;
+  while (files.releaseBallast("small file")) pieces += 1;
   expect(pieces).toBe(16);
 });

@@ -163,7 +163,7 @@ test("a node that lives above its ceiling keeps room to be drained", () => {
   const { gate, ask } = gateAt(500);
   gate.publish(498 * MIB, 0);
   expect(ask(8).isWaiting).toBe(false);
-  expect(gate.roomBytes()).toBe(6 * MIB);
+  expect(gate.headroomBytes()).toBe(6 * MIB);
 });
 
 test("without refusals for memory, a step beyond the limit begins", () => {
@@ -211,7 +211,7 @@ function fullListener() {
   const serving = new Serving(config, WAITING_BROKER, undefined as never, silentLogger);
   serving.shares.pool.requestBytes = () => 4 * MIB;
   const { memoryGate } = serving;
-  memoryGate.roomBytes = () => 32 * MIB - memoryGate.heldBytes;
+  memoryGate.headroomBytes = () => 32 * MIB - memoryGate.heldBytes;
   const listener = new KafkaListener(serving, config.kafka!, {
     logger: silentLogger,
     connectionsMax: () => 100,
@@ -341,5 +341,5 @@ test("a gate counts the steps of other threads", () => {
   const other = new MemoryGate(settings, new Shares(), { thread: 1, memory: gate.memory });
   other.measure = gate.measure;
   ask(300);
-  expect(other.roomBytes()).toBe(80 * MIB);
+  expect(other.headroomBytes()).toBe(80 * MIB);
 });

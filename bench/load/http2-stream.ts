@@ -1,6 +1,6 @@
 // A slot for one request at a time on an HTTP/2 connection. Each of its requests uses a new stream.
 
-import type { Lane } from "../../src/tools/load/pacer.ts";
+import type { Sender } from "../../src/tools/load/pacer.ts";
 import { ReplyBody } from "../../src/tools/load/reply-body.ts";
 import type { RequestShape, Work } from "../../src/tools/load/work.ts";
 import { encodeHeaderBlock, FLAG, FRAME, frame } from "./http2-frames.ts";
@@ -34,7 +34,7 @@ export function setStream(bytes: Uint8Array, at: number, stream: number): void {
 }
 
 /** The state of one HTTP/2 request. `Http2Connection` reads and writes its fields. */
-export class Http2Stream implements Lane {
+export class Http2Stream implements Sender {
   /** "waiting": idle until the next request is due; "busy": a request is in flight; "new": neither. */
   state: "new" | "waiting" | "busy" = "new";
   id = 0;

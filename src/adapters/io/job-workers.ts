@@ -1,13 +1,18 @@
-// The threads that run a disk's jobs: one for each lane.
+// The threads that run a disk's jobs: one for each queue.
 
-import { type DiskCompletion, type DiskJob, type JobLane, laneOf } from "../../engine/log/mod.ts";
+import {
+  type DiskCompletion,
+  type DiskJob,
+  type DiskQueue,
+  diskQueueOf,
+} from "../../engine/log/mod.ts";
 import type { LoopWatchOrder } from "./loop-watch.ts";
 import type { MappedReads } from "./mapped-reads.ts";
 import { WorkerClient } from "./worker-client.ts";
 
 /** Options that all disk backends have. */
 export interface DiskOptions {
-  /** Set for a node without peers. Nothing waits for its votes, so they share the thread of the log's lane. */
+  /** Set for a node without peers. Nothing waits for its votes, so they share the thread of the log's queue. */
   readonly isAlone?: boolean;
   /** Set if reads try these mappings first. */
   readonly mapped?: MappedReads | undefined;
@@ -15,7 +20,7 @@ export interface DiskOptions {
 
 /** Runs the jobs of one data directory. */
 export class JobWorkers {
-  readonly #workers: Readonly<Record<JobLane, WorkerClient>>;
+  readonly #workers: Readonly<Record<DiskQueue, WorkerClient>>;
   readonly #mapped: MappedReads | undefined;
 
   constructor(
@@ -35,7 +40,7 @@ export class JobWorkers {
 
   run(job: DiskJob, token: number): void {
     this.#mapped?.jobBegins(job, token);
-    this.#workers[laneOf(job)].submit({ kind: "job", token, job });
+    this.#workers[diskQueueOf(job)].submit({ kind: "job", token, job });
   }
 
   watchLoop(order: LoopWatchOrder): void {

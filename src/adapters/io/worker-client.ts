@@ -1,7 +1,7 @@
 // The serving thread's client of one disk worker thread: sends it tasks, handles its replies, and notices when it has died.
 
 import { assert } from "../../base/lib/assert.ts";
-import { type DiskCompletion, FileError, type JobLane } from "../../engine/log/mod.ts";
+import { type DiskCompletion, type DiskQueue, FileError } from "../../engine/log/mod.ts";
 import type { FromWorker, ToWorker } from "./worker-messages.ts";
 
 /** Maximum milliseconds for which closing a disk backend waits for background file jobs. */
@@ -10,7 +10,7 @@ const JOBS_STOP_MS = 2000;
 /** One disk worker thread, and the tasks that it has not answered yet. */
 export class WorkerClient {
   readonly #worker: Worker;
-  readonly #use: "appends" | JobLane;
+  readonly #use: "appends" | DiskQueue;
   readonly #onDone: (completion: DiskCompletion) => void;
   /** Ids of the tasks that the disk worker thread has not answered yet, oldest first. */
   #owed: number[] = [];
@@ -24,7 +24,7 @@ export class WorkerClient {
    */
   constructor(
     directory: string,
-    use: "appends" | JobLane,
+    use: "appends" | DiskQueue,
     onDone: (completion: DiskCompletion) => void,
   ) {
     this.#onDone = onDone;

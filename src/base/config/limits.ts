@@ -87,13 +87,13 @@ export const TAIL_PIECE_BYTES = 131_072;
 export const READ_PASS_MS = 1;
 /** Milliseconds for which consumers' reads pause between two passes of the event loop while writes are in flight. */
 export const READ_REST_MS = 6;
-/** Milliseconds that the turns of one lane of readers may take in a pass of the event loop, and those of a lane of idle ones. */
+/** Milliseconds that the turns of one class of readers may take in a pass of the event loop, and those of a class of idle ones. */
 export const POLL_PASS_MS = 3;
 export const IDLE_PASS_MS = 1;
-/** A lane in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
+/** A class in which readers queue gets at least this share of the time that other work took in the last pass, up to so many milliseconds. */
 export const POLL_PASS_SHARE = 1 / 4;
 export const POLL_PASS_MS_MAX = 8;
-/** A reader of more partitions takes its turns in the lane of wide readers. */
+/** A reader of more partitions takes its turns in the class of wide readers. */
 export const NARROW_PARTITIONS_MAX = 32;
 /** Maximum number of reply chunks for consumers that are read from disk at the same time. */
 export const READS_ON_DISK_MAX = 4;

@@ -80,7 +80,7 @@ const RESEND_MS = 100;
 export class Producer {
   readonly backlog: Backlog;
   readonly #shared: Shared;
-  readonly #lanes = new Map<string, Lane>();
+  readonly #buffers = new Map<string, TopicBuffer>();
   readonly #tracing: Tracing | undefined;
 
   constructor(cluster: Cluster, tracing: Tracing | undefined, queueBytesMax = QUEUE_BYTES_MAX) {
@@ -128,23 +128,23 @@ export class Producer {
     const hasKey = idempotencyKey !== undefined;
     const json = JSON.stringify(hasKey ? { ...record, idempotency_key: idempotencyKey } : record);
     const endMs = performance.now() + timeoutMs;
-    const lane = this.#lanes.get(topic) ?? this.#open(topic);
+    const buffer = this.#buffers.get(topic) ?? this.#open(topic);
     const number = this.backlog.add(json.length + CALL_BYTES);
-    lane.add(
+    buffer.add(
       { json, number, hasKey, endMs, resolve, reject, forgetSignal: undefined, state: "queued" },
       signal,
     );
   }
 
-  #open(topic: string): Lane {
-    const lane = new Lane(this.#shared, topic, () => this.#lanes.delete(topic));
-    this.#lanes.set(topic, lane);
-    return lane;
+  #open(topic: string): TopicBuffer {
+    const buffer = new TopicBuffer(this.#shared, topic, () => this.#buffers.delete(topic));
+    this.#buffers.set(topic, buffer);
+    return buffer;
   }
 }
 
 /** The calls for one topic, for as long as there are any. One timer serves all their deadlines. */
-class Lane {
+class TopicBuffer {
   readonly #shared: Shared;
   readonly #topic: string;
   readonly #path: string;

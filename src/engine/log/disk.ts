@@ -140,9 +140,9 @@ export interface Disk {
    * the end of the file. Rejects with `FileError`.
    */
   read(file: DiskFile, position: number, into: Uint8Array, length: number): Promise<number>;
-  /** Runs a background file job (see `jobs.ts`) on another thread. The jobs of a lane (`laneOf`) run one at a time, in order. */
+  /** Runs a background file job (see `jobs.ts`) on another thread. The jobs of a queue (`diskQueueOf`) run one at a time, in order. */
   run(job: DiskJob, token: number): void;
-  /** Returns the appends and background jobs that have completed since the last call. Appends are in order, and so are the jobs of a lane. */
+  /** Returns the appends and background jobs that have completed since the last call. Appends are in order, and so are the jobs of a queue. */
   poll(): DiskCompletion[];
   /** Waits for disk operations in progress, then frees all resources of the disk backend. Later reads are rejected. */
   close(): Promise<void>;

@@ -69,7 +69,7 @@ export {
 } from "./inspect/inspect.ts";
 export type { TopicReport } from "./inspect/topics.ts";
 export { type CheckedFiles, startProblems } from "./inspect/trial-start.ts";
-export { type JobLane, laneOf } from "./job-lanes.ts";
+export { type DiskQueue, diskQueueOf } from "./job-queues.ts";
 export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export type { LogLimits } from "./maintenance/maintenance.ts";

@@ -26,8 +26,8 @@ import {
   type Budget,
   type Held,
   LARGE_BYTES,
-  laneOf,
   PUBLIC_GRANT,
+  readerClassOf,
   SLIGHT_BYTES,
   type Step,
 } from "../serving/mod.ts";
@@ -258,7 +258,7 @@ export class Connection implements Line {
   /** A Fetch waits for its turn before it reserves memory, which writes need too. */
   #takeTurn(size: number): void {
     const { pollScheduler } = this.shared.serving;
-    const turn = pollScheduler.take(laneOf(size / tuning.FETCH_PARTITION_BYTES));
+    const turn = pollScheduler.take(readerClassOf(size / tuning.FETCH_PARTITION_BYTES));
     const begin = (): void => {
       this.#stage = "due";
       if (!this.#input.isWhole && !this.isClosed) pollScheduler.spend();

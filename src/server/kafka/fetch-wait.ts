@@ -4,7 +4,7 @@ import { limits } from "../../base/config/mod.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { AT } from "../../base/model/batches/layout.ts";
 import { plainBytesOf } from "../../base/model/batches/whole.ts";
-import { type HeldTopic, type Lane, Overtaken, type Subscribe } from "../serving/mod.ts";
+import { type HeldTopic, Overtaken, type ReaderClass, type Subscribe } from "../serving/mod.ts";
 import type { Call, ConnectionCall } from "./api.ts";
 import { type HoleForm, MARKER_BYTES } from "./batches/batch-writer.ts";
 import { CODE } from "./codes.ts";
@@ -44,7 +44,7 @@ export interface Wait {
   readonly untilMs: number;
   /** The memory of the request. If there is no room for it, it does not wait. */
   readonly keptBytes: number;
-  readonly lane: Lane;
+  readonly readerClass: ReaderClass;
 }
 
 /** Whether a request that has no records may wait for them now. */
@@ -62,8 +62,16 @@ export async function waitOnce(
   const leftMs = Math.max(1, wait.untilMs - performance.now());
   const hasWaited =
     call.keep(wait.keptBytes + watch.bytes) &&
-    (await serving.longPolls.wait(grant.scope, signal, leftMs, watch.begin, wait.lane, hasRecords))
-      .ok;
+    (
+      await serving.longPolls.wait(
+        grant.scope,
+        signal,
+        leftMs,
+        watch.begin,
+        wait.readerClass,
+        hasRecords,
+      )
+    ).ok;
   if (hasWaited) call.renewGrant();
   else call.rest(Math.min(leftMs, REST_MS));
   return hasWaited;

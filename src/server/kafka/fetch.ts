@@ -1,7 +1,7 @@
 // Fetch: waits for records, and returns them as batches that begin at the offsets asked for.
 
 import { limits } from "../../base/config/mod.ts";
-import { ColdPartitions, type HeldTopic, laneOf, waitMsOf } from "../serving/mod.ts";
+import { ColdPartitions, type HeldTopic, readerClassOf, waitMsOf } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import type { HoleForm } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
@@ -149,10 +149,17 @@ function keptBytesOf({ topics }: Request): number {
 async function partitionsOf(call: ConnectionCall, request: Request): Promise<PartitionReply[]> {
   const waitMsMax = waitMsOf(call.grant, limits.LONG_POLL_MS_MAX);
   const untilMs = performance.now() + Math.min(request.waitMs, waitMsMax);
-  const lane = laneOf(request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0));
-  const wait = { minBytes: request.minBytes, untilMs, keptBytes: keptBytesOf(request), lane };
+  const readerClass = readerClassOf(
+    request.topics.reduce((sum, { partitions }) => sum + partitions.length, 0),
+  );
+  const wait = {
+    minBytes: request.minBytes,
+    untilMs,
+    keptBytes: keptBytesOf(request),
+    readerClass,
+  };
   const first: (HeldTopic | undefined)[] = [];
-  if (lane === "wide") {
+  if (readerClass === "wide") {
     const find = finderOf(call, request, first);
     const findSame = () => find().map((named, i) => (first[i]?.refusal ? undefined : named));
     const quiet = await quietReplies(call, request.topics, findSame, wait);
@@ -194,7 +201,7 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
     }
     const ends = wanted.filter(isFound).filter((one) => one.offset >= one.nextOffset);
     // Others must not wait for its memory while it waits for the bucket.
-    if (lane === "wide") call.keep(wait.keptBytes);
+    if (readerClass === "wide") call.keep(wait.keptBytes);
     await cold.next(
       ends.map(({ topic, index, offset }) => ({ topic, partition: index, offset })),
       leftMs === Infinity ? undefined : (wake) => call.serving.alarms.after(leftMs, wake),

@@ -47,7 +47,7 @@ interface Found<T> {
 }
 
 /** The state of one partition while a page is read. */
-interface Lane<T> {
+interface PartitionScan<T> {
   readonly partition: number;
   /** The end of the partition when the page began. */
   readonly end: number;
@@ -80,27 +80,29 @@ const cursor = new RecordCursor();
 /** Reads a page. Rejects with `DamagedRecords` or `Overtaken`. */
 export async function browse<T>(source: Source, request: Browse<T>): Promise<Browsed<T>> {
   const { from, isBackward, limit } = request;
-  const lanes = [...from].map(([partition, offset]) => laneOf(source, request, partition, offset));
+  const scans = [...from].map(([partition, offset]) =>
+    readerClassOf(source, request, partition, offset),
+  );
   const items: T[] = [];
   let [records, bytes] = [0, 0];
-  let lane = firstOf(lanes, isBackward);
-  for (; lane !== undefined && items.length < limit; lane = firstOf(lanes, isBackward)) {
-    const found = lane.found.pop();
+  let scan = firstOf(scans, isBackward);
+  for (; scan !== undefined && items.length < limit; scan = firstOf(scans, isBackward)) {
+    const found = scan.found.pop();
     if (found !== undefined) {
       items.push(found.item);
       continue;
     }
-    if (lane.hasAdvanced && request.isSpent(records, bytes)) break;
-    const window = await advance(source, request, lane);
+    if (scan.hasAdvanced && request.isSpent(records, bytes)) break;
+    const window = await advance(source, request, scan);
     records += window.records;
     bytes += window.bytes;
   }
-  const placeOf = ({ found, at }: Lane<T>): number => {
+  const placeOf = ({ found, at }: PartitionScan<T>): number => {
     const next = found.at(-1);
     return next === undefined ? at : next.offset + (isBackward ? 1 : 0);
   };
-  const to = new Map(lanes.map((one) => [one.partition, placeOf(one)]));
-  return { items, to, reachedMs: lane && timeOf(lane) };
+  const to = new Map(scans.map((one) => [one.partition, placeOf(one)]));
+  return { items, to, reachedMs: scan && timeOf(scan) };
 }
 
 /** The position after the newest record of each partition. */
@@ -113,12 +115,12 @@ export const endOf = (topic: Pick<HeldTopic, "partitions" | "partition">): Posit
 export const isAtStart = ({ topic }: Source, position: Position): boolean =>
   position.entries().every(([at, offset]) => offset <= topic.partition(at).startOffset);
 
-function laneOf<T>(
+function readerClassOf<T>(
   { topic }: Source,
   { from, isBackward, limit }: Browse<T>,
   partition: number,
   offset: number,
-): Lane<T> {
+): PartitionScan<T> {
   const { startOffset, nextOffset: end, bytes } = topic.partition(partition);
   const recordBytes = 1 + bytes / Math.max(1, end - startOffset);
   const span = Math.ceil(Math.min(limit, limits.CONSUME_STEP_BYTES / recordBytes) / from.size);
@@ -128,22 +130,25 @@ function laneOf<T>(
 }
 
 /** The time of a partition's next record for the page, or a bound of it: times never go back within a partition. */
-const timeOf = <T>(lane: Lane<T>): number | undefined =>
-  lane.found.at(-1)?.timeMs ?? lane.reachedMs;
+const timeOf = <T>(scan: PartitionScan<T>): number | undefined =>
+  scan.found.at(-1)?.timeMs ?? scan.reachedMs;
 
 /** The partition that has the next record of the page, or that must be read further before that is known. */
-function firstOf<T>(lanes: readonly Lane<T>[], isBackward: boolean): Lane<T> | undefined {
+function firstOf<T>(
+  scans: readonly PartitionScan<T>[],
+  isBackward: boolean,
+): PartitionScan<T> | undefined {
   const sign = isBackward ? -1 : 1;
-  let first: Lane<T> | undefined;
+  let first: PartitionScan<T> | undefined;
   let firstRank = Infinity;
-  for (const lane of lanes) {
-    if (lane.isDone && lane.found.length === 0) continue;
-    const rank = sign * (timeOf(lane) ?? -sign * Infinity);
+  for (const scan of scans) {
+    if (scan.isDone && scan.found.length === 0) continue;
+    const rank = sign * (timeOf(scan) ?? -sign * Infinity);
     if (
       rank < firstRank ||
-      (rank === firstRank && sign * (lane.partition - (first?.partition ?? 0)) < 0)
+      (rank === firstRank && sign * (scan.partition - (first?.partition ?? 0)) < 0)
     ) {
-      first = lane;
+      first = scan;
       firstRank = rank;
     }
   }
@@ -151,25 +156,29 @@ function firstOf<T>(lanes: readonly Lane<T>[], isBackward: boolean): Lane<T> | u
 }
 
 /** Reads the next window of a partition. The log is read only forwards, so a window before the position counts only when it is complete. */
-async function advance<T>(source: Source, request: Browse<T>, lane: Lane<T>): Promise<Window<T>> {
+async function advance<T>(
+  source: Source,
+  request: Browse<T>,
+  scan: PartitionScan<T>,
+): Promise<Window<T>> {
   const { isBackward } = request;
-  const startOf = (): number => source.topic.partition(lane.partition).startOffset;
-  const from = Math.max(startOf(), isBackward ? lane.at - lane.span : lane.at);
-  const to = isBackward ? lane.at : Math.min(from + lane.span, lane.end);
+  const startOf = (): number => source.topic.partition(scan.partition).startOffset;
+  const from = Math.max(startOf(), isBackward ? scan.at - scan.span : scan.at);
+  const to = isBackward ? scan.at : Math.min(from + scan.span, scan.end);
   const window: Window<T> = { from, to, next: from, records: 0, bytes: 0, found: [] };
   const load = (): number =>
     Math.max(window.records / limits.BROWSE_STEP_RECORDS, window.bytes / limits.CONSUME_STEP_BYTES);
-  do await source.reading.run(() => readStep(source, request, lane.partition, window));
+  do await source.reading.run(() => readStep(source, request, scan.partition, window));
   while (isBackward && window.next < to && load() < 4);
-  if (window.next < to) lane.span = Math.ceil(lane.span / (isBackward ? 4 : 2));
-  else if (load() < 0.5) lane.span *= 2;
+  if (window.next < to) scan.span = Math.ceil(scan.span / (isBackward ? 4 : 2));
+  else if (load() < 0.5) scan.span *= 2;
   if (isBackward && window.next < to) return window;
-  lane.at = isBackward ? Math.min(from, to) : window.next;
-  lane.reachedMs = (isBackward ? window.firstMs : window.lastMs) ?? lane.reachedMs;
-  lane.found = isBackward ? window.found : window.found.reverse();
+  scan.at = isBackward ? Math.min(from, to) : window.next;
+  scan.reachedMs = (isBackward ? window.firstMs : window.lastMs) ?? scan.reachedMs;
+  scan.found = isBackward ? window.found : window.found.reverse();
   // Empty windows are cheap and double in size, so a page crosses a hole of any length.
-  lane.hasAdvanced ||= window.records > 0 || request.areHolesCostly === true;
-  lane.isDone = isBackward ? lane.at <= startOf() : lane.at >= lane.end;
+  scan.hasAdvanced ||= window.records > 0 || request.areHolesCostly === true;
+  scan.isDone = isBackward ? scan.at <= startOf() : scan.at >= scan.end;
   return window;
 }
 

@@ -12,7 +12,7 @@ import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { Subscribe } from "./long-polls.ts";
 import type { ServingParts } from "./parts.ts";
 import type { Claim } from "./permits.ts";
-import { type Lane, readerLane } from "./poll-scheduler.ts";
+import { type ReaderClass, readerClassFor } from "./poll-scheduler.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
 /** A request for the records of one partition or of all. */
@@ -112,13 +112,15 @@ export function fetchRecords<T>(
 
 /** The request of a member is also its heartbeat, so it takes no turn before it has joined. */
 function beginInTurn<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
-  const lane = laneOfPoll(services, poll);
-  const turn = lane === "member" ? undefined : services.pollScheduler.take(lane);
+  const readerClass = classOfPoll(services, poll);
+  const turn = readerClass === "member" ? undefined : services.pollScheduler.take(readerClass);
   return turn === undefined ? begin(services, poll) : turn.then(() => begin(services, poll));
 }
 
-const laneOfPoll = <T>({ broker }: ServingParts, { request }: Poll<T>): Lane =>
-  request.joining === undefined ? readerLane(broker, request.topic, request.partition) : "member";
+const classOfPoll = <T>({ broker }: ServingParts, { request }: Poll<T>): ReaderClass =>
+  request.joining === undefined
+    ? readerClassFor(broker, request.topic, request.partition)
+    : "member";
 
 /** Starts a consume request. If it has `since`, first converts that time to offsets. */
 function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
@@ -314,7 +316,7 @@ function wait<T>(
     return subscribe(wake);
   };
   return services.longPolls
-    .wait(poll.request.grant.scope, signal, leftMs, orLoss, laneOfPoll(services, poll), hasRecords)
+    .wait(poll.request.grant.scope, signal, leftMs, orLoss, classOfPoll(services, poll), hasRecords)
     .then((over) => {
       permit.release();
       if (permit.refusal !== undefined) return fail(permit.refusal);

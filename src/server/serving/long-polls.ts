@@ -8,7 +8,12 @@ import type { Shares } from "../../base/model/shares.ts";
 import type { Alarms } from "./alarms.ts";
 import { Budget, overloaded } from "./budget.ts";
 import type { Lifecycle } from "./lifecycle.ts";
-import { type AnyLane, IDLE_LANES, type Lane, type PollScheduler } from "./poll-scheduler.ts";
+import {
+  IDLE_CLASSES,
+  type PollClass,
+  type PollScheduler,
+  type ReaderClass,
+} from "./poll-scheduler.ts";
 
 /** Tells when a client has disconnected. An `AbortSignal` does, but is slow to create. */
 export interface ClientSignal {
@@ -106,7 +111,7 @@ export class LongPolls {
     signal: ClientSignal,
     waitMs: number,
     subscribe: Subscribe,
-    lane: Lane = "narrow",
+    readerClass: ReaderClass = "narrow",
     hasRecords = false,
   ): Promise<Result<undefined, Refusal>> {
     const refusal = this.refusalOf(scope);
@@ -119,11 +124,11 @@ export class LongPolls {
       if (ends.length === 0) return;
       for (const end of ends.splice(0)) end();
       if (isInTurn) resolve(succeed(undefined));
-      else pollScheduler.enter(lane, () => resolve(succeed(undefined)));
+      else pollScheduler.enter(readerClass, () => resolve(succeed(undefined)));
     };
     this.countPoll(scope, 1);
     ends.push(
-      this.begin(signal, waitMs, leave, hasRecords ? lane : IDLE_LANES[lane]),
+      this.begin(signal, waitMs, leave, hasRecords ? readerClass : IDLE_CLASSES[readerClass]),
       subscribe(() => leave(false)),
     );
     return promise;
@@ -145,20 +150,20 @@ export class LongPolls {
 
   /**
    * Calls `leave` when a wait times out, its client disconnects, or the node stops.
-   * @param lane Where a timeout takes its turn, if it does. Thousands can fall into one tick.
+   * @param readerClass Where a timeout takes its turn, if it does. Thousands can fall into one tick.
    * @returns a function that must be called once, when the wait is over.
    */
   begin(
     signal: ClientSignal,
     waitMs: number,
     leave: (isInTurn: boolean) => void,
-    lane?: AnyLane,
+    readerClass?: PollClass,
   ): () => void {
     const { alarms, lifecycle, pollScheduler } = this.#parts;
     const leaveNow = (): void => leave(false);
     const expire = (): void => {
-      if (lane === undefined) leave(false);
-      else ends.push(pollScheduler.enter(lane, () => leave(true)));
+      if (readerClass === undefined) leave(false);
+      else ends.push(pollScheduler.enter(readerClass, () => leave(true)));
     };
     const ends = waitMs > 0 ? [alarms.after(waitMs, expire), lifecycle.onStop(leaveNow)] : [];
     if (signal.aborted) queueMicrotask(leaveNow);

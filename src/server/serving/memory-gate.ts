@@ -5,13 +5,13 @@
 // steps that have not ended. Query processes give way to it.
 //
 // - With much room, a step begins at once.
-// - With little, a lane runs one step at a time.
+// - With little, a class runs one step at a time.
 // - Without room, the thread collects. If that does not help and no step is left to end, the step is refused.
 //
-// A lane is one kind of work of one scope. Its steps begin in the order of their arrival, and lanes take turns. So steps that
+// A work class is one kind of work of one scope. Its steps begin in the order of their arrival, and classes take turns. So steps that
 // wait for a slow disk or bucket hold up only their like. Each thread has a gate, and all share their estimates.
 //
-// A step must not wait for a client or for another step of its lane, and a read must not wait for a majority.
+// A step must not wait for a client or for another step of its class, and a read must not wait for a majority.
 
 import { type Config, limits } from "../../base/config/mod.ts";
 import { collector } from "../../base/lib/collector.ts";
@@ -25,15 +25,15 @@ import type { Shares } from "../../base/model/shares.ts";
 export const LARGE_BYTES = 65_536;
 /** A step that needs no more always has room: it takes less than it may free. */
 export const SLIGHT_BYTES = 1_048_576;
-/** The steps of one lane that run at once with much room. They share one thread, so more would only wait with their memory. */
-const LANE_STEPS_MAX = 16;
+/** The steps of one class that run at once with much room. They share one thread, so more would only wait with their memory. */
+const CLASS_STEPS_MAX = 16;
 /** There is much room while so many reserves are left below the ceiling. */
 const MUCH_RESERVES = 2;
 /** No step begins after this time in one pass of the event loop. */
 const PASS_MS = 10;
-/** A step waits so long at most. Once one has waited half of that, its lane refuses new ones at once. */
+/** A step waits so long at most. Once one has waited half of that, its class refuses new ones at once. */
 const WAIT_MS_MAX = limits.BODY_DEADLINE_MS;
-const LANE_WAITING_MAX = 10_000;
+const CLASS_WAITING_MAX = 10_000;
 /** A step without room waits so long for bodies and replies to go. */
 const PATIENCE_MS = 2000;
 const POLL_MS = 20;
@@ -45,7 +45,7 @@ const AT = { lasting: 0, queries: 1, held: 2 };
 export interface Step {
   readonly bytes: number;
   readonly isWaiting: boolean;
-  /** Gives back the step's room, or its place in the lane. May be called more than once. */
+  /** Gives back the step's room, or its place in the class. May be called more than once. */
   end(): void;
 }
 
@@ -55,7 +55,7 @@ interface Entry extends Step {
   readonly onTurn: (refusal?: Refusal) => void;
 }
 
-class Lane {
+class WorkClass {
   readonly waiting: Entry[] = [];
   running = 0;
   /** When a step last left the line, or came to an empty one. */
@@ -87,8 +87,8 @@ export class MemoryGate {
   readonly #shares: Shares;
   readonly #numbers: Float64Array;
   readonly #own: number;
-  /** The lanes with steps. One that has had its turn goes to the end. */
-  readonly #lanes = new Map<string, Lane>();
+  /** The classes with steps. One that has had its turn goes to the end. */
+  readonly #classes = new Map<string, WorkClass>();
   #passEndMs = Infinity;
   #isAdvanceDue = false;
   #poll: ReturnType<typeof setTimeout> | undefined;
@@ -117,7 +117,7 @@ export class MemoryGate {
 
   /** The number of this thread's steps that wait. */
   get waiting(): number {
-    return this.#lanes.values().reduce((sum, lane) => sum + lane.waiting.length, 0);
+    return this.#classes.values().reduce((sum, workClass) => sum + workClass.waiting.length, 0);
   }
 
   /** Tells all threads what the node takes when no request runs, and what its query processes take. */
@@ -166,24 +166,24 @@ export class MemoryGate {
   /** Asks for a step. If it `isWaiting`, `onTurn` is called later: when it has begun, or with its refusal. */
   ask(kind: string, scope: Scope, bytes: number, onTurn: Entry["onTurn"]): Step {
     const key = `${kind} ${this.#shares.ownerOf(scope)}`;
-    const lane = this.#lanes.getOrInsertComputed(key, () => new Lane());
+    const workClass = this.#classes.getOrInsertComputed(key, () => new WorkClass());
     const askedMs = performance.now();
     let hasEnded = false;
     const end = (): void => {
       if (hasEnded) return;
       hasEnded = true;
-      if (step.isWaiting) lane.waiting.splice(lane.waiting.lastIndexOf(step), 1);
-      else this.#count(lane, step, -1);
-      if (lane.running === 0 && lane.waiting.length === 0) this.#lanes.delete(key);
+      if (step.isWaiting) workClass.waiting.splice(workClass.waiting.lastIndexOf(step), 1);
+      else this.#count(workClass, step, -1);
+      if (workClass.running === 0 && workClass.waiting.length === 0) this.#classes.delete(key);
       // Not at once, because the caller still refers to what it has made.
       if (this.#poll !== undefined) this.#advanceSoon();
     };
     const step: Entry = { bytes, isWaiting: true, askedMs, onTurn, end };
-    if (lane.waiting.length === 0) {
-      if (askedMs < this.#passEndMs && this.#begin(lane, step)) return step;
-      lane.movedMs = askedMs;
+    if (workClass.waiting.length === 0) {
+      if (askedMs < this.#passEndMs && this.#begin(workClass, step)) return step;
+      workClass.movedMs = askedMs;
     }
-    lane.waiting.push(step);
+    workClass.waiting.push(step);
     this.counts.delayed += 1;
     this.#poll ??= setTimeout(this.#advance, POLL_MS);
     return step;
@@ -214,15 +214,16 @@ export class MemoryGate {
   }
 
   /** Begins a step if it may. */
-  #begin(lane: Lane, step: Entry): boolean {
+  #begin(workClass: WorkClass, step: Entry): boolean {
     const neededBytes = step.bytes + (this.#numbers[AT.queries] as number);
-    // A slight step in an empty lane begins whatever the memory, so it saves the measurement.
-    const isSure = lane.running === 0 && step.bytes <= SLIGHT_BYTES;
+    // A slight step in an empty class begins whatever the memory, so it saves the measurement.
+    const isSure = workClass.running === 0 && step.bytes <= SLIGHT_BYTES;
     const hasMuch =
       isSure || this.headroomBytes() - neededBytes >= MUCH_RESERVES * this.#reserveBytes;
-    if (lane.running >= (hasMuch ? LANE_STEPS_MAX : 1) || !this.hasRoom(step.bytes)) return false;
+    if (workClass.running >= (hasMuch ? CLASS_STEPS_MAX : 1) || !this.hasRoom(step.bytes))
+      return false;
     step.isWaiting = false;
-    this.#count(lane, step, 1);
+    this.#count(workClass, step, 1);
     this.counts.begun += 1;
     this.#passEndMs = Math.min(this.#passEndMs, performance.now() + PASS_MS);
     this.#advanceSoon();
@@ -230,8 +231,8 @@ export class MemoryGate {
     return true;
   }
 
-  #count(lane: Lane, { bytes }: Entry, sign: number): void {
-    lane.running += sign;
+  #count(workClass: WorkClass, { bytes }: Entry, sign: number): void {
+    workClass.running += sign;
     if (bytes > this.usualBytes) this.promisedBytes += sign * Math.ceil(bytes);
     this.#numbers[this.#own] = (this.#numbers[this.#own] as number) + sign * Math.ceil(bytes);
   }
@@ -249,19 +250,19 @@ export class MemoryGate {
   /** Begins waiting steps for one pass of the event loop. It also runs on a timer, since no event tells that memory is free. */
   readonly #advance = (): void => {
     clearTimeout(this.#poll);
-    // The iterator meets a lane again after it has gone to the end.
-    for (const [key, lane] of this.#lanes) {
+    // The iterator meets a class again after it has gone to the end.
+    for (const [key, workClass] of this.#classes) {
       if (performance.now() >= this.#passEndMs) break;
-      this.#refuseLate(lane);
-      const [step] = lane.waiting;
+      this.#refuseLate(workClass);
+      const [step] = workClass.waiting;
       if (step === undefined) continue;
-      if (this.#begin(lane, step)) {
-        lane.waiting.shift();
-        lane.movedMs = performance.now();
-        this.#lanes.delete(key);
-        this.#lanes.set(key, lane);
+      if (this.#begin(workClass, step)) {
+        workClass.waiting.shift();
+        workClass.movedMs = performance.now();
+        this.#classes.delete(key);
+        this.#classes.set(key, workClass);
         step.onTurn();
-      } else if (this.heldBytes === 0 && performance.now() > lane.movedMs + PATIENCE_MS) {
+      } else if (this.heldBytes === 0 && performance.now() > workClass.movedMs + PATIENCE_MS) {
         this.#refuse(step, this.overloaded(step.bytes));
         this.#advanceSoon();
       }
@@ -269,15 +270,15 @@ export class MemoryGate {
     this.#poll = this.waiting > 0 ? setTimeout(this.#advance, POLL_MS) : undefined;
   };
 
-  /** Refuses the steps of a lane that have waited too long, and those that have come to a line that is too slow or too long. */
-  #refuseLate({ waiting }: Lane): void {
+  /** Refuses the steps of a class that have waited too long, and those that have come to a line that is too slow or too long. */
+  #refuseLate({ waiting }: WorkClass): void {
     const firstMs = (): number => waiting[0]?.askedMs ?? Infinity;
     const refuseAt = (at: number): void => {
       const message = `${waiting.length} requests of this kind wait for their turn, the first for ${Math.round(performance.now() - firstMs())} ms`;
       this.#refuse(waiting.at(at) as Entry, this.#refusal(message));
     };
     const isHopeless = (): boolean => (waiting.at(-1)?.askedMs ?? 0) > firstMs() + WAIT_MS_MAX / 2;
-    while (waiting.length > LANE_WAITING_MAX || isHopeless()) refuseAt(-1);
+    while (waiting.length > CLASS_WAITING_MAX || isHopeless()) refuseAt(-1);
     while (performance.now() > firstMs() + WAIT_MS_MAX) refuseAt(0);
   }
 

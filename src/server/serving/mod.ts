@@ -42,7 +42,7 @@ export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { ServingParts } from "./parts.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
-export { type Lane, laneOf, readerLane } from "./poll-scheduler.ts";
+export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";

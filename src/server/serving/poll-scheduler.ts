@@ -6,27 +6,31 @@ import { limits } from "../../base/config/mod.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 
 /**
- * Each lane has its own line and its own time, so that no kind of reader holds up another. `member`: the members of HTTP groups,
+ * Each class has its own line and its own time, so that no kind of reader holds up another. `member`: the members of HTTP groups,
  * whose sessions end if they are answered late.
  */
-export type Lane = "narrow" | "wide" | "member";
+export type ReaderClass = "narrow" | "wide" | "member";
 
 /**
- * The lanes of waits that have ended with nothing to deliver. They have least time, so on a busy node idle readers queue there,
+ * The classes of waits that have ended with nothing to deliver. They have least time, so on a busy node idle readers queue there,
  * where a record still wakes them, and the other lines stay short.
  */
-export const IDLE_LANES = { narrow: "idleNarrow", wide: "idleWide", member: "member" } as const;
+export const IDLE_CLASSES = { narrow: "idleNarrow", wide: "idleWide", member: "member" } as const;
 
-/** Any lane. */
-export type AnyLane = Lane | (typeof IDLE_LANES)[Lane];
+/** Any class. */
+export type PollClass = ReaderClass | (typeof IDLE_CLASSES)[ReaderClass];
 
-/** The lane of a reader of so many partitions. */
-export const laneOf = (partitions: number): Lane =>
+/** The class of a reader of so many partitions. */
+export const readerClassOf = (partitions: number): ReaderClass =>
   partitions > limits.NARROW_PARTITIONS_MAX ? "wide" : "narrow";
 
-/** The lane of a reader of one partition of a topic, or of all. */
-export const readerLane = (broker: BrokerApi, topic: string, partition: number | undefined): Lane =>
-  laneOf(partition === undefined ? (broker.topic(topic)?.partitions ?? 1) : 1);
+/** The class of a reader of one partition of a topic, or of all. */
+export const readerClassFor = (
+  broker: BrokerApi,
+  topic: string,
+  partition: number | undefined,
+): ReaderClass =>
+  readerClassOf(partition === undefined ? (broker.topic(topic)?.partitions ?? 1) : 1);
 
 interface Line {
   readonly waiting: Set<() => void>;
@@ -38,40 +42,40 @@ interface Line {
 const lineOf = (passMs: number): Line => ({ waiting: new Set(), passMs, leftMs: passMs });
 
 /**
- * Gives readers their turns, one at a time and in order within a lane. A turn lasts until no microtask is left, so it includes
+ * Gives readers their turns, one at a time and in order within a class. A turn lasts until no microtask is left, so it includes
  * all that the reader does before its next real wait, such as encoding and sending its reply.
  */
 export class PollScheduler {
-  readonly #lanes: Readonly<Record<AnyLane, Line>> = {
+  readonly #classes: Readonly<Record<PollClass, Line>> = {
     narrow: lineOf(limits.POLL_PASS_MS),
     wide: lineOf(limits.POLL_PASS_MS),
     member: lineOf(limits.POLL_PASS_MS),
     idleNarrow: lineOf(limits.IDLE_PASS_MS),
     idleWide: lineOf(limits.IDLE_PASS_MS),
   };
-  readonly #lines = Object.values(this.#lanes);
+  readonly #lines = Object.values(this.#classes);
   #running: Line | undefined;
   #startMs = 0;
   /** When the next pass was asked for, plus the time of the turns since; undefined if it was not. */
   #othersSinceMs: number | undefined;
 
   /** Begins a turn. Returns a promise if the reader must wait for it. */
-  take(lane: Lane): Promise<void> | undefined {
-    const line = this.#lanes[lane];
+  take(readerClass: ReaderClass): Promise<void> | undefined {
+    const line = this.#classes[readerClass];
     if (this.#tryBegin(line)) return undefined;
     return new Promise((resolve) => line.waiting.add(resolve));
   }
 
   /** Calls `poll` in a turn, at once if there is time. Returns a function that gives up the place in the line. */
-  enter(lane: AnyLane, poll: () => void): () => void {
-    const line = this.#lanes[lane];
+  enter(readerClass: PollClass, poll: () => void): () => void {
+    const line = this.#classes[readerClass];
     const own = (): void => poll();
     if (this.#tryBegin(line)) poll();
     else line.waiting.add(own);
     return () => void line.waiting.delete(own);
   }
 
-  /** Makes the running turn the last of its lane in this pass, because most of its work comes later. */
+  /** Makes the running turn the last of its class in this pass, because most of its work comes later. */
   spend(): void {
     if (this.#running !== undefined) this.#running.leftMs = 0;
   }
@@ -85,7 +89,7 @@ export class PollScheduler {
     return true;
   }
 
-  /** The next pass renews the lanes' time. A few readers need that rarely, and save a pass of the event loop for each turn. */
+  /** The next pass renews the classes' time. A few readers need that rarely, and save a pass of the event loop for each turn. */
   #wantPass(): void {
     if (this.#othersSinceMs !== undefined) return;
     this.#othersSinceMs = performance.now();

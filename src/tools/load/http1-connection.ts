@@ -4,7 +4,7 @@
 import type { Socket } from "bun";
 import { Http1Reply } from "../../base/lib/http1-reply.ts";
 import { connect, Outbox, type Run, type SocketUser } from "./connection.ts";
-import type { Lane } from "./pacer.ts";
+import type { Sender } from "./pacer.ts";
 import { ReplyBody } from "./reply-body.ts";
 import type { RequestShape } from "./work.ts";
 
@@ -20,7 +20,7 @@ export function encodeHttp1(shape: RequestShape, authority: string): Uint8Array 
 }
 
 /** An HTTP/1.1 connection of the load generator, with one request in flight. It reconnects when the server closes it. */
-export class Http1Connection implements Lane, SocketUser {
+export class Http1Connection implements Sender, SocketUser {
   readonly #run: Run;
   readonly #authority: string;
   readonly #outbox = new Outbox();

@@ -1,4 +1,4 @@
-// Decides when an idle lane (a connection or an HTTP/2 stream) sends its next request. At saturation: at once. At a fixed rate:
+// Decides when an idle sender (a connection or an HTTP/2 stream) sends its next request. At saturation: at once. At a fixed rate:
 // by a schedule that does not depend on replies, so that a stall of the server counts in full (no coordinated omission).
 
 // Number of consumed entries at the front of the queue of idle connections before its array is compacted.
@@ -8,32 +8,32 @@ const TAKEN_MAX = 1024;
 const ALL_BUSY_WAIT_MS = 10;
 
 /** A slot for one request at a time: a connection, or a stream of one. */
-export interface Lane {
+export interface Sender {
   /** Sends one request. @param intended When the request was scheduled, in milliseconds of `performance.now()`; not after `now`. */
   send(intended: number, now: number): void;
 }
 
-/** Decides when each idle lane (a connection or an HTTP/2 stream) sends its next request. */
+/** Decides when each idle sender (a connection or an HTTP/2 stream) sends its next request. */
 export interface Pacer {
   /** Starts sending the requests that are scheduled before `until`. Those that are delayed are still sent after `until`. */
   start(now: number, until: number): void;
   /** Takes an idle connection or stream, to schedule its next request. Called after connecting and after each reply. */
-  idle(lane: Lane, now: number): void;
+  idle(sender: Sender, now: number): void;
 }
 
 /** Sends the next request as soon as a connection or stream is idle, until the connections are closed. */
 export class SaturationPacer implements Pacer {
-  readonly #waiting: Lane[] = [];
+  readonly #waiting: Sender[] = [];
   #running = false;
 
   start(now: number): void {
     this.#running = true;
-    for (const lane of this.#waiting.splice(0)) lane.send(now, now);
+    for (const sender of this.#waiting.splice(0)) sender.send(now, now);
   }
 
-  idle(lane: Lane, now: number): void {
-    if (this.#running) lane.send(now, now);
-    else this.#waiting.push(lane);
+  idle(sender: Sender, now: number): void {
+    if (this.#running) sender.send(now, now);
+    else this.#waiting.push(sender);
   }
 }
 
@@ -43,7 +43,7 @@ export class SaturationPacer implements Pacer {
  */
 export class RatePacer implements Pacer {
   // The idle connections or streams, as a FIFO queue, so that all of them are used even at low request rates.
-  #waiting: Lane[] = [];
+  #waiting: Sender[] = [];
   #taken = 0;
   readonly #intervalMs: number;
   #startedAt = Number.POSITIVE_INFINITY;
@@ -61,8 +61,8 @@ export class RatePacer implements Pacer {
     this.tick(now);
   }
 
-  idle(lane: Lane, now: number): void {
-    this.#waiting.push(lane);
+  idle(sender: Sender, now: number): void {
+    this.#waiting.push(sender);
     this.tick(now); // Also send due requests after each reply: at high rates, that is more precise than the timer alone.
   }
 
@@ -72,15 +72,15 @@ export class RatePacer implements Pacer {
       const due = this.#due();
       if (due >= this.#until) return Number.POSITIVE_INFINITY;
       if (due > now) return due - now;
-      const lane = this.#waiting[this.#taken];
-      if (lane === undefined) return ALL_BUSY_WAIT_MS; // The next connection or stream that becomes idle sends the due request.
+      const sender = this.#waiting[this.#taken];
+      if (sender === undefined) return ALL_BUSY_WAIT_MS; // The next connection or stream that becomes idle sends the due request.
       this.#taken += 1;
       if (this.#taken === TAKEN_MAX) {
         this.#waiting = this.#waiting.slice(TAKEN_MAX);
         this.#taken = 0;
       }
       this.#issued += 1;
-      lane.send(due, now);
+      sender.send(due, now);
     }
   }
 

@@ -9,11 +9,11 @@ import { replace } from "../listeners/replace.ts";
 
 const { drive } = Consensus.prototype;
 const { tick } = Replica.prototype;
-const { laneOf } = DiskPace.prototype;
+const { diskQueueOf } = DiskPace.prototype;
 
-const behindMaintenance = (lane) => () =>
+const behindMaintenance = (queue) => () =>
   replace(DiskPace.prototype, {
-    laneOf: (job) => (laneOf(job) === lane ? "maintenance" : laneOf(job)),
+    diskQueueOf: (job) => (diskQueueOf(job) === queue ? "maintenance" : diskQueueOf(job)),
   });
 
 export const AVAILABILITY_PLANTED = {

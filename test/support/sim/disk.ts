@@ -16,7 +16,7 @@ import {
   FileError,
   type FileErrorKind,
 } from "../../../src/engine/log/disk.ts";
-import { type JobLane, laneOf } from "../../../src/engine/log/job-lanes.ts";
+import { type DiskQueue, diskQueueOf } from "../../../src/engine/log/job-queues.ts";
 import type { DiskJob } from "../../../src/engine/log/jobs.ts";
 import { runJob } from "../../../src/engine/log/run-job.ts";
 import { SimCrash, SimDirectory } from "./directory.ts";
@@ -209,7 +209,7 @@ export class SimDisk implements MeasuredDisk {
   }
 
   /**
-   * Completes one random disk operation: an append, the oldest job of a lane or any read.
+   * Completes one random disk operation: an append, the oldest job of a queue or any read.
    * @returns false if there is none.
    * @throws SimCrash at a simulated power failure. Call `crash` and `reopened` afterwards.
    */
@@ -218,8 +218,8 @@ export class SimDisk implements MeasuredDisk {
     const choices: (() => void)[] = [];
     for (const append of this.isStalled ? [] : this.#appends)
       choices.push(() => this.#completeAppend(append));
-    for (const lane of new Set(this.#jobs.map(({ job }) => laneOf(job))))
-      choices.push(() => this.#completeJob(lane));
+    for (const queue of new Set(this.#jobs.map(({ job }) => diskQueueOf(job))))
+      choices.push(() => this.#completeJob(queue));
     this.#readSteps.forEach((complete, i) => {
       choices.push(() => {
         this.#readSteps.splice(i, 1);
@@ -320,13 +320,13 @@ export class SimDisk implements MeasuredDisk {
     }
   }
 
-  #completeJob(lane: JobLane): void {
-    const at = this.#jobs.findIndex(({ job }) => laneOf(job) === lane);
+  #completeJob(queue: DiskQueue): void {
+    const at = this.#jobs.findIndex(({ job }) => diskQueueOf(job) === queue);
     const [{ job, token }] = this.#jobs.splice(at, 1);
-    // A job is one step here, while real lanes overlap. So no two lanes may write one small file.
+    // A job is one step here, while real queues overlap. So no two queues may write one small file.
     this.files.onWrite = (name) => {
       const owner = { state: "state", manifest: "log", meta: "log" }[name.split(".")[0]];
-      assert((owner ?? lane) === lane, `The lane ${lane} writes ${name}`);
+      assert((owner ?? queue) === queue, `The lane ${queue} writes ${name}`);
     };
     try {
       this.#completions.push({ token, error: undefined, result: runJob(this.files, job) });

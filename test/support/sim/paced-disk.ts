@@ -1,7 +1,7 @@
 // Makes a simulated disk as slow as a rented volume. Its operations take effect at once, and are reported when their fsyncs
-// and bytes would have ended. Appends and the lanes of jobs each keep their order, and share the cap evenly.
+// and bytes would have ended. Appends and the queues of jobs each keep their order, and share the cap evenly.
 
-import { laneOf } from "../../../src/engine/log/mod.ts";
+import { diskQueueOf } from "../../../src/engine/log/mod.ts";
 
 /** The speed of one node's disk, across its restarts. */
 export class DiskPace {
@@ -10,32 +10,32 @@ export class DiskPace {
   /** What a snapshot takes besides, as if the state were large. */
   mergeMs = 0;
   isStalled = false;
-  #lanes = new Map();
+  #queues = new Map();
   #ended = [];
   #disk;
   #nowMs = 0;
 
   /** A planted bug replaces this. */
-  laneOf(job) {
-    return laneOf(job);
+  diskQueueOf(job) {
+    return diskQueueOf(job);
   }
 
   /** Whether a snapshot is being written. */
   get isMerging() {
-    return this.#lanes.get("maintenance")?.[0]?.job.kind === "merge_base";
+    return this.#queues.get("maintenance")?.[0]?.job.kind === "merge_base";
   }
 
   /** Takes over the completions of a disk that a node is about to open. */
   attach(disk) {
     this.#disk = disk;
-    this.#lanes = new Map();
+    this.#queues = new Map();
     this.#ended = [];
     const { append, poll, run } = disk;
-    const perform = (lane, job, submit) => {
+    const perform = (queue, job, submit) => {
       const { syncs, writtenBytes } = disk.files;
       submit();
       disk.completeAll();
-      this.#lanes.getOrInsert(lane, []).push({
+      this.#queues.getOrInsert(queue, []).push({
         job,
         completions: poll.call(disk),
         bytes: disk.files.writtenBytes - writtenBytes,
@@ -44,7 +44,8 @@ export class DiskPace {
       });
     };
     disk.append = (...args) => perform("appends", {}, () => append.apply(disk, args));
-    disk.run = (job, token) => perform(this.laneOf(job), job, () => run.call(disk, job, token));
+    disk.run = (job, token) =>
+      perform(this.diskQueueOf(job), job, () => run.call(disk, job, token));
     disk.poll = () => this.#ended.splice(0);
   }
 
@@ -52,13 +53,13 @@ export class DiskPace {
     const elapsedMs = nowMs - this.#nowMs;
     this.#nowMs = nowMs;
     if (this.isStalled || elapsedMs === 0) return;
-    const lanes = [...this.#lanes.values()].filter((lane) => lane.length > 0);
-    for (const lane of lanes) {
-      const [first] = lane;
-      first.bytes -= (this.bytesPerSecond * elapsedMs) / 1000 / lanes.length;
+    const queues = [...this.#queues.values()].filter((queue) => queue.length > 0);
+    for (const queue of queues) {
+      const [first] = queue;
+      first.bytes -= (this.bytesPerSecond * elapsedMs) / 1000 / queues.length;
       if (first.bytes <= 0) first.leftMs -= elapsedMs;
       if (first.bytes > 0 || first.leftMs > 0) continue;
-      this.#ended.push(...lane.shift().completions);
+      this.#ended.push(...queue.shift().completions);
       this.#disk.onWake();
     }
   }

@@ -70,7 +70,7 @@ class Producer:
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         # By runtime too: what waited at a fork is the parent's to send.
-        self._lanes: dict[tuple[Runtime, str], deque[Pending]] = {}
+        self._buffers: dict[tuple[Runtime, str], deque[Pending]] = {}
         # The topics that have refused an idempotency key.
         self._rockets: set[str] = set()
 
@@ -99,10 +99,10 @@ class Producer:
         for one in batch:
             one.end = end
         ended = batch[-1].ended = asyncio.Event()
-        if (owner, path) not in self._lanes:
-            self._lanes[owner, path] = deque()
+        if (owner, path) not in self._buffers:
+            self._buffers[owner, path] = deque()
             owner.spawn(self._run(owner, path))
-        self._lanes[owner, path].extend(batch)
+        self._buffers[owner, path].extend(batch)
         timer = owner.loop.call_later(end - monotonic(), give_up)
         try:
             await ended.wait()
@@ -112,7 +112,7 @@ class Producer:
 
     async def _run(self, owner: Runtime, path: str) -> None:
         try:
-            while batch := _take(self._lanes[owner, path]):
+            while batch := _take(self._buffers[owner, path]):
                 try:
                     await self._send(path, batch)
                 except Exception as cause:
@@ -121,7 +121,7 @@ class Producer:
                     for one in batch:
                         one.settle(with_outcome(error, one.is_sent))
         finally:
-            del self._lanes[owner, path]
+            del self._buffers[owner, path]
 
     async def _send(self, path: str, records: list[Pending]) -> None:
         """Settles all these records, in their order."""

@@ -15,7 +15,7 @@ import { type RocketLimits, type RocketPartition, RocketRing } from "./ring.ts";
 const TOO_MANY = refuse("overloaded", "Too many requests wait for offsets to be reserved");
 
 /** The leader's state for one partition of a rocket (in-memory) topic: its records, reserved offsets and waiting requests. */
-interface Lane {
+interface OpenPartition {
   readonly topic: Topic;
   readonly partition: number;
   readonly records: RocketPartition;
@@ -31,7 +31,7 @@ export class RocketTopics {
   readonly #replica: Replica;
   readonly #tuning: BrokerTuning;
   readonly #ring: RocketRing;
-  readonly #lanes = new Map<number, Lane>();
+  readonly #openPartitions = new Map<number, OpenPartition>();
   #waiting = 0;
 
   constructor(replica: Replica, limits: RocketLimits, tuning: BrokerTuning, shares: Shares) {
@@ -55,9 +55,9 @@ export class RocketTopics {
   ): Refusal | undefined {
     const refusal = this.refusal(request);
     if (refusal !== undefined) return refusal;
-    const lane = this.#laneOf(topic, partition);
-    if (lane.waiting.length === 0 && lane.records.nextOffset + request.count <= lane.reservedEnd) {
-      this.#append(lane, waiter, request);
+    const open = this.#openPartitionOf(topic, partition);
+    if (open.waiting.length === 0 && open.records.nextOffset + request.count <= open.reservedEnd) {
+      this.#append(open, waiter, request);
       return undefined;
     }
     if (this.#waiting >= this.#tuning.rocketWaitingMax) return TOO_MANY;
@@ -70,8 +70,8 @@ export class RocketTopics {
       body: new Uint8Array(request.body),
       ranges: request.ranges?.slice(0, 2 * request.count),
     };
-    lane.waiting.push({ waiter, request: copy });
-    this.#reserve(lane);
+    open.waiting.push({ waiter, request: copy });
+    this.#reserve(open);
     return undefined;
   }
 
@@ -95,26 +95,26 @@ export class RocketTopics {
 
   /** Whether a partition can take `count` records at once. If not, it starts to reserve more offsets. */
   makeRoom(topic: Topic, partition: number, count: number): boolean {
-    const lane = this.#laneOf(topic, partition);
-    if (lane.waiting.length === 0 && lane.records.nextOffset + count <= lane.reservedEnd)
+    const open = this.#openPartitionOf(topic, partition);
+    if (open.waiting.length === 0 && open.records.nextOffset + count <= open.reservedEnd)
       return true;
-    this.#reserve(lane);
+    this.#reserve(open);
     return false;
   }
 
   /** Appends records for which `makeRoom` has just found room, and returns their first offset. */
   append(topic: Topic, partition: number, request: ProduceRequest): number {
-    return this.#store(this.#laneOf(topic, partition), request);
+    return this.#store(this.#openPartitionOf(topic, partition), request);
   }
 
-  #laneOf(topic: Topic, partition: number): Lane {
+  #openPartitionOf(topic: Topic, partition: number): OpenPartition {
     const key = partitionKey(topic.id, partition);
-    const known = this.#lanes.get(key);
+    const known = this.#openPartitions.get(key);
     if (known !== undefined) return known;
     // This node has applied all offset reservations of earlier leaders. Offsets below the end of those reservations may
     // have been used, so they are not assigned again.
     const reservedEnd = topic.nextOffset[partition] ?? 0;
-    const lane: Lane = {
+    const open: OpenPartition = {
       topic,
       partition,
       records: this.#ring.partition(key, reservedEnd, topic.name),
@@ -122,12 +122,12 @@ export class RocketTopics {
       isReserving: false,
       waiting: [],
     };
-    this.#lanes.set(key, lane);
-    return lane;
+    this.#openPartitions.set(key, open);
+    return open;
   }
 
-  #append(lane: Lane, waiter: number, request: ProduceRequest): void {
-    const { records, partition } = lane;
+  #append(open: OpenPartition, waiter: number, request: ProduceRequest): void {
+    const { records, partition } = open;
     const { sink } = this.#replica;
     if (request.expectedOffset >= 0 && request.expectedOffset !== records.nextOffset) {
       this.#refuseExpected(waiter, request.expectedOffset, records.nextOffset);
@@ -135,7 +135,7 @@ export class RocketTopics {
     }
     sink.produced(
       waiter,
-      this.#store(lane, request),
+      this.#store(open, request),
       request.count,
       partition,
       NO_ENTRY,
@@ -144,14 +144,14 @@ export class RocketTopics {
     );
   }
 
-  #store(lane: Lane, request: ProduceRequest): number {
-    const { records, partition } = lane;
+  #store(open: OpenPartition, request: ProduceRequest): number {
+    const { records, partition } = open;
     const { readers } = this.#replica;
     const firstOffset = this.#ring.append(records, request, this.#replica.time.now());
-    if (lane.reservedEnd - records.nextOffset <= this.#tuning.rocketBlockOffsets / 2)
-      this.#reserve(lane);
+    if (open.reservedEnd - records.nextOffset <= this.#tuning.rocketBlockOffsets / 2)
+      this.#reserve(open);
     if (readers.size > 0) {
-      readers.grantRecords(lane.topic.id, partition, records.nextOffset);
+      readers.grantRecords(open.topic.id, partition, records.nextOffset);
       this.#replica.consensus.wantTurn();
     }
     return firstOffset;
@@ -175,40 +175,40 @@ export class RocketTopics {
    * Logs the reservation of an in-memory partition's next block of offsets, or more if waiting requests need more.
    * Partitions can share one log entry.
    */
-  #reserve(lane: Lane): void {
-    if (lane.isReserving) return;
-    lane.isReserving = true;
-    const { topic, partition, records } = lane;
-    const wanted = lane.waiting.reduce(
+  #reserve(open: OpenPartition): void {
+    if (open.isReserving) return;
+    open.isReserving = true;
+    const { topic, partition, records } = open;
+    const wanted = open.waiting.reduce(
       (offset, { request }) => offset + request.count,
       records.nextOffset,
     );
     const reservedEnd = Math.max(
-      lane.reservedEnd + this.#tuning.rocketBlockOffsets,
+      open.reservedEnd + this.#tuning.rocketBlockOffsets,
       Math.ceil(wanted / this.#tuning.rocketBlockOffsets) * this.#tuning.rocketBlockOffsets,
     );
     const replica = this.#replica;
     replica.callbacks.add(
       replica.writes.add({ kind: "rocketReserved", topicId: topic.id, partition, reservedEnd }),
-      () => this.#reserved(lane, reservedEnd),
+      () => this.#reserved(open, reservedEnd),
       // Nothing to do on failure: an offset reservation fails only when leadership is lost, and `drop` then answers the waiting produce requests.
       () => undefined,
     );
   }
 
-  #reserved(lane: Lane, reservedEnd: number): void {
+  #reserved(open: OpenPartition, reservedEnd: number): void {
     // While the offsets were being reserved, the topic may have been deleted, or this node may have lost and regained leadership.
-    if (this.#lanes.get(lane.records.key) !== lane) return;
-    lane.reservedEnd = reservedEnd;
-    lane.isReserving = false;
-    while (lane.waiting.length > 0) {
-      const next = lane.waiting[0];
-      if (next === undefined || lane.records.nextOffset + next.request.count > reservedEnd) break;
-      lane.waiting.shift();
+    if (this.#openPartitions.get(open.records.key) !== open) return;
+    open.reservedEnd = reservedEnd;
+    open.isReserving = false;
+    while (open.waiting.length > 0) {
+      const next = open.waiting[0];
+      if (next === undefined || open.records.nextOffset + next.request.count > reservedEnd) break;
+      open.waiting.shift();
       this.#waiting -= 1;
-      this.#append(lane, next.waiter, next.request);
+      this.#append(open, next.waiter, next.request);
     }
-    if (lane.waiting.length > 0) this.#reserve(lane);
+    if (open.waiting.length > 0) this.#reserve(open);
   }
 
   /**
@@ -274,7 +274,7 @@ export class RocketTopics {
   /** Drops the records of rocket (in-memory) topics that exceed their retention limits. */
   trim(limitsOf: (topic: Topic, partition: number) => RetentionRule): void {
     const nowMs = this.#replica.time.now();
-    for (const { topic, partition, records } of this.#lanes.values()) {
+    for (const { topic, partition, records } of this.#openPartitions.values()) {
       if (records.oldest === undefined) continue;
       const { ttlMs, maxBytes } = limitsOf(topic, partition);
       if (ttlMs > 0) this.#ring.dropUntil(records, nowMs - ttlMs);
@@ -284,11 +284,11 @@ export class RocketTopics {
 
   /** Frees all in-memory records of a deleted topic. */
   forget(topicId: number): void {
-    for (const lane of [...this.#lanes.values()]) {
-      if (lane.topic.id !== topicId) continue;
-      this.#refuse(lane, refuse("topic_not_found"));
-      this.#lanes.delete(lane.records.key);
-      this.#ring.forget(lane.records.key);
+    for (const open of [...this.#openPartitions.values()]) {
+      if (open.topic.id !== topicId) continue;
+      this.#refuse(open, refuse("topic_not_found"));
+      this.#openPartitions.delete(open.records.key);
+      this.#ring.forget(open.records.key);
     }
   }
 
@@ -296,8 +296,8 @@ export class RocketTopics {
   #drop(): void {
     const { state, readers } = this.#replica;
     const gate = this.#replica.gate.refusal ?? refuse("not_leader");
-    for (const lane of this.#lanes.values()) this.#refuse(lane, gate);
-    this.#lanes.clear();
+    for (const open of this.#openPartitions.values()) this.#refuse(open, gate);
+    this.#openPartitions.clear();
     this.#ring.clear();
     if (readers.size === 0) return;
     for (const topic of state.topics()) {
@@ -309,8 +309,8 @@ export class RocketTopics {
   }
 
   /** Refuses a partition's produce requests that wait for offsets. None of them is stored yet, so clients may retry on another node. */
-  #refuse(lane: Lane, refusal: Refusal): void {
-    this.#waiting -= lane.waiting.length;
-    for (const { waiter } of lane.waiting.splice(0)) this.#replica.sink.refused(waiter, refusal);
+  #refuse(open: OpenPartition, refusal: Refusal): void {
+    this.#waiting -= open.waiting.length;
+    for (const { waiter } of open.waiting.splice(0)) this.#replica.sink.refused(waiter, refusal);
   }
 }

@@ -7,7 +7,7 @@ import type { ReadableFiles } from "../disk.ts";
 import { laidOutBytes, layOut } from "../format/archive-layout.ts";
 import type { ArchiveForm } from "../format/chunks.ts";
 import type { ArchiveSource, Content, LaidOut, LayOutJob } from "../jobs.ts";
-import { READ_COST } from "../maintenance/lane.ts";
+import { READ_COST } from "../maintenance/task-runner.ts";
 import {
   CHUNK,
   CHUNK_FIELDS,

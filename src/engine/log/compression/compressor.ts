@@ -1,11 +1,11 @@
 // Decides which plain sealed file is compressed, and when. That changes no position, no index and nothing that the manifest
-// lists, so it has a lane of its own, which gives way to writes unless the disk is short.
+// lists, so it has a task runner of its own, which gives way to writes unless the disk is short.
 
 import { DiskBytes } from "../disk-bytes.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import { diskBytesOf, type LiveSegment, tailOf } from "../live-segment.ts";
-import { Lane, type Task } from "../maintenance/lane.ts";
 import { NoSpace } from "../maintenance/space.ts";
+import { type Task, TaskRunner } from "../maintenance/task-runner.ts";
 import type { LogParts, Rewriter } from "../reclaim/rewriter.ts";
 
 interface CompressorOptions extends LogParts {
@@ -19,7 +19,7 @@ interface CompressorOptions extends LogParts {
 export class Compressor {
   /** Counts since startup: files that were compressed, that do not shrink, and runs that an error has ended. */
   readonly probe = { compressed: 0, incompressible: 0, failed: 0 };
-  readonly lane: Lane;
+  readonly runner: TaskRunner;
   readonly #options: CompressorOptions;
   /** When each file was first seen with its index. */
   readonly #seenMs = new WeakMap<LiveSegment, number>();
@@ -35,7 +35,7 @@ export class Compressor {
 
   constructor(options: CompressorOptions) {
     this.#options = options;
-    this.lane = new Lane(options.jobs, () => options.space.isShort);
+    this.runner = new TaskRunner(options.jobs, () => options.space.isShort);
   }
 
   /** About what the compression of the next file frees; none if no file is due. */
@@ -47,7 +47,7 @@ export class Compressor {
   /** Takes the next step, if one is due. @param writtenBytes Bytes appended to the log since it was opened; likewise `readBytes`. */
   step(nowMs: number, writtenBytes: number, readBytes: number, mayBegin: boolean): void {
     const { manifest, segments, tuning } = this.#options;
-    const { lane } = this;
+    const { runner } = this;
     const rate = tuning.compressBytesPerSecond;
     const full = (rate * (nowMs - (this.#nowMs ?? nowMs))) / 1000;
     const load = tuning.compressYieldFactor * (writtenBytes - this.#writtenBytes);
@@ -57,13 +57,13 @@ export class Compressor {
     const earned =
       load === 0 && !isRead ? full : Math.min(full - load, full * tuning.compressBusyShare + load);
     // Neither an idle period nor a burst of writes counts for long.
-    lane.allowance = Math.max(-rate, Math.min(lane.allowance + earned, rate / 4));
-    if (lane.isBusy && this.#file !== undefined && !segments.has(this.#file)) lane.cancel();
-    lane.continue();
-    if (lane.isBusy || !mayBegin || (nowMs < this.#nextCheckMs && !this.#options.space.isShort))
+    runner.allowance = Math.max(-rate, Math.min(runner.allowance + earned, rate / 4));
+    if (runner.isBusy && this.#file !== undefined && !segments.has(this.#file)) runner.cancel();
+    runner.continue();
+    if (runner.isBusy || !mayBegin || (nowMs < this.#nextCheckMs && !this.#options.space.isShort))
       return;
     this.#file = this.#next();
-    if (this.#file !== undefined) lane.begin(this.#compress(this.#file));
+    if (this.#file !== undefined) runner.begin(this.#compress(this.#file));
     else {
       this.#nextCheckMs = nowMs + tuning.compressCheckMs;
       if (this.#hasNotes) manifest.save(() => undefined);

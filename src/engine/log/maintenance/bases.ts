@@ -31,9 +31,9 @@ import type { DeadKeys } from "./dead-keys.ts";
 import type { DerivedFiles } from "./derived-files.ts";
 import type { DiskJobs } from "./disk-jobs.ts";
 import type { FormatOwner } from "./format-owner.ts";
-import { isSurvived, Lane, type Task } from "./lane.ts";
 import type { ManifestOwner } from "./manifest-owner.ts";
 import { type DiskSpace, NoSpace } from "./space.ts";
+import { isSurvived, type Task, TaskRunner } from "./task-runner.ts";
 
 /** The parts of a log that its bases need. */
 export interface BasesOptions {
@@ -59,7 +59,7 @@ export class Bases {
   /** Whether a merge is under way, after which files can be reclaimed. */
   isMerging = false;
   readonly #options: BasesOptions;
-  readonly #lane: Lane;
+  readonly #runner: TaskRunner;
   #copy: "absent" | "unchecked" | "whole";
   /** Whether a copy came back damaged. The next one is made after the next scrub of the base. */
   #hasFailed = false;
@@ -70,7 +70,7 @@ export class Bases {
 
   constructor(options: BasesOptions) {
     this.#options = options;
-    this.#lane = new Lane(options.jobs, () => true);
+    this.#runner = new TaskRunner(options.jobs, () => true);
     const { base } = options.manifest.current;
     const hasCopy = base !== null && options.files.size(copyOf(base)) !== undefined;
     this.#copy = hasCopy ? "unchecked" : "absent";
@@ -82,9 +82,9 @@ export class Bases {
 
   /** Starts the work that is due. @param mayMerge Whether no segment is getting its delta now. */
   maintain(mayMerge: boolean): void {
-    if (this.#lane.isBusy || this.#options.manifest.current.damage !== null) return;
+    if (this.#runner.isBusy || this.#options.manifest.current.damage !== null) return;
     const task = this.#due(mayMerge);
-    if (task !== undefined) this.#lane.begin(this.#guarded(task));
+    if (task !== undefined) this.#runner.begin(this.#guarded(task));
   }
 
   /** Takes the result of the scrub of the base. The copy is verified next. */

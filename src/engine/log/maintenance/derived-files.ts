@@ -59,7 +59,7 @@ export class DerivedFiles {
       if (this.#running !== undefined || jobs.isEnding) return;
       if (dueMs > nowMs) continue;
       this.#suspects.delete(file);
-      // The files of a listed segment are removed only by a later job of the same lane.
+      // The files of a listed segment are removed only by a later job of the same queue.
       if (segments.has(file)) this.#run(file);
     }
   }

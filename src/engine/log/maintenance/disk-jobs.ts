@@ -50,7 +50,7 @@ export class DiskJobs {
     if (!this.isEnding) for (const run of this.#postponed.splice(0)) run();
   }
 
-  /** Starts a background file job. The jobs of a lane run in the order of these calls; only the removal of a pinned file waits. */
+  /** Starts a background file job. The jobs of a queue run in the order of these calls; only the removal of a pinned file waits. */
   run(job: DiskJob, done: Done): void {
     if (job.kind === "remove_files" && job.names.some((name) => this.isPinned(name))) {
       this.#postponed.push(() => this.run(job, done));

@@ -49,12 +49,12 @@ import { DeadKeys } from "./dead-keys.ts";
 import { DerivedFiles } from "./derived-files.ts";
 import { DiskJobs } from "./disk-jobs.ts";
 import { FormatOwner } from "./format-owner.ts";
-import { isSurvived } from "./lane.ts";
 import { type ManifestEdit, ManifestOwner } from "./manifest-owner.ts";
 import { SavedState } from "./saved-state.ts";
 import { Scrubber } from "./scrubber.ts";
 import { DiskSpace } from "./space.ts";
 import { Spare } from "./spare.ts";
+import { isSurvived } from "./task-runner.ts";
 
 /** Settings of the log, and limits that differ from those of production. */
 export interface LogLimits extends Partial<LogTuning> {
@@ -275,11 +275,11 @@ export class Maintenance {
     this.derived.step(nowMs);
     const rival = !isShort
       ? DiskBytes.NONE
-      : compressor.lane.isBusy
+      : compressor.runner.isBusy
         ? new DiskBytes(Infinity)
         : compressor.gain();
     reclaimer.step(nowMs, floors, rival);
-    compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.lane.isBusy);
+    compressor.step(nowMs, writtenBytes, readBytes, !isShort || !reclaimer.runner.isBusy);
   }
 
   /** Whether work is under way or due after which more space may be free. */
@@ -287,7 +287,7 @@ export class Maintenance {
     const { compressor, reclaimer } = this;
     const isPreparing =
       this.#isTrimming || this.#bases.isMerging || this.#deriving?.isDamaged === false;
-    const isRewriting = reclaimer.lane.isBusy || compressor.lane.isBusy;
+    const isRewriting = reclaimer.runner.isBusy || compressor.runner.isBusy;
     return isPreparing || isRewriting || compressor.gain().isPositive;
   }
 

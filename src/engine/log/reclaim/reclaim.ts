@@ -25,8 +25,8 @@ import { isUnbroken } from "../gaps.ts";
 import { isReleased, type LogHolds } from "../holds.ts";
 import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
-import { Lane, READ_COST, type Task } from "../maintenance/lane.ts";
 import { NoSpace } from "../maintenance/space.ts";
+import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
 import { type LogParts, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
@@ -54,7 +54,7 @@ export class Reclaimer {
   wantsBase = false;
   readonly purge: Purge;
   readonly sorter: Sorter;
-  readonly lane: Lane;
+  readonly runner: TaskRunner;
   readonly #options: ReclaimOptions;
   readonly #shares: LiveShares;
   /** The live bytes of a file when reclaiming last enlarged it. */
@@ -75,7 +75,7 @@ export class Reclaimer {
     const { jobs, keys, tuning } = options;
     this.#options = options;
     this.purge = new Purge(options);
-    this.lane = new Lane(
+    this.runner = new TaskRunner(
       jobs,
       () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
     );
@@ -95,7 +95,7 @@ export class Reclaimer {
   /** Whether the next steps have something to continue. Otherwise they only look for new work. */
   get hasWork(): boolean {
     const isAsked = this.#isHurried || this.wantsBase || !this.purge.isDone;
-    return isAsked || this.lane.isBusy || this.#pass !== undefined || this.#shares.isCounting;
+    return isAsked || this.runner.isBusy || this.#pass !== undefined || this.#shares.isCounting;
   }
 
   /** Whether at most half of a file is live, and a rewrite may be tried. */
@@ -134,34 +134,34 @@ export class Reclaimer {
   /** Takes the next step, if one is due. @param rival On a short disk, the space that a waiting compression would free. */
   step(nowMs: number, floors: Floors, rival: DiskBytes): void {
     const { keys, rewriter, segmentBytes, space, tuning } = this.#options;
-    const { lane } = this;
+    const { runner } = this;
     // The rate grows with the amount of space that waits to be reclaimed.
     const haste = space.isShort ? Infinity : 1 + (2 * this.#waitingBytes) / segmentBytes;
     const rate = tuning.reclaimBytesPerSecond * Math.min(tuning.reclaimHasteMax, haste);
     const earned = (rate * Math.max(0, nowMs - this.#nowMs)) / 1000;
     // Cap the unused allowance, so that an idle period does not cause a long burst.
-    lane.allowance = Math.min(
-      lane.allowance + earned,
+    runner.allowance = Math.min(
+      runner.allowance + earned,
       Math.max(tuning.reclaimPieceBytes, rate / 4),
     );
     this.#nowMs = nowMs;
     keys.tick(nowMs, space.usable.minus(space.reserve.times(2)));
-    lane.continue();
-    if (lane.isBusy) return;
+    runner.continue();
+    if (runner.isBusy) return;
     // Free the temporary file. On a short disk, the next pass uses none.
     if (this.#hasSpill && space.isShort) this.#endPass(true);
     this.#check(floors, rival);
-    if (lane.isBusy || rival.isPositive) return;
+    if (runner.isBusy || rival.isPositive) return;
     const dirty = this.purge.next(floors, this.#baseIndex);
     if (dirty === "base") this.wantsBase = true;
     else if (dirty !== undefined && rewriter.mayRewrite(dirty, nowMs))
-      lane.begin(this.#rewrite([dirty], floors, "purge"));
-    if (lane.isBusy) return;
+      runner.begin(this.#rewrite([dirty], floors, "purge"));
+    if (runner.isBusy) return;
     if (nowMs >= this.#passMs) this.#pass ??= keys.due(floors.floorOf);
-    if (this.#pass !== undefined) lane.begin(this.#turnOf(this.#pass));
-    const scattered = lane.isBusy ? undefined : this.sorter.next(nowMs);
+    if (this.#pass !== undefined) runner.begin(this.#turnOf(this.#pass));
+    const scattered = runner.isBusy ? undefined : this.sorter.next(nowMs);
     if (scattered === "base") this.wantsBase = true;
-    else if (scattered !== undefined) lane.begin(this.#rewrite([scattered], floors, "sort"));
+    else if (scattered !== undefined) runner.begin(this.#rewrite([scattered], floors, "sort"));
   }
 
   get #baseIndex(): number {
@@ -195,7 +195,7 @@ export class Reclaimer {
     this.wantsBase =
       aboveBase > 0 && (isUrgent || aboveBase >= (manifest.current.base?.bytes ?? 0));
     const task = this.#choose(waiting.filter(isCovered), free.filter(isCovered), floors, rival);
-    if (task !== undefined) this.lane.begin(task);
+    if (task !== undefined) this.runner.begin(task);
     else {
       this.#settled = seen;
       this.#isHurried &&= this.wantsBase;
@@ -286,7 +286,7 @@ export class Reclaimer {
     const keptBytes = only ? this.#shares.of(only).keptBytes : 0;
     try {
       const archive = yield* rewriter.keepLive(olds, floorOf, purpose);
-      this.lane.allowance -= (archive?.position ?? 0) * READ_COST;
+      this.runner.allowance -= (archive?.position ?? 0) * READ_COST;
       if (purpose === "purge" && archive !== undefined) onPurged(archive);
       if (purpose === "sort") this.sorter.probe.segments += 1;
     } catch (error) {
@@ -319,7 +319,7 @@ export class Reclaimer {
         else if (step.kind !== "pause") {
           this.#hasSpill ||= step.kind === "spill";
           result = yield step.job;
-          this.lane.allowance -=
+          this.runner.allowance -=
             step.kind === "job" ? step.readBytes * READ_COST : step.writtenBytes;
         }
       }

@@ -49,10 +49,10 @@ import {
   openArchive,
 } from "../live-segment.ts";
 import type { DiskJobs } from "../maintenance/disk-jobs.ts";
-import { isSurvived, type Task } from "../maintenance/lane.ts";
 import type { ManifestOwner } from "../maintenance/manifest-owner.ts";
 import { verifyJobOf } from "../maintenance/scrubber.ts";
 import { type DiskSpace, NoSpace, type SpaceGrant } from "../maintenance/space.ts";
+import { isSurvived, type Task } from "../maintenance/task-runner.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";

@@ -24,7 +24,7 @@ export function deriveSegment(files: Files, job: DeriveJob): JobResult {
   try {
     return { index: writeTables(files, job, index, delta, end), hasKeys: delta.hasKeys };
   } catch (error) {
-    // The retry may run in another lane, so no later job may remove these files.
+    // The retry may run in another queue, so no later job may remove these files.
     if (error instanceof FileError && error.kind === "no_space")
       for (const kind of ["index", "delta"] as const) files.remove(fileName(job.sequence, kind));
     throw error;

@@ -4,7 +4,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Claim, Held, Lane, Permit } from "../../serving/mod.ts";
+import type { Claim, Held, Permit, ReaderClass } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The end of a streamed reply, with the last bytes that tell the client the reason. */
@@ -33,7 +33,7 @@ export interface StreamSource {
   /** Returns the next chunk of the stream. Each call scans a limited number of records, because the client may have disconnected. */
   next(): Promise<NextPiece>;
   /** Where the stream takes its turn when it is woken. By default among the narrow readers. */
-  readonly lane?: Lane;
+  readonly readerClass?: ReaderClass;
   /** Milliseconds without data after which the stream sends a keep-alive. */
   readonly keepAliveMs: number;
   /** Returns the bytes of a keep-alive message for an idle stream. */
@@ -167,7 +167,7 @@ class LiveStream {
     this.#wake = () => {
       if (ends.length === 0) return;
       finish();
-      pollScheduler.enter(this.#source.lane ?? "narrow", () => resolve(true));
+      pollScheduler.enter(this.#source.readerClass ?? "narrow", () => resolve(true));
     };
     ends.push(
       alarms.after(leftMs, () => {

@@ -12,10 +12,10 @@ import {
   type HeldSet,
   type HeldTopic,
   holdTopic,
-  type Lane,
-  laneOf,
   outcomeOf,
   partitionsOf,
+  type ReaderClass,
+  readerClassOf,
   readGate,
   recordsGate,
   WaitingLine,
@@ -119,8 +119,8 @@ export class TailSource implements StreamSource {
     return partition === undefined ? offsetsText(this.#offsets) : `${(this.#offsets[0] ?? 0) - 1}`;
   }
 
-  get lane(): Lane {
-    return laneOf(this.#offsets.length);
+  get readerClass(): ReaderClass {
+    return readerClassOf(this.#offsets.length);
   }
 
   get keepAliveMs(): number {

@@ -11,7 +11,7 @@ import {
   offsetRemoved,
   outcomeOf,
   partitionsOf,
-  readerLane,
+  readerClassFor,
   readGate,
   sinceOf,
 } from "../../serving/mod.ts";
@@ -136,7 +136,7 @@ async function tail(
     ? await services.broker.readBarrier(services.config.writeTimeoutMs)
     : undefined;
   if (caughtUp?.ok === false) return retryLater(call.request, caughtUp);
-  await services.pollScheduler.take(readerLane(services.broker, path.topic, path.partition));
+  await services.pollScheduler.take(readerClassFor(services.broker, path.topic, path.partition));
   const start = await startOf(
     services,
     call,

@@ -134,8 +134,8 @@ test("replies with records or outcomes are sent while idle readers get no turn",
   await using scene = await startSmall();
   const { looking } = scene.node.serving;
   const enter = looking.enter.bind(looking);
-  using turns = spyOn(looking, "enter").mockImplementation((lane, look) =>
-    lane.startsWith("idle") ? () => undefined : enter(lane, look),
+  using turns = spyOn(looking, "enter").mockImplementation((readerClass, look) =>
+    readerClass.startsWith("idle") ? () => undefined : enter(readerClass, look),
   );
   const kafka = await scene.kafka("dev");
   await produce(scene, "ready");
@@ -147,7 +147,7 @@ test("replies with records or outcomes are sent while idle readers get no turn",
   const fetched = await kafka.fetch("a.t", 0, 0, { waitMs: 50, minBytes: 10_000 });
 
   expect([leased.status, consumed.json.count, fetched.records.length]).toEqual([200, 1, 1]);
-  expect(turns.mock.calls.map(([lane]) => lane)).toEqual(["narrow", "narrow"]);
+  expect(turns.mock.calls.map(([readerClass]) => readerClass)).toEqual(["narrow", "narrow"]);
 });
 
 test("watches that arrive together keep to the limit, and none opens on a crowded node", async () => {

@@ -1,9 +1,9 @@
 // The load generator keeps its schedule if the server is slow. Otherwise a stall would not appear in the latencies.
 
 import { expect, test } from "bun:test";
-import { type Lane, RatePacer, SaturationPacer } from "../../../../src/tools/load/pacer.ts";
+import { RatePacer, SaturationPacer, type Sender } from "../../../../src/tools/load/pacer.ts";
 
-class SpyLane implements Lane {
+class SpyLane implements Sender {
   readonly sent: [intended: number, now: number][] = [];
   send(intended: number, now: number): void {
     this.sent.push([intended, now]);
@@ -12,14 +12,14 @@ class SpyLane implements Lane {
 
 test("RatePacer measures latency from the scheduled time of a request, not from its actual send time", () => {
   const pacer = new RatePacer(1000);
-  const lane = new SpyLane();
+  const sender = new SpyLane();
 
-  pacer.idle(lane, 0);
+  pacer.idle(sender, 0);
   pacer.start(0, 100);
-  pacer.idle(lane, 3.5); // The reply took 3.5 ms, and one request is due per ms: requests 1 to 3 are late.
-  pacer.idle(lane, 4);
+  pacer.idle(sender, 3.5); // The reply took 3.5 ms, and one request is due per ms: requests 1 to 3 are late.
+  pacer.idle(sender, 4);
 
-  expect(lane.sent).toEqual([
+  expect(sender.sent).toEqual([
     [0, 0],
     [1, 3.5],
     [2, 4],
@@ -28,16 +28,16 @@ test("RatePacer measures latency from the scheduled time of a request, not from 
 
 test("RatePacer uses its lanes in turns", () => {
   const pacer = new RatePacer(1000);
-  const lanes = [new SpyLane(), new SpyLane(), new SpyLane()];
+  const senders = [new SpyLane(), new SpyLane(), new SpyLane()];
 
   pacer.start(0, 10_000);
-  for (const lane of lanes) pacer.idle(lane, 0);
+  for (const sender of senders) pacer.idle(sender, 0);
   for (let now = 1; now < 6000; now++) {
     pacer.tick(now);
-    pacer.idle(lanes[now % 3]!, now + 0.5);
+    pacer.idle(senders[now % 3]!, now + 0.5);
   }
 
-  expect(lanes.map((lane) => lane.sent.length)).toEqual([2000, 2000, 2000]);
+  expect(senders.map((sender) => sender.sent.length)).toEqual([2000, 2000, 2000]);
 });
 
 test("RatePacer returns the time until the next request, and stops at the end", () => {
@@ -53,14 +53,14 @@ test("RatePacer returns the time until the next request, and stops at the end", 
 
 test("after its start, SaturationPacer sends a request on every idle lane", () => {
   const pacer = new SaturationPacer();
-  const lane = new SpyLane();
+  const sender = new SpyLane();
 
-  pacer.idle(lane, 0);
-  expect(lane.sent).toEqual([]);
+  pacer.idle(sender, 0);
+  expect(sender.sent).toEqual([]);
   pacer.start(5);
-  pacer.idle(lane, 7);
+  pacer.idle(sender, 7);
 
-  expect(lane.sent).toEqual([
+  expect(sender.sent).toEqual([
     [5, 5],
     [7, 7],
   ]);

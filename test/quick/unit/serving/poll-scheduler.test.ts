@@ -6,7 +6,7 @@ import { Shares } from "../../../../src/base/model/shares.ts";
 import type { Alarms } from "../../../../src/server/serving/alarms.ts";
 import { Lifecycle } from "../../../../src/server/serving/lifecycle.ts";
 import { LongPolls } from "../../../../src/server/serving/long-polls.ts";
-import { type AnyLane, PollScheduler } from "../../../../src/server/serving/poll-scheduler.ts";
+import { type PollClass, PollScheduler } from "../../../../src/server/serving/poll-scheduler.ts";
 
 let nowMs = 0;
 let clock: Disposable;
@@ -44,8 +44,9 @@ function passesOf(count: number, begin: (done: string[]) => void, othersMs = 0) 
   return promise;
 }
 
-function enter(turns: PollScheduler, lane: AnyLane, count: number, done: string[]): void {
-  for (let i = 0; i < count; i++) turns.enter(lane, () => void work(`${lane[0]}${i}`, done));
+function enter(turns: PollScheduler, readerClass: PollClass, count: number, done: string[]): void {
+  for (let i = 0; i < count; i++)
+    turns.enter(readerClass, () => void work(`${readerClass[0]}${i}`, done));
 }
 
 test("a reader alone does not wait for its turn", () => {
@@ -108,8 +109,8 @@ test("polls that time out together end one after the other, and a record or a me
         wakes.set(name, wake);
         return () => wakes.delete(name);
       };
-      const lane = name === "member" ? name : "wide";
-      void polls.wait("", signal, 500, subscribe, lane).then(() => work(name, done));
+      const readerClass = name === "member" ? name : "wide";
+      void polls.wait("", signal, 500, subscribe, readerClass).then(() => work(name, done));
     }
     for (const ring of rings) ring();
     wakes.get("woken")?.();

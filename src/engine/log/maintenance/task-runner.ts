@@ -19,7 +19,7 @@ export const isSurvived = ({ kind }: FileError): boolean =>
   kind === "no_space" || kind === "damaged" || kind === "not_found";
 
 /** The runner of one kind of tasks. */
-export class Lane {
+export class TaskRunner {
   /** The bytes that may be worked on now. A task can charge more than its jobs say. */
   allowance = 0;
   readonly #jobs: DiskJobs;

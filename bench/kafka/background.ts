@@ -42,7 +42,7 @@ export async function settle(broker: Broker, writtenMs = Number.NEGATIVE_INFINIT
     const isBusy = look.cpuMicroseconds > BUSY_SHARE_MIN * LOOK_MS * 1000;
     // Throttled work has little CPU time, but it writes.
     if (isBusy || look.writtenBytes > 64 << 10) busyMs = Math.max(busyMs, performance.now());
-    used = plus(used, isBusy ? look : { ...check, cpuMicroseconds: 0 });
+    used = plus(used, isBusy ? look : { ...look, cpuMicroseconds: 0 });
   }
   return used;
 }

@@ -53,7 +53,7 @@ test("a slow consumer is reported until it gains ground", () => {
 test("a group that was abandoned before the first look is not reported", () => {
   const pace = new Pace(true);
   const look = { position: 1, lag: 5000, writesPerSecond: 10, hasMembers: () => false };
-  expect([0, 60_000].map((nowMs) => pace.judge({ ...check, nowMs }))).toEqual([
+  expect([0, 60_000].map((nowMs) => pace.judge({ ...look, nowMs }))).toEqual([
     undefined,
     undefined,
   ]);

@@ -18,7 +18,7 @@ from .._errors import unless
 from .._green import system_rlock
 from .._records import Wire
 from .._runtime import runtime
-from ._bus import Mailbox, events_of, lane_of
+from ._bus import Mailbox, events_of, bus_of
 from ._messages import TIMERS, band_of, is_task, parts_of, record_of
 from ._pieces import produce
 from ._routes import Binding, Routes
@@ -84,13 +84,13 @@ class Broker:
 
     async def bind(self, binding: Binding) -> None:
         if mailbox := self.mailboxes.get(binding.queue):
-            lane = lane_of(binding.exchange)
+            bus = bus_of(binding.exchange)
             # Celery declares its events as a fanout, and yet expects patterns to work.
-            await mailbox.bind(binding._replace(kind="topic") if lane == "events" else binding)
-            if lane == "broadcast":
+            await mailbox.bind(binding._replace(kind="topic") if bus == "events" else binding)
+            if bus == "broadcast":
                 await self.routes.bind(Binding(binding.exchange, binding.kind))
             return
-        if lane_of(binding.exchange) != "broadcast":
+        if bus_of(binding.exchange) != "broadcast":
             raise refusal(f"a lasting queue on the exchange {binding.exchange}")
         # Celery sends to the queues of a direct exchange by their names.
         with unless(*["forbidden"] * (binding.kind == "direct")):
@@ -132,26 +132,26 @@ class Broker:
                 )
 
     def publish(self, message: Wire, exchange: str, key: str, steps: list[int]) -> None:
-        site, lane, once = self.site, lane_of(exchange), new_key()
-        if lane == "events":
-            events_of(site, runtime()).add(record_of(message, f"{site.prefix}.{lane}"))
+        site, bus, once = self.site, bus_of(exchange), new_key()
+        if bus == "events":
+            events_of(site, runtime()).add(record_of(message, f"{site.prefix}.{bus}"))
             return
         bindings = self._targets(message, exchange, key)
         queues = {it.queue: it.top for it in bindings if it.queue}
         topics = [site.topics(queue)[band_of(message, top, steps)] for queue, top in queues.items()]
         parts = parts_of(message, topics)
         if not all(it.queue for it in bindings):
-            parts.setdefault("produce", []).append(record_of(message, f"{site.prefix}.{lane}"))
+            parts.setdefault("produce", []).append(record_of(message, f"{site.prefix}.{bus}"))
         if (withheld := _withheld.get()) is not None and is_task(message):
             withheld.append((site, parts))
-        elif bindings and not queues and lane != "broadcast":
+        elif bindings and not queues and bus != "broadcast":
             site.run(lambda: produce(site, parts["produce"], once))
         elif bindings:
             site.run(lambda: site.commit(parts, once))
 
     def _targets(self, message: Wire, exchange: str, key: str) -> list[Binding]:
         site = self.site
-        if lane_of(exchange) == "broadcast":
+        if bus_of(exchange) == "broadcast":
             found = site.run(lambda: self.routes.matching(exchange, key))
         elif exchange or key in self.mailboxes:
             found = [Binding(exchange, "direct")]

@@ -28,7 +28,7 @@ UNSENT_MAX = 10_000
 YEAR_3000_MS = 32_503_680_000_000
 
 
-def lane_of(exchange: str) -> str:
+def bus_of(exchange: str) -> str:
     """By the name alone, since a sender need not declare the exchange."""
     if exchange.endswith(".pidbox"):
         return "replies" if exchange.startswith("reply.") else "control"
@@ -47,55 +47,55 @@ class Mailbox:
         self.ring: Callable[[], None] = lambda: None
 
     async def bind(self, binding: Binding) -> None:
-        if (lane := lane_of(binding.exchange)) not in self._offsets:
-            self._offsets[lane] = await self._end_of(lane)
+        if (bus := bus_of(binding.exchange)) not in self._offsets:
+            self._offsets[bus] = await self._end_of(bus)
         self.bindings = self.bindings - {self.own} | {binding}
 
     async def listen(self, ring: Callable[[], None]) -> None:
-        async def follow(lane: str) -> None:
+        async def follow(bus: str) -> None:
             while True:
-                async with surviving(f"Reading {self._site.prefix}.{lane}"):
+                async with surviving(f"Reading {self._site.prefix}.{bus}"):
                     if len(self.unread) >= UNREAD_MAX:
                         await asyncio.sleep(0.05)
-                    elif await self._read(lane, POLL_SECONDS) and self.unread:
+                    elif await self._read(bus, POLL_SECONDS) and self.unread:
                         ring()
 
         self.ring = ring
-        await asyncio.gather(*map(follow, {lane_of(it.exchange) for it in self.bindings}))
+        await asyncio.gather(*map(follow, {bus_of(it.exchange) for it in self.bindings}))
 
     async def take(self) -> Wire | None:
-        for lane in {lane_of(it.exchange) for it in self.bindings}:
-            while not self.unread and await self._read(lane, 0):
+        for bus in {bus_of(it.exchange) for it in self.bindings}:
+            while not self.unread and await self._read(bus, 0):
                 pass
         return self.unread.popleft() if self.unread else None
 
-    async def _read(self, lane: str, wait: int) -> bool:
-        offset = self._offsets[lane]
-        page = await self._consume(lane, wait, offset=offset, limit=UNREAD_MAX)
-        if self._offsets[lane] != offset:
+    async def _read(self, bus: str, wait: int) -> bool:
+        offset = self._offsets[bus]
+        page = await self._consume(bus, wait, offset=offset, limit=UNREAD_MAX)
+        if self._offsets[bus] != offset:
             return True  # `take` and `listen` have read the same page.
-        self._offsets[lane] = page["next_offset"]
+        self._offsets[bus] = page["next_offset"]
         for record in page["messages"]:
             with suppress(ValueError, KeyError):
                 whole = self._joiner.add(record)
                 if whole and (message := message_of(whole)) and self._wants(message):
                     message["properties"]["mailbox"] = self.own.pattern
                     self.unread.append(message)
-        if not page["messages"] and await self._end_of(lane) < offset:
-            self._offsets[lane] = 0  # The topic was deleted.
-        return self._offsets[lane] != offset
+        if not page["messages"] and await self._end_of(bus) < offset:
+            self._offsets[bus] = 0  # The topic was deleted.
+        return self._offsets[bus] != offset
 
     def _wants(self, message: Wire) -> bool:
         sent = message["properties"]["delivery_info"]
         exchange, key = sent["exchange"], sent["routing_key"]
         return any(it.exchange == exchange and it.matches(key) for it in self.bindings)
 
-    async def _end_of(self, lane: str) -> int:
-        return int((await self._consume(lane, 0, since_ms=YEAR_3000_MS))["next_offset"])
+    async def _end_of(self, bus: str) -> int:
+        return int((await self._consume(bus, 0, since_ms=YEAR_3000_MS))["next_offset"])
 
-    async def _consume(self, lane: str, wait: int, **query: int) -> Wire:
+    async def _consume(self, bus: str, wait: int, **query: int) -> Wire:
         # A follower that lags would replay old commands, such as `shutdown`.
-        path = f"/broker/consume/{self._site.prefix}.{lane}/{GROUP}/0"
+        path = f"/broker/consume/{self._site.prefix}.{bus}/{GROUP}/0"
         path += query_of(consistency="linearizable", wait_ms=wait * 1000, **query)
         return dict(await self._site.cluster.send(Call("GET", path, wait=wait)))
 

@@ -18,7 +18,7 @@ from .._records import Wire
 from .._runtime import Runtime, runtime
 from .._waiting import Future
 from ._broker import Broker, refusal
-from ._bus import Mailbox, lane_of
+from ._bus import Mailbox, bus_of
 from ._intake import Intake
 from ._messages import is_task
 from ._revokes import remember
@@ -143,7 +143,7 @@ class Channel(virtual.Channel):
         if len(message["body"]) > PLAIN_BYTES_MAX and self._has_workflow(message):
             message["body"], method = compress(message["body"], "zlib")
             message["headers"] = message["headers"] | {"compression": method}
-        command = self._decoded(message) if lane_of(exchange) == "control" else {}
+        command = self._decoded(message) if bus_of(exchange) == "control" else {}
         self._inplace_augment_message(message, exchange, key)
         with hurrying(haste_of(self._client)):
             self._broker.publish(message, exchange, key, self._steps)

@@ -28,7 +28,7 @@ Step = Callable[[], Coroutine[Any, Any, T]]
 
 GROUP = "celery"
 BANDS = 3
-LANES = ("control", "replies", "events", "broadcast")
+BUSES = ("control", "replies", "events", "broadcast")
 ATTEMPTS = 20
 AN_HOUR = {"ttl_ms": 3_600_000}
 FOR_EVER = {"ttl_ms": 2**53 - 1, "max_bytes": 2**53 - 1}
@@ -111,8 +111,8 @@ class Site:
         await self._create_topic(topic, AN_HOUR)
         if topic.startswith(f"{self.prefix}.q"):
             # Whoever first sends to these may lack the right to create them.
-            for lane in LANES:
-                await self._create_topic(f"{self.prefix}.{lane}", AN_HOUR)
+            for bus in BUSES:
+                await self._create_topic(f"{self.prefix}.{bus}", AN_HOUR)
             await self._create_topic(dead := f"{self.prefix}.dead", FOR_EVER)
             queue: Wire = {"mode": "queue", "from": "earliest", "retain": True, "dead_letter": dead}
             queue |= {"max_attempts": ATTEMPTS, "backoff_ms": NO_BACKOFF}

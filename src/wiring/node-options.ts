@@ -54,7 +54,7 @@ export function openTransport(config: Config, logger: Logger): Transport {
 }
 
 /** The dependencies from which a node is created, besides its configuration. */
-export interface NodeParts {
+export interface NodeDependencies {
   readonly logger: Logger;
   readonly trace?: LoopTrace;
   readonly disk: Disk;
@@ -67,7 +67,7 @@ export interface NodeParts {
 /** Creates a node from its configuration. Call `open` next. */
 export function createNode(
   config: Config,
-  { httpUrl, shares, ...parts }: NodeParts,
+  { httpUrl, shares, ...deps }: NodeDependencies,
   events: Pick<NodeOptions, "sink" | "bucket" | "onReplaced" | "onLive">,
   nodeId = config.cluster?.nodeId ?? NODE_ID,
 ): Node {
@@ -78,7 +78,7 @@ export function createNode(
     relieveMemory();
   };
   return new Node({
-    ...parts,
+    ...deps,
     ...events,
     nodeId,
     requestTurn: (turn) => void setImmediate(runTurn, turn),

@@ -94,8 +94,8 @@ export async function startNode(
   const wayTo = (url: string): HttpWay => peersOf(transport)?.wayTo(url) ?? {};
   const peers = () =>
     serving.broker === WAITING_BROKER ? undefined : probeOf(node, disk)().cluster().peers;
-  const httpParts = { logger, trace, monitor, every, wayTo, peers };
-  const http: HttpServer = createHttp(serving, httpParts, () => metrics());
+  const httpDeps = { logger, trace, monitor, every, wayTo, peers };
+  const http: HttpServer = createHttp(serving, httpDeps, () => metrics());
   const kafka = await kafkaOf(serving, http, logger);
   const listeners: Listeners = kafka === undefined ? [http] : [http, kafka];
   // A cluster member listens at once, and answers that it is not ready while it waits for its peers. A single node waits for no
@@ -111,9 +111,9 @@ export async function startNode(
   signals.renew = () => renewal.check(true);
   // Certificates are reloaded even before the log is open: a new node with a wrong certificate is stuck waiting for its peers until then.
   setInterval(() => renewal.check(), RENEWAL_CHECK_MS).unref();
-  const parts = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
+  const deps = { logger, trace, disk, clock: systemClock(), transport, httpUrl, shares };
   let isStopping = false;
-  const node = createNode(config, parts, {
+  const node = createNode(config, deps, {
     sink: serving.completions,
     bucket: bucket?.start,
     onReplaced: () => {
@@ -151,7 +151,7 @@ export async function startNode(
   signals.leave = (signal) => {
     if (isStopping) return;
     isStopping = true;
-    stopNode({ ...parts, node, serving, listeners, endTicks, lock }, signal).catch(
+    stopNode({ ...deps, node, serving, listeners, endTicks, lock }, signal).catch(
       (error: unknown) => die(logger, error),
     );
   };
@@ -206,7 +206,7 @@ async function listen(
 /** Creates the HTTP server. It has no metrics while the node has no log. */
 function createHttp(
   serving: Serving,
-  parts: {
+  deps: {
     readonly logger: Logger;
     readonly trace: LoopTrace;
     readonly monitor: Monitor;
@@ -219,7 +219,7 @@ function createHttp(
   const textOf = (kind: "node" | "cluster") => async (): Promise<string> =>
     serving.broker === WAITING_BROKER ? "" : (await metrics())[kind].text();
   return new HttpServer(serving, {
-    ...parts,
+    ...deps,
     version: BUILD.version,
     metricsText: textOf("node"),
     haMetricsText: textOf("cluster"),

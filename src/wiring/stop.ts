@@ -5,7 +5,7 @@ import { EXIT_CODES } from "../base/lib/fatal.ts";
 import type { LoopTrace } from "../base/lib/loop-trace.ts";
 import type { Node } from "../engine/lifecycle/mod.ts";
 import type { NodeListener, Serving } from "../server/serving/mod.ts";
-import type { NodeParts } from "./node-options.ts";
+import type { NodeDependencies } from "./node-options.ts";
 
 /** On shutdown, the maximum milliseconds to wait for accepted writes to reach the disk, and the polling interval of that wait. */
 const STOP_DRAIN_MS = 5000;
@@ -36,7 +36,7 @@ async function retire({ live }: Node): Promise<void> {
 }
 
 /** The components of a running node, which shutdown must close. */
-interface RunningParts extends NodeParts {
+interface RunningDependencies extends NodeDependencies {
   readonly trace: LoopTrace;
   readonly node: Node;
   readonly serving: Serving;
@@ -47,7 +47,7 @@ interface RunningParts extends NodeParts {
 
 /** Shuts down the node's components in the reverse order of their start, and exits. */
 export async function stopNode(
-  { logger, trace, disk, transport, node, serving, listeners, endTicks, lock }: RunningParts,
+  { logger, trace, disk, transport, node, serving, listeners, endTicks, lock }: RunningDependencies,
   signal: string,
 ): Promise<void> {
   logger.info("stopping", { signal });

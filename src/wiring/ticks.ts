@@ -27,8 +27,8 @@ interface Ticked {
 }
 
 /** Starts the ticks, and returns a function that ends them. */
-export function startTicks(parts: Ticked, isStopping: () => boolean): () => void {
-  const { node, serving, monitor, listeners, trace, every, logger, metrics } = parts;
+export function startTicks(deps: Ticked, isStopping: () => boolean): () => void {
+  const { node, serving, monitor, listeners, trace, every, logger, metrics } = deps;
   const tickMs = tickMsOf(serving.config);
   const ticksPerRound = Math.max(1, Math.round(ROUND_MS / tickMs));
   const tickMemory = memoryTicker(serving);

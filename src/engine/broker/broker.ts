@@ -164,10 +164,10 @@ export class Broker {
     this.#transactions = new Transactions({ ...common, keyValues, queues, schedules, keyShares });
     this.retentionPass = new RetentionPass({ replica, controls, rocket, queues }, tuning);
     const [producer, sequences] = [this.#producer, this.sequences];
-    const parts = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
-    this.kafkaTransactions = new KafkaTransactions({ ...parts, shares }, tuning);
+    const deps = { replica, producer, sequences, groups: groups.kafka, commits: groupCommits };
+    this.kafkaTransactions = new KafkaTransactions({ ...deps, shares }, tuning);
     this.transactionViews = new TransactionViews(replica.state, shares, tuning);
-    this.#encoded = new EncodedProducer(parts, this.kafkaTransactions.logged, tuning);
+    this.#encoded = new EncodedProducer(deps, this.kafkaTransactions.logged, tuning);
     const relay = new Relay(replica);
     this.relay = relay;
     replica.events = this.#eventsFor(members, queues, relay);

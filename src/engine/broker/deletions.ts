@@ -8,7 +8,7 @@ import type { Controls } from "./controls.ts";
 import type { RetentionPass } from "./retention-pass.ts";
 import type { RocketTopics } from "./rocket/rocket-topics.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly controls: Controls;
   readonly rocket: RocketTopics;
@@ -17,7 +17,7 @@ interface Parts {
 
 /** Deletes a topic of either mode. */
 export function deleteTopic(
-  { replica, controls, rocket }: Parts,
+  { replica, controls, rocket }: Dependencies,
   wanted: Pick<Topic, "id" | "name">,
 ): ReturnType<Controls["deleteTopic"]> {
   const topic = replica.state.byId(wanted.id);
@@ -31,7 +31,7 @@ export function deleteTopic(
 
 /** Deletes the records of a partition below an offset. */
 export function deleteBefore(
-  { replica, controls, rocket }: Parts,
+  { replica, controls, rocket }: Dependencies,
   request: Parameters<Controls["deleteBefore"]>[0],
 ): ReturnType<Controls["deleteBefore"]> {
   const topic = replica.state.byName(request.topic);
@@ -46,7 +46,7 @@ export function deleteBefore(
 
 /** Runs one retention pass over all topics with the given age and size limits; 0 means no limit. */
 export function collect(
-  { replica, retentionPass }: Parts,
+  { replica, retentionPass }: Dependencies,
   { maxAgeMs: ttlMs, maxBytes }: { readonly maxAgeMs: number; readonly maxBytes: number },
 ): Promise<Result<{ readonly sealedBytesAfter: number }, Refusal>> {
   const gate = replica.gate.refusal;

@@ -77,7 +77,7 @@ interface Pass {
 }
 
 /** The broker components that retention depends on. */
-interface RetentionParts {
+interface RetentionDependencies {
   readonly replica: Replica;
   readonly controls: Controls;
   readonly rocket: RocketTopics;
@@ -92,7 +92,7 @@ export class RetentionPass {
   readonly #tuning: BrokerTuning;
   readonly #controls: Controls;
   readonly #rocket: RocketTopics;
-  readonly #queues: RetentionParts["queues"];
+  readonly #queues: RetentionDependencies["queues"];
   readonly #packed: PackedRetention;
   readonly #agenda: Agenda;
   readonly #oldest = new Map<number, Oldest>();
@@ -104,7 +104,7 @@ export class RetentionPass {
   #overdueMs = 0;
   #newestFile = 0;
 
-  constructor({ replica, controls, rocket, queues }: RetentionParts, tuning: BrokerTuning) {
+  constructor({ replica, controls, rocket, queues }: RetentionDependencies, tuning: BrokerTuning) {
     this.#queues = queues;
     this.#replica = replica;
     this.#tuning = tuning;

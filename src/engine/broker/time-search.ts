@@ -16,7 +16,7 @@ interface RecordSearch {
   readonly step: () => undefined | Promise<void>;
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly rocket: RocketTopics;
   readonly records: RecordReads;
@@ -25,14 +25,14 @@ interface Parts {
 
 /** Searches partitions of a topic for the first record that was appended at or after a time. */
 export function findTime(
-  parts: Parts,
+  deps: Dependencies,
   topicId: number,
   partitions: readonly number[],
   timeMs: number,
 ): RecordSearch {
-  const topic = parts.replica.state.byId(topicId);
-  if (topic?.mode !== "rocket") return new StoredSearch(parts, topicId, partitions, timeMs);
-  const offsets = partitions.map((at) => parts.rocket.offsetSince(topic, at, timeMs));
+  const topic = deps.replica.state.byId(topicId);
+  if (topic?.mode !== "rocket") return new StoredSearch(deps, topicId, partitions, timeMs);
+  const offsets = partitions.map((at) => deps.rocket.offsetSince(topic, at, timeMs));
   return { isDone: true, offsets, step: () => undefined };
 }
 
@@ -40,7 +40,7 @@ export function findTime(
 class StoredSearch implements RecordSearch {
   isDone = false;
   offsets: readonly number[] = [];
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #topicId: number;
   readonly #partitions: readonly number[];
   readonly #timeMs: number;
@@ -48,8 +48,8 @@ class StoredSearch implements RecordSearch {
   #starts: readonly number[] = [];
   #local: TimeSearch;
 
-  constructor(parts: Parts, topicId: number, partitions: readonly number[], timeMs: number) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, topicId: number, partitions: readonly number[], timeMs: number) {
+    this.#deps = deps;
     this.#topicId = topicId;
     this.#partitions = partitions;
     this.#timeMs = timeMs;
@@ -57,7 +57,7 @@ class StoredSearch implements RecordSearch {
   }
 
   step(): undefined | Promise<void> {
-    if (!this.#local.isDone) return this.#local.step(this.#parts.tuning.retentionStepBytes);
+    if (!this.#local.isDone) return this.#local.step(this.#deps.tuning.retentionStepBytes);
     // Records have moved to packs meanwhile, so the search of the log may have ended early.
     const hasMoved = (partition: number, i: number): boolean =>
       this.#hasMoved(partition, this.#starts[i] ?? 0);
@@ -74,7 +74,7 @@ class StoredSearch implements RecordSearch {
     for (let i = this.offsets.length; i < length; i++) {
       const offset = this.#withPacks(this.#partitions[i] ?? 0, this.#local.offsets[i] ?? 0);
       next.push(offset);
-      if (offset instanceof Promise && ++waits >= this.#parts.tuning.packedSearchesMax) break;
+      if (offset instanceof Promise && ++waits >= this.#deps.tuning.packedSearchesMax) break;
     }
     const end = (found: readonly number[]): undefined => {
       this.offsets = [...this.offsets, ...found];
@@ -85,7 +85,7 @@ class StoredSearch implements RecordSearch {
 
   /** @param offset What the search of the log has found. */
   #withPacks(partition: number, offset: number): number | Promise<number> {
-    const { records, replica } = this.#parts;
+    const { records, replica } = this.#deps;
     const topicId = this.#topicId;
     const topic = replica.state.byId(topicId);
     const start = topic?.startOffset[partition] ?? 0;
@@ -97,15 +97,15 @@ class StoredSearch implements RecordSearch {
   }
 
   #hasMoved(partition: number, start: number): boolean {
-    return (this.#parts.replica.state.byId(this.#topicId)?.packedEnd[partition] ?? 0) > start;
+    return (this.#deps.replica.state.byId(this.#topicId)?.packedEnd[partition] ?? 0) > start;
   }
 
   #searchLog(): TimeSearch {
-    const { log, state } = this.#parts.replica;
+    const { log, state } = this.#deps.replica;
     const topicId = this.#topicId;
     const ranges = this.#partitions.map((partition) => ({
       key: partitionKey(topicId, partition),
-      startOffset: this.#parts.records.localStart(topicId, partition),
+      startOffset: this.#deps.records.localStart(topicId, partition),
       // Records that an open transaction holds back may be older than the time, too.
       endOffset: state.byId(topicId)?.writtenOffset[partition] ?? 0,
     }));

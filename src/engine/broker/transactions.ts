@@ -74,7 +74,7 @@ interface Checked {
 type PartName = "expect" | "produce" | "commit" | "kv" | "settle" | "schedule" | "unschedule";
 
 /** The broker components that transactions depend on. */
-interface TransactionParts {
+interface Dependencies {
   readonly replica: Replica;
   readonly keyValues: KeyValues;
   readonly groupCommits: GroupCommits;
@@ -88,12 +88,12 @@ interface TransactionParts {
 
 /** Validates transactions on the leader, and writes each one to a single log entry. */
 export class Transactions {
-  readonly #parts: TransactionParts;
+  readonly #deps: Dependencies;
   readonly #keys: Idempotency;
 
-  constructor(parts: TransactionParts) {
-    this.#parts = parts;
-    this.#keys = new Idempotency(parts.replica, parts.keyShares);
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#keys = new Idempotency(deps.replica, deps.keyShares);
   }
 
   /**
@@ -105,7 +105,7 @@ export class Transactions {
     transaction: Transaction,
     note: (outcome: TransactionOutcome) => void,
   ): Refusal | undefined {
-    const { replica, keyValues, schedules } = this.#parts;
+    const { replica, keyValues, schedules } = this.#deps;
     const gate = replica.gate.retryRefusal;
     if (gate !== undefined) return gate;
     const { idempotencyKey, produce, kv, expect } = transaction;
@@ -144,7 +144,7 @@ export class Transactions {
     // A message that is named twice is acknowledged once: a node of version 0.2.0 stops at an entry that settles it twice.
     const acked = new Map<string, JobInQueue>();
     for (const [i, ack] of transaction.settle.entries()) {
-      const held = this.#parts.queues.leasedJob(ack);
+      const held = this.#deps.queues.leasedJob(ack);
       if (!held.ok) return this.#refuse(waiter, held.error, "settle", i);
       const { queue, job } = held.value;
       acked.set(`${queue.id} ${job.partition} ${job.offset}`, held.value);
@@ -167,7 +167,7 @@ export class Transactions {
     }
     const checked = { placed: placed.value, acked: [...acked.values()], scheduled, nowMs };
     for (const { topic, partition, request } of placed.value)
-      this.#parts.rules.prepare(topic, partition, request.traits);
+      this.#deps.rules.prepare(topic, partition, request.traits);
     replica.writes.together(bytes, () => this.#write(waiter, decided, checked, note));
     return undefined;
   }
@@ -175,7 +175,7 @@ export class Transactions {
   #schedule(change: ScheduleChange, nowMs: number): Result<Decided, Refusal> {
     const partition = change.op === "set" ? change.schedule.partition : -1;
     const topic = this.#durableTopic(change.topic, partition);
-    return topic.ok ? this.#parts.schedules.decide(topic.value, change, nowMs) : topic;
+    return topic.ok ? this.#deps.schedules.decide(topic.value, change, nowMs) : topic;
   }
 
   /** Turns each addition to a counter into the put of its sum. */
@@ -183,7 +183,7 @@ export class Transactions {
     kv: readonly TransactionKey[],
     nowMs: number,
   ): Result<readonly KvStep[], { readonly refusal: Refusal; readonly at: number }> {
-    const { keyValues } = this.#parts;
+    const { keyValues } = this.#deps;
     const steps: KvStep[] = [...kv];
     const sums = new Map<string, number | undefined>();
     for (const [at, one] of kv.entries()) {
@@ -205,7 +205,7 @@ export class Transactions {
     { placed, acked, scheduled, nowMs }: Checked,
     note: (outcome: TransactionOutcome) => void,
   ): void {
-    const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#parts;
+    const { replica, keyValues, groupCommits, queues, rules, schedules } = this.#deps;
     const { idempotencyKey, kv, ack } = transaction;
     for (const { topic, partition, request } of placed) rules.append(topic, partition, request);
     for (const { topic, group, partition, offset } of transaction.commit) {
@@ -234,7 +234,7 @@ export class Transactions {
       const { produce, commit, settle } = transaction;
       const first = produce[0] ?? commit[0] ?? settle[0] ?? transaction.schedules?.[0];
       const name = first?.topic ?? kv[0]?.namespace;
-      const firstOffset = name === undefined ? 0 : markOf(this.#parts.shares.ownerOfName(name));
+      const firstOffset = name === undefined ? 0 : markOf(this.#deps.shares.ownerOfName(name));
       const done = { partition: 0, count: 0, firstOffset, detail };
       this.#keys.remember(TRANSACTION_SCOPE, idempotencyKey, done);
     }
@@ -244,7 +244,7 @@ export class Transactions {
 
   /** Checks one precondition of a transaction. Returns a refusal if it fails, otherwise undefined. */
   #unmet(expectation: Expectation, nowMs: number): Refusal | undefined {
-    const { keyValues, groupCommits } = this.#parts;
+    const { keyValues, groupCommits } = this.#deps;
     if (expectation.kind === "key") {
       const { namespace, key, cas } = expectation;
       const { current, isExpired } = keyValues.lookUp(namespace, key, nowMs);
@@ -268,7 +268,7 @@ export class Transactions {
 
   /** Returns a topic that a transaction names, or a refusal when the topic or the partition cannot be used. */
   #topic(name: string, partition: number): Result<Topic, Refusal> {
-    const topic = this.#parts.replica.state.byName(name);
+    const topic = this.#deps.replica.state.byName(name);
     if (topic === undefined || topic.isBeingDeleted) return fail(noSuchTopic(name));
     return partition < topic.partitions ? succeed(topic) : fail(noSuchPartition(topic, partition));
   }
@@ -297,7 +297,7 @@ export class Transactions {
       const offset = next.get(name) ?? topic.reservedOffset[partition] ?? 0;
       next.set(name, offset + 1);
       const request = requestFor(topic.id, partition, record);
-      const refusal = this.#parts.rules.refusal(topic, request);
+      const refusal = this.#deps.rules.refusal(topic, request);
       if (refusal !== undefined) return fail({ refusal, at });
       placed.push({ topic, partition, offset, request });
     }
@@ -315,7 +315,7 @@ export class Transactions {
     offset,
     ...committer
   }: TransactionCommit): Refusal | undefined {
-    const { groupCommits, members } = this.#parts;
+    const { groupCommits, members } = this.#deps;
     const found = this.#topic(name, partition);
     if (!found.ok) return found.error;
     const topic = found.value;
@@ -341,7 +341,7 @@ export class Transactions {
   }
 
   #bytesOf(transaction: Transaction, placed: readonly Placed[]): number {
-    const { keyValues } = this.#parts;
+    const { keyValues } = this.#deps;
     const records = placed.reduce(
       (sum, { request }) => sum + Batcher.dataBytes(request) + CHUNK_COMMAND_BYTES,
       0,

@@ -19,7 +19,12 @@ export { namesPacks, type Summary, summaryOf } from "./backup/preview.ts";
 export { rangeText, restoreFrom, type Target } from "./backup/restore.ts";
 export { type BackupPlace, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
 export { verifyBucket } from "./backup/verify.ts";
-export { type BucketSettings, BucketStatus, type BucketWork, type Failure } from "./parts.ts";
+export {
+  type BucketSettings,
+  BucketStatus,
+  type BucketWork,
+  type Failure,
+} from "./dependencies.ts";
 export {
   type Bucket,
   BucketError,

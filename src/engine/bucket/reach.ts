@@ -2,28 +2,28 @@
 // because each question costs as much as an upload.
 
 import { rhythmOf } from "./backup/loops.ts";
+import type { BucketDependencies } from "./dependencies.ts";
 import { markerKey } from "./layout.ts";
-import type { BucketParts } from "./parts.ts";
 import { type Bucket, BucketError } from "./port.ts";
 
 /** The probes of one node. */
 export class Reach {
   /** The bucket for all other work, whose failures cause a probe. */
   readonly bucket: Bucket;
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   /** When the last probe ended; `Infinity` during one. */
   #probedMs = -Infinity;
   #hasFailed = false;
 
-  constructor(parts: BucketParts) {
-    const { bucket } = parts;
+  constructor(deps: BucketDependencies) {
+    const { bucket } = deps;
     const watched = <T>(request: Promise<T>): Promise<T> => {
       request.catch(() => {
         this.#hasFailed = true;
       });
       return request;
     };
-    this.#parts = parts;
+    this.#deps = deps;
     this.bucket = {
       put: (key, bytes) => watched(bucket.put(key, bytes)),
       get: (key, range) => watched(bucket.get(key, range)),
@@ -33,13 +33,13 @@ export class Reach {
   }
 
   tick(): void {
-    const { replica, fail } = this.#parts;
+    const { replica, fail } = this.#deps;
     if (replica.clock.monotonicMs() >= this.#probedMs + this.#pauseMs) this.#probe().catch(fail);
   }
 
   get #pauseMs(): number {
-    const { status, tuning } = this.#parts;
-    const { checkIntervalMs, sweepMs } = rhythmOf(this.#parts);
+    const { status, tuning } = this.#deps;
+    const { checkIntervalMs, sweepMs } = rhythmOf(this.#deps);
     if (status.isReachable === false) return Math.min(checkIntervalMs, tuning.probeAgainMs);
     // Only a request renews credentials.
     const isUnreliable = this.#hasFailed || status.failures.has("credentials");
@@ -47,7 +47,7 @@ export class Reach {
   }
 
   async #probe(): Promise<void> {
-    const { bucket, logger, replica, status } = this.#parts;
+    const { bucket, logger, replica, status } = this.#deps;
     this.#probedMs = Infinity;
     this.#hasFailed = false;
     try {

@@ -1,11 +1,11 @@
 // All work with the bucket for one open log.
 
 import { Backup } from "./backup/backup.ts";
+import type { BucketDependencies } from "./dependencies.ts";
 import { PackExpiry } from "./packs/expiry.ts";
 import { PackFinder } from "./packs/finder.ts";
 import { PackReader } from "./packs/reader.ts";
 import { Rounds } from "./packs/rounds.ts";
-import type { BucketParts } from "./parts.ts";
 import { Reach } from "./reach.ts";
 
 /** A kind of work with the bucket. */
@@ -22,17 +22,17 @@ export class BucketService implements Work {
   readonly #reach: Reach;
   readonly #backup: Backup;
 
-  constructor(given: BucketParts) {
+  constructor(given: BucketDependencies) {
     this.#reach = new Reach(given);
-    const parts = { ...given, bucket: this.#reach.bucket };
-    const rounds = new Rounds(parts);
-    this.#backup = new Backup(parts, rounds);
-    const finder = new PackFinder(parts);
+    const deps = { ...given, bucket: this.#reach.bucket };
+    const rounds = new Rounds(deps);
+    this.#backup = new Backup(deps, rounds);
+    const finder = new PackFinder(deps);
     this.#works = [
       this.#backup,
-      new PackReader(parts, finder),
+      new PackReader(deps, finder),
       rounds,
-      new PackExpiry(parts, finder),
+      new PackExpiry(deps, finder),
     ];
   }
 

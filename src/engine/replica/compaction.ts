@@ -20,7 +20,7 @@ import type { PeerRepair } from "./peer-repair/peer-repair.ts";
 import type { Writes } from "./writes.ts";
 
 /** The components of a replica that compaction by key uses. */
-interface Parts {
+interface Dependencies {
   readonly consensus: Consensus;
   readonly state: TopicsState;
   readonly gate: Gate;
@@ -44,7 +44,7 @@ const settingOf = ({ settings }: Topic, name: string, fallback: number): number 
 /** Controls compaction by key on one replica. */
 export class Compaction {
   readonly scan: CleanScan;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   /** The leader writes no marks until it has applied its last ones. */
   #written = { term: 0, index: 0 };
   #nextCheckMs = Number.NEGATIVE_INFINITY;
@@ -55,17 +55,17 @@ export class Compaction {
   /** Number of ranges that the present step may still release. */
   #releasable = 0;
 
-  constructor(parts: Parts, randomId: () => string) {
-    this.#parts = parts;
-    this.scan = new CleanScan(parts.consensus, parts.peerRepair, randomId);
-    parts.consensus.log.keys.rules = () => this.#rules();
-    parts.consensus.log.rewriter.appliedIndex = () => parts.appliedIndex;
-    parts.consensus.log.reclaimer.sorter.logMs = () => parts.time.now();
+  constructor(deps: Dependencies, randomId: () => string) {
+    this.#deps = deps;
+    this.scan = new CleanScan(deps.consensus, deps.peerRepair, randomId);
+    deps.consensus.log.keys.rules = () => this.#rules();
+    deps.consensus.log.rewriter.appliedIndex = () => deps.appliedIndex;
+    deps.consensus.log.reclaimer.sorter.logMs = () => deps.time.now();
   }
 
   /** Changes whenever a size that this node has measured as the leader may no longer be that of its files. */
   get stamp(): string {
-    const { raft, log } = this.#parts.consensus;
+    const { raft, log } = this.#deps.consensus;
     return `${raft.term} ${log.keys.version}`;
   }
 
@@ -80,7 +80,7 @@ export class Compaction {
 
   /** The partitions that are compacted, or once were. */
   #partitions(): Marked[] {
-    const { state } = this.#parts;
+    const { state } = this.#deps;
     const found: Marked[] = [];
     if (state.featureLevel < FEATURE.keyCompaction) return found;
     for (const topic of state.compactedTopics()) {
@@ -96,7 +96,7 @@ export class Compaction {
   }
 
   #rules(): ReadonlyMap<number, KeyRule> | undefined {
-    const { consensus, gate, time } = this.#parts;
+    const { consensus, gate, time } = this.#deps;
     // Until it is ready, a node may have old settings.
     if (!gate.isReady) return undefined;
     const rules = new Map<number, KeyRule>();
@@ -127,7 +127,7 @@ export class Compaction {
   /** Writes the marks that are due, if this node leads. Call periodically. */
   tick(nowMs: number): void {
     if (nowMs < this.#nextCheckMs) return;
-    const { consensus, gate, writes, appliedIndex } = this.#parts;
+    const { consensus, gate, writes, appliedIndex } = this.#deps;
     const { term } = consensus.raft;
     this.#nextCheckMs = nowMs + consensus.tuning.marksIntervalMs;
     const partitions = this.#partitions().filter(({ topic }) => !topic.isBeingDeleted);
@@ -166,7 +166,7 @@ export class Compaction {
     const releasedTo = this.#releasedTo(marked, marks);
     if (releasedTo > marks.releasedTo) return { ...marks, releasedTo };
     if (!topic.settings.isCompacted) return marks;
-    const { time } = this.#parts;
+    const { time } = this.#deps;
     const { cleanTo, cleanAtMs, purgeTo } = marks;
     if (purgeTo === cleanTo) return this.#nextCycle(marked, marks);
     const nowMs = Math.max(1, Math.floor(time.now()));
@@ -178,7 +178,7 @@ export class Compaction {
 
   /** Begins a cycle if there are new tombstones, or enough aborted ranges to be worth a rewrite of their files. */
   #nextCycle({ topic, partition, key }: Marked, marks: CompactionMarks): CompactionMarks {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     const { rangesPerCycleMin } = consensus.tuning;
     const mayFree = state.featureLevel >= FEATURE.freedRanges;
     const [ranges, end] = [topic.ranges.get(partition), topic.nextOffset[partition] ?? 0];
@@ -212,7 +212,7 @@ export class Compaction {
   }
 
   #forgetRanges(partitions: readonly Marked[]): void {
-    const { consensus, state } = this.#parts;
+    const { consensus, state } = this.#deps;
     let left = consensus.tuning.rangesReleasedMax;
     for (const { topic, partition, key, marks = NO_MARKS } of partitions) {
       const to = forgettableEndOf(marks, consensus.log.keys.cleanTo(key));
@@ -232,7 +232,7 @@ export class Compaction {
     };
     this.#measuring += 1;
     // The reader reports damage itself. The size stays unknown until the next attempt.
-    bytesBetween(this.#parts.consensus.log, topic.id, partition, from, to).then(end, () =>
+    bytesBetween(this.#deps.consensus.log, topic.id, partition, from, to).then(end, () =>
       end(undefined),
     );
   }

@@ -56,7 +56,7 @@ const NO_WAYS = { forwarder: undefined, rerouter: undefined };
 /** Creates what brings the requests of a cluster member to the leader. */
 function waysToLeader(
   serving: Serving,
-  parts: Pick<
+  deps: Pick<
     HttpServices,
     "admission" | "memoryGate" | "alarms" | "errors" | "logger" | "sendContinue"
   > & {
@@ -64,7 +64,7 @@ function waysToLeader(
   },
 ): Pick<HttpServices, "forwarder" | "rerouter"> {
   const { config, lifecycle } = serving;
-  const shared = { ...parts, broker: () => serving.broker };
+  const shared = { ...deps, broker: () => serving.broker };
   const forwarder = new Forwarder(config, shared);
   const rerouter = new Rerouter(config, {
     ...shared,

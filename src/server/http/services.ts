@@ -5,7 +5,7 @@ import type { Result } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { BrokerApi, NodeProbe } from "../../engine/broker/mod.ts";
 import type { Monitor } from "../monitor/mod.ts";
-import type { ServingParts } from "../serving/mod.ts";
+import type { ServingDependencies } from "../serving/mod.ts";
 import type { BodyServices } from "./body/read-body.ts";
 import type { ErrorReplies } from "./errors.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
@@ -51,7 +51,7 @@ export interface RouteServices
 }
 
 /** The objects that all HTTP routes share. */
-export interface HttpServices extends ServingParts, BodyServices {
+export interface HttpServices extends ServingDependencies, BodyServices {
   readonly logger: Logger;
   readonly version: string;
   /** Renders the Prometheus text of `/metrics`. */

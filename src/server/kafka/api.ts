@@ -3,7 +3,7 @@
 import type { Refusal } from "../../base/model/errors.ts";
 import type { Need } from "../../base/model/rights.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
-import { type Grant, type ServingParts, topicRefusal } from "../serving/mod.ts";
+import { type Grant, type ServingDependencies, topicRefusal } from "../serving/mod.ts";
 import type { Login } from "./sasl/login.ts";
 import type { SharedRanges } from "./shared-ranges.ts";
 import type { Dismissed, KafkaStats } from "./stats.ts";
@@ -13,7 +13,7 @@ import type { Writes } from "./writes.ts";
 /** What a handler knows of its request besides the body. */
 export interface Call {
   readonly version: number;
-  readonly serving: ServingParts;
+  readonly serving: ServingDependencies;
   /** The node's broker now. A re-sync replaces it, so do not keep it across an `await`. */
   readonly broker: BrokerApi;
   readonly grant: Grant;

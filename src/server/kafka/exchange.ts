@@ -1,7 +1,7 @@
 // One request of a connection, from its start until its reply is sent.
 
 import type { BrokerApi } from "../../engine/broker/mod.ts";
-import { type Grant, PUBLIC_GRANT, type ServingParts } from "../serving/mod.ts";
+import { type Grant, PUBLIC_GRANT, type ServingDependencies } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import type { Decoded, Dialect } from "./protocol.ts";
 import type { Session } from "./session.ts";
@@ -11,7 +11,7 @@ import type { Writes } from "./writes.ts";
 
 /** What all connections of a node share. */
 export interface Shared {
-  readonly serving: ServingParts;
+  readonly serving: ServingDependencies;
   readonly stats: KafkaStats;
   readonly writes: Writes;
   readonly ranges: SharedRanges;
@@ -68,7 +68,7 @@ export class Exchange implements ConnectionCall {
     return this.dialect.version;
   }
 
-  get serving(): ServingParts {
+  get serving(): ServingDependencies {
     return this.#line.shared.serving;
   }
 

@@ -19,7 +19,7 @@ import {
 } from "../../base/model/cluster.ts";
 import { FEATURE } from "../../base/model/features.ts";
 import type { RelayedRequest } from "../../base/model/relayed.ts";
-import { Budget, type Grant, type NodeListener, type ServingParts } from "../serving/mod.ts";
+import { Budget, type Grant, type NodeListener, type ServingDependencies } from "../serving/mod.ts";
 import { serveRelayed } from "./admin/at-leader.ts";
 import { buffers } from "./buffers.ts";
 import { Connection, type Owner } from "./connection.ts";
@@ -38,7 +38,7 @@ type Tls = { readonly cert: string; readonly key: string };
 type Server = TCPSocketListener<Connection | undefined>;
 
 /** What the listener needs of its process. */
-export interface KafkaParts {
+export interface KafkaDependencies {
   readonly logger: Logger;
   /** Most client connections of the whole node. Kafka's clients get half, so that HTTP stays reachable. */
   readonly connectionsMax: () => number;
@@ -51,7 +51,7 @@ const LISTED_MS = 2000;
 
 /** Serves Kafka's clients on the main thread. */
 export class KafkaListener implements NodeListener, Owner {
-  readonly serving: ServingParts;
+  readonly serving: ServingDependencies;
   readonly stats = new KafkaStats();
   readonly writes: Writes;
   readonly ranges = new SharedRanges();
@@ -63,7 +63,7 @@ export class KafkaListener implements NodeListener, Owner {
   /** Undefined while it does not listen. */
   #addresses: KafkaAddresses | undefined;
   readonly #config: KafkaConfig;
-  readonly #parts: KafkaParts;
+  readonly #deps: KafkaDependencies;
   readonly #connections = new Set<Connection>();
   /** The connections that hold input, the longest first. */
   readonly #parked = new Set<Connection>();
@@ -75,14 +75,14 @@ export class KafkaListener implements NodeListener, Owner {
   #checkedMs = 0;
   #allClosed: (() => void) | undefined;
 
-  constructor(serving: ServingParts, config: KafkaConfig, parts: KafkaParts) {
+  constructor(serving: ServingDependencies, config: KafkaConfig, deps: KafkaDependencies) {
     const { admission, shares } = serving;
     this.serving = serving;
     this.#config = config;
-    this.#parts = parts;
+    this.#deps = deps;
     this.writes = new Writes(serving, () => this.#pumpWaiting());
     this.memory = new RequestMemory(admission.bytesMax, serving.memoryGate);
-    this.seats = new Seats(shares, () => Math.floor(parts.connectionsMax() / 2));
+    this.seats = new Seats(shares, () => Math.floor(deps.connectionsMax() / 2));
     const bytes = { max: limits.kafkaInputBytes(admission.bytesMax), setting: "RF_INFLIGHT_BYTES" };
     this.kept = new Budget(shares, { name: "kafka_waiting_bytes", ...bytes });
     this.stats.keptBytes = () => this.kept.total;
@@ -108,7 +108,7 @@ export class KafkaListener implements NodeListener, Owner {
     const shown = open.map(({ name, host, port, address, isTls }) => {
       const advertised = shownAddress(address);
       const fields = { ...fieldOf(name), host, port, advertised, tls: isTls };
-      this.#parts.logger.info("kafka_listening", fields);
+      this.#deps.logger.info("kafka_listening", fields);
       return name === UNNAMED_LISTENER
         ? advertised
         : `${advertised} (${name}${isTls ? ", TLS" : ""})`;
@@ -212,8 +212,8 @@ export class KafkaListener implements NodeListener, Owner {
 
   readonly #serveRelayed = (request: RelayedRequest): Promise<string | undefined> =>
     serveRelayed(this.serving, request).catch((error: unknown) => {
-      if (error instanceof InvariantError || error instanceof FatalError) this.#parts.die(error);
-      this.#parts.logger.error("request_failed", { error: (error as Error).stack ?? `${error}` });
+      if (error instanceof InvariantError || error instanceof FatalError) this.#deps.die(error);
+      this.#deps.logger.error("request_failed", { error: (error as Error).stack ?? `${error}` });
       return undefined;
     });
 
@@ -306,7 +306,7 @@ export class KafkaListener implements NodeListener, Owner {
     this.stats.connections = this.#connections.size;
     if (this.#connections.size === 0) this.#allClosed?.();
     if (error === undefined) return;
-    const { logger, die } = this.#parts;
+    const { logger, die } = this.#deps;
     if (error instanceof InvariantError || error instanceof FatalError) die(error);
     const reason =
       error instanceof Dismissed

@@ -4,7 +4,7 @@
 import { KNOWN_TOKEN } from "../../base/config/mod.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
 import type { Scope } from "../../base/model/scopes.ts";
-import type { Authority, Grant, ServingParts } from "../serving/mod.ts";
+import type { Authority, Grant, ServingDependencies } from "../serving/mod.ts";
 import { api, type ConnectionCall } from "./api.ts";
 import { CODE } from "./codes.ts";
 import {
@@ -29,7 +29,7 @@ export class Session implements Login {
   expects: "request" | "bare" | undefined;
   /** The scope of the last login; undefined before it. */
   scope: Scope | undefined;
-  readonly #serving: ServingParts;
+  readonly #serving: ServingDependencies;
   readonly #stats: KafkaStats;
   readonly #address: string;
   /** The login that is under way, or was last. A mechanism that is not offered has the name `other`. */
@@ -39,7 +39,7 @@ export class Session implements Login {
   #authority: Authority | undefined;
   #grant: Grant | undefined;
 
-  constructor(serving: ServingParts, stats: KafkaStats, address: string) {
+  constructor(serving: ServingDependencies, stats: KafkaStats, address: string) {
     this.#serving = serving;
     this.#stats = stats;
     this.#address = address;

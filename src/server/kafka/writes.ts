@@ -6,7 +6,7 @@ import type { Refusal } from "../../base/model/errors.ts";
 import { type EncodedBatch, isRepeat, SYNCED } from "../../base/model/produce.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
-import { Budget, type ServingParts, type WriteOwner } from "../serving/mod.ts";
+import { Budget, type ServingDependencies, type WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
 import { Turns } from "./turns.ts";
 
@@ -30,10 +30,10 @@ export class Writes implements WriteOwner {
   readonly #waiting: (WaitingWrite | null | undefined)[] = [];
   readonly #free: number[] = [];
   readonly #ownerBits: number;
-  readonly #serving: ServingParts;
+  readonly #serving: ServingDependencies;
 
   /** @param admitWaiting Begins the requests that wait until the log is not behind. */
-  constructor(serving: ServingParts, admitWaiting: () => void) {
+  constructor(serving: ServingDependencies, admitWaiting: () => void) {
     this.#serving = serving;
     this.#ownerBits = serving.completions.register(this);
     this.#budget = new Budget(serving.shares, {

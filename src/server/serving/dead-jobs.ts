@@ -8,9 +8,9 @@ import type { Refusal } from "../../base/model/errors.ts";
 import { packedCopyOf } from "../../base/model/packed-headers.ts";
 import type { Job, Letters, RecordBatch } from "../../engine/broker/mod.ts";
 import { type Browse, browse, endOf, isAtStart, type Source } from "./browse.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import type { Grant } from "./grant.ts";
 import type { HeldRead, HeldTopic } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 import { findReadable } from "./topic-access.ts";
 
 /** A page to read. `from` is the `next` of the page before. */
@@ -29,7 +29,7 @@ interface Page<T> {
 
 /** Reads a page, the newest job first. It may be short after a long search. Rejects like `browse`. */
 export async function newestDeadJobs<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   grant: Grant,
   queue: { readonly topic: string; readonly group: string },
   { from, limit, keep }: Wanted<T>,

@@ -8,8 +8,8 @@ import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import { ColdPartitions } from "./cold-partitions.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import type { HeldSet, HeldTopic } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 
 /** The read position in one of the partitions from which a page of records is built. */
 export interface PagePart {
@@ -49,7 +49,7 @@ const cursor = new RecordCursor();
 /** Reads one page of records. */
 export class FairPage<T> {
   readonly parts: readonly PagePart[];
-  readonly #services: ServingParts;
+  readonly #services: ServingDependencies;
   readonly #topic: HeldTopic;
   readonly #recordsMax: number;
   readonly #bytesMax: number;
@@ -72,7 +72,7 @@ export class FairPage<T> {
   #damage: { readonly part: PagePart; readonly error: DamagedRecords } | undefined;
 
   constructor(
-    services: ServingParts,
+    services: ServingDependencies,
     topic: HeldTopic,
     parts: readonly PagePart[],
     max: { readonly records: number; readonly bytes: number },

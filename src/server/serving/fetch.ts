@@ -6,11 +6,11 @@ import { fail } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
 import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
 import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { Subscribe } from "./long-polls.ts";
-import type { ServingParts } from "./parts.ts";
 import type { Claim } from "./permits.ts";
 import { type ReaderClass, readerClassFor } from "./poll-scheduler.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
@@ -94,7 +94,7 @@ export const offsetRemoved = (offset: number, firstOffset: number): Refusal =>
  *   undefined when the topic does not exist.
  */
 export function fetchRecords<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   request: FetchRequest,
   answer: Poll<T>["answer"],
 ): Answer<T> {
@@ -111,19 +111,19 @@ export function fetchRecords<T>(
 }
 
 /** The request of a member is also its heartbeat, so it takes no turn before it has joined. */
-function beginInTurn<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
+function beginInTurn<T>(services: ServingDependencies, poll: Poll<T>): Answer<T> {
   const readerClass = classOfPoll(services, poll);
   const turn = readerClass === "member" ? undefined : services.pollScheduler.take(readerClass);
   return turn === undefined ? begin(services, poll) : turn.then(() => begin(services, poll));
 }
 
-const classOfPoll = <T>({ broker }: ServingParts, { request }: Poll<T>): ReaderClass =>
+const classOfPoll = <T>({ broker }: ServingDependencies, { request }: Poll<T>): ReaderClass =>
   request.joining === undefined
     ? readerClassFor(broker, request.topic, request.partition)
     : "member";
 
 /** Starts a consume request. If it has `since`, first converts that time to offsets. */
-function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
+function begin<T>(services: ServingDependencies, poll: Poll<T>): Answer<T> {
   const { grant, topic: name, partition, sinceMs } = poll.request;
   if (sinceMs === undefined || readGate(services) !== undefined)
     return pollTopic(services, poll, undefined);
@@ -138,7 +138,11 @@ function begin<T>(services: ServingParts, poll: Poll<T>): Answer<T> {
 }
 
 /** Answers a consume request with the available records, or waits and checks again. A missing topic is treated as empty. */
-function pollTopic<T>(services: ServingParts, poll: Poll<T>, known: Known | undefined): Answer<T> {
+function pollTopic<T>(
+  services: ServingDependencies,
+  poll: Poll<T>,
+  known: Known | undefined,
+): Answer<T> {
   const { broker, lifecycle } = services;
   const { request } = poll;
   // When the node stops during a long poll, the client gets an empty reply and can continue with another node.
@@ -162,7 +166,7 @@ function pollTopic<T>(services: ServingParts, poll: Poll<T>, known: Known | unde
 
 /** Like `pollTopic`, for the partitions that a member holds now. */
 function pollAsMember<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   poll: Poll<T>,
   topic: HeldTopic,
   member: NonNullable<FetchRequest["joining"]>,
@@ -189,7 +193,7 @@ function pollAsMember<T>(
 }
 
 function pollPartitions<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   poll: Poll<T>,
   topic: HeldTopic,
   partitions: readonly number[],
@@ -222,7 +226,7 @@ function pollPartitions<T>(
 
 /** Builds the page. That of a member first waits for the leader's confirmation, because a later leader accepts its commit. */
 function answerOf<T>(
-  { broker, deadlines }: ServingParts,
+  { broker, deadlines }: ServingDependencies,
   poll: Poll<T>,
   fetched: Fetched,
 ): Answer<T> {
@@ -239,7 +243,7 @@ function answerOf<T>(
 
 /** The offset at which a consume request starts in each partition; negative: the partition's first readable offset. */
 function offsetsOf<T>(
-  { broker }: ServingParts,
+  { broker }: ServingDependencies,
   { request }: Poll<T>,
   topic: HeldTopic,
   known: Known | undefined,
@@ -257,7 +261,7 @@ function offsetsOf<T>(
 
 /** Long-polls while there are fewer records than the consume request wants; undefined when the wait is over. */
 function waitForMore<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   poll: Poll<T>,
   topic: HeldTopic,
   wanted: Known,
@@ -296,7 +300,7 @@ function waitForMore<T>(
 
 /** Waits for new records, then retries the consume request; undefined when the long poll is over. */
 function wait<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   poll: Poll<T>,
   known: Known,
   untilMs: number,

@@ -12,10 +12,10 @@ import type {
   RecordSet,
   TopicView,
 } from "../../engine/broker/mod.ts";
-import type { ServingParts } from "./parts.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 
 /** What a handle needs of its node. `broker` is the node's broker at each moment. */
-export type Holder = Pick<ServingParts, "broker" | "reading">;
+export type Holder = Pick<ServingDependencies, "broker" | "reading">;
 
 /** A read of one of the held topic's partitions. */
 export type HeldRead = Omit<RecordRead, "topicId">;

@@ -9,9 +9,9 @@ import type { RecordCursor } from "../../base/model/record.ts";
 import type { Job, JobLens, SearchedState } from "../../engine/broker/mod.ts";
 import { browse, type Source } from "./browse.ts";
 import { readIntact } from "./dead-jobs.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import type { Grant } from "./grant.ts";
 import type { HeldTopic } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 import { findTopic } from "./topic-access.ts";
 
 /** A page to read. `from` is the `next` of the page before. */
@@ -45,7 +45,7 @@ interface Part {
 
 /** Reads a page: dead and settled jobs newest first, the others oldest first. Rejects like `browse`. */
 export async function searchJobs<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   grant: Grant,
   wanted: Wanted<T>,
 ): Promise<Result<SearchedJobs<T>, Refusal>> {
@@ -105,7 +105,7 @@ function viewOf(cursor: RecordCursor): Job["record"] {
 
 /** Queues with one dead-letter topic share its partitions, so that it is read once. */
 function partsOf(
-  services: ServingParts,
+  services: ServingDependencies,
   grant: Grant,
   { topics, group, state }: Wanted<unknown>,
 ): Result<readonly Part[], Refusal> {

@@ -22,9 +22,9 @@ import type { LeasedMessage, SettlementOutcome } from "../../base/model/queue.ts
 import { RecordCursor } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Portion, QueueName, RecordBatch } from "../../engine/broker/mod.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import { type HeldSet, HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
-import type { ServingParts } from "./parts.ts";
 import type { Claim } from "./permits.ts";
 import { holdTopic } from "./topic-access.ts";
 import { notConfirmed } from "./write-deadlines.ts";
@@ -63,7 +63,7 @@ const cursor = new RecordCursor();
  * @param begin Gets the outcomes of the acknowledgements, by queue.
  */
 export async function leaseMessages<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   request: LeaseRequest,
   begin: (outcomes: readonly (readonly SettlementOutcome[])[]) => LeaseVisitor<T>,
 ): Promise<Result<T, Refusal>> {
@@ -120,7 +120,7 @@ export async function leaseMessages<T>(
   }
 }
 
-type Leasing = ReturnType<ServingParts["broker"]["queues"]["lease"]>;
+type Leasing = ReturnType<ServingDependencies["broker"]["queues"]["lease"]>;
 type NamedPortion = Portion & { readonly queue: QueueName };
 /** The messages of each queue that are left over from the reply. Of a queue that is not listed, none was sent. */
 type Unsent = Map<QueueName, readonly LeasedMessage[]>;
@@ -136,7 +136,7 @@ function portionsOf(
 }
 
 async function fillReply<T>(
-  services: ServingParts,
+  services: ServingDependencies,
   portions: readonly NamedPortion[],
   visitor: LeaseVisitor<T>,
   unsent: Unsent,
@@ -158,7 +158,7 @@ async function fillReply<T>(
  * `leased` has a deadline, and `committed` is the same without one.
  */
 function leaseOrWait(
-  services: ServingParts,
+  services: ServingDependencies,
   { queues, limit, leaseMs, acks, waitMs: wantedMs, signal, scope }: LeaseRequest,
 ): Leasing & { readonly committed: Leasing["leased"] } {
   const { lifecycle, longPolls, deadlines, config } = services;
@@ -211,7 +211,7 @@ function hasColdRecords(topic: HeldTopic | undefined): boolean {
  * whose records were deleted meanwhile. Waits for the bucket only if the reply would be empty otherwise.
  */
 async function visit<T>(
-  { traffic }: ServingParts,
+  { traffic }: ServingDependencies,
   topic: HeldTopic,
   { queue, messages }: NamedPortion,
   visitor: LeaseVisitor<T>,
@@ -298,7 +298,7 @@ function ofDifferentPartitions(runs: readonly Run[]): Run[] {
 
 /** Releases the messages that no worker has got, so that they lose no attempt. If that fails, their leases expire. */
 async function release(
-  services: ServingParts,
+  services: ServingDependencies,
   portions: readonly NamedPortion[],
   unsent: Unsent,
 ): Promise<void> {

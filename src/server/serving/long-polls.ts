@@ -25,7 +25,7 @@ export interface ClientSignal {
 /** Asks the broker to call `wake` once, asynchronously, and returns a function that cancels the call. */
 export type Subscribe = (wake: () => void) => () => void;
 
-interface Parts {
+interface Dependencies {
   readonly alarms: Alarms;
   readonly lifecycle: Lifecycle;
   readonly shares: Shares;
@@ -41,14 +41,14 @@ export class LongPolls {
   readonly #readers: Budget;
   /** Streams count here too. They get half of the places, so that workers and consumers always have room. */
   readonly #streams: Budget;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
 
-  constructor(parts: Parts, { waitingReadersMax: max }: Pick<Config, "waitingReadersMax">) {
-    this.#parts = parts;
-    this.#readers = new Budget(parts.shares, { name: "waiting_readers", max, setting: SETTING });
+  constructor(deps: Dependencies, { waitingReadersMax: max }: Pick<Config, "waitingReadersMax">) {
+    this.#deps = deps;
+    this.#readers = new Budget(deps.shares, { name: "waiting_readers", max, setting: SETTING });
     const streams = { name: "streams", max: Math.ceil(max / 2), setting: SETTING };
-    this.#streams = new Budget(parts.shares, streams);
-    parts.shares.pool.count({
+    this.#streams = new Budget(deps.shares, streams);
+    deps.shares.pool.count({
       waiting_readers: () => this.#readers.total * limits.WAITING_READER_BYTES,
     });
   }
@@ -116,7 +116,7 @@ export class LongPolls {
   ): Promise<Result<undefined, Refusal>> {
     const refusal = this.refusalOf(scope);
     if (refusal !== undefined) return Promise.resolve(fail(refusal));
-    const { lifecycle, pollScheduler } = this.#parts;
+    const { lifecycle, pollScheduler } = this.#deps;
     if (lifecycle.isStopping) return Promise.resolve(succeed(undefined));
     const { promise, resolve } = Promise.withResolvers<Result<undefined, Refusal>>();
     const ends: (() => void)[] = [() => this.countPoll(scope, -1)];
@@ -136,7 +136,7 @@ export class LongPolls {
 
   /** Like `wait`, for a request that is no reader, such as one for the leader. It is not counted or refused, and takes no turn. */
   pause(signal: ClientSignal, waitMs: number, subscribe?: Subscribe): Promise<void> {
-    if (this.#parts.lifecycle.isStopping) return Promise.resolve();
+    if (this.#deps.lifecycle.isStopping) return Promise.resolve();
     const { promise, resolve } = Promise.withResolvers<void>();
     const ends: (() => void)[] = [];
     const wake = (): void => {
@@ -159,7 +159,7 @@ export class LongPolls {
     leave: (isInTurn: boolean) => void,
     readerClass?: PollClass,
   ): () => void {
-    const { alarms, lifecycle, pollScheduler } = this.#parts;
+    const { alarms, lifecycle, pollScheduler } = this.#deps;
     const leaveNow = (): void => leave(false);
     const expire = (): void => {
       if (readerClass === undefined) leave(false);

@@ -18,6 +18,7 @@ export { Budget, overloaded } from "./budget.ts";
 export { ColdPartitions } from "./cold-partitions.ts";
 export { Completions, WAITER_BITS, type WriteOwner } from "./completions.ts";
 export { newestDeadJobs } from "./dead-jobs.ts";
+export type { ServingDependencies } from "./dependencies.ts";
 export { FairPage, type PagePart, type PageVisitor } from "./fair-page.ts";
 export { type Fetched, fetchRecords, offsetRemoved } from "./fetch.ts";
 export {
@@ -40,7 +41,6 @@ export { type LeaseRequest, type LeaseVisitor, leaseMessages } from "./lease.ts"
 export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
-export type { ServingParts } from "./parts.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
 export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";

@@ -52,20 +52,20 @@ function refusalIn(
     : groupRefusal(grant, { topic, group }, "consume");
 }
 
-interface Parts {
+interface Dependencies {
   readonly authority: Authority;
   readonly alarms: Pick<Alarms, "everyTick">;
 }
 
 /** The permits of all open waits of a node. */
 export class Permits {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #held = new Set<Held>();
   /** The issuer's keys at the last review. */
   #keys: ReadonlySet<string> | undefined;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -73,7 +73,7 @@ export class Permits {
    * @param onLoss Called once if the right is lost later.
    */
   hold(claim: Claim, onLoss: () => void): Permit {
-    const { authority, alarms } = this.#parts;
+    const { authority, alarms } = this.#deps;
     const held: Held = {
       claim,
       onLoss,
@@ -87,7 +87,7 @@ export class Permits {
 
   /** Ends the waits that the current tokens, users and keys do not allow. */
   review(): void {
-    const { authority } = this.#parts;
+    const { authority } = this.#deps;
     this.#keys = authority.oidc?.keys;
     for (const held of this.#held) {
       held.refusal = refusalIn(authority, held.claim);
@@ -98,7 +98,7 @@ export class Permits {
   }
 
   readonly #watchKeys = (): boolean => {
-    if (this.#parts.authority.oidc?.keys !== this.#keys) this.review();
+    if (this.#deps.authority.oidc?.keys !== this.#keys) this.review();
     return this.#held.size > 0;
   };
 }

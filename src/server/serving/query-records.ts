@@ -3,8 +3,8 @@
 import { limits } from "../../base/config/mod.ts";
 import type { ByteWriter } from "../../base/lib/bytes.ts";
 import type { putSlice, WantedRecords } from "../../query/runner/mod.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import { type HeldSet, HeldTopic, type SetRead } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 
 /** A chunk for a query process, and how records are put into it. */
 interface Chunk {
@@ -17,7 +17,7 @@ interface Chunk {
  * Writes none of its partition only when that has none. Rejects with `DamagedRecords` or `Overtaken`.
  */
 export async function readChunk(
-  { reading }: ServingParts,
+  { reading }: ServingDependencies,
   topic: HeldTopic,
   { partition, offset, bytes = limits.QUERY_CHUNK_BYTES, others }: WantedRecords,
   { into, put }: Chunk,

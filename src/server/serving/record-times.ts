@@ -8,8 +8,8 @@ import type { Refusal } from "../../base/model/errors.ts";
 import { invalidParameter } from "../../base/model/invalid-parameter.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import { type HeldTopic, Overtaken } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 
 /** The request parameters that set the time from which records are read. */
 interface Since {
@@ -22,7 +22,7 @@ interface Since {
 
 /** The Unix time in milliseconds from which a request reads records; undefined when it has neither `since` nor `since_ms`. */
 export function sinceOf(
-  { broker }: ServingParts,
+  { broker }: ServingDependencies,
   { since, since_ms: sinceMs, offset }: Since,
 ): Result<number | undefined, Refusal> {
   if (since === undefined && sinceMs === undefined) return succeed(undefined);
@@ -39,7 +39,7 @@ const cursor = new RecordCursor();
  * the readable range. Rejects with `ColdFailure` or `Overtaken`.
  */
 export function timeAt(
-  { reading }: ServingParts,
+  { reading }: ServingDependencies,
   topic: HeldTopic,
   partition: number,
   offset: number,
@@ -55,7 +55,7 @@ export function timeAt(
 
 /** Like `timeAt`, but never waits for the bucket, and rejects only with `Overtaken`. Until a cold record is cached, the oldest local one stands in for it. */
 export function localTimeAt(
-  { reading }: ServingParts,
+  { reading }: ServingDependencies,
   topic: HeldTopic,
   partition: number,
   offset: number,

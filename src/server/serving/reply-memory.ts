@@ -28,7 +28,7 @@ interface Holder {
   readonly cutOff: () => void;
 }
 
-interface ReplyParts {
+interface ReplyDependencies {
   readonly alarms: Pick<Alarms, "after">;
   readonly shares: Shares;
   readonly memoryGate: Pick<MemoryGate, "headroomBytes">;
@@ -42,14 +42,14 @@ export class ReplyMemory {
   /** The replies that wait for memory, by the owner of their scope. */
   readonly #waiting = new Map<Scope, (() => void)[]>();
   readonly #shares: Shares;
-  readonly #gate: ReplyParts["memoryGate"];
+  readonly #gate: ReplyDependencies["memoryGate"];
   readonly #budget: Budget;
   /** Cancels the timer that checks whether waiting replies can get memory. */
   #cancelCheck: (() => void) | undefined;
   /** Number of clients that were disconnected because they read nothing for too long. */
   cutOff = 0;
 
-  constructor(bytesMax: number, { alarms, shares, memoryGate }: ReplyParts) {
+  constructor(bytesMax: number, { alarms, shares, memoryGate }: ReplyDependencies) {
     this.#gate = memoryGate;
     this.#alarms = alarms;
     this.#shares = shares;

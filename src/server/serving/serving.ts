@@ -12,12 +12,12 @@ import { Audit } from "./audit.ts";
 import { Authority } from "./auth.ts";
 import { Budget } from "./budget.ts";
 import { Completions } from "./completions.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import { Hooks } from "./hooks.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LongPolls } from "./long-polls.ts";
 import { MemoryGate } from "./memory-gate.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
-import type { ServingParts } from "./parts.ts";
 import { Permits } from "./permits.ts";
 import { PollScheduler } from "./poll-scheduler.ts";
 import { ReadTurns } from "./read-turns.ts";
@@ -51,7 +51,7 @@ export interface NodeListener {
 const STOP_WRITES_MS = limits.STOP_GRACE_MS / 2;
 
 /** The tokens, budgets, timers and schedulers of one node. */
-export class Serving implements ServingParts {
+export class Serving implements ServingDependencies {
   readonly config: Config;
   /** A stand-in that answers "not ready" while the node's log is not open. A re-sync replaces the broker. */
   broker: BrokerApi;

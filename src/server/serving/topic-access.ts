@@ -14,9 +14,9 @@ import {
   noSuchTopic,
   type TopicDefaults,
 } from "../../engine/topics/mod.ts";
+import type { ServingDependencies } from "./dependencies.ts";
 import { type Grant, topicRefusal } from "./grant.ts";
 import { HeldTopic, type Holder } from "./held-topic.ts";
-import type { ServingParts } from "./parts.ts";
 
 /** The refusal for a missing topic: the name is missing, is invalid, or belongs to no topic. */
 export function noTopic(name: string): Refusal {
@@ -26,7 +26,7 @@ export function noTopic(name: string): Refusal {
 
 /** The topic with this name, unless it is being deleted and takes no more records. */
 export function writableTopic(
-  broker: Pick<ServingParts["broker"], "topic">,
+  broker: Pick<ServingDependencies["broker"], "topic">,
   name: string,
 ): TopicView | undefined {
   const topic = broker.topic(name);
@@ -34,20 +34,24 @@ export function writableTopic(
 }
 
 /** The default partition count and mode of a topic that is created without these settings. */
-export const newTopicDefaults = ({ config }: Pick<ServingParts, "config">): TopicDefaults => ({
+export const newTopicDefaults = ({
+  config,
+}: Pick<ServingDependencies, "config">): TopicDefaults => ({
   partitions: limits.TOPIC_PARTITIONS_DEFAULT,
   mode: config.rocket.defaultMode,
 });
 
 /** Returns why this node currently serves no reads of records and topics; undefined when it does. Followers serve reads, too. */
-export function readGate(services: ServingParts): Refusal | undefined {
+export function readGate(services: ServingDependencies): Refusal | undefined {
   const { ready, reason } = services.broker.status();
   return ready ? undefined : refuse("not_ready", `Node is not ready: ${reason}`);
 }
 
 /** Returns a refusal if this node cannot read a topic's records: only the leader has the records of a rocket (in-memory) topic. */
-export const recordsGate = (services: ServingParts, topic: TopicView): Refusal | undefined =>
-  topic.mode === "rocket" ? services.broker.leaderGate() : undefined;
+export const recordsGate = (
+  services: ServingDependencies,
+  topic: TopicView,
+): Refusal | undefined => (topic.mode === "rocket" ? services.broker.leaderGate() : undefined);
 
 /** A handle of the topic with this name; undefined if there is none. */
 export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
@@ -57,7 +61,7 @@ export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
 
 /** Finds a topic by name, if the client may read it. */
 export function findTopic(
-  services: ServingParts,
+  services: ServingDependencies,
   grant: Grant,
   name: string,
 ): Result<HeldTopic, Refusal> {
@@ -79,7 +83,7 @@ export const partitionsOf = (
  * topic does not exist: consumers treat it like an empty topic.
  */
 export function findReadable(
-  services: ServingParts,
+  services: ServingDependencies,
   grant: Grant,
   name: string,
   partition: number,
@@ -96,7 +100,7 @@ type FirstWrite = Pick<ProduceRequest, "partition" | "expectedOffset" | "idempot
 
 /** Returns why a missing topic is not created for a produce request; undefined when it is. A topic that would refuse the request is not. */
 export function whyNotCreated(
-  { config }: Pick<ServingParts, "config">,
+  { config }: Pick<ServingDependencies, "config">,
   name: string,
   { partition, expectedOffset, idempotencyKey }: FirstWrite,
   mayCreate: boolean,
@@ -116,8 +120,8 @@ export function whyNotCreated(
 
 /** Creates a topic with the default settings, unless it exists. Resolves to whether this call created it. */
 export async function createOnDemand(
-  serving: Pick<ServingParts, "config" | "deadlines"> & {
-    readonly broker: Pick<ServingParts["broker"], "createTopic">;
+  serving: Pick<ServingDependencies, "config" | "deadlines"> & {
+    readonly broker: Pick<ServingDependencies["broker"], "createTopic">;
   },
   name: string,
   { timeoutMs, mode }: { readonly timeoutMs?: number; readonly mode?: "sealed" } = {},

@@ -53,7 +53,7 @@ export interface DefinedSet extends Shared {
   readonly hooks: readonly TaskHook<TaskRun>[];
 }
 
-interface Parts extends DefinedSet {
+interface Dependencies extends DefinedSet {
   /** Has another process call `run`. */
   readonly elsewhere?: JobHandler | undefined;
   readonly unknownMs: number;
@@ -62,29 +62,29 @@ interface Parts extends DefinedSet {
 
 /** The handlers of one `tasks.work`. */
 export class Runner implements Omit<Policy, "prepare"> {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #errors: LastErrors;
   /** When this worker first and last met each job whose task it does not know. Its age would not do: it may have waited in a backlog. */
   readonly #strangers = new Map<string, { readonly firstMs: number; lastMs: number }>();
   /** The results that are in a transaction. */
   readonly #results = new WeakMap<Job, { readonly key: string; readonly ttlMs: number }>();
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
-    this.#errors = new LastErrors(parts.ayder.cluster, parts.set);
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
+    this.#errors = new LastErrors(deps.ayder.cluster, deps.set);
   }
 
   #definitionOf(job: Job): Definition | undefined {
-    return this.#parts.definitions.get(job.headers["task"] ?? "");
+    return this.#deps.definitions.get(job.headers["task"] ?? "");
   }
 
   #isLetter(job: Job): boolean {
-    return job.topic === `${this.#parts.set}.dead`;
+    return job.topic === `${this.#deps.set}.dead`;
   }
 
   #placeOf({ topic, partition, offset }: Job, { name, id }: Pick<Place, "name" | "id">): Place {
     return {
-      priority: topic.slice(this.#parts.set.length + 1) as Priority,
+      priority: topic.slice(this.#deps.set.length + 1) as Priority,
       partition,
       offset,
       name,
@@ -93,7 +93,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   #outcomeKey(place: Place): string {
-    return `${this.#parts.results.namespace}/${keyOf("r", place)}`;
+    return `${this.#deps.results.namespace}/${keyOf("r", place)}`;
   }
 
   limitMs(job: Job): number | undefined {
@@ -101,7 +101,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   get isIsolated(): boolean {
-    return this.#parts.elsewhere !== undefined;
+    return this.#deps.elsewhere !== undefined;
   }
 
   isLast(job: Job): boolean | undefined {
@@ -128,7 +128,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     const refusal = refusalOf(definition, job);
     if (refusal !== undefined) return job.reject(refusal);
     const place = this.#placeOf(job, task);
-    const { elsewhere, hooks, ayder } = this.#parts;
+    const { elsewhere, hooks, ayder } = this.#deps;
     const { resultTtlMs: ttlMs } = definition;
     const kept = ttlMs === undefined ? undefined : { key: this.#outcomeKey(place), ttlMs };
     if (kept !== undefined) this.#results.set(job, kept);
@@ -138,7 +138,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (job.isRedriven || job.hasExpired || job.attempt > attemptsOf(definition, job))
       await ayder.keys
         .delete(this.#outcomeKey(place))
-        .catch((error: unknown) => this.#parts.report(error, job));
+        .catch((error: unknown) => this.#deps.report(error, job));
     const progress = this.#progressOf(job, place, definition.progressTtlMs);
     const handle = () => definition.handler(args, taskJob, txn);
     const taskJob = Object.assign(job, { id, progress });
@@ -150,7 +150,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     try {
       txn.put(key, outcomeText(result, attemptOf(job)), { ttlMs });
     } catch (error) {
-      this.#parts.report(error, job);
+      this.#deps.report(error, job);
       txn.put(key, unavailable(job, error), { ttlMs });
     }
   };
@@ -160,7 +160,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     const result = this.#results.get(job);
     const refusal = result && (await refusalBy(store));
     if (result === undefined || refusal === undefined) return result ? undefined : store();
-    this.#parts.report(refusal, job);
+    this.#deps.report(refusal, job);
     txn.put(result.key, unavailable(job, refusal), { ttlMs: result.ttlMs });
     if (!isKeysFull(refusal) && (await refusalBy(store)) === undefined) return undefined;
     txn.forget(result.key);
@@ -187,9 +187,9 @@ export class Runner implements Omit<Policy, "prepare"> {
   async #storeDeath(job: Job, place: Place, message: string): Promise<void> {
     const error = { code: "task_failed", message } as const;
     const ttlMs = Math.max(DAY_MS, this.#definitionOf(job)?.resultTtlMs ?? 0);
-    await this.#parts.results
+    await this.#deps.results
       .put("r", place, { error, ...attemptOf(job) }, ttlMs, false)
-      .catch((refusal: unknown) => this.#parts.report(refusal, job));
+      .catch((refusal: unknown) => this.#deps.report(refusal, job));
   }
 
   async #runHook(letter: Job, txn: Transaction): Promise<void> {
@@ -201,7 +201,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     if (!definition && ![UNKNOWN, NO_TASK].some((start) => reason.startsWith(start)))
       this.#postpone(letter);
     if (!definition?.onDead) return;
-    const [{ elsewhere, hooks }, { name, id, args }] = [this.#parts, task];
+    const [{ elsewhere, hooks }, { name, id, args }] = [this.#deps, task];
     const act = () =>
       definition.onDead?.(args, { reason: trace, attempts: Number(attempts), id }, txn);
     await (elsewhere?.(letter, txn) ??
@@ -211,7 +211,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   /** Gives an unknown job back for a while. Returns false once this worker has done that for long enough. */
   #postpone(job: Job): boolean {
     const [name, nowMs] = [`${job.topic}/${job.partition}/${job.offset}`, performance.now()];
-    const { ayder, set } = this.#parts;
+    const { ayder, set } = this.#deps;
     ayder.cluster.warn(
       `This worker postpones the unknown task ${JSON.stringify(job.headers["task"])}: all workers of ${set} should know the same tasks`,
     );
@@ -223,7 +223,7 @@ export class Runner implements Omit<Policy, "prepare"> {
       strangers.delete(other);
     }
     const knownMs = nowMs - known.firstMs;
-    if (knownMs >= this.#parts.unknownMs) return false;
+    if (knownMs >= this.#deps.unknownMs) return false;
     const isKept = strangers.size < STRANGERS_MAX;
     if (isKept) strangers.set(name, { ...known, lastMs: nowMs });
     const delayMs = Math.min(POSTPONED_MS_MAX, isKept ? POSTPONED_MS_MIN + knownMs / 10 : Infinity);
@@ -232,7 +232,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   #progressOf(job: Job, place: Place, ttlMs = DAY_MS): (value: unknown) => void {
-    const { results, report } = this.#parts;
+    const { results, report } = this.#deps;
     let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
     const write = (): void => {
       results.progressing += Number(next !== undefined) - Number(isBusy);

@@ -63,7 +63,7 @@ export type MemberApi = Pick<
   | "size"
 >;
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly commits: GroupCommits;
   readonly rounds: GroupRounds;
@@ -100,7 +100,7 @@ export class GroupMembers {
   #isBehind = false;
 
   constructor(
-    { replica, commits, rounds, coordinator, kafka, store, shares }: Parts,
+    { replica, commits, rounds, coordinator, kafka, store, shares }: Dependencies,
     tuning: BrokerTuning,
   ) {
     this.#coordinator = coordinator;

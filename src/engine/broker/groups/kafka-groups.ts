@@ -118,7 +118,7 @@ type Shown = "type" | "state" | "generation" | "protocolType" | "protocol" | "to
 type Outcome<T> = Promise<Result<T, GroupError>>;
 type Errors = readonly (GroupError | undefined)[];
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly commits: GroupCommits;
   readonly rounds: GroupRounds;
@@ -140,32 +140,32 @@ const refused = (error: GroupError): Outcome<never> => Promise.resolve(fail(erro
 
 /** Connects the coordinator to the leader: its clock, its topics, its log and the members that use HTTP. */
 export class KafkaGroups {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
   get #nowMs(): number {
-    return this.#parts.replica.clock.monotonicMs();
+    return this.#deps.replica.clock.monotonicMs();
   }
 
   /** The groups with members, their members and memory, and the rebalances that this node has completed. */
   counts() {
-    const { size, totals } = this.#parts.kafka;
+    const { size, totals } = this.#deps.kafka;
     return { groups: size, ...totals.counts() };
   }
 
   /** The group that a client means by a name. Use it in the same turn. */
   find(name: string, user: GroupUser, hints?: Hints): FoundGroup {
-    return findGroup(this.#parts.kafka, name, user, hints);
+    return findGroup(this.#deps.kafka, name, user, hints);
   }
 
   /** A group that has members, or had some a short time ago. */
   group(name: string): GroupView | undefined {
-    const group = this.#parts.kafka.group(name);
+    const group = this.#deps.kafka.group(name);
     // Tools wait for exactly one session before they change a group, which a tick may miss.
     group?.tick(this.#nowMs);
     return group;
@@ -173,12 +173,12 @@ export class KafkaGroups {
 
   /** The names under which a client finds the groups that it covers. */
   names(user: GroupUser): Iterable<string> {
-    return listedNames(this.#parts.kafka, user);
+    return listedNames(this.#deps.kafka, user);
   }
 
   /** Whether the feature level allows a name. A leader of version 0.3.0 could not delete a group that it cannot name. */
   isName(group: string): boolean {
-    const isWide = this.#parts.replica.state.featureLevel >= FEATURE.wideGroupNames;
+    const isWide = this.#deps.replica.state.featureLevel >= FEATURE.wideGroupNames;
     return isKafkaGroupName(group) && (isWide || SHORT_NAME.test(group));
   }
 
@@ -186,12 +186,12 @@ export class KafkaGroups {
   #gate(id: string, mayBeEmpty = false): GroupError | undefined {
     const group = plainOf(id);
     if (!this.isName(group) || (group === "" && !mayBeEmpty)) return "invalidGroupId";
-    return this.#parts.replica.isLeading ? undefined : "notCoordinator";
+    return this.#deps.replica.isLeading ? undefined : "notCoordinator";
   }
 
   /** Resolves when the member is in a generation. The client must cover its own topics and those of the other members. */
   join(request: JoinRequest, own: GroupUser): Outcome<Joined> {
-    const { kafka, members, replica } = this.#parts;
+    const { kafka, members, replica } = this.#deps;
     const { sessionMs, protocolType, protocols } = request;
     const { memberSessionMsMin, memberSessionMsMax, memberProtocolsMax, memberBytesMax } =
       this.#tuning;
@@ -226,18 +226,18 @@ export class KafkaGroups {
 
   /** Whether another group of the same plain name reads one of some topics. The two would share its positions. */
   #isReadBeside({ id, name }: FoundGroup, topics: readonly (string | undefined)[]): boolean {
-    return this.#parts.kafka.namesakes(name).some((one) => one.id !== id && readsAny(one, topics));
+    return this.#deps.kafka.namesakes(name).some((one) => one.id !== id && readsAny(one, topics));
   }
 
   /** Takes a member that moves to another group of its name out of the one that it was in. */
   #leaveOthers(found: FoundGroup, { memberId }: Identity): void {
-    for (const one of reachedBy(this.#parts.kafka, found.name, found))
+    for (const one of reachedBy(this.#deps.kafka, found.name, found))
       if (one.id !== found.id) one.group.leave({ memberId, instanceId: undefined }, this.#nowMs);
   }
 
   /** Answers a heartbeat of the consumer protocol. A member's pattern matches only topics that its client covers. */
   beat(asked: Beat, own: GroupUser): Outcome<Beaten> {
-    const { kafka, members, replica, store } = this.#parts;
+    const { kafka, members, replica, store } = this.#deps;
     const { names = [], pattern = "" } = asked;
     const isJoining = asked.epoch === EPOCH.join || names.length > 0;
     const isValid = pattern === "" || isPattern(pattern, this.#tuning.patternSizeMax);
@@ -274,7 +274,7 @@ export class KafkaGroups {
 
   /** The topics that a user's pattern has in common with the groups of other scopes. They tell which of those it means. */
   #readMatches(name: string, user: GroupUser, pattern: string): readonly string[] {
-    const { kafka, replica } = this.#parts;
+    const { kafka, replica } = this.#deps;
     const read = reachedBy(kafka, name, user)
       .flatMap(({ scope, group }) => (scope === user.scope ? [] : [...group.topics()]))
       .flatMap(
@@ -285,14 +285,14 @@ export class KafkaGroups {
 
   /** Why a member of the consumer protocol may not read its group's positions. Other callers always may. */
   readError(caller: Caller): GroupError | undefined {
-    const group = this.#parts.kafka.group(caller.group);
+    const group = this.#deps.kafka.group(caller.group);
     const isMember = caller.memberId !== "" || caller.generation >= 0;
     return isMember && group?.type === "consumer" ? group.commitError(caller) : undefined;
   }
 
   /** Holds a successful answer back until the group is committed, so that no member knows more than the next leader. */
   #onceStored<T>(name: string, ask: (answer: Answer<T>) => void): Outcome<T> {
-    const term = this.#parts.replica.leadership.term();
+    const term = this.#deps.replica.leadership.term();
     const task = async () => {
       const answer = await term.after(new Promise<Result<T, GroupError>>(ask));
       const stored = answer.ok ? await term.after(this.stored(name)) : answer;
@@ -304,7 +304,7 @@ export class KafkaGroups {
 
   /** Resolves once the members of some groups are committed as they are now. */
   stored(...groups: readonly string[]): Outcome<undefined> {
-    const { members, store } = this.#parts;
+    const { members, store } = this.#deps;
     members.catchUp();
     const storing = groups.map((group) => store.stored({ topicId: KEYED_NO_TOPIC, group }));
     return Promise.all(storing).then((all) =>
@@ -314,7 +314,7 @@ export class KafkaGroups {
 
   /** Whether the group of this name in a topic is a work queue, or has members that use HTTP. */
   #isOtherKind({ id }: Topic, group: string): boolean {
-    const { replica, members } = this.#parts;
+    const { replica, members } = this.#deps;
     return (
       replica.state.queues.byName(id, group) !== undefined || members.hasHttpMembers(id, group)
     );
@@ -323,7 +323,7 @@ export class KafkaGroups {
   /** Resolves with the member's assignment. */
   sync(request: SyncRequest): Outcome<Synced> {
     const gate = this.#gate(request.group);
-    const group = this.#parts.kafka.group(request.group);
+    const group = this.#deps.kafka.group(request.group);
     if (gate !== undefined || group === undefined) return refused(gate ?? "unknownMemberId");
     return this.#onceStored(request.group, (answer) => group.sync(request, this.#nowMs, answer));
   }
@@ -337,7 +337,7 @@ export class KafkaGroups {
   }
 
   #ask(name: string, ask: (group: KafkaGroup) => GroupError | undefined): GroupError | undefined {
-    const group = this.#parts.kafka.group(name);
+    const group = this.#deps.kafka.group(name);
     return this.#gate(name) ?? (group === undefined ? "unknownMemberId" : ask(group));
   }
 
@@ -364,7 +364,7 @@ export class KafkaGroups {
 
   /** Checks the positions of a plain name against the topics and the limits. The caller writes them with `Writes.together`. */
   plan(name: string, given: readonly Position[]): PositionPlan {
-    const { commits } = this.#parts;
+    const { commits } = this.#deps;
     const positions = given.map((one) => (one.nextOffset === EARLIEST ? this.#atStart(one) : one));
     const group = encodeText(name);
     const limitCheck = commits.limitCheck(group);
@@ -401,7 +401,7 @@ export class KafkaGroups {
   }
 
   #topicOf({ topic: name, partition, topicId }: Place): Topic | undefined {
-    const topic = this.#parts.replica.state.byName(name);
+    const topic = this.#deps.replica.state.byName(name);
     if (topic === undefined || topic.isBeingDeleted || topic.mode === "rocket") return undefined;
     if (topicId !== undefined && topicId !== topic.id) return undefined;
     return partition >= 0 && partition < topic.partitions ? topic : undefined;
@@ -409,7 +409,7 @@ export class KafkaGroups {
 
   /** Stores positions, all in one log entry. Resolves with the error of each, once that entry is applied. */
   commit(caller: Caller, positions: readonly Position[]): Outcome<Errors> {
-    const { commits, replica, store } = this.#parts;
+    const { commits, replica, store } = this.#deps;
     const group = plainOf(caller.group);
     const error = this.fence(caller, positions);
     // Unless groups are stored, a change of leader forgets them. Their members must join again, not give up.
@@ -428,14 +428,14 @@ export class KafkaGroups {
   }
 
   #exists(id: string): boolean {
-    const { kafka } = this.#parts;
+    const { kafka } = this.#deps;
     const topics = kafka.topicsOf(kafka.scopeOf(id));
     return this.group(id) !== undefined || this.#placesOf(plainOf(id), topics).length > 0;
   }
 
   /** The partitions of a scope in which a plain name has a position, committed or in an open transaction. */
   #placesOf(name: string, scope: Scope): readonly Place[] {
-    const { commits, replica } = this.#parts;
+    const { commits, replica } = this.#deps;
     const held = commits.heldOf(name).map(({ topicId, partition }) => ({
       topic: replica.state.byId(topicId)?.name ?? "",
       partition,
@@ -444,7 +444,7 @@ export class KafkaGroups {
   }
 
   #write({ errors, bytes, submit }: Change): Outcome<Errors> {
-    const { replica, waitingMax } = this.#parts;
+    const { replica, waitingMax } = this.#deps;
     const { gate, callbacks } = replica;
     if (bytes === 0) return Promise.resolve(succeed(errors));
     if (gate.refusal !== undefined) return refused("notCoordinator");
@@ -458,7 +458,7 @@ export class KafkaGroups {
 
   /** The applied positions of a plain name in a topic, or in all topics. Reading them counts as use of the group. */
   positions(name: string, only?: string): readonly Position[] {
-    const { replica, rounds } = this.#parts;
+    const { replica, rounds } = this.#deps;
     const { state } = replica;
     const group = encodeText(name);
     const found: Position[] = [];
@@ -483,7 +483,7 @@ export class KafkaGroups {
     const { id, name, scope } = found;
     const gate = this.#gate(id, true);
     if (gate !== undefined) return refused(gate);
-    const { kafka } = this.#parts;
+    const { kafka } = this.#deps;
     const places = this.#placesOf(name, found.topics);
     const known = reachedBy(kafka, name, found).filter(
       (one) => this.#hasMembers(one.id) || covers(scope, one.scope),
@@ -510,7 +510,7 @@ export class KafkaGroups {
   }
 
   #removal(name: string, places: readonly Place[]): Change {
-    const { commits, members } = this.#parts;
+    const { commits, members } = this.#deps;
     const group = encodeText(name);
     const free: { readonly topicId: number; readonly partition: number }[] = [];
     const errors = places.map((place): GroupError | undefined => {

@@ -11,7 +11,7 @@ import { type IdUser, type KeyedId, mayUseId, ownerOfId } from "./id-owners.ts";
 import type { LoggedTransactions } from "./logged-transactions.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly shares: Shares;
   readonly ids: TransactionalIds;
@@ -26,24 +26,24 @@ const NO_CLAIM: Claim = { rank: 0, isShortLived: false, topics: new Uint32Array(
 
 /** The claims of transactional ids to topics. */
 export class IdClaims {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
 
-  constructor(parts: Parts) {
-    this.#parts = parts;
+  constructor(deps: Dependencies) {
+    this.#deps = deps;
   }
 
   get isOn(): boolean {
-    return this.#parts.replica.state.featureLevel >= FEATURE.idClaims;
+    return this.#deps.replica.state.featureLevel >= FEATURE.idClaims;
   }
 
   /** The topics that an id's open transaction has written. */
   #opened(key: string): Iterable<number> {
-    return this.#parts.logged.running.get(key)?.topicIds ?? [];
+    return this.#deps.logged.running.get(key)?.topicIds ?? [];
   }
 
   /** Whether a client may write each of some topics. Deleted ones are left out. */
   #verdicts({ scope, produced = scope }: IdUser, topicIds: Iterable<number>): boolean[] {
-    const { state } = this.#parts.replica;
+    const { state } = this.#deps.replica;
     const topics = [...topicIds].flatMap((id) => state.byId(id) ?? []);
     return topics.map(({ name }) => hasName(produced, name));
   }
@@ -65,7 +65,7 @@ export class IdClaims {
   /** A guarded id of a name, of at most some rank, which may write one of a client's topics. The client's write would fence it. */
   guardOf(user: IdUser, name: string, rank = Infinity): KeyedId | undefined {
     if (user.maker === undefined) return undefined;
-    const { ids, shares } = this.#parts;
+    const { ids, shares } = this.#deps;
     return ids.named(name).find((id) => {
       const reach = id.claim ? shares.restored(id.claim.reach) : ownerOfId(shares, id);
       // The digest of a long scope may stand for any topics.
@@ -79,7 +79,7 @@ export class IdClaims {
    * written. A client with a scope apart from the owner's gets its own id, and the two meet where they write.
    */
   inherits(user: IdUser, key: string, id: IdState): boolean {
-    const { shares } = this.#parts;
+    const { shares } = this.#deps;
     const owner = ownerOfId(shares, id);
     if (!this.isOn || this.isGuarded(user, id)) return false;
     const hasNoScope = user.user !== undefined && user.scope === ownScope(user.user);
@@ -91,7 +91,7 @@ export class IdClaims {
 
   /** Whether a client may go on as the producer of an id, whose producer id it knows. */
   mayHold(user: IdUser, key: string, id: IdState): boolean {
-    const { shares } = this.#parts;
+    const { shares } = this.#deps;
     if (this.isGuarded(user, id)) return false;
     if (mayUseId(shares, user, id)) return true;
     if (!this.isOn || !this.mayAbort(user, key)) return false;
@@ -112,7 +112,7 @@ export class IdClaims {
   /** The claim of an id with a new producer, which is newer than all others of its name. */
   renewedBy(user: IdUser, name: string, id: IdState | undefined): Claim | undefined {
     const held = this.heldBy(user, id);
-    const ranks = this.#parts.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
+    const ranks = this.#deps.ids.named(name).map(({ claim }) => claim?.rank ?? 0);
     return held && { ...held, rank: Math.max(0, ...ranks) + 1 };
   }
 
@@ -123,7 +123,7 @@ export class IdClaims {
 
   /** Decides on a producer's write to a topic that its id does not have. */
   meet(user: IdUser, own: KeyedId, name: string, topicId: number): Meeting {
-    const others = this.#parts.ids.named(name).filter(({ key }) => key !== own.key);
+    const others = this.#deps.ids.named(name).filter(({ key }) => key !== own.key);
     const isOlder = ({ claim }: IdState): boolean => (claim?.rank ?? 0) < (own.claim?.rank ?? 0);
     if (this.guardOf(user, name, own.claim?.rank ?? 0) !== undefined) return "refused";
     const holders = others.filter((one) => this.has(one, topicId) || this.isWriting(one, topicId));
@@ -135,12 +135,12 @@ export class IdClaims {
 
   /** Whether an id's open transaction has written a topic. */
   isWriting({ key }: KeyedId, topicId: number): boolean {
-    return this.#parts.logged.running.get(key)?.topicIds.has(topicId) === true;
+    return this.#deps.logged.running.get(key)?.topicIds.has(topicId) === true;
   }
 
   /** Moves a topic to an id, in one entry. The id forgets deleted topics, and the oldest if it has too many. */
   give(topicId: number, to: KeyedId, from: readonly KeyedId[]): void {
-    const { replica, ids } = this.#parts;
+    const { replica, ids } = this.#deps;
     const changed = [to, ...from].map((id) => {
       const claim = id.claim ?? NO_CLAIM;
       const kept = claim.topics.filter((one) => one !== topicId && replica.state.byId(one));

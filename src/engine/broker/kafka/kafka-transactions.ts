@@ -75,7 +75,7 @@ type Outcome<T = undefined> = Promise<Decision<T>>;
 
 type TooOldListener = (isConcerned: (user: IdUser) => boolean) => void;
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly producer: Producer;
   readonly sequences: Sequences;
@@ -89,7 +89,7 @@ const DONE = succeed(undefined);
 /** The coordinator of all transactional ids. */
 export class KafkaTransactions {
   readonly logged: LoggedTransactions;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #ids: TransactionalIds;
   readonly #claims: IdClaims;
@@ -112,16 +112,16 @@ export class KafkaTransactions {
     leader_changed: 0,
   };
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    const ids = new TransactionalIds(parts.replica, parts.shares, tuning);
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    const ids = new TransactionalIds(deps.replica, deps.shares, tuning);
+    this.#deps = deps;
     this.#tuning = tuning;
     this.#ids = ids;
-    this.logged = new LoggedTransactions({ ...parts, ids }, tuning);
-    this.#claims = new IdClaims({ ...parts, ids, logged: this.logged });
-    this.#staged = new StagedTransactions({ ...parts, ids, ended: this.#ended }, tuning);
-    this.#sweeper = new RangeSweeper(parts.replica, tuning);
-    parts.replica.leadership.onBegin(() => {
+    this.logged = new LoggedTransactions({ ...deps, ids }, tuning);
+    this.#claims = new IdClaims({ ...deps, ids, logged: this.logged });
+    this.#staged = new StagedTransactions({ ...deps, ids, ended: this.#ended }, tuning);
+    this.#sweeper = new RangeSweeper(deps.replica, tuning);
+    deps.replica.leadership.onBegin(() => {
       this.#inherited.clear();
       for (const [id, { head, connectedMs }] of this.logged.running)
         this.#inherited.set(id, {
@@ -131,7 +131,7 @@ export class KafkaTransactions {
       const states = [...this.logged.running.keys()].flatMap((id) => ids.get(id) ?? []);
       const owners = new Set(states.filter(({ isFirst }) => !isFirst).map(({ scope }) => scope));
       const isConcerned = (user: IdUser): boolean =>
-        owners.values().some((scope) => mayUseId(parts.shares, user, { scope }));
+        owners.values().some((scope) => mayUseId(deps.shares, user, { scope }));
       if (owners.size > 0) queueMicrotask(() => this.#onTooOld?.(isConcerned));
     });
   }
@@ -143,7 +143,7 @@ export class KafkaTransactions {
 
   /** The known ids, the open transactions with their memory, and how those that this node has decided have ended. */
   counts() {
-    const { ids, transactions } = this.#parts.replica.state;
+    const { ids, transactions } = this.#deps.replica.state;
     const tableBytes = ids.size === 0 ? 0 : ids.memoryBytes + transactions.memoryBytes;
     return {
       ids: ids.size,
@@ -157,23 +157,23 @@ export class KafkaTransactions {
   }
 
   get #isLogging(): boolean {
-    return this.#parts.replica.state.featureLevel >= FEATURE.loggedTransactions;
+    return this.#deps.replica.state.featureLevel >= FEATURE.loggedTransactions;
   }
 
   get #isScoped(): boolean {
-    return this.#parts.replica.state.featureLevel >= FEATURE.scopedIds;
+    return this.#deps.replica.state.featureLevel >= FEATURE.scopedIds;
   }
 
   /** The stored id that a client means by a name. The other methods take that. Use it in the same turn. */
   keyOf(name: string, user: IdUser, producerId = -1): string {
     if (!this.#isScoped) return name;
-    const parts = { shares: this.#parts.shares, ids: this.#ids, claims: this.#claims };
-    return keyOfId(parts, name, user, producerId);
+    const deps = { shares: this.#deps.shares, ids: this.#ids, claims: this.#claims };
+    return keyOfId(deps, name, user, producerId);
   }
 
   #scopeOf(user: IdUser): string {
     if (!this.#isScoped) return user.scopeName;
-    const hasUser = this.#parts.replica.state.featureLevel >= FEATURE.userIds;
+    const hasUser = this.#deps.replica.state.featureLevel >= FEATURE.userIds;
     return scopeTextOf(user.scope, hasUser ? user.user : undefined);
   }
 
@@ -194,7 +194,7 @@ export class KafkaTransactions {
       const isHolder = old !== undefined && sender.producerId >= 0;
       const guard = isHolder ? undefined : this.#claims.guardOf(sender, name);
       if (guard !== undefined) {
-        this.#parts.replica.logger.warn("transactional_id_taken", { transactional_id: guard.key });
+        this.#deps.replica.logger.warn("transactional_id_taken", { transactional_id: guard.key });
         return fail("transactionalIdAuthorizationFailed");
       }
       if (old && !(isHolder ? this.#claims.mayHold(sender, id, old) : this.#mayTake(sender, old)))
@@ -204,7 +204,7 @@ export class KafkaTransactions {
       if (isHolder && !isBehind && !isSameRun(sender, old)) return fail("producerFenced");
       if (!isHolder) this.#fenceNamesakes(sender, sender.name ?? id);
       // Operators fence with this request, so a client that covers an id becomes its owner only by a write.
-      const isHeir = old !== undefined && !isHolder && !mayUseId(this.#parts.shares, sender, old);
+      const isHeir = old !== undefined && !isHolder && !mayUseId(this.#deps.shares, sender, old);
       const isOwn = old === undefined || hasTaken(sender, old) || isHeir;
       // A producer whose id is gone has not started anew.
       const claim =
@@ -230,14 +230,14 @@ export class KafkaTransactions {
   #mayTake(sender: Transactor, id: IdState): boolean {
     if (this.#claims.isGuarded(sender, id) || !this.#claims.mayAbort(sender, sender.id))
       return false;
-    return mayUseId(this.#parts.shares, sender, id) || this.#claims.inherits(sender, sender.id, id);
+    return mayUseId(this.#deps.shares, sender, id) || this.#claims.inherits(sender, sender.id, id);
   }
 
   /** Fences the producers of the other ids that have a name, and a scope that the sender covers. */
   #fenceNamesakes(sender: Transactor, name: string): void {
     if (!this.#isScoped) return;
     for (const other of this.#ids.named(name)) {
-      if (other.key === sender.id || !mayUseId(this.#parts.shares, sender, other)) continue;
+      if (other.key === sender.id || !mayUseId(this.#deps.shares, sender, other)) continue;
       if (this.#claims.isGuarded(sender, other)) continue;
       if (this.#claims.mayAbort(sender, other.key)) this.#retire(other.key, other, "fenced");
     }
@@ -273,7 +273,7 @@ export class KafkaTransactions {
       const hasMoved = state.phase === "open" && connectedMs > running.connectedMs;
       running.connectedMs = connectedMs;
       if (hasMoved && !now.hasMoved) this.#ids.write(id, { ...now, hasMoved });
-      const isRelayed = this.#parts.replica.state.featureLevel >= FEATURE.coordinatorRelay;
+      const isRelayed = this.#deps.replica.state.featureLevel >= FEATURE.coordinatorRelay;
       return isRelayed && !hasMoved && !now.hasMoved ? succeed(running.head.number) : opened;
     });
   }
@@ -294,7 +294,7 @@ export class KafkaTransactions {
     const state = { ...old, isFirst, hasMoved, claim, scope: this.#scopeOf(sender) };
     // With claims, ids meet only where they write the same topic.
     if (!this.#claims.isOn && (isNewOwner || old.phase === "none")) {
-      if (this.#isScoped && widensIntoRival(this.#parts.shares, this.#ids, id, sender, old))
+      if (this.#isScoped && widensIntoRival(this.#deps.shares, this.#ids, id, sender, old))
         return fail("transactionalIdAuthorizationFailed");
       this.#fenceNamesakes(sender, partsOfName(id).name);
     }
@@ -322,7 +322,7 @@ export class KafkaTransactions {
     batch: EncodedBatch,
     valueBytes: number,
   ): Refusal | Outcome | undefined {
-    const { replica, sequences } = this.#parts;
+    const { replica, sequences } = this.#deps;
     const refusal = batchRefusal(replica, batch);
     if (refusal !== undefined) return refusal;
     const held = this.#held(sender);
@@ -393,7 +393,7 @@ export class KafkaTransactions {
     positions: readonly Position[],
   ): Outcome<readonly (GroupError | undefined)[]> {
     return this.#asHolder(sender, (state) => {
-      const { groups, replica } = this.#parts;
+      const { groups, replica } = this.#deps;
       const group = partsOfName(caller.group).name;
       if (state.phase === "open" && (sender.transaction ?? state.transaction) !== state.transaction)
         return fail("invalidTransactionState");
@@ -500,7 +500,7 @@ export class KafkaTransactions {
     const history = { replaced, committed: NOBODY, transaction: 0, isStrict: true };
     this.#replace(id, { ...state, ...history, epoch, phase: "aborted" }, why);
     const fields = { transactional_id: id, producer_id: producerId, why, timeout_ms: timeoutMs };
-    this.#parts.replica.logger.warn("transaction_aborted", fields);
+    this.#deps.replica.logger.warn("transaction_aborted", fields);
   }
 
   /** Writes the state of another run of an id, and aborts the open transaction in the same entry. */
@@ -516,7 +516,7 @@ export class KafkaTransactions {
 
   /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
   unstable(group: string): (place: Place) => boolean {
-    const { state } = this.#parts.replica;
+    const { state } = this.#deps.replica;
     const isStaged = this.#staged.unstable(group);
     const held = [...state.transactions.open()].flatMap(({ groups }) => groups.get(group) ?? []);
     return (place) => {
@@ -528,7 +528,7 @@ export class KafkaTransactions {
   /** Aborts the transactions that have timed out, and forgets ranges and ids that are of no more use. */
   tick(): void {
     const { running } = this.logged;
-    if (this.#parts.replica.gate.refusal === undefined)
+    if (this.#deps.replica.gate.refusal === undefined)
       for (const one of running.values()) this.#expire(one);
     this.#staged.tick();
     this.#sweeper.tick();
@@ -536,7 +536,7 @@ export class KafkaTransactions {
   }
 
   #expire({ head, deadlineMs }: Running): void {
-    if (this.#parts.replica.clock.monotonicMs() < deadlineMs) return;
+    if (this.#deps.replica.clock.monotonicMs() < deadlineMs) return;
     // Only a repair can have lost the id of an open transaction.
     const state = this.#ids.get(head.id) ?? LOST_ID;
     if (this.logged.isRestored(head)) this.#fence(head.id, afterLoss(state), "restored");
@@ -570,7 +570,7 @@ export class KafkaTransactions {
 
   /** Decides a request now. Answers once all that the decision has seen or written is applied, and a quorum confirms the leader. */
   #decide<T>(decide: () => Decision<T>): Outcome<T> {
-    const { replica } = this.#parts;
+    const { replica } = this.#deps;
     if (replica.gate.refusal !== undefined || replica.state.featureLevel < FEATURE.kafka)
       return Promise.resolve(fail(replica.isLeading ? "coordinatorLoading" : "notCoordinator"));
     const decision = decide();

@@ -61,7 +61,7 @@ export const RANGE_RESERVED_BYTES = encodeCommand(
 /** Approximate memory of the objects of a transaction or a position, in the state and at the leader. */
 const OVERHEAD_BYTES = 1024;
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly commits: GroupCommits;
   readonly ids: TransactionalIds;
@@ -104,7 +104,7 @@ export class LoggedTransactions {
   #memory = new Tally();
   readonly #memoryLimit: SharedLimit;
   readonly #rangeLimit: SharedLimit;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #running = new Map<string, Running>();
   /** The term for which `#running` was loaded. */
@@ -116,14 +116,14 @@ export class LoggedTransactions {
   /** The newest unapplied range of each partition. Its weight counts new ranges. */
   readonly #ranges: Pending<TransactionRange>;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
-    this.#ranges = parts.replica.leadership.pending();
-    parts.commits.onCommitted = (place) => this.#overtake(place, Infinity);
-    parts.commits.isHeld = (place) => this.running.size > 0 && this.#holders.has(nameOf(place));
-    const { shares } = parts;
-    const { transactions } = parts.replica.state;
+    this.#ranges = deps.replica.leadership.pending();
+    deps.commits.onCommitted = (place) => this.#overtake(place, Infinity);
+    deps.commits.isHeld = (place) => this.running.size > 0 && this.#holders.has(nameOf(place));
+    const { shares } = deps;
+    const { transactions } = deps.replica.state;
     this.#memoryLimit = shares.limit({
       name: "transaction_bytes",
       max: tuning.stagedBytesMax,
@@ -147,7 +147,7 @@ export class LoggedTransactions {
 
   /** The open transactions. None if this node does not lead. */
   get running(): ReadonlyMap<string, Running> {
-    const term = this.#parts.replica.leadership.term();
+    const term = this.#deps.replica.leadership.term();
     if (term.isOver || term !== this.#term) {
       this.#running.clear();
       this.#holders.clear();
@@ -160,11 +160,11 @@ export class LoggedTransactions {
 
   /** Takes over the transactions of earlier leaders. Their producers may have spent most of their time looking for this one. */
   #load(): void {
-    const { clock, state, writes } = this.#parts.replica;
+    const { clock, state, writes } = this.#deps.replica;
     const nowMs = clock.monotonicMs();
     this.#lastNumber = state.transactions.lastNumber;
     for (const { head, groups, partitions } of state.transactions.open()) {
-      const timeoutMs = this.#parts.ids.get(head.id)?.timeoutMs ?? 0;
+      const timeoutMs = this.#deps.ids.get(head.id)?.timeoutMs ?? 0;
       const leftMs = Math.min(timeoutMs, head.startMs + timeoutMs - writes.entryMs);
       const graceMs = Math.max(leftMs, this.#tuning.transactionGraceMs);
       const running = this.#begin(head, this.isRestored(head) ? nowMs : nowMs + graceMs, nowMs);
@@ -176,12 +176,12 @@ export class LoggedTransactions {
 
   /** Whether a transaction began before a restore or a repair, so that the log may lack some of its batches. */
   isRestored({ logTag }: TransactionHead): boolean {
-    return logTag !== logTagOf(logIdOf(this.#parts.replica));
+    return logTag !== logTagOf(logIdOf(this.#deps.replica));
   }
 
   #begin(head: TransactionHead, deadlineMs: number, connectedMs: number): Running {
     const positions = new Map<string, PendingPosition>();
-    const { ids, shares } = this.#parts;
+    const { ids, shares } = this.#deps;
     const running = {
       head,
       scope: ownerOfId(shares, ids.get(head.id) ?? { scope: "" }),
@@ -230,16 +230,16 @@ export class LoggedTransactions {
     for (const running of this.#holders.get(name) ?? []) {
       const position = running.positions.get(name);
       if (position === undefined || position.order > order) continue;
-      this.#parts.replica.writes.add(positionRemoved(running.head.number, position));
+      this.#deps.replica.writes.add(positionRemoved(running.head.number, position));
       this.#release(running, name);
     }
   }
 
   /** Opens a transaction; undefined if the open ones take all their memory. */
   open(id: string, state: IdState): Running | undefined {
-    const { replica, ids } = this.#parts;
+    const { replica, ids } = this.#deps;
     const { batcher, clock, writes } = replica;
-    if (!this.#memoryLimit.admits(ownerOfId(this.#parts.shares, state))) return undefined;
+    if (!this.#memoryLimit.admits(ownerOfId(this.#deps.shares, state))) return undefined;
     const number = ++this.#lastNumber;
     const bytes = 2 * (TransactionalIds.bytesOf(id, state) + COMMAND_RESERVED_BYTES);
     return writes.together(bytes, () => {
@@ -254,7 +254,7 @@ export class LoggedTransactions {
 
   /** Why a transaction may not write another batch. Beyond the limit, the topics with few ranges share one reserve. */
   rangeRefusal(topicId: number): Refusal | undefined {
-    const { replica, shares } = this.#parts;
+    const { replica, shares } = this.#deps;
     const topic = replica.state.byId(topicId);
     const scope = shares.ownerOfName(topic?.name ?? "");
     if (this.#rangeLimit.fits(scope)) return undefined;
@@ -268,7 +268,7 @@ export class LoggedTransactions {
 
   /** Adds the range of a batch to the entry that has its records, which must have `RANGE_RESERVED_BYTES` of space. */
   addRange(batch: EncodedBatch, firstOffset: number): void {
-    const { state, writes } = this.#parts.replica;
+    const { state, writes } = this.#deps.replica;
     const { topicId, partition, count, transaction: number } = batch;
     const name = nameOfPlace(batch);
     const last = this.#ranges.get(name) ?? state.byId(topicId)?.ranges.get(partition)?.last;
@@ -280,7 +280,7 @@ export class LoggedTransactions {
 
   /** Whether an offset is aborted, or lies where the ranges of aborted records may be forgotten. */
   mayBeAborted({ topicId, partition }: EncodedBatch, offset: number): boolean {
-    const topic = this.#parts.replica.state.byId(topicId);
+    const topic = this.#deps.replica.state.byId(topicId);
     const floors = [
       topic?.startOffset[partition],
       topic?.packedEnd[partition],
@@ -303,7 +303,7 @@ export class LoggedTransactions {
 
   /** Adds checked positions to a transaction. Returns false, and adds none, if its end would not fit one entry or they lack memory. */
   addPositions(running: Running, positions: readonly NewPosition[]): boolean {
-    const { gate, writes } = this.#parts.replica;
+    const { gate, writes } = this.#deps.replica;
     const sumOf = (some: readonly NewPosition[]): number =>
       some.reduce((sum, position) => sum + bytesOf(position), 0);
     const bytes = sumOf(positions);
@@ -311,7 +311,7 @@ export class LoggedTransactions {
     const grownBytes = bytes - sumOf([...replaced]);
     const ownerBytes = 2 * storedScope(running.scope).length + USER_TEXT_BYTES_MAX;
     const idBytes =
-      this.#tuning.transactionalIdBytesMax + ownerBytes + claimBytesMax(this.#parts.ids.topicsMax);
+      this.#tuning.transactionalIdBytesMax + ownerBytes + claimBytesMax(this.#deps.ids.topicsMax);
     const endBytes = running.positionBytes + grownBytes + 2 * idBytes;
     if (gate.sizeRefusal(Math.max(bytes, endBytes) + OVERHEAD_BYTES) !== undefined) return false;
     // Counted before it is taken, so that one large request does not use up the reserves of others.
@@ -330,7 +330,7 @@ export class LoggedTransactions {
 
   /** Ends a transaction, and writes `next` as the state of its id. This checks no limit: nothing may make a commit fail. */
   end(running: Running, isCommit: boolean, next: IdState): void {
-    const { replica, ids } = this.#parts;
+    const { replica, ids } = this.#deps;
     const { head, positionBytes } = running;
     const positions = [...running.positions.values()];
     const bytes =
@@ -352,7 +352,7 @@ export class LoggedTransactions {
   }
 
   #position(position: PendingPosition): void {
-    const { replica, commits } = this.#parts;
+    const { replica, commits } = this.#deps;
     const { topicId, partition, nextOffset } = position;
     const isQueue = replica.state.queues.byName(topicId, position.group) !== undefined;
     if (replica.state.byId(topicId)?.isBeingDeleted !== false || isQueue) return;
@@ -362,6 +362,6 @@ export class LoggedTransactions {
   }
 
   #add(command: KeyedCommand): void {
-    this.#parts.replica.batcher.addCommand((writer) => putCommand(writer, command));
+    this.#deps.replica.batcher.addCommand((writer) => putCommand(writer, command));
   }
 }

@@ -16,7 +16,7 @@ import { nameOfPosition, Staged, type StagedBatch } from "./staged.ts";
 import type { Decision, Endings } from "./transaction-protocol.ts";
 import { TransactionalIds } from "./transactional-ids.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly producer: Producer;
   readonly sequences: Sequences;
@@ -28,16 +28,16 @@ interface Parts {
 /** The open transactions in this leader's memory, by transactional id. */
 export class StagedTransactions {
   memoryBytes = 0;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #open = new Map<string, Staged>();
   /** The positions of commits whose entries are not applied yet. */
   readonly #committing = new Set<Staged["groups"]>();
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
-    parts.replica.leadership.onEnd(() => {
+    deps.replica.leadership.onEnd(() => {
       for (const id of this.#open.keys()) this.release(id, "leader_changed");
     });
   }
@@ -51,16 +51,16 @@ export class StagedTransactions {
   }
 
   open(id: string, state: IdState): void {
-    const deadlineMs = this.#parts.replica.clock.monotonicMs() + state.timeoutMs;
+    const deadlineMs = this.#deps.replica.clock.monotonicMs() + state.timeoutMs;
     const fresh = new Staged(deadlineMs, TransactionalIds.bytesOf(id, state));
     this.#open.set(id, fresh);
     this.memoryBytes += fresh.memoryBytes;
-    this.#parts.ids.write(id, { ...state, phase: "open", replaced: NOBODY });
+    this.#deps.ids.write(id, { ...state, phase: "open", replaced: NOBODY });
   }
 
   /** Adds a copy of a batch. A lost transaction discards it without an error, since clients repeat a batch after most errors. */
   addBatch(id: string, batch: EncodedBatch, valueBytes: number): Refusal | Decision {
-    const { replica, producer, sequences } = this.#parts;
+    const { replica, producer, sequences } = this.#deps;
     const staged = this.#open.get(id);
     const verdict = staged?.check(batch);
     if (verdict === "repeat") return succeed(undefined);
@@ -93,7 +93,7 @@ export class StagedTransactions {
     this.memoryBytes -= staged.memoryBytes;
     add();
     this.memoryBytes += staged.memoryBytes;
-    const tooLarge = this.#parts.replica.gate.sizeRefusal(staged.entryBytes);
+    const tooLarge = this.#deps.replica.gate.sizeRefusal(staged.entryBytes);
     if (tooLarge === undefined && this.memoryBytes <= stagedBytesMax) return undefined;
     this.release(id, "refused");
     if (tooLarge === undefined)
@@ -106,19 +106,19 @@ export class StagedTransactions {
   abort(id: string, next: IdState): void {
     const partitions = [...(this.#open.get(id)?.partitions.values() ?? [])];
     const bytes = TransactionalIds.bytesOf(id, next) + partitions.length * ADVANCE_RESERVED_BYTES;
-    this.#parts.replica.writes.together(bytes, () => {
+    this.#deps.replica.writes.together(bytes, () => {
       for (const batches of partitions) {
         const last = batches.at(-1) as StagedBatch;
         if (this.#topicOf(last) !== undefined) this.#advance(last, 0);
       }
-      this.#parts.ids.set(id, next);
+      this.#deps.ids.set(id, next);
     });
     this.release(id, "aborted");
   }
 
   /** Commits a transaction, and writes `next` as the state of its id. Returns the batches that it has stored. */
   commit(id: string, next: IdState): Decision<readonly StagedBatch[]> {
-    const { replica, producer, groups, ids } = this.#parts;
+    const { replica, producer, groups, ids } = this.#deps;
     const staged = this.#open.get(id);
     if (staged === undefined) return fail("unknownProducerId");
     const all = [...staged.partitions.values()].flat();
@@ -155,12 +155,12 @@ export class StagedTransactions {
 
   /** Logs a transaction's last batch in a partition, so that a late copy of any of its batches cannot join the next one. */
   #advance(last: StagedBatch, firstOffset: number): void {
-    this.#parts.sequences.check(last);
-    this.#parts.sequences.advance(last, firstOffset);
+    this.#deps.sequences.check(last);
+    this.#deps.sequences.advance(last, firstOffset);
   }
 
   #topicOf({ topicId }: StagedBatch): Topic | undefined {
-    const topic = this.#parts.replica.state.byId(topicId);
+    const topic = this.#deps.replica.state.byId(topicId);
     return topic?.isBeingDeleted === false ? topic : undefined;
   }
 
@@ -174,7 +174,7 @@ export class StagedTransactions {
 
   /** Drops the transactions that have timed out. */
   tick(): void {
-    const nowMs = this.#parts.replica.clock.monotonicMs();
+    const nowMs = this.#deps.replica.clock.monotonicMs();
     for (const [id, { deadlineMs }] of this.#open)
       if (deadlineMs <= nowMs) this.release(id, "timed_out");
   }
@@ -185,6 +185,6 @@ export class StagedTransactions {
     if (staged === undefined) return;
     this.#open.delete(id);
     this.memoryBytes -= staged.memoryBytes;
-    this.#parts.ended[ending] += 1;
+    this.#deps.ended[ending] += 1;
   }
 }

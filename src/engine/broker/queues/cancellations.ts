@@ -12,7 +12,7 @@ import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly shares: Shares;
@@ -20,16 +20,16 @@ interface Parts {
 
 /** Writes and removes the cancel marks of all queues, on the leader. */
 export class Cancellations {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #limit: SharedLimit;
   /** The queues of which an unapplied entry removes marks. */
   readonly #sweeping: Pending<true>;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    const { replica, changes, shares } = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    const { replica, changes, shares } = deps;
     const { queues } = replica.state;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#tuning = tuning;
     this.#sweeping = replica.leadership.pending();
     this.#limit = shares.limit({
@@ -47,7 +47,7 @@ export class Cancellations {
 
   /** Whether every node understands marks, and there is room for another. */
   mayMark({ topicName }: Queue): boolean {
-    const { replica, shares } = this.#parts;
+    const { replica, shares } = this.#deps;
     return (
       replica.state.featureLevel >= FEATURE.cancelMarks &&
       this.#limit.fits(shares.ownerOfName(topicName))
@@ -56,7 +56,7 @@ export class Cancellations {
 
   /** Cancels an untracked job. If it is in its key's backlog, the same entry takes it out of that count. */
   mark(queue: Queue, place: JobPlace, keyHash: number): void {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const isUnread = place.offset >= changes.positionOf(queue, place.partition).nextOffset;
     const head = isUnread ? undefined : changes.backlogHeadOf(queue, place.partition, keyHash);
     replica.writes.together(CANCEL_MARK_BYTES + MESSAGE_HELD_BYTES, () => {
@@ -68,7 +68,7 @@ export class Cancellations {
 
   /** Removes some marks that are no longer needed. The entry wakes the queue, which then removes the next ones. */
   sweep(queue: Queue, topic: Topic, budget: Budget): void {
-    const { writes } = this.#parts.replica;
+    const { writes } = this.#deps.replica;
     const { cancelMarks, tracked } = queue;
     if (cancelMarks.size === 0 || this.#sweeping.get(`${queue.id}`)) return;
     for (let partition = 0; partition < topic.partitions; partition++)
@@ -84,7 +84,7 @@ export class Cancellations {
 
   /** Moves a queue past the cancelled jobs at its position, so that they hold back no retention while no worker asks. */
   #skipMarked(queue: Queue, topic: Topic, partition: number): void {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const from = changes.unreadOffset(queue, topic, partition);
     let to = from;
     while (to - from < this.#tuning.queueStepJobsMax && queue.cancelMarks.has(partition, to))

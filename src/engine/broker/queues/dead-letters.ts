@@ -50,7 +50,7 @@ export type DeadLetterTrouble =
 /** Outcome of dead-lettering a job. `changed`: nothing was done, because the job's state changed meanwhile. */
 export type GivenUp = "done" | "changed" | DeadLetterTrouble;
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly grace: LeaseGrace;
@@ -71,7 +71,7 @@ export class DeadLetters {
   readonly #reading = new Set<string>();
   readonly #troubles = new Map<number, DeadLetterTrouble>();
 
-  constructor({ replica, changes, read, rules, kept, grace }: Parts) {
+  constructor({ replica, changes, read, rules, kept, grace }: Dependencies) {
     this.#kept = kept;
     this.#rules = rules;
     this.#replica = replica;

@@ -58,7 +58,7 @@ export interface Discarded {
   more: boolean;
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly grace: LeaseGrace;
@@ -88,12 +88,12 @@ type Wait = Promise<Refusal | undefined>;
 
 /** Runs the discards of all queues. */
 export class Discard {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   #running = 0;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
@@ -106,7 +106,7 @@ export class Discard {
   ): Promise<Result<Discarded, Refusal>> {
     if (this.#running >= this.#tuning.queueRunsMax) return Promise.resolve(fail(TOO_MANY));
     this.#running += 1;
-    const term = this.#parts.replica.leadership.term();
+    const term = this.#deps.replica.leadership.term();
     const result = { discarded: 0, leased: 0, cancelled: 0, more: false };
     const task = this.#run({ ...unwanted, queue, topic, term, result, state });
     return term.outcomeOf(task).finally(() => {
@@ -139,7 +139,7 @@ export class Discard {
   }
 
   #refusal({ queue, topic }: Run): Refusal | undefined {
-    const { gate, state } = this.#parts.replica;
+    const { gate, state } = this.#deps.replica;
     const isGone = state.queues.byId(queue.id) !== queue || topic.isBeingDeleted;
     return gate.refusal ?? (isGone ? noSuchQueue(topic.name, queue.group) : undefined);
   }
@@ -169,7 +169,7 @@ export class Discard {
     const head = state === "leased" ? undefined : queue.tracked.backlogHeadOf(partition, keyHash);
     // The head may belong to another key with this hash, and only the records tell its followers.
     if (head !== undefined && head.offset < from && from < queue.nextOf(partition)) return from;
-    let first = this.#parts.counts.indexOf(queue).nextOfKey(topic, partition, keyHash, from);
+    let first = this.#deps.counts.indexOf(queue).nextOfKey(topic, partition, keyHash, from);
     for (const offset of queue.tracked.offsetsOfKey(partition, keyHash))
       if (offset >= from) first = Math.min(first, offset);
     return first;
@@ -212,7 +212,7 @@ export class Discard {
       rangeOf(batch, offset, end, matchOf);
     const maxRecords = Math.min(this.#tuning.queueReadAheadMax, end - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
-    const batch = this.#parts.read({
+    const batch = this.#deps.read({
       topicId: queue.topicId,
       partition,
       offset,
@@ -224,7 +224,7 @@ export class Discard {
 
   /** Takes a job, unless it is settled or something else must happen first. */
   #take(run: Run, match: Match, matchesEnd: number): Wait | undefined {
-    const { changes, backlogs } = this.#parts;
+    const { changes, backlogs } = this.#deps;
     const { queue, topic } = run;
     const { partition, offset, keyHash } = match;
     // Retention may have deleted the record during the read.
@@ -248,14 +248,14 @@ export class Discard {
 
   /** Cancels an untracked job by a mark. Returns false if it must be tracked instead, as when all jobs before it go too. */
   #mark(run: Run, match: Match): boolean {
-    const { cancellations } = this.#parts;
+    const { cancellations } = this.#deps;
     if ((run.key ?? run.place) === undefined || !cancellations.mayMark(run.queue)) return false;
     if (count(run, "discarded")) cancellations.mark(run.queue, match, match.keyHash);
     return true;
   }
 
   #trackUpTo({ queue, topic }: Run, { partition, offset }: Match, end: number): Wait {
-    const { changes, handOut } = this.#parts;
+    const { changes, handOut } = this.#deps;
     const fits =
       changes.capacityFor(queue) > offset - changes.unreadOffset(queue, topic, partition);
     return fits
@@ -264,7 +264,7 @@ export class Discard {
   }
 
   #takeTracked(run: Run, tracked: TrackedJob): void {
-    const { replica, changes, grace } = this.#parts;
+    const { replica, changes, grace } = this.#deps;
     const job = grace.withGrace(run.queue, tracked);
     const isLeased = job.leasedUntilMs > replica.writes.entryMs;
     if (isLeased && run.state === "waiting") run.result.leased += 1;

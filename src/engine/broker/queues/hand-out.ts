@@ -3,7 +3,7 @@
 import { isColdWait } from "../../../base/model/cold-reads.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Queue, Topic } from "../../topics/mod.ts";
-import { type ChoiceParts, JobChoice, type Stop, type Wanted } from "./job-choice.ts";
+import { type ChoiceDependencies, JobChoice, type Stop, type Wanted } from "./job-choice.ts";
 import { auditLeases } from "./lease-audit.ts";
 import { LeaseEntry } from "./lease-entry.ts";
 import { Turns } from "./turns.ts";
@@ -16,20 +16,20 @@ export type LeaseAttempt =
 
 /** Leases the jobs of all work queues, on the leader. */
 export class HandOut {
-  readonly #parts: ChoiceParts;
+  readonly #deps: ChoiceDependencies;
   readonly #turns = new WeakMap<Queue, Turns>();
 
-  constructor(parts: ChoiceParts) {
-    this.#parts = parts;
+  constructor(deps: ChoiceDependencies) {
+    this.#deps = deps;
   }
 
   /** Leases jobs to a worker in the next log entry. */
   lease(queue: Queue, topic: Topic, wanted: Wanted, leaseMs: number): LeaseAttempt {
-    const entry = new LeaseEntry(this.#parts, queue, topic);
-    const stop = new JobChoice(this.#parts, entry, this.#turnsOf(queue), wanted).choose();
+    const entry = new LeaseEntry(this.#deps, queue, topic);
+    const stop = new JobChoice(this.#deps, entry, this.#turnsOf(queue), wanted).choose();
     const messages = entry.write(leaseMs);
-    const { queueAuditedMax } = this.#parts.tuning;
-    if (queueAuditedMax > 0) auditLeases(this.#parts, queue, messages.slice(0, queueAuditedMax));
+    const { queueAuditedMax } = this.#deps.tuning;
+    if (queueAuditedMax > 0) auditLeases(this.#deps, queue, messages.slice(0, queueAuditedMax));
     return messages.length > 0 ? { kind: "leased", messages, stop } : stop;
   }
 
@@ -40,15 +40,15 @@ export class HandOut {
     partition: number,
     end: number,
   ): Promise<void> | undefined {
-    const entry = new LeaseEntry(this.#parts, queue, topic);
-    const reading = new UnreadScan(this.#parts, entry).trackAhead(partition, end);
+    const entry = new LeaseEntry(this.#deps, queue, topic);
+    const reading = new UnreadScan(this.#deps, entry).trackAhead(partition, end);
     entry.write(0);
     return reading;
   }
 
   /** Starts the next disk read that a request for `limit` fresh jobs needs. Undefined if it needs none. */
   prefetch(queue: Queue, topic: Topic, limit: number): Promise<void> | undefined {
-    const { readAhead, changes } = this.#parts;
+    const { readAhead, changes } = this.#deps;
     if (readAhead.countScattered(queue, topic) >= limit) return undefined;
     let count = 0;
     for (const partition of this.#turnsOf(queue).partitions(topic.partitions)) {
@@ -66,7 +66,7 @@ export class HandOut {
   #turnsOf(queue: Queue): Turns {
     return this.#turns.getOrInsertComputed(
       queue,
-      () => new Turns(this.#parts.replica.raft.term - 1, this.#parts.tuning.queueFreshPerRound),
+      () => new Turns(this.#deps.replica.raft.term - 1, this.#deps.tuning.queueFreshPerRound),
     );
   }
 }

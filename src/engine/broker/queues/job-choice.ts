@@ -24,10 +24,10 @@ import type { LeaseEntry } from "./lease-entry.ts";
 import type { MergeSearch, Merging } from "./merging.ts";
 import { isKeyPaused } from "./pauses.ts";
 import type { Line, Turns } from "./turns.ts";
-import { type ScanParts, UnreadScan } from "./unread-scan.ts";
+import { type ScanDependencies, UnreadScan } from "./unread-scan.ts";
 
 /** What the choice of jobs depends on. */
-export interface ChoiceParts extends ScanParts {
+export interface ChoiceDependencies extends ScanDependencies {
   readonly merging: Merging;
   /** Dead-letters a job that has used up its attempts. */
   readonly giveUp: (queue: Queue, job: TrackedJob) => void;
@@ -60,7 +60,7 @@ export type Stop =
 
 /** Fills one `LeaseEntry`. */
 export class JobChoice {
-  readonly #parts: ChoiceParts;
+  readonly #deps: ChoiceDependencies;
   readonly #entry: LeaseEntry;
   readonly #turns: Turns;
   readonly #wanted: Wanted;
@@ -70,16 +70,16 @@ export class JobChoice {
   /** Set when the choice must stop at the job whose turn it is. */
   #unfinished: { readonly reading: Promise<void> | undefined } | undefined;
 
-  constructor(parts: ChoiceParts, entry: LeaseEntry, turns: Turns, wanted: Wanted) {
-    this.#parts = parts;
+  constructor(deps: ChoiceDependencies, entry: LeaseEntry, turns: Turns, wanted: Wanted) {
+    this.#deps = deps;
     this.#entry = entry;
     this.#turns = turns;
     this.#wanted = wanted;
-    this.#scan = new UnreadScan(parts, entry);
+    this.#scan = new UnreadScan(deps, entry);
   }
 
   choose(): Stop {
-    const { state, writes } = this.#parts.replica;
+    const { state, writes } = this.#deps.replica;
     const movedMax = Math.max(this.#wanted.limit, state.tuning.queueMovedMax);
     this.#entry.queue.tracked.advance(writes.entryMs, movedMax);
     const [first, second] = this.#turns.lines;
@@ -138,14 +138,14 @@ export class JobChoice {
     const mayScan =
       this.#wantsMore &&
       queue.nextOf(partition) < (topic.nextOffset[partition] ?? 0) &&
-      !this.#parts.changes.isTrackingAhead(queue, partition);
+      !this.#deps.changes.isTrackingAhead(queue, partition);
     if (mayScan) this.#scan.lease(partition, this.#wanted.limit);
     return entry.leasedCount > before || (mayScan && entry.positions.has(partition));
   }
 
   /** @param front Returns the first jobs of the line. */
   #takeTracked(line: Line, front: (max: number) => readonly TrackedJob[]): void {
-    const { queueStepJobsMax } = this.#parts.tuning;
+    const { queueStepJobsMax } = this.#deps.tuning;
     while (this.#wantsMore && this.#skipped[line] < queueStepJobsMax) {
       const jobs = front(Math.min(this.#wanted.limit - this.#entry.leasedCount, queueStepJobsMax));
       if (jobs.length === 0) return;
@@ -159,7 +159,7 @@ export class JobChoice {
 
   /** If a job cannot be leased, takes it out of its line, starts what it needs, and returns true. */
   #setAside(job: TrackedJob): boolean {
-    const { changes, backlogs, giveUp, tuning } = this.#parts;
+    const { changes, backlogs, giveUp, tuning } = this.#deps;
     const { queue, topic } = this.#entry;
     const { partition, offset } = job;
     let hiddenMs = tuning.queueRetryMs;
@@ -177,7 +177,7 @@ export class JobChoice {
   }
 
   #hide(job: TrackedJob, forMs: number): void {
-    this.#entry.queue.tracked.hide(job, this.#parts.replica.writes.entryMs + forMs);
+    this.#entry.queue.tracked.hide(job, this.#deps.replica.writes.entryMs + forMs);
   }
 
   #lease(first: TrackedJob, line: Line): void {
@@ -185,7 +185,7 @@ export class JobChoice {
     const job = merge && first.keyHash !== 0 ? this.#merge(first, line, merge) : first;
     if (job === undefined) return;
     // Other requests must not choose it before this entry is applied.
-    this.#hide(first, this.#parts.tuning.queueRetryMs);
+    this.#hide(first, this.#deps.tuning.queueRetryMs);
     this.#entry.add({ job, isNew: false, isLeased: true });
   }
 
@@ -193,7 +193,7 @@ export class JobChoice {
   #merge(first: TrackedJob, line: Line, search: MergeSearch): TrackedJob | undefined {
     const { queue, topic } = this.#entry;
     const { partition } = first;
-    const step = this.#parts.merging.choose(queue, topic, first, search);
+    const step = this.#deps.merging.choose(queue, topic, first, search);
     if ("survivor" in step) {
       const { survivor, merged } = step;
       for (const job of merged) {
@@ -213,7 +213,7 @@ export class JobChoice {
       return undefined;
     }
     // Unreadable later records must not hold the job back either: it then merges with those that are tracked.
-    const capacity = this.#parts.changes.capacityAheadFor(queue);
+    const capacity = this.#deps.changes.capacityAheadFor(queue);
     const reading = this.#scan.trackAhead(partition, step.trackBelow, capacity)?.catch(() => {
       search.ends[partition] = 0;
     });

@@ -44,7 +44,7 @@ import { type ReadRecords, readRecord } from "./record-range.ts";
 import { keyHashOf } from "./unread-record.ts";
 import { noSuchQueue } from "./waiting-workers.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly read: ReadRecords;
@@ -71,7 +71,7 @@ const REMOVAL_RESERVED_BYTES = DEAD_JOB_BYTES + QUEUE_ADVANCED_BYTES;
 export class KeptJobs {
   /** Number of redrives that are running. */
   reviving = 0;
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #limit: SharedLimit;
   /** The characters of the dead jobs that unapplied entries add, as weights. */
@@ -84,10 +84,10 @@ export class KeptJobs {
   #allowed = 0;
   #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    const { replica, shares } = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    const { replica, shares } = deps;
     const { state, leadership } = replica;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#tuning = tuning;
     // The first entry of a term can raise the level.
     this.#needsRecount = state.featureLevel < FEATURE.cancelMarks;
@@ -113,7 +113,7 @@ export class KeptJobs {
 
   /** Settles a job as dead, and keeps it in the same entry. */
   keep(queue: Queue, job: TrackedJob, whole: JobFailure): void {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const { state, writes, batcher } = replica;
     const { deadReasonCharsMax, deadReasonCharsMin } = this.#tuning;
     const isShort = state.queues.dead.chars + this.#addedChars.weight >= deadReasonCharsMax;
@@ -144,7 +144,7 @@ export class KeptJobs {
 
   /** The limit, if it is near and this queue would be the first of its team to forget jobs. Every node knows it. */
   limitNear(queue: Queue): DeadLimit | undefined {
-    const { replica, shares } = this.#parts;
+    const { replica, shares } = this.#deps;
     const { state, appliedIndex: index } = replica;
     const [used, max] = [state.queues.dead.size, this.#limit.max];
     // Other owners can take the last memory at once, and leave only the reserve.
@@ -162,16 +162,16 @@ export class KeptJobs {
 
   /** Forgets the jobs beyond the limit, and corrects the counts that an older version has left. */
   tick(): void {
-    if (this.#parts.replica.gate.refusal !== undefined) return;
+    if (this.#deps.replica.gate.refusal !== undefined) return;
     this.#forgetSurplus();
     if (this.#needsRecount)
-      for (const queue of this.#parts.replica.state.queues.all()) this.#recount(queue);
+      for (const queue of this.#deps.replica.state.queues.all()) this.#recount(queue);
     this.#needsRecount = false;
   }
 
   /** It has no budget, so that it keeps up with any rate of deaths. The surplus is what has died since the last tick. */
   #forgetSurplus(): void {
-    const { replica, shares } = this.#parts;
+    const { replica, shares } = this.#deps;
     const { queues } = replica.state;
     const total = queues.dead.size - this.#removed.size;
     this.#allowed = Math.max(this.#tuning.deadJobsMax, Math.min(this.#allowed, total));
@@ -191,7 +191,7 @@ export class KeptJobs {
    * forgotten, which would count again once the queue gets such a topic.
    */
   #recount(queue: Queue): void {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const { state, writes } = replica;
     if (queue.settings.deadLetter !== "" || !changes.mayReturn) return;
     const partitions = state.byId(queue.topicId)?.partitions ?? 0;
@@ -210,7 +210,7 @@ export class KeptJobs {
 
   /** Removes a job, and takes it out of its queue's count of dead jobs. */
   #release(queue: Queue, place: PartitionOffset): void {
-    const { batcher, openIndex } = this.#parts.replica.writes;
+    const { batcher, openIndex } = this.#deps.replica.writes;
     batcher.addCommand((writer) => putCommand(writer, deadJobRemoved(queue, place)));
     this.#removed.set(`${queue.id} ${place.partition} ${place.offset}`, queue, openIndex);
     this.#uncount(queue, place.partition, 1);
@@ -218,14 +218,14 @@ export class KeptJobs {
 
   /** Lowers a partition's count of dead jobs, but not below 0. */
   #uncount(queue: Queue, partition: number, by: number): void {
-    const { changes } = this.#parts;
+    const { changes } = this.#deps;
     const { deadCount, redrivenCount } = changes.positionOf(queue, partition);
     changes.count(queue, partition, "redrivenCount", Math.min(by, deadCount - redrivenCount));
   }
 
   #forget(queue: Queue, job: DeadJob): void {
-    this.#parts.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
-    this.#parts.changes.totals.of(queue).forgotten += 1;
+    this.#deps.replica.writes.together(REMOVAL_RESERVED_BYTES, () => this.#release(queue, job));
+    this.#deps.changes.totals.of(queue).forgotten += 1;
   }
 
   /** Removes the jobs of a partition whose records are deleted, and with them their reasons. Returns whether none is left. */
@@ -243,7 +243,7 @@ export class KeptJobs {
 
   /** Discards dead jobs, or gives them back to their queue. If it fails, the earlier ones stay taken. */
   take(queue: Queue, wanted: Unwanted, isReviving: boolean): Promise<Result<Taken, Refusal>> {
-    const term = this.#parts.replica.leadership.term();
+    const term = this.#deps.replica.leadership.term();
     this.reviving += Number(isReviving);
     return term.outcomeOf(this.#take(queue, wanted, isReviving, term)).finally(() => {
       this.reviving -= Number(isReviving);
@@ -256,7 +256,7 @@ export class KeptJobs {
     isReviving: boolean,
     term: Term,
   ): Promise<Result<Taken, Refusal>> {
-    const { replica, changes, read } = this.#parts;
+    const { replica, changes, read } = this.#deps;
     const { state, gate, writes } = replica;
     const taken = { count: 0, more: false };
     // Jobs that die from now on stay, and come last for the next request, so that those which still fail starve no others.

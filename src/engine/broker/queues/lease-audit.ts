@@ -3,11 +3,11 @@
 import { assert } from "../../../base/lib/assert.ts";
 import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { Queue } from "../../topics/mod.ts";
-import type { ScanParts } from "./unread-scan.ts";
+import type { ScanDependencies } from "./unread-scan.ts";
 
 /** Checks the leases that the entry being built has just got. */
 export function auditLeases(
-  { replica, changes }: ScanParts,
+  { replica, changes }: ScanDependencies,
   queue: Queue,
   leases: readonly LeasedMessage[],
 ): void {

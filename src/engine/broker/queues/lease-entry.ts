@@ -66,12 +66,12 @@ export class LeaseEntry {
   readonly #changes: QueueChanges;
 
   constructor(
-    parts: { readonly replica: Replica; readonly changes: QueueChanges },
+    deps: { readonly replica: Replica; readonly changes: QueueChanges },
     queue: Queue,
     topic: Topic,
   ) {
-    this.#replica = parts.replica;
-    this.#changes = parts.changes;
+    this.#replica = deps.replica;
+    this.#changes = deps.changes;
     this.queue = queue;
     this.topic = topic;
   }

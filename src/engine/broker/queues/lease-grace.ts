@@ -12,7 +12,7 @@ import { Outages } from "./outages.ts";
 import type { QueueChanges } from "./queue-changes.ts";
 import type { Wakeups } from "./wakeups.ts";
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
   readonly changes: QueueChanges;
@@ -27,7 +27,7 @@ interface Pass {
 
 /** Extends leases after an outage, in small steps on the leader. */
 export class LeaseGrace {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #outages: Outages;
   readonly #passes = new Map<Queue, Pass>();
@@ -37,11 +37,11 @@ export class LeaseGrace {
   #extendedMs = 0;
   #extendedUntilMs = 0;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
-    this.#outages = new Outages(parts.replica, tuning, (fromMs) => this.#begin(fromMs));
-    parts.replica.leadership.onEnd(() => this.#passes.clear());
+    this.#outages = new Outages(deps.replica, tuning, (fromMs) => this.#begin(fromMs));
+    deps.replica.leadership.onEnd(() => this.#passes.clear());
   }
 
   /** Whether a queue has leases that await their extension. It must then neither hand out nor end jobs, and is woken afterwards. */
@@ -51,7 +51,7 @@ export class LeaseGrace {
 
   /** A job with the lease that it has or awaits, for a request that arrives before the extension. */
   withGrace(queue: Queue, job: TrackedJob): TrackedJob {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const fromMs = this.#outageStartMs(queue);
     if (fromMs === undefined) return job;
     const nowMs = replica.time.now();
@@ -61,7 +61,7 @@ export class LeaseGrace {
 
   /** Does a step of the extensions. Must be called before the queues work. */
   turn(): void {
-    const { replica, wakeups } = this.#parts;
+    const { replica, wakeups } = this.#deps;
     this.#outages.observe();
     if (this.#passes.size === 0) return;
     if (replica.gate.refusal !== undefined || replica.appliedIndex < this.#awaitedIndex) return;
@@ -83,7 +83,7 @@ export class LeaseGrace {
    * from the last entry, so without them, repeated restarts or elections would keep a dead worker's lease for ever.
    */
   tick(): void {
-    const { appliedChain, appliedIndex, batcher, consensus, gate, writes } = this.#parts.replica;
+    const { appliedChain, appliedIndex, batcher, consensus, gate, writes } = this.#deps.replica;
     const lastMs = appliedChain.timestampMs;
     if (lastMs >= this.#extendedUntilMs) return;
     this.#outages.observe();
@@ -96,7 +96,7 @@ export class LeaseGrace {
   }
 
   #begin(fromMs: number): void {
-    const { consensus, isLeading, state, writes } = this.#parts.replica;
+    const { consensus, isLeading, state, writes } = this.#deps.replica;
     assert(isLeading, "Only a leader may extend leases");
     this.#awaitedIndex = writes.pendingIndex;
     for (const queue of state.queues.all()) {
@@ -118,7 +118,7 @@ export class LeaseGrace {
 
   /** Looks at up to `max` leases, and returns their number. */
   #extendSome(queue: Queue, { fromMs, leases }: Pass, max: number): number {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const nowMs = replica.time.now();
     // A new leader may date the outage too early, and another job may have taken the place of an expired lease.
     let placesLeft = changes.leasesLeft(queue);

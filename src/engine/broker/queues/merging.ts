@@ -45,7 +45,7 @@ type MergeStep =
   | { readonly trackBelow: number }
   | { readonly reading: Promise<void> };
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly backlogs: KeyBacklogs;
@@ -81,17 +81,17 @@ const isFiring = ({ settings }: Queue, cursor: RecordCursor, key: Uint8Array): b
 
 /** Merges the waiting jobs of a key. */
 export class Merging {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
   /** @param first The due job whose key has its turn. */
   choose(queue: Queue, topic: Topic, first: TrackedJob, search: MergeSearch): MergeStep {
-    const { replica, changes, backlogs } = this.#parts;
+    const { replica, changes, backlogs } = this.#deps;
     const { queueChainMax, queueStepJobsMax } = this.#tuning;
     const { partition, keyHash } = first;
     const alone = { survivor: first, merged: [] };
@@ -156,7 +156,7 @@ export class Merging {
       search.keys.set(nameOf(partition, at), mayMerge ? read : undefined);
     };
     const request = { topicId: queue.topicId, partition, offset, maxRecords, maxBytes };
-    const batch = this.#parts.read(request);
+    const batch = this.#deps.read(request);
     try {
       rangeOf(batch instanceof Promise ? await batch : batch, offset, Infinity, note);
     } catch (error) {

@@ -34,7 +34,7 @@ export interface DiscardRequest extends JobsRequest {
   readonly state: Unsettled | "dead";
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly controls: Pick<Controls, "submit">;
   readonly discard: Discard;
@@ -61,24 +61,24 @@ export const NO_VERBS = refuse(
 
 /** Pauses queues and discards their jobs, on the leader. */
 export class QueueAdmin {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
   }
 
   #find({ topic, group }: QueueName): Found {
-    const refusal = adminRefusal(this.#parts.replica);
-    return refusal === undefined ? this.#parts.find(topic, group) : fail(refusal);
+    const refusal = adminRefusal(this.#deps.replica);
+    return refusal === undefined ? this.#deps.find(topic, group) : fail(refusal);
   }
 
   /** Resolves with the new settings, once the leases that were granted before them are committed too. */
   pause(
     request: QueueName & { readonly key: Uint8Array | undefined; readonly isPaused: boolean },
   ): Outcome<QueueSettings> {
-    const { controls, replica } = this.#parts;
+    const { controls, replica } = this.#deps;
     const paused = controls.submit(() => {
       const found = this.#find(request);
       if (!found.ok) return { answer: found };
@@ -96,7 +96,7 @@ export class QueueAdmin {
   }
 
   discard(request: DiscardRequest): Outcome<Discarded> {
-    const { discard, changes } = this.#parts;
+    const { discard, changes } = this.#deps;
     const { state } = request;
     return this.#on<Discarded>(request, (queue, topic) => {
       if (state === "dead")
@@ -119,7 +119,7 @@ export class QueueAdmin {
   }
 
   #on<T>(name: QueueName, act: (queue: Queue, topic: Topic) => Outcome<T>): Outcome<T> {
-    const { replica } = this.#parts;
+    const { replica } = this.#deps;
     if (replica.gate.refusal !== undefined) return Promise.resolve(fail(replica.gate.refusal));
     return settled(replica, () => {
       const found = this.#find(name);
@@ -129,7 +129,7 @@ export class QueueAdmin {
 
   /** Takes the dead jobs that a queue keeps, and then its dead letters. It has both if its settings have changed. */
   #takeDead(queue: Queue, request: JobsRequest, isReviving: boolean): Outcome<Redriven> {
-    const { kept, redrive } = this.#parts;
+    const { kept, redrive } = this.#deps;
     const { topic, group, key, place, max } = request;
     const { deadLetter } = queue.settings;
     const refusal = deadLetter === "" ? undefined : request.refusalOf(deadLetter);

@@ -37,7 +37,7 @@ export interface JobCounts {
   readonly uncounted: number;
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
   readonly grace: LeaseGrace;
@@ -63,7 +63,7 @@ export class QueueCounts {
   /** The disk read of a step. There is one at a time. */
   #reading: Promise<void> | undefined;
 
-  constructor({ replica, wakeups, grace, records, shares }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, grace, records, shares }: Dependencies, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#wakeups = wakeups;
     this.#grace = grace;

@@ -39,7 +39,7 @@ const USUAL: QueueSettings = {
   deadLetter: "",
 };
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly controls: Pick<Controls, "submit">;
   readonly members: GroupMembers;
@@ -49,12 +49,12 @@ interface Parts {
 /** Decides on the settings of work queues. */
 export class QueueSetup {
   readonly #replica: Replica;
-  readonly #controls: Parts["controls"];
+  readonly #controls: Dependencies["controls"];
   readonly #members: GroupMembers;
   readonly #shares: Shares;
   readonly #limit: SharedLimit;
 
-  constructor({ replica, controls, members, shares }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, controls, members, shares }: Dependencies, tuning: BrokerTuning) {
     this.#replica = replica;
     this.#controls = controls;
     this.#members = members;

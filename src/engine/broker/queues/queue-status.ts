@@ -35,7 +35,7 @@ export interface NamedQueueStatus extends QueueStatus {
   readonly stalledMs: number;
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly counts: QueueCounts;
@@ -60,16 +60,16 @@ export function lagOf(queue: Queue, topic: Topic | undefined): number {
 
 /** Tells the status of any queue, on the leader. */
 export class QueueStatuses {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #retained: RetainedJobs;
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
-    this.#retained = new RetainedJobs(parts.replica, parts.counts, tuning);
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
+    this.#retained = new RetainedJobs(deps.replica, deps.counts, tuning);
   }
 
   of(queue: Queue, topic: Topic): QueueStatus {
-    const { changes, counts, workers, deadLetters, deleted } = this.#parts;
+    const { changes, counts, workers, deadLetters, deleted } = this.#deps;
     const isFull = changes.isFull(queue);
     return {
       ...counts.of(queue, topic),

@@ -115,7 +115,7 @@ export type QueueApi = Pick<
 > & { readonly admin: Pick<QueueAdmin, "pause" | "discard" | "revive"> };
 
 /** The broker components that the work queues depend on. */
-interface QueueParts {
+interface QueueDependencies {
   readonly replica: Replica;
   readonly controls: Pick<Controls, "submit">;
   readonly groupCommits: GroupCommits;
@@ -149,7 +149,7 @@ export class Queues {
   readonly #setup: QueueSetup;
 
   constructor(
-    { replica, controls, groupCommits, members, records, rules, shares }: QueueParts,
+    { replica, controls, groupCommits, members, records, rules, shares }: QueueDependencies,
     tuning: BrokerTuning,
   ) {
     this.#replica = replica;
@@ -173,7 +173,7 @@ export class Queues {
       deadLetters.giveUp(queue, job, { reason: "attempts" }).catch(rethrow);
     };
     const merging = new Merging({ replica, changes, backlogs, read }, tuning);
-    const parts = {
+    const deps = {
       replica,
       changes,
       readAhead: this.#readAhead,
@@ -182,7 +182,7 @@ export class Queues {
       giveUp,
       tuning,
     };
-    const handOut = new HandOut(parts);
+    const handOut = new HandOut(deps);
     const cancellations = new Cancellations({ replica, changes, shares }, tuning);
     this.#workers = new WaitingWorkers({ replica, wakeups, handOut, changes, grace }, tuning);
     this.#sweeper = new QueueSweeper(
@@ -199,7 +199,7 @@ export class Queues {
     this.firingRetries = new FiringRetries(replica, changes, grace);
     this.#settling = new Settling(replica, this.#changes, deadLetters, grace);
     const discard = new Discard(
-      { ...parts, handOut, cancellations, grace, counts: this.#counts, read },
+      { ...deps, handOut, cancellations, grace, counts: this.#counts, read },
       tuning,
     );
     const find = this.#find.bind(this);

@@ -117,7 +117,7 @@ interface Run {
 type Outcome = Promise<Result<Redriven, Refusal>>;
 
 /** What redrives depend on. */
-interface RedriveParts {
+interface RedriveDependencies {
   readonly replica: Replica;
   readonly controls: Pick<Controls, "submit">;
   readonly groupCommits: GroupCommits;
@@ -128,7 +128,7 @@ interface RedriveParts {
 
 /** Runs redrives. Those of one dead-letter topic take turns, step by step. */
 export class Redrive {
-  readonly #parts: RedriveParts;
+  readonly #deps: RedriveDependencies;
   readonly #tuning: BrokerTuning;
   readonly #revival: Revival;
   /** Resolves when the last step that waits for a dead-letter topic has ended. */
@@ -136,15 +136,15 @@ export class Redrive {
   /** Number of redrives that are running, or have changes that are not applied yet. */
   running = 0;
 
-  constructor(parts: RedriveParts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: RedriveDependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
-    this.#revival = new Revival(parts.replica, parts.changes, parts.read, parts.rules);
+    this.#revival = new Revival(deps.replica, deps.changes, deps.read, deps.rules);
   }
 
   /** Gives dead letters back to their queues. If it fails, the earlier letters stay sent. */
   run(request: RedriveRequest): Outcome {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const from = replica.state.byName(request.topic);
     const { only = {} } = request;
     const isFiltered = Object.values(only).some((value) => value !== undefined);
@@ -193,7 +193,7 @@ export class Redrive {
 
   /** The first letter of a partition that neither a redrive nor retention has passed. */
   #firstLetter({ id, startOffset }: Topic, partition: number): number {
-    const passed = this.#parts.groupCommits.committed(id, partition, GROUP) + 1;
+    const passed = this.#deps.groupCommits.committed(id, partition, GROUP) + 1;
     return Math.max(passed, startOffset[partition] ?? 0);
   }
 
@@ -223,7 +223,7 @@ export class Redrive {
     const { from, partition, offset } = run;
     const maxRecords = Math.min(this.#tuning.queueStepJobsMax, run.endOffset - offset);
     const maxBytes = this.#tuning.queueReadAheadBytes;
-    const batch = this.#parts.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
+    const batch = this.#deps.read({ topicId: from.id, partition, offset, maxRecords, maxBytes });
     try {
       return copiesOf(batch instanceof Promise ? await batch : batch, offset, maxRecords);
     } catch (error) {
@@ -256,7 +256,7 @@ export class Redrive {
       const mayBeSent =
         queue === undefined || run.request.mayWrite({ topic: queue.topicName, group: queue.group });
       // Without marks, which older nodes do not know, no letter behind a gap can be sent.
-      if (!isWanted || !mayBeSent || (run.hasGap && !this.#parts.changes.mayReturn)) {
+      if (!isWanted || !mayBeSent || (run.hasGap && !this.#deps.changes.mayReturn)) {
         if (isWanted) run.result.skipped += 1;
         run.hasGap = true;
         run.offset += 1;
@@ -276,7 +276,7 @@ export class Redrive {
       const progress = { bytes: PROGRESS_RESERVED_BYTES, write: () => this.#addProgress(run) };
       if (run.request.isDiscarding) {
         this.#revival.discard(queue, origin, progress);
-        this.#parts.changes.totals.of(queue).discarded += 1;
+        this.#deps.changes.totals.of(queue).discarded += 1;
         this.#count(run, "discarded");
         continue;
       }
@@ -294,7 +294,7 @@ export class Redrive {
   }
 
   #refusal({ from, term }: Run): Refusal | undefined {
-    const { gate, state } = this.#parts.replica;
+    const { gate, state } = this.#deps.replica;
     if (term.isOver) return gate.refusalOfOthers;
     const isGone = state.byId(from.id) === undefined || from.isBeingDeleted;
     return gate.refusal ?? gate.diskRefusal ?? (isGone ? noSuchTopic(from.name) : undefined);
@@ -303,7 +303,7 @@ export class Redrive {
   /** Counts what became of the run's next letter. Unless it is skipped, its progress is in the log already. */
   #count(run: Run, revived: Revived | "discarded"): void {
     if (revived === "skipped")
-      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
+      this.#deps.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
     run.result[revived === "skipped" ? "skipped" : "redriven"] += 1;
     if (revived === "copied") run.result.copied += 1;
     run.left -= 1;
@@ -312,7 +312,7 @@ export class Redrive {
 
   /** Records in the log entry being built that no later redrive takes the run's next letter again. */
   #addProgress(run: Run): void {
-    const { changes, groupCommits } = this.#parts;
+    const { changes, groupCommits } = this.#deps;
     const { from, partition, offset } = run;
     const marks = run.hasGap ? this.#marksOf(run) : undefined;
     if (marks === undefined) groupCommits.add(from.id, partition, GROUP, offset);
@@ -322,17 +322,17 @@ export class Redrive {
   /** Passes a letter that an earlier redrive has marked. Unless there is a gap, the group moves past it, which frees the mark. */
   #passMarked(run: Run): void {
     if (!run.hasGap)
-      this.#parts.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
+      this.#deps.replica.writes.together(PROGRESS_RESERVED_BYTES, () => this.#addProgress(run));
     run.offset += 1;
   }
 
   #marksOf({ from }: Run): Queue | undefined {
-    return this.#parts.replica.state.queues.byName(from.id, REDRIVEN_QUEUE);
+    return this.#deps.replica.state.queues.byName(from.id, REDRIVEN_QUEUE);
   }
 
   #createMarks(run: Run): Promise<Result<undefined, Refusal>> {
-    const { state } = this.#parts.replica;
-    return this.#parts.controls.submit(() => {
+    const { state } = this.#deps.replica;
+    return this.#deps.controls.submit(() => {
       const refusal = this.#refusal(run);
       if (refusal !== undefined) return { answer: fail(refusal) };
       const queue = { queueId: state.topicIdMax + 1, topicId: run.from.id, group: REDRIVEN_QUEUE };

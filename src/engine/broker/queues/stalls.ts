@@ -41,7 +41,7 @@ interface Watch {
   stall?: Stall | undefined;
 }
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly counts: QueueCounts;
   readonly workers: WaitingWorkers;
@@ -52,27 +52,27 @@ const START = { partition: 0, offset: 0 };
 
 /** Watches the work queues for jobs that do not move. */
 export class Stalls {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   readonly #marks: { readonly tag: number; readonly atMs: number }[] = [];
   #watches = new WeakMap<Queue, Watch>();
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
     this.#tuning = tuning;
-    this.#parts = parts;
-    parts.replica.leadership.onEnd(() => {
+    this.#deps = deps;
+    deps.replica.leadership.onEnd(() => {
       this.#watches = new WeakMap();
     });
   }
 
   get #nowMs(): number {
-    return this.#parts.replica.clock.monotonicMs();
+    return this.#deps.replica.clock.monotonicMs();
   }
 
   /** Notes how far the log is. A lease names the index of its entry, so the marks tell its age, also to a new leader. */
   mark(): void {
     if (this.#nowMs - (this.#marks.at(-1)?.atMs ?? -Infinity) < this.#tuning.stallMarkMs) return;
-    this.#marks.push({ tag: this.#parts.replica.appliedIndex % 2 ** 32, atMs: this.#nowMs });
+    this.#marks.push({ tag: this.#deps.replica.appliedIndex % 2 ** 32, atMs: this.#nowMs });
     if (this.#marks.length > this.#tuning.stallMarksMax) this.#marks.shift();
   }
 
@@ -93,7 +93,7 @@ export class Stalls {
   ): { readonly free: number; readonly stall: Stall | undefined; readonly cost: number } {
     const watch = this.#watches.get(queue) ?? { leasePlace: 0, tried: [], isReading: false };
     this.#watches.set(queue, watch);
-    const isStopped = ready === 0 || this.#parts.workers.allowed(queue) === 0;
+    const isStopped = ready === 0 || this.#deps.workers.allowed(queue) === 0;
     const free = isStopped ? 0 : Math.max(0, ready - this.#pausedCount(queue, topic));
     if (free === 0 || leased > 0) watch.idle = undefined;
     else if (watch.idle?.position !== position)
@@ -119,13 +119,13 @@ export class Stalls {
 
   /** The jobs that count as ready although their key is paused: the first one of each. */
   #pausedCount(queue: Queue, { partitions }: Topic): number {
-    const nowMs = this.#parts.replica.writes.entryMs;
+    const nowMs = this.#deps.replica.writes.entryMs;
     let count = 0;
     for (const keyHash of pausedHashesOf(queue))
       for (let partition = 0; partition < partitions; partition++) {
         const first =
           queue.tracked.firstOfKey(partition, keyHash) ??
-          this.#parts.counts.indexOf(queue).jobs.firstOfKey(partition, keyHash);
+          this.#deps.counts.indexOf(queue).jobs.firstOfKey(partition, keyHash);
         if (first !== undefined && first.readyMs <= nowMs) count += 1;
       }
     return count;
@@ -133,7 +133,7 @@ export class Stalls {
 
   /** The oldest attempt, once it has outlasted the queue's lease. A time limit ends an attempt by itself. */
   *#kept({ tracked, settings }: Queue, watch: Watch): Iterable<Stall> {
-    const nowMs = this.#parts.replica.writes.entryMs;
+    const nowMs = this.#deps.replica.writes.entryMs;
     const known = watch.kept?.job;
     const present = known && tracked.find(known.partition, known.offset);
     if (present === undefined || present.tag !== known?.tag || present.leasedUntilMs <= nowMs)
@@ -194,7 +194,7 @@ export class Stalls {
   }
 
   #readKey(topic: Topic, watch: Watch, { partition, offset }: PartitionOffset): Promise<void> {
-    return this.#parts.search.record(topic, { partition, offset }).then((record) => {
+    return this.#deps.search.record(topic, { partition, offset }).then((record) => {
       watch.named = {
         partition,
         offset,
@@ -205,7 +205,7 @@ export class Stalls {
 
   /** Does one step of the search for a ready job whose key is not paused. */
   #findFree(queue: Queue, topic: Topic, { idle }: Watch): Promise<void> {
-    const { search, counts } = this.#parts;
+    const { search, counts } = this.#deps;
     const request = { state: "ready", from: idle?.from ?? START } as const;
     const step = search.unsettled(queue, topic, counts.indexOf(queue), request);
     return step.then(({ jobs: [job], next }) => {

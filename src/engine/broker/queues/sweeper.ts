@@ -21,7 +21,7 @@ import type { Wakeups } from "./wakeups.ts";
 
 const GROUP = encodeText(REDRIVE_GROUP);
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
   readonly changes: QueueChanges;
@@ -33,15 +33,15 @@ interface Parts {
 
 /** Settles the lost jobs of all work queues, in small steps on the leader. */
 export class QueueSweeper {
-  readonly #parts: Parts;
+  readonly #deps: Dependencies;
   readonly #tuning: BrokerTuning;
   /** The queues that may have lost jobs, in the order of their turns. */
   readonly #noted = new Set<Queue>();
 
-  constructor(parts: Parts, tuning: BrokerTuning) {
-    this.#parts = parts;
+  constructor(deps: Dependencies, tuning: BrokerTuning) {
+    this.#deps = deps;
     this.#tuning = tuning;
-    parts.replica.leadership.onEnd(() => this.#noted.clear());
+    deps.replica.leadership.onEnd(() => this.#noted.clear());
   }
 
   /** Sweeps a queue in one of the next ticks. */
@@ -50,7 +50,7 @@ export class QueueSweeper {
   }
 
   tick(): void {
-    const { replica, wakeups, changes } = this.#parts;
+    const { replica, wakeups, changes } = this.#deps;
     const { state, gate } = replica;
     if (this.#noted.size === 0 || gate.refusal !== undefined || !changes.mayReturn) return;
     const budget = { left: this.#tuning.queueCountedPerStep };
@@ -59,10 +59,10 @@ export class QueueSweeper {
       this.#noted.delete(queue);
       const topic = state.byId(queue.topicId);
       if (topic === undefined || state.queues.byId(queue.id) !== queue) continue;
-      if (this.#parts.grace.isOwed(queue)) continue;
+      if (this.#deps.grace.isOwed(queue)) continue;
       let isDone = true;
       this.#endCancelled(queue);
-      this.#parts.cancellations.sweep(queue, topic, budget);
+      this.#deps.cancellations.sweep(queue, topic, budget);
       for (let partition = 0; partition < topic.partitions; partition++)
         isDone = this.#sweep(queue, topic, partition, budget) && isDone;
       budget.left -= 1 + (topic.partitions >> 3);
@@ -77,7 +77,7 @@ export class QueueSweeper {
   }
 
   #endCancelled(queue: Queue): void {
-    const { replica, wakeups, changes } = this.#parts;
+    const { replica, wakeups, changes } = this.#deps;
     for (const job of queue.tracked.cancelled.values())
       if (job.leasedUntilMs > replica.writes.entryMs) wakeups.wakeAt(queue, job.leasedUntilMs);
       else if (!changes.isBusy(queue, job))
@@ -88,7 +88,7 @@ export class QueueSweeper {
 
   /** Settles the lost jobs of a partition. Returns whether none is left. */
   #sweep(queue: Queue, topic: Topic, partition: number, budget: Budget): boolean {
-    const { replica, changes, backlogs, kept } = this.#parts;
+    const { replica, changes, backlogs, kept } = this.#deps;
     const { state, time, writes } = replica;
     const isRedriveProgress = queue.group === REDRIVEN_QUEUE;
     const passed = isRedriveProgress ? state.groups.get(topic.id, partition, GROUP) + 1 : 0;

@@ -14,7 +14,7 @@ import type { ReadAhead } from "./read-ahead.ts";
 import { describeAll, jobOf, type UnreadRecord } from "./unread-record.ts";
 
 /** What a scan depends on. */
-export interface ScanParts {
+export interface ScanDependencies {
   readonly replica: Replica;
   readonly changes: QueueChanges;
   readonly readAhead: ReadAhead;
@@ -45,7 +45,7 @@ export class UnreadScan {
   readonly reads = new AwaitedReads();
   /** Whether it has stopped before the end of a partition. */
   isBehind = false;
-  readonly #parts: ScanParts;
+  readonly #deps: ScanDependencies;
   readonly #entry: LeaseEntry;
   /** The entry's last job of each key, by `keyIdOf`. */
   readonly #lastOfKey = new Map<number, JobChange>();
@@ -54,14 +54,14 @@ export class UnreadScan {
   #skipped = 0;
   #isScattered: boolean | undefined;
 
-  constructor(parts: ScanParts, entry: LeaseEntry) {
-    this.#parts = parts;
+  constructor(deps: ScanDependencies, entry: LeaseEntry) {
+    this.#deps = deps;
     this.#entry = entry;
   }
 
   /** Leases the first jobs of a partition that can run, until the entry has `limit` leases. */
   lease(partition: number, limit: number): void {
-    const { replica, changes, readAhead, tuning } = this.#parts;
+    const { replica, changes, readAhead, tuning } = this.#deps;
     const entry = this.#entry;
     const { queue, topic } = entry;
     const end = topic.nextOffset[partition] ?? 0;
@@ -95,7 +95,7 @@ export class UnreadScan {
    * a job without a key or a delay qualifies, and only if nothing else is under way that could concern it.
    */
   leaseArriving(): void {
-    const { replica, changes } = this.#parts;
+    const { replica, changes } = this.#deps;
     const { queue, topic, positions } = this.#entry;
     const lone = replica.writes.loneRecord;
     if (lone?.topicId !== topic.id || this.isBehind || changes.isFreeing(queue)) return;
@@ -118,8 +118,8 @@ export class UnreadScan {
   /** Tracks some of a partition's jobs below `end`, and leases none. Returns the read that it needs to go on. */
   trackAhead(partition: number, end: number, capacity = Infinity): Promise<void> | undefined {
     const wantsMore = (): boolean =>
-      this.#unleased < Math.min(capacity, this.#parts.tuning.queueTrackedAheadMax);
-    const nowMs = this.#parts.replica.writes.entryMs;
+      this.#unleased < Math.min(capacity, this.#deps.tuning.queueTrackedAheadMax);
+    const nowMs = this.#deps.replica.writes.entryMs;
     return this.#walk({ partition, end, mayRead: true, wantsMore }, (offset, record) => {
       this.#add(jobOf(partition, offset, record, nowMs), false);
       return true;
@@ -128,7 +128,7 @@ export class UnreadScan {
 
   #positionOf(partition: number): number {
     const { positions, queue } = this.#entry;
-    return positions.get(partition) ?? this.#parts.changes.positionOf(queue, partition).nextOffset;
+    return positions.get(partition) ?? this.#deps.changes.positionOf(queue, partition).nextOffset;
   }
 
   /** Moves the queue's position. Each job that needs tracking goes to `take`, which returns false to stop before it. Returns the read at which it stopped. */
@@ -136,7 +136,7 @@ export class UnreadScan {
     { partition, end, mayRead, wantsMore }: Walk,
     take: (offset: number, record: UnreadRecord) => boolean,
   ): Promise<void> | undefined {
-    const { changes, tuning } = this.#parts;
+    const { changes, tuning } = this.#deps;
     const entry = this.#entry;
     const { queue, topic } = entry;
     const capacity = changes.capacityFor(queue);
@@ -158,7 +158,7 @@ export class UnreadScan {
       offset = Math.min(record.holeEnd ?? offset + 1, end);
     }
     if (offset > position) entry.positions.set(partition, offset);
-    if (offset === topic.nextOffset[partition]) this.#parts.readAhead.forget(queue.id, partition);
+    if (offset === topic.nextOffset[partition]) this.#deps.readAhead.forget(queue.id, partition);
     return reading;
   }
 
@@ -168,7 +168,7 @@ export class UnreadScan {
     offset: number,
     mayRead: boolean,
   ): UnreadRecord | Promise<void> | undefined {
-    const { readAhead } = this.#parts;
+    const { readAhead } = this.#deps;
     const { queue, topic } = this.#entry;
     if (!mayRead || this.reads.disk !== undefined)
       return readAhead.known(queue, partition, offset) ?? this.reads.disk;
@@ -182,7 +182,7 @@ export class UnreadScan {
     if (keyHash === 0) return false;
     let last = this.#lastOfKey.get(keyIdOf(partition, keyHash));
     if (last === undefined) {
-      const job = this.#parts.changes.backlogHeadOf(this.#entry.queue, partition, keyHash);
+      const job = this.#deps.changes.backlogHeadOf(this.#entry.queue, partition, keyHash);
       if (job === undefined) return false;
       last = { job, isNew: false, isLeased: false };
       this.#store(last);
@@ -193,7 +193,7 @@ export class UnreadScan {
   }
 
   #add(job: TrackedJob, mayLease: boolean): void {
-    const { changes, backlogs } = this.#parts;
+    const { changes, backlogs } = this.#deps;
     const { queue, trackedAhead } = this.#entry;
     const { partition, keyHash } = job;
     const isKeyBusy =

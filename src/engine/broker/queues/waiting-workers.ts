@@ -88,7 +88,7 @@ const LACKS: Readonly<Record<Stop["kind"], Lack>> = {
   empty: "empty",
 };
 
-interface Parts {
+interface Dependencies {
   readonly replica: Replica;
   readonly wakeups: Wakeups;
   readonly handOut: HandOut;
@@ -108,7 +108,7 @@ export class WaitingWorkers {
   /** The workers of each queue that has any, the first to come first. */
   readonly #workers = new Map<Queue, Set<Worker>>();
 
-  constructor({ replica, wakeups, handOut, changes, grace }: Parts, tuning: BrokerTuning) {
+  constructor({ replica, wakeups, handOut, changes, grace }: Dependencies, tuning: BrokerTuning) {
     this.#changes = changes;
     this.#grace = grace;
     this.#replica = replica;

@@ -28,8 +28,8 @@ export class Audit {
 
   start(first: Found): void {
     const lead = this.#lead;
-    const { status } = lead.parts;
-    const { checkpointMs, checkIntervalMs, sweepMs } = rhythmOf(lead.parts);
+    const { status } = lead.deps;
+    const { checkpointMs, checkIntervalMs, sweepMs } = rhythmOf(lead.deps);
     const options = { restMs: sweepMs / 12 };
     lead.run(async () => {
       for (let found = first; ; ) {
@@ -61,7 +61,7 @@ export class Audit {
     // What the listing has met may be mended already, or rightly deleted.
     if ((flaw ?? shipper.flaw) !== undefined) return found;
     if (index !== this.#checkpoints.index) return this.checkChain();
-    if (done === undefined) this.#lead.parts.status.restorableFromMs = 0;
+    if (done === undefined) this.#lead.deps.status.restorableFromMs = 0;
     if (done !== undefined && (gap !== undefined || restorable < shipped))
       shipper.lose({ first: restorable + 1, last: gap?.last ?? shipped }, lackingMs);
     else if ((done?.applied.index ?? 0) < index) shipper.lose(undefined, lackingMs);
@@ -71,7 +71,7 @@ export class Audit {
   /** Compares the packs in the bucket with those that the state names. */
   async checkPacks(): Promise<void> {
     const lead = this.#lead;
-    const { logger, replica, status } = lead.parts;
+    const { logger, replica, status } = lead.deps;
     await this.#guard.permit();
     const { count, keys, archived } = await findMissingPacks(lead.bucket, packsOf(replica.state));
     if (count > 0) {

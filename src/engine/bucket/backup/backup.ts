@@ -5,8 +5,8 @@ import { fail, type Result } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { BucketClaim, BucketClaimed } from "../../broker/mod.ts";
 import { Deposed } from "../../replica/mod.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import type { Rounds } from "../packs/rounds.ts";
-import type { BucketParts } from "../parts.ts";
 import { Audit } from "./audit.ts";
 import { Checkpoints } from "./checkpoints.ts";
 import { hasClaims } from "./claims.ts";
@@ -19,7 +19,7 @@ import { Sweeper } from "./sweeper.ts";
 
 /** Starts and ends the backup with this node's terms as the leader. */
 export class Backup {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #rounds: Rounds;
   readonly #progress: Progress;
   #leading:
@@ -35,22 +35,22 @@ export class Backup {
   /** The last entry of the newest checkpoint that an earlier term of this node knew. */
   #checkpointIndex = 0;
 
-  constructor(parts: BucketParts, rounds: Rounds) {
+  constructor(deps: BucketDependencies, rounds: Rounds) {
     this.#rounds = rounds;
-    this.#parts = parts;
-    this.#progress = new Progress(parts);
-    parts.broker.backups.claimBucket = (request) => this.#claim(request);
+    this.#deps = deps;
+    this.#progress = new Progress(deps);
+    deps.broker.backups.claimBucket = (request) => this.#claim(request);
   }
 
   /** Pauses the backup for an operator's claim. It then begins again with a first check. */
   async #claim(request: BucketClaim): Promise<Result<BucketClaimed, Refusal>> {
-    const { gate } = this.#parts.replica;
+    const { gate } = this.#deps.replica;
     if (gate.refusal !== undefined) return fail(gate.refusal);
     if (this.#claiming !== undefined) return fail(refuse("change_in_progress"));
     this.#endLead();
     // A claim may discard the backup.
     this.#checkpointIndex = 0;
-    this.#claiming = new Loops(this.#parts);
+    this.#claiming = new Loops(this.#deps);
     try {
       return await claimFolder(this.#claiming, request);
     } catch (error) {
@@ -63,7 +63,7 @@ export class Backup {
   }
 
   tick(): void {
-    const { replica, status } = this.#parts;
+    const { replica, status } = this.#deps;
     // A leader needs a claim as soon as the feature level allows one, or its successor may not know its objects.
     if (this.#leading?.lead.isOver || this.#leading?.hasClaim === !hasClaims(replica))
       this.#endLead();
@@ -83,7 +83,7 @@ export class Backup {
 
   /** See `BucketService.flush`. */
   flush(): () => boolean {
-    const { replica, status } = this.#parts;
+    const { replica, status } = this.#deps;
     const index = replica.appliedIndex;
     // The loops may begin again within a term.
     return () => {
@@ -100,7 +100,7 @@ export class Backup {
   }
 
   #endLead(): void {
-    const { replica, status } = this.#parts;
+    const { replica, status } = this.#deps;
     this.#leading?.lead.end();
     this.#checkpointIndex = Math.max(this.#checkpointIndex, this.#leading?.checkpoints.index ?? 0);
     this.#leading = undefined;
@@ -120,11 +120,11 @@ export class Backup {
   }
 
   #lead(): void {
-    const lead = new Loops(this.#parts);
+    const lead = new Loops(this.#deps);
     const guard = new Guard(lead);
     const shipper = new Shipper(lead, guard, this.#progress.lackingMs);
     const checkpoints = new Checkpoints(lead, guard, shipper);
-    this.#leading = { lead, shipper, checkpoints, hasClaim: hasClaims(this.#parts.replica) };
+    this.#leading = { lead, shipper, checkpoints, hasClaim: hasClaims(this.#deps.replica) };
     lead.run(async () => {
       const found = await lead.persist("upload", () => guard.first());
       lead.check();

@@ -40,7 +40,7 @@ export interface Found {
 /** Reads the description of a whole checkpoint. One that arrived late from a discarded backup does not count. */
 export async function readOwnDone(lead: Loops, name: CheckpointName): Promise<Done | undefined> {
   const done = await readWholeDone(lead.bucket, lead.clusterId, name);
-  return done?.lineage === claimsOf(lead.parts.replica).lineage ? done : undefined;
+  return done?.lineage === claimsOf(lead.deps.replica).lineage ? done : undefined;
 }
 
 /** Lists the newest checkpoint and the log objects after it. */
@@ -89,7 +89,7 @@ async function timeAfter(
   lead: Loops,
   point: { readonly index: number; readonly timeMs: number } | undefined,
 ): Promise<number | undefined> {
-  const { appliedIndex, log } = lead.parts.replica;
+  const { appliedIndex, log } = lead.deps.replica;
   const index = point === undefined ? log.firstIndex : point.index + 1;
   if (index > appliedIndex) return undefined;
   return index < log.firstIndex ? point?.timeMs : (await readHeader(lead, index)).timestampMs;
@@ -98,7 +98,7 @@ async function timeAfter(
 /** Reads the header of an entry that the log has. */
 export async function readHeader(lead: Loops, index: number): Promise<EntryHeader> {
   lead.check();
-  const { entries } = lead.parts.replica.log;
+  const { entries } = lead.deps.replica.log;
   const span = await entries.read(index, index, 1);
   const [slice] = span.slices;
   const header = newEntryHeader();

@@ -42,7 +42,7 @@ export class Checkpoints {
   }
 
   get #reclaimedNow(): DiskBytes {
-    return new DiskBytes(this.#lead.parts.replica.log.rewriter.probe.bytes);
+    return new DiskBytes(this.#lead.deps.replica.log.rewriter.probe.bytes);
   }
 
   /** The last entry of the newest checkpoint. */
@@ -52,7 +52,7 @@ export class Checkpoints {
 
   /** For how long a checkpoint has been due. */
   get lateMs(): number {
-    return Math.max(0, this.#lead.parts.replica.time.now() - this.#dueMs);
+    return Math.max(0, this.#lead.deps.replica.time.now() - this.#dueMs);
   }
 
   /** Takes a checkpoint whenever one is due. */
@@ -60,13 +60,13 @@ export class Checkpoints {
     const lead = this.#lead;
     this.#newest = done;
     // Earlier leaders may have tried in vain.
-    const takenMs = Math.min(done?.takenMs ?? 0, lead.parts.replica.time.now());
-    this.#dueMs = Math.max(takenMs + rhythmOf(lead.parts).checkpointMs, changedMs);
+    const takenMs = Math.min(done?.takenMs ?? 0, lead.deps.replica.time.now());
+    this.#dueMs = Math.max(takenMs + rhythmOf(lead.deps).checkpointMs, changedMs);
     const erasure = new Erasure(lead, this.#shipper, done);
     lead.run(async () => {
       for (;;) {
         await lead.until(() => this.#isDue() || erasure.isDue);
-        this.#dueMs = Math.min(this.#dueMs, lead.parts.replica.time.now());
+        this.#dueMs = Math.min(this.#dueMs, lead.deps.replica.time.now());
         await erasure.prepare(() => this.#isUrgent());
         if (this.#isDue() || erasure.isAhead)
           await lead.persist("checkpoint", () => this.#take(erasure));
@@ -80,8 +80,8 @@ export class Checkpoints {
   }
 
   #isDue(): boolean {
-    const { parts } = this.#lead;
-    const { replica, tuning } = parts;
+    const { deps } = this.#lead;
+    const { replica, tuning } = deps;
     const newest = this.#newest;
     if (newest === undefined || this.#isUrgent()) return true;
     if (replica.appliedIndex <= newest.applied.index) return false;
@@ -103,7 +103,7 @@ export class Checkpoints {
 
   async #take(erasure: Erasure): Promise<void> {
     const lead = this.#lead;
-    const { broker, logger, replica, status, writer } = lead.parts;
+    const { broker, logger, replica, status, writer } = lead.deps;
     await this.#guard.permit();
     if (!this.#isUrgent() && replica.appliedIndex === this.#newest?.applied.index)
       await erasure.passIndex();
@@ -149,7 +149,7 @@ export class Checkpoints {
   }
 
   get #partBytes(): number {
-    const { settings, tuning } = this.#lead.parts;
+    const { settings, tuning } = this.#lead.deps;
     return Math.min(tuning.checkpointPartBytes, Math.ceil(settings.memoryBytes / 16));
   }
 
@@ -165,7 +165,7 @@ export class Checkpoints {
     try {
       for await (const part of this.#partsOf(stream)) {
         if (lead.nowMs < nextMs) await lead.until(() => lead.nowMs >= nextMs);
-        nextMs = lead.nowMs + (1000 * part.length) / lead.parts.settings.bytesPerSecond;
+        nextMs = lead.nowMs + (1000 * part.length) / lead.deps.settings.bytesPerSecond;
         await this.#put(keyOf(parts), part);
         parts += 1;
         bytes += part.length;
@@ -176,8 +176,8 @@ export class Checkpoints {
       const damage = stream.damage();
       if (damage !== undefined) {
         await this.#guard.deleteAll(Array.from({ length: parts }, (_, number) => keyOf(number)));
-        lead.parts.status.failures.set("checkpoint", { message: damage.message, code: "" });
-        await lead.sleep(stream.repairsDamage ? 0 : rhythmOf(lead.parts).sweepMs);
+        lead.deps.status.failures.set("checkpoint", { message: damage.message, code: "" });
+        await lead.sleep(stream.repairsDamage ? 0 : rhythmOf(lead.deps).sweepMs);
       }
       throw error;
     }
@@ -222,7 +222,7 @@ export class Checkpoints {
       await this.#guard.permit();
       await lead.bucket.put(key, copy);
     };
-    const untilMs = lead.nowMs + lead.parts.tuning.checkpointStallMs;
+    const untilMs = lead.nowMs + lead.deps.tuning.checkpointStallMs;
     return lead.persist("checkpoint", upload, { untilMs });
   }
 }

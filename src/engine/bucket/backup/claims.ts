@@ -57,7 +57,7 @@ export async function changeClaims(
   lead: Loops,
   change: (claims: Claims) => Partial<Claims>,
 ): Promise<void> {
-  const { broker, replica } = lead.parts;
+  const { broker, replica } = lead.deps;
   if (!hasClaims(replica)) return;
   const done = succeed(undefined);
   const changed = await lead.during(() =>
@@ -74,7 +74,7 @@ export async function changeClaims(
 /** Commits the claim of a new leader. */
 export const drawClaim = (lead: Loops): Promise<void> =>
   changeClaims(lead, ({ history }) => {
-    const { replica, tuning, writer } = lead.parts;
+    const { replica, tuning, writer } = lead.deps;
     const number = (history.at(-1)?.number ?? 0) + 1;
     // No claim can be dropped while the bucket is away. So the last one serves further leaders, and only entries show a copy.
     if (history.length >= 8 * tuning.claimsKept) return {};

@@ -26,20 +26,20 @@ export class Erasure {
     this.#shipper = shipper;
     const { atMs, topics } = newest?.erased ?? { atMs: newest?.takenMs ?? Infinity, topics: [] };
     // The time of an earlier leader can be ahead, if none of its entries has carried that time into the log.
-    this.#erased = { atMs: Math.min(atMs, lead.parts.replica.time.now()), topics };
+    this.#erased = { atMs: Math.min(atMs, lead.deps.replica.time.now()), topics };
   }
 
   /** A purge may end after its checkpoint has stopped waiting. */
   get #purgedIndex(): number {
-    if (this.#lead.parts.replica.log.purge.isDone) this.#completeIndex = this.#begunIndex;
+    if (this.#lead.deps.replica.log.purge.isDone) this.#completeIndex = this.#begunIndex;
     return this.#completeIndex;
   }
 
   /** Whether the period is over, and something may have been deleted in it. */
   get isDue(): boolean {
-    const { parts } = this.#lead;
-    const { replica } = parts;
-    if (replica.time.now() - this.#erased.atMs < rhythmOf(parts).checkpointMs) return false;
+    const { deps } = this.#lead;
+    const { replica } = deps;
+    if (replica.time.now() - this.#erased.atMs < rhythmOf(deps).checkpointMs) return false;
     return replica.appliedIndex > this.#purgedIndex || this.isAhead;
   }
 
@@ -54,14 +54,14 @@ export class Erasure {
    */
   async prepare(isUrgent: () => boolean): Promise<void> {
     const lead = this.#lead;
-    const { replica, logger, tuning } = lead.parts;
+    const { replica, logger, tuning } = lead.deps;
     if (isUrgent() || (this.#purgedIndex > 0 && !this.isDue)) return;
     const { appliedIndex: index, kv, log, state } = replica;
     const topics = [...state.topics()]
       .filter(({ packedEnd, startOffset }) => packedEnd.some(Boolean) && startOffset.some(Boolean))
       .map(({ id, startOffset }) => ({ topicId: id, startOffsets: Array.from(startOffset) }));
     const erased = { atMs: replica.time.now(), topics };
-    const patienceMs = rhythmOf(lead.parts).checkpointMs / PATIENCE_SHARES;
+    const patienceMs = rhythmOf(lead.deps).checkpointMs / PATIENCE_SHARES;
     const untilMs = lead.nowMs + Math.max(patienceMs, tuning.purgeWaitMsMin);
     if (index > this.#purgedIndex) {
       this.#begunIndex = index;
@@ -82,7 +82,7 @@ export class Erasure {
 
   /** Writes an entry that changes nothing. A checkpoint replaces only those with a lower index. */
   async passIndex(): Promise<void> {
-    const { replica } = this.#lead.parts;
+    const { replica } = this.#lead.deps;
     await changeClaims(this.#lead, () => ({}));
     // That entry alone needs no purge, or an idle cluster would never come to rest.
     if (replica.appliedIndex === this.#begunIndex + 1) this.#begunIndex += 1;
@@ -98,10 +98,10 @@ export class Erasure {
   }
 
   #contents(): string {
-    const { appliedIndex, log } = this.#lead.parts.replica;
+    const { appliedIndex, log } = this.#lead.deps.replica;
     return `${appliedIndex} ${log.counts.reclaimRuns}`;
   }
 }
 
-const holdersOf = ({ parts }: Loops): string =>
-  Array.from(parts.replica.log.holds.all(), ({ holder, nodeId }) => nodeId ?? holder).join();
+const holdersOf = ({ deps }: Loops): string =>
+  Array.from(deps.replica.log.holds.all(), ({ holder, nodeId }) => nodeId ?? holder).join();

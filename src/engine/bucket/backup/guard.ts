@@ -16,6 +16,7 @@
 // the same cluster, so a quorum must confirm this leader before they count as signs of a copy.
 
 import { encodeText } from "../../../base/lib/bytes.ts";
+import type { Fence } from "../dependencies.ts";
 import {
   claimKey,
   contestKey,
@@ -25,7 +26,6 @@ import {
   parseLogKey,
   windowKey,
 } from "../layout.ts";
-import type { Fence } from "../parts.ts";
 import { listAll } from "../port.ts";
 import { foldersOf, listCheckpoints, packsOf } from "./catalog.ts";
 import { type Found, findEnd, readHeader } from "./chain.ts";
@@ -84,7 +84,7 @@ export class Guard {
   /** The first check of a term. Rejects if the leader is fenced. */
   async first(): Promise<Found> {
     const lead = this.#lead;
-    const { nowMs, parts } = lead;
+    const { nowMs, deps } = lead;
     this.#refuseIfDiverged();
     if (!this.#hasDrawn) await drawClaim(lead);
     this.#hasDrawn = true;
@@ -95,12 +95,12 @@ export class Guard {
     const ends = endsOf(found);
     let differs = false;
     for (const { index, checksum } of ends) differs ||= await this.#differs(index, checksum);
-    const bound = uploadBound(signs.claims, claimsOf(parts.replica));
+    const bound = uploadBound(signs.claims, claimsOf(deps.replica));
     if (differs || (ends.at(-1)?.index ?? 0) > (bound ?? Infinity))
       await this.#diverge(bound === undefined);
     const isUsed = signs.hasMarker || signs.hasPacks || ends.length > 0;
     this.windows = isUsed && signs.windows.length === 0 ? [UNKNOWN_WINDOW_MS] : signs.windows;
-    for (const keepMs of [...this.windows, parts.settings.keepMs])
+    for (const keepMs of [...this.windows, deps.settings.keepMs])
       if (!signs.windows.includes(keepMs))
         await lead.bucket.put(windowKey(lead.clusterId, keepMs), encodeText(lead.clusterId));
     if (!signs.hasMarker)
@@ -114,20 +114,20 @@ export class Guard {
   /** Of two copies that show their claims at once, at least one sees the other's in the check that follows. */
   async #showClaim(): Promise<void> {
     const lead = this.#lead;
-    const { history } = claimsOf(lead.parts.replica);
+    const { history } = claimsOf(lead.deps.replica);
     const own = history.at(-1);
     if (own === undefined) return;
     await lead.bucket.put(claimKey(lead.clusterId, own), encodeText(lead.clusterId));
     await this.#checkSigns();
-    if (history.length > lead.parts.tuning.claimsKept)
+    if (history.length > lead.deps.tuning.claimsKept)
       await changeClaims(lead, () => ({ history: [own] }));
   }
 
   /** Rejects if the leader is fenced. Checks again if the last check is older than `ageMsMax`. */
-  async permit(ageMsMax = rhythmOf(this.#lead.parts).checkIntervalMs): Promise<void> {
-    const { nowMs, parts } = this.#lead;
+  async permit(ageMsMax = rhythmOf(this.#lead.deps).checkIntervalMs): Promise<void> {
+    const { nowMs, deps } = this.#lead;
     this.#refuseIfDiverged();
-    if (parts.status.fence === undefined && nowMs - this.#checkedMs < ageMsMax) return;
+    if (deps.status.fence === undefined && nowMs - this.#checkedMs < ageMsMax) return;
     this.#checking ??= this.#check().finally(() => {
       this.#checking = undefined;
     });
@@ -136,11 +136,11 @@ export class Guard {
 
   /** Deletes objects straight after a check, unless the folder is contested. Rejects if the leader is fenced. All deletions must come here. */
   async delete(...keys: readonly string[]): Promise<void> {
-    const { bucket, parts } = this.#lead;
+    const { bucket, deps } = this.#lead;
     if (keys.length === 0) return;
     await this.permit();
-    if (parts.status.isContested || (await this.#checkSigns()).isContested) return;
-    if (parts.status.fence !== undefined) throw new NotNow("Another look has found a copy");
+    if (deps.status.isContested || (await this.#checkSigns()).isContested) return;
+    if (deps.status.fence !== undefined) throw new NotNow("Another look has found a copy");
     await Promise.all(keys.map((key) => bucket.delete(key)));
   }
 
@@ -164,8 +164,8 @@ export class Guard {
       after = key;
     }
     const signs = await this.#checkSigns();
-    const bound = uploadBound(signs.claims, claimsOf(lead.parts.replica));
-    const { replica, settings } = lead.parts;
+    const bound = uploadBound(signs.claims, claimsOf(lead.deps.replica));
+    const { replica, settings } = lead.deps;
     // The folder was emptied, or has lost a sign of this leader, so the backup must begin again.
     const isSigned = signs.hasMarker && signs.windows.includes(settings.keepMs);
     if (!isSigned || (hasClaims(replica) && bound !== Infinity)) lead.end();
@@ -184,7 +184,7 @@ export class Guard {
   /** Fences the leader if its folder has an heir, or the signs of a copy. */
   async #checkSigns(): Promise<Signs> {
     const lead = this.#lead;
-    const { replica } = lead.parts;
+    const { replica } = lead.deps;
     const signs = await readSigns(lead.bucket, lead.clusterId);
     this.signs = signs;
     if (signs.hasHeir) this.#fence("inherited");
@@ -201,7 +201,7 @@ export class Guard {
 
   /** Whether the log lacks a committed entry. That may also come from a newer leader of this cluster. */
   async #isAhead(index: number): Promise<boolean> {
-    const { replica } = this.#lead.parts;
+    const { replica } = this.#lead.deps;
     if (index > replica.appliedIndex) await this.#lead.confirm();
     return index > replica.appliedIndex;
   }
@@ -209,7 +209,7 @@ export class Guard {
   /** Compares a committed entry with the log's. A reclaimed one proves nothing: if this is a copy, its original will notice. */
   async #differs(index: number, checksum: number): Promise<boolean> {
     const lead = this.#lead;
-    const { replica } = lead.parts;
+    const { replica } = lead.deps;
     if (await this.#isAhead(index)) return true;
     lead.check();
     const { compacted } = replica.log.segments;
@@ -220,7 +220,7 @@ export class Guard {
 
   #passed(checkedMs: number): void {
     this.#lead.check();
-    this.#lead.parts.status.fence = undefined;
+    this.#lead.deps.status.fence = undefined;
     this.#checkedMs = checkedMs;
   }
 
@@ -231,7 +231,7 @@ export class Guard {
   }
 
   #noteContest(isContested: boolean): void {
-    const { logger, status } = this.#lead.parts;
+    const { logger, status } = this.#lead.deps;
     if (isContested && !status.isContested) logger.error("bucket_contested");
     status.isContested = isContested;
   }
@@ -243,20 +243,20 @@ export class Guard {
   async #diverge(mayBeOriginal: boolean): Promise<never> {
     const lead = this.#lead;
     // No upload or deletion may begin while the verdict is stored.
-    lead.parts.status.fence ??= "unchecked";
+    lead.deps.status.fence ??= "unchecked";
     if (mayBeOriginal) await this.#contest();
-    await changeClaims(lead, () => ({ fencedAt: lead.parts.settings.place }));
+    await changeClaims(lead, () => ({ fencedAt: lead.deps.settings.place }));
     this.#fence("diverged");
   }
 
   #refuseIfDiverged(): void {
-    const { replica, settings, status } = this.#lead.parts;
+    const { replica, settings, status } = this.#lead.deps;
     if (status.fence === "diverged" || claimsOf(replica).fencedAt === settings.place)
       this.#fence("diverged");
   }
 
   #fence(fence: Exclude<Fence, "unchecked">): never {
-    const { logger, status } = this.#lead.parts;
+    const { logger, status } = this.#lead.deps;
     this.#lead.check();
     if (status.fence !== fence) logger.error(FENCES[fence].event);
     status.fence = fence;

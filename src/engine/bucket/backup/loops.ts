@@ -4,7 +4,7 @@
 import { DiskFailure } from "../../../base/lib/fatal.ts";
 import { Deposed, type Term } from "../../replica/mod.ts";
 import { Backoff } from "../backoff.ts";
-import type { BucketParts, BucketWork } from "../parts.ts";
+import type { BucketDependencies, BucketWork } from "../dependencies.ts";
 import { type Bucket, BucketError } from "../port.ts";
 
 /** The main thread copies this many bytes between two pauses. */
@@ -25,7 +25,7 @@ const EVENTS = {
 export class NotNow extends Error {}
 
 /** How often the backup does each kind of work. A short window shortens all of them. */
-export const rhythmOf = ({ settings, tuning }: BucketParts, keepMs = settings.keepMs) => ({
+export const rhythmOf = ({ settings, tuning }: BucketDependencies, keepMs = settings.keepMs) => ({
   checkIntervalMs: Math.min(tuning.checkIntervalMs, keepMs / 3),
   sweepMs: Math.min(tuning.sweepMs, keepMs / 6),
   checkpointMs: Math.min(tuning.checkpointMs, keepMs / 3),
@@ -33,7 +33,7 @@ export const rhythmOf = ({ settings, tuning }: BucketParts, keepMs = settings.ke
 
 /** What the loops of one term share. */
 export class Loops {
-  readonly parts: BucketParts;
+  readonly deps: BucketDependencies;
   readonly clusterId: string;
   readonly bucket: Bucket;
   /** Called when the term ends. */
@@ -42,9 +42,9 @@ export class Loops {
   readonly #waiting = new Map<() => void, () => boolean>();
   #isEnded = false;
 
-  constructor(parts: BucketParts) {
-    const { bucket, replica } = parts;
-    this.parts = parts;
+  constructor(deps: BucketDependencies) {
+    const { bucket, replica } = deps;
+    this.deps = deps;
     this.clusterId = replica.self.clusterId;
     this.#term = replica.leadership.term();
     this.bucket = {
@@ -60,7 +60,7 @@ export class Loops {
   }
 
   get nowMs(): number {
-    return this.parts.replica.clock.monotonicMs();
+    return this.deps.replica.clock.monotonicMs();
   }
 
   /** Wakes the loops whose conditions hold. */
@@ -106,7 +106,7 @@ export class Loops {
 
   /** Lets the node serve requests between two steps of long work. */
   breathe(): Promise<void> {
-    return this.during(async () => this.parts.breathe?.());
+    return this.during(async () => this.deps.breathe?.());
   }
 
   /** Waits until this node has applied every entry that any leader had committed before the call. */
@@ -114,7 +114,7 @@ export class Loops {
     return this.during(
       () =>
         new Promise((resolve, reject) =>
-          this.parts.replica.confirm(resolve, ({ message }) => reject(new NotNow(message))),
+          this.deps.replica.confirm(resolve, ({ message }) => reject(new NotNow(message))),
         ),
     );
   }
@@ -122,7 +122,7 @@ export class Loops {
   /** Starts a loop. An error that it does not expect ends the process. */
   run(loop: () => Promise<void>): void {
     loop().catch((error: unknown) => {
-      if (!(error instanceof Deposed)) this.parts.fail(error);
+      if (!(error instanceof Deposed)) this.deps.fail(error);
     });
   }
 
@@ -136,7 +136,7 @@ export class Loops {
     act: () => Promise<T>,
     { restMs = 0, untilMs = Infinity } = {},
   ): Promise<T> {
-    const backoff = new Backoff(this.parts, work);
+    const backoff = new Backoff(this.deps, work);
     for (let isFirst = true; ; isFirst = false) {
       try {
         const outcome = await act();
@@ -144,7 +144,7 @@ export class Loops {
         return outcome;
       } catch (error) {
         if (!isPassing(error) || this.nowMs >= untilMs) throw error;
-        if (isFirst) this.parts.logger.warn(EVENTS[work], { why: error.message });
+        if (isFirst) this.deps.logger.warn(EVENTS[work], { why: error.message });
         this.check();
         backoff.failed(error);
       }

@@ -31,8 +31,8 @@ export const claimFolder = (lead: Loops, { folder, isForced }: BucketClaim): Out
     : claimOther(lead, folder, isForced);
 
 async function claimOwn(lead: Loops, isForced: boolean): Outcome {
-  const { bucket, clusterId: folder, parts } = lead;
-  const { replica, settings, status, writer } = parts;
+  const { bucket, clusterId: folder, deps } = lead;
+  const { replica, settings, status, writer } = deps;
   const signs = await readSigns(bucket, folder);
   const claims = claimsOf(replica);
   const heir = await readHeir(bucket, folder);
@@ -69,12 +69,12 @@ async function claimOwn(lead: Loops, isForced: boolean): Outcome {
   await changeClaims(lead, () => ({ fencedAt: undefined }));
   status.fence = "unchecked";
   status.isContested = false;
-  parts.logger.warn("bucket_claimed", { folder, deleted_objects: deletedCount });
+  deps.logger.warn("bucket_claimed", { folder, deleted_objects: deletedCount });
   return succeed({ folder, deletedCount });
 }
 
 async function claimOther(lead: Loops, folder: string, isForced: boolean): Outcome {
-  const { bucket, clusterId, parts } = lead;
+  const { bucket, clusterId, deps } = lead;
   const heirs = await readHeirs(bucket);
   if (!heirs.has(folder)) return fail(refuse("not_found", `The bucket has no folder ${folder}`));
   if (heirs.get(clusterId) !== undefined)
@@ -87,6 +87,6 @@ async function claimOther(lead: Loops, folder: string, isForced: boolean): Outco
       `The folder ${folder} belongs to cluster ${id}. That cluster would stop writing, and lose its backup and all packs there that this one does not need`,
     );
   await recordHeir(bucket, folder, clusterId);
-  parts.logger.warn("bucket_claimed", { folder });
+  deps.logger.warn("bucket_claimed", { folder });
   return succeed({ folder, deletedCount: 0 });
 }

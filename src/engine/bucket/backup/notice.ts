@@ -26,7 +26,7 @@ export class Notice {
 
   /** The highest index that the horizon may have. */
   get clearedIndex(): number {
-    return this.#isOver ? Infinity : (claimsOf(this.#lead.parts.replica).clearedIndex ?? 0);
+    return this.#isOver ? Infinity : (claimsOf(this.#lead.deps.replica).clearedIndex ?? 0);
   }
 
   /** Whether the period has ended while a horizon waited for it. */
@@ -37,8 +37,8 @@ export class Notice {
   /** The leader's claim must be in the bucket. */
   start(): void {
     const [lead, guard] = [this.#lead, this.#guard];
-    const { replica, settings } = lead.parts;
-    const { checkIntervalMs, sweepMs } = rhythmOf(lead.parts, Math.max(0, ...guard.windows));
+    const { replica, settings } = lead.deps;
+    const { checkIntervalMs, sweepMs } = rhythmOf(lead.deps, Math.max(0, ...guard.windows));
     // An idle leader looks at every sweep, and may miss one.
     const periodMs = 2 * sweepMs + checkIntervalMs;
     lead.run(async () => {

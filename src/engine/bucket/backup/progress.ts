@@ -3,14 +3,14 @@
 
 import { FEATURE } from "../../../base/model/features.ts";
 import type { Hold } from "../../log/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 
 /** The longest pause between two reports. */
 const REPORT_MS = 1000;
 
 /** One node's knowledge of the upload. */
 export class Progress {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   /** The last entry that needs no upload; 0 if it is not known. */
   #shipped = 0;
   #lackingMs: number | undefined;
@@ -18,32 +18,32 @@ export class Progress {
   #endMs: number;
   #reportMs = 0;
 
-  constructor(parts: BucketParts) {
-    this.#parts = parts;
-    this.#endMs = this.#nowMs + parts.tuning.checkIntervalMs;
-    parts.replica.log.holds.add(() => this.holds());
+  constructor(deps: BucketDependencies) {
+    this.#deps = deps;
+    this.#endMs = this.#nowMs + deps.tuning.checkIntervalMs;
+    deps.replica.log.holds.add(() => this.holds());
   }
 
   get #nowMs(): number {
-    return this.#parts.replica.clock.monotonicMs();
+    return this.#deps.replica.clock.monotonicMs();
   }
 
   get #isFenced(): boolean {
-    return (this.#parts.status.fence ?? "unchecked") !== "unchecked";
+    return (this.#deps.status.fence ?? "unchecked") !== "unchecked";
   }
 
   get #hasReports(): boolean {
-    return this.#parts.replica.state.featureLevel >= FEATURE.uploadReports;
+    return this.#deps.replica.state.featureLevel >= FEATURE.uploadReports;
   }
 
   /** See `Shipper.lackingMs`; the present if the node has heard nothing. */
   get lackingMs(): number {
-    return this.#lackingMs ?? this.#parts.replica.time.now();
+    return this.#lackingMs ?? this.#deps.replica.time.now();
   }
 
   /** The entries that wait for their upload. */
   holds(): readonly Hold[] {
-    const isLeader = this.#parts.replica.raft.role === "leader";
+    const isLeader = this.#deps.replica.raft.role === "leader";
     if (isLeader ? this.#isFenced : !this.#hasReports) return [];
     const isExpired = !isLeader && this.#nowMs >= this.#endMs;
     return [{ holder: "bucket", index: this.#shipped && this.#shipped + 1, isExpired }];
@@ -51,7 +51,7 @@ export class Progress {
 
   /** Notes this leader's own progress, and tells the followers. */
   lead(shipped: number, lackingMs: number): void {
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     const isDue = shipped !== this.#shipped || this.#nowMs >= this.#reportMs;
     this.#note(shipped, lackingMs);
     if (!isDue || this.#isFenced || !this.#hasReports) return;
@@ -63,7 +63,7 @@ export class Progress {
 
   /** Takes the leader's last report. */
   follow(): void {
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     const report = replica.uploadReport;
     replica.uploadReport = undefined;
     if (report !== undefined) this.#note(report.index, report.lackingMs);
@@ -76,6 +76,6 @@ export class Progress {
   #note(shipped: number, lackingMs: number): void {
     this.#shipped = shipped;
     this.#lackingMs = lackingMs;
-    this.#endMs = this.#nowMs + this.#parts.tuning.checkIntervalMs;
+    this.#endMs = this.#nowMs + this.#deps.tuning.checkIntervalMs;
   }
 }

@@ -54,7 +54,7 @@ export class Shipper {
 
   /** The time of the oldest committed entry that is not uploaded; `Infinity` without one. */
   #waitingMs(): number {
-    const { appliedChain } = this.#lead.parts.replica;
+    const { appliedChain } = this.#lead.deps.replica;
     if (appliedChain.index <= this.shipped) return Infinity;
     this.#oldestMs ??= appliedChain.timestampMs;
     return this.#oldestMs;
@@ -64,7 +64,7 @@ export class Shipper {
   start(found: Found): void {
     const lead = this.#lead;
     const { done, newest, shipped, gap, bytes, lackingMs } = found;
-    this.shipped = shipped ?? lead.parts.replica.appliedIndex;
+    this.shipped = shipped ?? lead.deps.replica.appliedIndex;
     this.logFrom = newest?.first ?? this.shipped + 1;
     this.bytes = bytes;
     if (done === undefined)
@@ -83,7 +83,7 @@ export class Shipper {
 
   /** Reports that the bucket lacks entries, or else the newest checkpoint. @param sinceMs See `Found.lackingMs`. */
   lose(lost: IndexRange | undefined, sinceMs: number | undefined): void {
-    const { logger, replica, status } = this.#lead.parts;
+    const { logger, replica, status } = this.#lead.deps;
     const { flaw } = this;
     status.backupGaps += 1;
     if (lost === undefined) logger.error("checkpoint_lost");
@@ -97,12 +97,12 @@ export class Shipper {
   }
 
   get #objectBytes(): number {
-    const { settings, tuning } = this.#lead.parts;
+    const { settings, tuning } = this.#lead.deps;
     return Math.min(tuning.logObjectBytes, Math.ceil(settings.memoryBytes / 16));
   }
 
   #isDue(): boolean {
-    const { replica, settings } = this.#lead.parts;
+    const { replica, settings } = this.#lead.deps;
     const { appliedIndex, log, time } = replica;
     if (appliedIndex <= this.shipped) return false;
     if (time.now() - this.#waitingMs() >= settings.intervalMs) return true;
@@ -116,7 +116,7 @@ export class Shipper {
 
   async #ship(): Promise<void> {
     const lead = this.#lead;
-    const { replica, status, zstd } = lead.parts;
+    const { replica, status, zstd } = lead.deps;
     await this.#guard.permit();
     lead.check();
     if (this.shipped + 1 < replica.log.firstIndex) this.#skip();
@@ -147,7 +147,7 @@ export class Shipper {
 
   /** Gives up the entries that were reclaimed before their upload, and all that the next checkpoint contains. */
   #skip(): void {
-    const last = this.#lead.parts.replica.appliedIndex;
+    const last = this.#lead.deps.replica.appliedIndex;
     this.lose({ first: this.shipped + 1, last }, this.#waitingMs());
     this.shipped = last;
     this.logFrom = last + 1;
@@ -158,7 +158,7 @@ export class Shipper {
   async #read(
     lastIndex: number,
   ): Promise<{ readonly name: LogName; readonly plain: Uint8Array } | undefined> {
-    const { log } = this.#lead.parts.replica;
+    const { log } = this.#lead.deps.replica;
     const first = this.shipped + 1;
     const objectBytes = this.#objectBytes;
     // The last entry may pass the limit, and an entry is never split. Spare room usually saves a copy of the whole.

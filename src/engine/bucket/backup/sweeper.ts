@@ -64,7 +64,7 @@ export class Sweeper {
     this.#trimmer.start();
     lead.run(async () => {
       for (;;) {
-        const { sweepMs } = rhythmOf(lead.parts);
+        const { sweepMs } = rhythmOf(lead.deps);
         await lead.persist("delete", () => this.#sweep(), { restMs: sweepMs / 12 });
         const untilMs = lead.nowMs + sweepMs;
         await lead.until(() => lead.nowMs >= untilMs || this.#notice.hasEndedWait);
@@ -73,19 +73,19 @@ export class Sweeper {
   }
 
   async #sweep(): Promise<void> {
-    const { clusterId, nowMs, parts } = this.lead;
+    const { clusterId, nowMs, deps } = this.lead;
     await this.#guard.permit(0);
     const names = await listCheckpoints(this.lead.bucket, clusterId);
     const found = await this.#horizonOf(names);
     // The checkpoint may be that of a copy.
-    const horizon = parts.status.isContested ? undefined : found;
+    const horizon = deps.status.isContested ? undefined : found;
     const index = horizon?.applied.index ?? 0;
     // Checkpoints go first, so that each complete one has its log and its packs. An abandoned attempt with the horizon's
     // index stays, because its description may still arrive.
     for (const name of names) if (name.index < index) await this.#deleteCheckpoint(clusterId, name);
     await this.#guard.deleteAll(this.#logKeys(clusterId, index));
     await this.#deleteOldClaims();
-    if (index === this.#listed.index && nowMs - this.#listed.atMs < rhythmOf(parts).checkpointMs)
+    if (index === this.#listed.index && nowMs - this.#listed.atMs < rhythmOf(deps).checkpointMs)
       return;
     const inherited = await this.#inherited();
     await this.deletePacks(horizon ?? NO_HORIZON, index);
@@ -97,8 +97,8 @@ export class Sweeper {
   }
 
   async #horizonOf(names: readonly CheckpointName[]): Promise<Done | undefined> {
-    const { parts } = this.lead;
-    const nowMs = parts.replica.time.now();
+    const { deps } = this.lead;
+    const nowMs = deps.replica.time.now();
     const { clearedIndex } = this.#notice;
     let wantedIndex = 0;
     let oldest: Done | undefined;
@@ -107,10 +107,10 @@ export class Sweeper {
       const done = await readOwnDone(this.lead, name);
       if (done === undefined) continue;
       oldest ??= done;
-      const isOld = done.takenMs <= nowMs - parts.settings.keepMs;
+      const isOld = done.takenMs <= nowMs - deps.settings.keepMs;
       if (isOld && name.index <= clearedIndex) horizon = done;
       else if (isOld) wantedIndex = name.index;
-      parts.status.restorableFromMs = (horizon ?? oldest).applied.timestampMs;
+      deps.status.restorableFromMs = (horizon ?? oldest).applied.timestampMs;
       // A time in the future is that of a wrong clock. Such a checkpoint is at least as old as the next one.
       if (!isOld && done.takenMs <= nowMs) break;
     }
@@ -120,12 +120,12 @@ export class Sweeper {
 
   /** Deletes the packs in the cluster's own folder that the horizon condemns, or lacks although their writer had ended before its `index`. */
   async deletePacks(horizon: NamedPacks, index = 0): Promise<void> {
-    const { bucket, clusterId, parts } = this.lead;
+    const { bucket, clusterId, deps } = this.lead;
     const [before, now] = [
       judgeBy(horizon, clusterId),
-      judgeBy(packsOf(parts.replica.state), clusterId),
+      judgeBy(packsOf(deps.replica.state), clusterId),
     ];
-    const { endedWriters = {} } = claimsOf(parts.replica);
+    const { endedWriters = {} } = claimsOf(deps.replica);
     const writers = new Set<string>();
     await this.#deleteIf(listPacks(bucket, clusterId), (pack) => {
       if (before(pack) !== "unknown") return before(pack) === "condemned";
@@ -140,29 +140,29 @@ export class Sweeper {
     if (ended.every((writer) => writer in endedWriters)) return;
     // If this node still leads after the listing, no writer in it is that of a later leader.
     await this.lead.confirm();
-    const ends = ended.map((one) => [one, endedWriters[one] ?? parts.replica.appliedIndex + 1]);
+    const ends = ended.map((one) => [one, endedWriters[one] ?? deps.replica.appliedIndex + 1]);
     await changeClaims(this.lead, () => ({ endedWriters: Object.fromEntries(ends) }));
   }
 
   /** Those that the log has dropped. They prove nothing any more. */
   async #deleteOldClaims(): Promise<void> {
-    const { clusterId, parts } = this.lead;
-    const first = claimsOf(parts.replica).history[0]?.number ?? 0;
+    const { clusterId, deps } = this.lead;
+    const first = claimsOf(deps.replica).history[0]?.number ?? 0;
     const old = this.#guard.signs?.claims.filter(({ number }) => number < first) ?? [];
     await this.#guard.deleteAll(old.map((claim) => claimKey(clusterId, claim)));
   }
 
   /** The other folders that this cluster owns beyond doubt. Reports the others that it has taken over. */
   async #inherited(): Promise<readonly string[]> {
-    const { bucket, clusterId, parts } = this.lead;
+    const { bucket, clusterId, deps } = this.lead;
     const heirs = await recordOnlySource(bucket, await readHeirs(bucket), clusterId);
     const taken = [...heirs.keys()].filter(
       (folder) => folder !== clusterId && ownerOf(heirs, folder).id === clusterId,
     );
     const unclear = taken.filter((folder) => !ownerOf(heirs, folder).isClear);
-    if (unclear.length > parts.status.unclearFolders.length)
-      parts.logger.warn("bucket_owner_unclear", { folders: unclear.join() });
-    parts.status.unclearFolders = unclear;
+    if (unclear.length > deps.status.unclearFolders.length)
+      deps.logger.warn("bucket_owner_unclear", { folders: unclear.join() });
+    deps.status.unclearFolders = unclear;
     return taken.filter((folder) => !unclear.includes(folder));
   }
 

@@ -47,7 +47,7 @@ export class Trimmer {
       for (;;) {
         await lead.until(() => this.#wanted !== undefined);
         await lead.persist("erase", () => this.#pass(), {
-          restMs: rhythmOf(lead.parts).sweepMs / 12,
+          restMs: rhythmOf(lead.deps).sweepMs / 12,
         });
       }
     });
@@ -55,12 +55,12 @@ export class Trimmer {
 
   /** Asks for a pass over folders that the cluster owns. */
   want(horizon: Done, folders: readonly string[]): void {
-    if (this.#lead.parts.replica.state.featureLevel >= FEATURE.packSuccessors)
+    if (this.#lead.deps.replica.state.featureLevel >= FEATURE.packSuccessors)
       this.#wanted = { horizon, folders };
   }
 
   async #pass(): Promise<void> {
-    const { bucket, parts } = this.#lead;
+    const { bucket, deps } = this.#lead;
     const wanted = this.#wanted;
     if (wanted === undefined) return;
     const { horizon, folders } = wanted;
@@ -69,7 +69,7 @@ export class Trimmer {
     for (const folder of startsOf.size === 0 ? [] : folders) {
       const [before, now] = [
         judgeBy(horizon, folder),
-        judgeBy(packsOf(parts.replica.state), folder),
+        judgeBy(packsOf(deps.replica.state), folder),
       ];
       const failed = new Set<number>();
       for await (const versions of byPack(listPacks(bucket, folder))) {
@@ -84,7 +84,7 @@ export class Trimmer {
         this.#trimmed.set(name, trimmed);
         known.set(name, trimmed);
         if (number <= trimmed.number && versions.length === 1) continue;
-        if (parts.status.isContested) break;
+        if (deps.status.isContested) break;
         const head = await this.#trim(folder, versions, startOffsets);
         if (head === undefined) failed.add(topicId);
         if (head === undefined || failed.has(topicId)) continue;
@@ -106,29 +106,29 @@ export class Trimmer {
     versions: readonly [Version, ...Version[]],
     startOffsets: readonly number[],
   ): Promise<PackHead | undefined> {
-    const { parts } = this.#lead;
+    const { deps } = this.#lead;
     const [oldest] = versions;
     const newest = versions.at(-1) ?? oldest;
     if (newest !== oldest && newest.key === this.#stored) {
       for (const { key } of versions.slice(0, -1)) await this.#guard.delete(key);
-      return parts.status.isContested ? undefined : this.#trim(folder, [newest], startOffsets);
+      return deps.status.isContested ? undefined : this.#trim(folder, [newest], startOffsets);
     }
     try {
       const head = await this.#head(oldest.key, oldest);
       if (versions.length === 1 && !hasDeleted(head, startOffsets)) return head;
       const first = packKey(folder, oldest.topicId, oldest.number, oldest.writer);
       const generation = (newest.generation ?? 0) + 1;
-      const key = successorKey(first, generation, parts.writer());
+      const key = successorKey(first, generation, deps.writer());
       if (!(await this.#store(key, oldest, head, startOffsets))) return undefined;
       await this.#head(key, oldest);
       this.#stored = key;
       for (const version of versions) await this.#guard.delete(version.key);
-      parts.logger.debug("pack_trimmed", { key });
-      return parts.status.isContested ? undefined : head;
+      deps.logger.debug("pack_trimmed", { key });
+      return deps.status.isContested ? undefined : head;
     } catch (error) {
       if (!(error instanceof BucketError) || !OF_ONE_PACK.includes(error.kind)) throw error;
       if (error.kind !== "missing")
-        parts.logger.warn("pack_not_trimmed", { key: oldest.key, why: error.message });
+        deps.logger.warn("pack_not_trimmed", { key: oldest.key, why: error.message });
       return undefined;
     }
   }
@@ -141,7 +141,7 @@ export class Trimmer {
     startOffsets: readonly number[],
   ): Promise<boolean> {
     const lead = this.#lead;
-    const { settings, status, zstd } = lead.parts;
+    const { settings, status, zstd } = lead.deps;
     const untilMs = lead.nowMs + (1000 * source.bytes) / settings.bytesPerSecond;
     const spend = (bytes: number): Promise<void> => this.#spend(bytes);
     status.backupBytes += 2 * source.bytes;
@@ -173,7 +173,7 @@ export class Trimmer {
   async #spend(bytes: number): Promise<void> {
     await this.#lead.breathe();
     this.#spentBytes += bytes;
-    if (this.#spentBytes < this.#lead.parts.tuning.packStepBytes) return;
+    if (this.#spentBytes < this.#lead.deps.tuning.packStepBytes) return;
     this.#spentBytes = 0;
     await this.#lead.until(() => true);
   }

@@ -1,6 +1,6 @@
 // Keeps what was read from packs, within a number of bytes. Objects never change, so nothing in it becomes wrong.
 
-import type { BucketStatus } from "../parts.ts";
+import type { BucketStatus } from "../dependencies.ts";
 
 interface Entry {
   readonly value: unknown;

@@ -4,14 +4,18 @@
 import { PARTITIONS_PER_TOPIC_MAX } from "../../../base/model/record.ts";
 import type { LiveSegment } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { isPackable } from "./gathered.ts";
 
 /** Bytes of records that may move to packs, by topic. */
 export type Movable = Map<Topic, number>;
 
 /** Adds the records of a file. */
-export function addMovable({ replica }: BucketParts, file: LiveSegment, movable: Movable): void {
+export function addMovable(
+  { replica }: BucketDependencies,
+  file: LiveSegment,
+  movable: Movable,
+): void {
   for (const { key, firstOffset, nextOffset, stored } of file.index.ranges()) {
     const topic = replica.state.byId(Math.floor(key / PARTITIONS_PER_TOPIC_MAX));
     if (topic === undefined || !isPackable(topic)) continue;

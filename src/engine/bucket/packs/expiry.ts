@@ -11,7 +11,7 @@ import { PARTITIONS_PER_TOPIC_MAX, type RecordSlice } from "../../../base/model/
 import type { PackedFloors } from "../../broker/mod.ts";
 import type { FloorSearch } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { BucketError, isMissing } from "../port.ts";
 import { followingSuccessors, type PackFinder } from "./finder.ts";
 import type { PackedRange } from "./format.ts";
@@ -31,7 +31,7 @@ function bytesBefore(block: PackedRange, slices: readonly RecordSlice[]): number
 
 /** Answers the broker's questions about start offsets in packs, and drops packs. It installs itself in the broker. */
 export class PackExpiry implements PackedFloors {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #finder: PackFinder;
   /** For each topic, the sum of its start offsets and its next pack at the last complete check. */
   readonly #seen = new WeakMap<Topic, string>();
@@ -39,10 +39,10 @@ export class PackExpiry implements PackedFloors {
   #isBusy = false;
   #isClosed = false;
 
-  constructor(parts: BucketParts, finder: PackFinder) {
-    this.#parts = parts;
+  constructor(deps: BucketDependencies, finder: PackFinder) {
+    this.#deps = deps;
     this.#finder = finder;
-    parts.broker.controls.packs = this;
+    deps.broker.controls.packs = this;
   }
 
   bytesBelow(topicId: number, partition: number, offset: number) {
@@ -65,7 +65,7 @@ export class PackExpiry implements PackedFloors {
       const partition = key % PARTITIONS_PER_TOPIC_MAX;
       const isReached = ({ nextOffset, lastMs, bytesEnd }: PackedRange): boolean =>
         nextOffset >= endOffset || (lastMs > olderThanMs && bytesEnd >= dropToBytes);
-      const guess = this.#parts.replica.state.packs.firstKept(topicId);
+      const guess = this.#deps.replica.state.packs.firstKept(topicId);
       const found = await this.#finder.find({ topicId, partition, offset, isReached, guess });
       if (found === undefined) return undefined;
       const slices = await this.#finder.records(found);
@@ -89,7 +89,7 @@ export class PackExpiry implements PackedFloors {
   }
 
   tick(): void {
-    const { replica, tuning, fail: failNode } = this.#parts;
+    const { replica, tuning, fail: failNode } = this.#deps;
     if (this.#isBusy || !replica.isLeading || replica.clock.monotonicMs() < this.#nextMs) return;
     this.#isBusy = true;
     this.#dropAll().then(() => {
@@ -103,7 +103,7 @@ export class PackExpiry implements PackedFloors {
   }
 
   async #dropAll(): Promise<void> {
-    const { replica, broker } = this.#parts;
+    const { replica, broker } = this.#deps;
     const { packs } = replica.state;
     for (const topic of [...replica.state.topics()]) {
       if (packs.storedOf(topic.id).length === 0) continue;
@@ -131,7 +131,7 @@ export class PackExpiry implements PackedFloors {
 
   /** The first pack that may have a readable record. A lost pack is dropped once a later one is. */
   async #firstNeeded(topic: Topic): Promise<number> {
-    const { packs } = this.#parts.replica.state;
+    const { packs } = this.#deps.replica.state;
     const isDeleted = (end: number, partition: number): boolean =>
       end <= (topic.startOffset[partition] ?? 0);
     let [low, high] = [packs.firstKept(topic.id), packs.nextNumber(topic.id)];

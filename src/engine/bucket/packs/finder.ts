@@ -3,8 +3,8 @@
 
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import type { StoredSlice } from "../../log/mod.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { markerKey, packFolder, packKey, packKeysFrom, parsePackKey } from "../layout.ts";
-import type { BucketParts } from "../parts.ts";
 import { BucketError, type ByteRange, isMissing, listAll } from "../port.ts";
 import { PackCache } from "./cache.ts";
 import {
@@ -92,12 +92,12 @@ const isLost = (error: unknown): error is BucketError => isMissing(error) || isD
 export class PackFinder {
   readonly cache: PackCache;
   readonly gets: PackGets;
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
 
-  constructor(parts: BucketParts) {
-    this.#parts = parts;
-    this.cache = new PackCache(parts.settings.memoryBytes / 3, parts.status);
-    this.gets = new PackGets(parts);
+  constructor(deps: BucketDependencies) {
+    this.#deps = deps;
+    this.cache = new PackCache(deps.settings.memoryBytes / 3, deps.status);
+    this.gets = new PackGets(deps);
   }
 
   /** The directory of a pack. A pack that the state does not name is `missing`. */
@@ -114,7 +114,7 @@ export class PackFinder {
       });
     return this.cache.load(
       pack.key,
-      () => readPack(this.#parts.bucket, pack.key, read),
+      () => readPack(this.#deps.bucket, pack.key, read),
       ({ rows, first }) => rows.length * OBJECT_BYTES + (first?.length ?? 0),
     );
   }
@@ -123,7 +123,7 @@ export class PackFinder {
   async find(search: BlockSearch): Promise<FoundBlock | undefined> {
     const { topicId, partition, offset, isReached = () => true, guess } = search;
     const holds = (range: PackedRange): boolean => range.nextOffset > offset && isReached(range);
-    const series = this.#parts.replica.state.packs.seriesOf(topicId);
+    const series = this.#deps.replica.state.packs.seriesOf(topicId);
     const end = (series.at(-1)?.last ?? -1) + 1;
     let [low, high] = [series[0]?.first ?? end, end];
     /** No record that is wanted lies below this offset. */
@@ -169,7 +169,7 @@ export class PackFinder {
     const { run, block } = found;
     const parse = async (bytes: Uint8Array): Promise<readonly StoredSlice[] | undefined> => {
       if (!isBlock(bytes, block)) return undefined;
-      const plain = await this.#parts.zstd.decompress(bytes, block.plainBytes);
+      const plain = await this.#deps.zstd.decompress(bytes, block.plainBytes);
       return parseBlock(plain, run.topicId, run.partition, block);
     };
     const range = { start: block.position, length: block.length };
@@ -244,7 +244,7 @@ export class PackFinder {
 
   /** The first pack from a number on that the bucket has. An expiry rule may have deleted thousands in a row. */
   async #nextStored(topicId: number, from: number): Promise<number> {
-    const { bucket, replica } = this.#parts;
+    const { bucket, replica } = this.#deps;
     const series = replica.state.packs.seriesOf(topicId).filter(({ last }) => last >= from);
     for (const clusterId of new Set(series.map((one) => one.clusterId))) {
       const after = packKeysFrom(clusterId, topicId, from);
@@ -267,7 +267,7 @@ export class PackFinder {
     if (!isLost(error) || pack === undefined) return error;
     const { key, clusterId } = pack;
     if (isMissing(error) && read !== undefined) {
-      const stored = await oldestVersion(this.#parts.bucket, key);
+      const stored = await oldestVersion(this.#deps.bucket, key);
       if (stored !== undefined && stored !== read) {
         this.cache.delete(key);
         return new Replaced();
@@ -276,7 +276,7 @@ export class PackFinder {
     // A reader skips what is called missing, so a wrong setting must not look like that.
     if (isMissing(error)) {
       const marker = markerKey(clusterId);
-      const { objects } = await this.#parts.bucket.list(marker, { limit: 1 });
+      const { objects } = await this.#deps.bucket.list(marker, { limit: 1 });
       if (objects[0]?.key !== marker)
         return new BucketError("denied", `It has no ${marker}, so it is not this cluster's bucket`);
     }
@@ -287,11 +287,11 @@ export class PackFinder {
   }
 
   #packedEnd({ topicId, partition }: BlockSearch): number {
-    return this.#parts.replica.state.byId(topicId)?.packedEnd[partition] ?? 0;
+    return this.#deps.replica.state.byId(topicId)?.packedEnd[partition] ?? 0;
   }
 
   #packOf(topicId: number, number: number) {
-    const series = this.#parts.replica.state.packs
+    const series = this.#deps.replica.state.packs
       .seriesOf(topicId)
       .find(({ first, last }) => first <= number && number <= last);
     if (series === undefined) return undefined;

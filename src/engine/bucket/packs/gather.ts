@@ -4,7 +4,7 @@
 import { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { DiskBytes, diskBytesOf, isReleased, type LiveSegment } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { addMovable, largestOf, type Movable, quietOf } from "./choice.ts";
 import { Gathered } from "./gathered.ts";
 import type { Pace } from "./pace.ts";
@@ -31,13 +31,13 @@ const indexCost = (file: LiveSegment): number => [...file.index.ranges()].length
  * @param memoryShare The memory that a byte of records is expected to take.
  */
 export async function gather(
-  parts: BucketParts,
+  deps: BucketDependencies,
   pace: Pace,
   memoryShare: number,
 ): Promise<Gathered> {
-  const { settings, status, tuning } = parts;
-  const gathered = new Gathered(parts);
-  const surplus = await surplusOf(parts, gathered, pace);
+  const { settings, status, tuning } = deps;
+  const gathered = new Gathered(deps);
+  const surplus = await surplusOf(deps, gathered, pace);
   const { files, movable, isShort } = surplus;
   const quietBytes = isShort ? 0 : settings.localBytes * tuning.quietShare;
   const quiet = quietOf(movable, tuning.packBytesMin, quietBytes);
@@ -50,15 +50,15 @@ export async function gather(
   const take = async (topics: Iterable<Topic>, some: readonly LiveSegment[]): Promise<void> => {
     gathered.chosen = new Set(topics);
     for (const file of some) {
-      if (gathered.plainBytes >= windowBytes || isFull(parts, gathered)) break;
-      await scan(parts, file, gathered, pace);
+      if (gathered.plainBytes >= windowBytes || isFull(deps, gathered)) break;
+      await scan(deps, file, gathered, pace);
       await pace.spend(indexCost(file));
     }
   };
   // With few topics in a round the files are read more often, which a leader that falls behind cannot afford.
   const behindBytes = Math.max(settings.localBytes, BEHIND_ROUNDS * tuning.roundBytesMax);
   if (!isShort && surplus.bytes <= behindBytes) {
-    const oldest = await oldestOf(parts, surplus, windowBytes, pace);
+    const oldest = await oldestOf(deps, surplus, windowBytes, pace);
     await take(largestOf(oldest.movable, settings.memoryBytes / 4 / memoryShare), oldest.files);
   }
   // The next records of the chosen topics may also be damaged.
@@ -68,8 +68,12 @@ export async function gather(
   return gathered;
 }
 
-async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Promise<Surplus> {
-  const { replica, settings } = parts;
+async function surplusOf(
+  deps: BucketDependencies,
+  gathered: Gathered,
+  pace: Pace,
+): Promise<Surplus> {
+  const { replica, settings } = deps;
   const { log } = replica;
   const all = [...log.segments.all()];
   const sizeOf = (file: LiveSegment): number => (file.isDerived ? file.position : file.fileBytes);
@@ -91,7 +95,7 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
     const { plainBytes, disk } = log.reclaimer.resting(file, gathered.floorOf);
     [resting, occupied] = [resting + plainBytes, occupied.plus(disk)];
     lack = lack.minus(diskBytesOf(file).minus(disk));
-    addMovable(parts, file, movable);
+    addMovable(deps, file, movable);
     await pace.spend(2 * indexCost(file));
   }
   const lackingBytes = occupied.isPositive ? Math.ceil(resting * lack.shareOf(occupied)) : 0;
@@ -101,7 +105,7 @@ async function surplusOf(parts: BucketParts, gathered: Gathered, pace: Pace): Pr
 
 /** The oldest files that have `windowBytes` of the movable topics, and what each of these has in them. */
 async function oldestOf(
-  parts: BucketParts,
+  deps: BucketDependencies,
   surplus: Surplus,
   windowBytes: number,
   pace: Pace,
@@ -112,7 +116,7 @@ async function oldestOf(
   for (const file of surplus.files) {
     if (sum >= windowBytes) break;
     const own: Movable = new Map();
-    addMovable(parts, file, own);
+    addMovable(deps, file, own);
     for (const [topic, bytes] of own) {
       if (!surplus.movable.has(topic)) continue;
       movable.set(topic, (movable.get(topic) ?? 0) + bytes);
@@ -125,7 +129,7 @@ async function oldestOf(
 }
 
 /** A round has half of the memory. Its blocks exist twice while a pack is put together. */
-const isFull = ({ settings, tuning }: BucketParts, gathered: Gathered): boolean =>
+const isFull = ({ settings, tuning }: BucketDependencies, gathered: Gathered): boolean =>
   gathered.plainBytes > 0 &&
   (4 * gathered.memoryBytes >= settings.memoryBytes || gathered.plainBytes >= tuning.roundBytesMax);
 
@@ -142,17 +146,17 @@ function firstWanted(file: LiveSegment, gathered: Gathered): number {
 
 /** Reads a file until it ends or vanishes, or the round is full. A partition whose next records are damaged stays local. */
 async function scan(
-  parts: BucketParts,
+  deps: BucketDependencies,
   file: LiveSegment,
   gathered: Gathered,
   pace: Pace,
 ): Promise<void> {
-  const { replica, status, tuning } = parts;
+  const { replica, status, tuning } = deps;
   const { reader, segments } = replica.log;
   try {
     let position = firstWanted(file, gathered);
     const from = position;
-    while (position < file.position && segments.has(file) && !isFull(parts, gathered)) {
+    while (position < file.position && segments.has(file) && !isFull(deps, gathered)) {
       const step = reader.scan.visit(file, position, reader.tuning.readPieceBytes, gathered.visit);
       if (typeof step === "number") await pace.spend(step - position);
       position = await pace.after(step);

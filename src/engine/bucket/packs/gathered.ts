@@ -15,7 +15,7 @@ import {
   putKept,
 } from "../../log/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { compressBlock, type NewBlock, type NewRun } from "./format.ts";
 
 /** Approximate memory of the objects of a run or a block. */
@@ -54,12 +54,12 @@ export class Gathered {
   damagedOffset: number | undefined;
   /** The topics of this round. */
   chosen: ReadonlySet<Topic> = new Set();
-  readonly #parts: Pick<BucketParts, "replica" | "zstd" | "tuning">;
+  readonly #deps: Pick<BucketDependencies, "replica" | "zstd" | "tuning">;
   readonly #full: PlainBlock[] = [];
   readonly #header = newEntryHeader();
 
-  constructor(parts: Pick<BucketParts, "replica" | "zstd" | "tuning">) {
-    this.#parts = parts;
+  constructor(deps: Pick<BucketDependencies, "replica" | "zstd" | "tuning">) {
+    this.#deps = deps;
   }
 
   /** Number of blocks that wait for `compress`. */
@@ -134,7 +134,7 @@ export class Gathered {
 
   /** Compresses some of the full blocks. */
   async compress(): Promise<void> {
-    const { zstd, tuning } = this.#parts;
+    const { zstd, tuning } = this.#deps;
     const compressed = await Promise.all(
       this.#full.splice(0, tuning.packBlocksAtOnce).map(async (block) => ({
         ...block,
@@ -148,7 +148,7 @@ export class Gathered {
   }
 
   #topicOf(key: number): Topic | undefined {
-    return this.#parts.replica.state.byId(Math.floor(key / PARTITIONS_PER_TOPIC_MAX));
+    return this.#deps.replica.state.byId(Math.floor(key / PARTITIONS_PER_TOPIC_MAX));
   }
 
   #runOf(key: number): Run {
@@ -169,7 +169,7 @@ export class Gathered {
 
   /** Makes room in the open block of a run. A batch that is larger than a block gets a block of its own. */
   #reserve(run: Run, length: number): { bytes: Uint8Array; view: DataView; at: number } {
-    if ((run.open?.writer.length ?? 0) + length > this.#parts.tuning.packBlockBytes)
+    if ((run.open?.writer.length ?? 0) + length > this.#deps.tuning.packBlockBytes)
       this.#close(run);
     run.open ??= { writer: new ByteWriter(0), view: NO_VIEW };
     const { open } = run;

@@ -2,7 +2,7 @@
 
 import { ColdFailure } from "../../../base/model/cold-reads.ts";
 import { RESERVED_PART, type SharedLimit } from "../../../base/model/shares.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { BucketError, type ByteRange } from "../port.ts";
 
 /** Whether an error says that bytes from the bucket are wrong. */
@@ -11,22 +11,22 @@ export const isDamaged = (error: unknown): error is BucketError =>
 
 /** The GETs of all readers of a node. */
 export class PackGets {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #waiting: (() => void)[] = [];
   #running = 0;
 
-  constructor(parts: BucketParts) {
-    this.#parts = parts;
+  constructor(deps: BucketDependencies) {
+    this.#deps = deps;
   }
 
   /** Whether another GET would have to wait. */
   get isBusy(): boolean {
-    return this.#running >= this.#parts.tuning.coldGetsMax;
+    return this.#running >= this.#deps.tuning.coldGetsMax;
   }
 
   /** Rejects with `BucketError`, or with the `ColdFailure` `overloaded`. */
   async get(key: string, range: ByteRange): Promise<Uint8Array> {
-    const { bucket, replica, tuning } = this.#parts;
+    const { bucket, replica, tuning } = this.#deps;
     // The reads in the reserves of scopes need places too.
     const max = tuning.coldWaitsMax * (1 + RESERVED_PART);
     if (this.#waiting.length >= max) throw tooManyReads(tuning.coldWaitsMax);

@@ -1,18 +1,18 @@
 // Lets a long task of the leader wait for ticks, so that it never holds the main thread, and ends it when the leadership ends.
 
 import type { Term } from "../../replica/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 
 /** The pace of a task in one term. */
 export class Pace {
-  readonly #parts: Pick<BucketParts, "replica" | "tuning">;
+  readonly #deps: Pick<BucketDependencies, "replica" | "tuning">;
   readonly term: Term;
   #waiting: (() => void)[] = [];
   #spentBytes = 0;
 
-  constructor(parts: Pick<BucketParts, "replica" | "tuning">) {
-    this.#parts = parts;
-    this.term = parts.replica.leadership.term();
+  constructor(deps: Pick<BucketDependencies, "replica" | "tuning">) {
+    this.#deps = deps;
+    this.term = deps.replica.leadership.term();
   }
 
   tick(): void {
@@ -30,13 +30,13 @@ export class Pace {
   /** Counts work of the main thread as bytes, and waits for the next tick once there was enough of it. */
   spend(bytes: number): Promise<void> {
     this.#spentBytes += bytes;
-    const isEnough = this.#spentBytes >= this.#parts.tuning.packStepBytes;
+    const isEnough = this.#spentBytes >= this.#deps.tuning.packStepBytes;
     return this.after(isEnough ? this.#nextTick() : undefined);
   }
 
   /** Waits until a time of the monotonic clock. */
   async until(timeMs: number): Promise<void> {
-    while (this.#parts.replica.clock.monotonicMs() < timeMs) await this.after(this.#nextTick());
+    while (this.#deps.replica.clock.monotonicMs() < timeMs) await this.after(this.#nextTick());
   }
 
   #nextTick(): Promise<void> | undefined {

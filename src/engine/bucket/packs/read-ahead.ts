@@ -1,7 +1,7 @@
 // Fetches blocks before a reader asks for them, so that a replay overlaps its GETs, the decompression and its replies. The
 // further a reader has come block by block, the further ahead it is served. A single read fetches only its own block.
 
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { blockName, type FoundBlock, type PackFinder, type Run } from "./finder.ts";
 import type { PackBlock } from "./format.ts";
 
@@ -21,22 +21,22 @@ const CACHE_SHARES = 3;
 
 /** Reads ahead for all readers of a node. */
 export class ReadAhead {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #finder: PackFinder;
   /** By the partition and the offset at which their next block begins, oldest first. */
   readonly #streams = new Map<string, Stream>();
   /** How many of them have passed a block. */
   #replays = 0;
 
-  constructor(parts: BucketParts, finder: PackFinder) {
-    this.#parts = parts;
+  constructor(deps: BucketDependencies, finder: PackFinder) {
+    this.#deps = deps;
     this.#finder = finder;
   }
 
   /** Notes that a block is read. */
   touch(found: FoundBlock): void {
     const { run, block } = found;
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     const { cache } = this.#finder;
     const placeOf = (offset: number): string => `${run.topicId} ${run.partition} ${offset}`;
     if (this.#streams.has(placeOf(block.nextOffset))) return;
@@ -57,7 +57,7 @@ export class ReadAhead {
 
   /** Forgets the readers that have stopped. */
   tick(): void {
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     for (const [place, { atMs }] of this.#streams) {
       if (replica.clock.monotonicMs() < atMs + 2 * tuning.coldWaitMs) return;
       this.#end(place);
@@ -92,7 +92,7 @@ export class ReadAhead {
         range = [];
       }
       offset = run.blocks.at(-1)?.nextOffset ?? offset;
-      const packedEnd = this.#parts.replica.state.byId(topicId)?.packedEnd[partition] ?? 0;
+      const packedEnd = this.#deps.replica.state.byId(topicId)?.packedEnd[partition] ?? 0;
       if (packs > RANGES || offset >= packedEnd) return;
       run = (await this.#finder.find({ topicId, partition, offset, guess: run.number + 1 }))?.run;
     }

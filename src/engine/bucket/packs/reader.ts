@@ -7,7 +7,7 @@ import type { RecordSlice } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import { type SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { ColdRead, ColdRecords } from "../../broker/mod.ts";
-import type { BucketParts } from "../parts.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { BucketError } from "../port.ts";
 import {
   blockName,
@@ -36,7 +36,7 @@ const unavailable = (reason: string): ColdFailure =>
 
 /** The reader of a node's packs. It installs itself in the broker. */
 export class PackReader implements ColdRecords {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #finder: PackFinder;
   readonly #ahead: ReadAhead;
   /** Oldest first. */
@@ -45,18 +45,18 @@ export class PackReader implements ColdRecords {
   readonly #limit: SharedLimit;
   #isClosed = false;
 
-  constructor(parts: BucketParts, finder: PackFinder) {
-    this.#parts = parts;
+  constructor(deps: BucketDependencies, finder: PackFinder) {
+    this.#deps = deps;
     this.#finder = finder;
-    this.#ahead = new ReadAhead(parts, finder);
-    this.#shares = parts.shares ?? new Shares();
+    this.#ahead = new ReadAhead(deps, finder);
+    this.#shares = deps.shares ?? new Shares();
     this.#limit = this.#shares.limit({
       name: "cold_reads",
-      max: parts.tuning.coldWaitsMax,
+      max: deps.tuning.coldWaitsMax,
       total: () => this.#waits.size,
       parts: () => Array.from(this.#waits, ({ scope }) => [scope, 1]),
     });
-    parts.broker.records.cold = this;
+    deps.broker.records.cold = this;
   }
 
   read(request: ColdRead): readonly RecordSlice[] | Promise<readonly RecordSlice[]> {
@@ -64,7 +64,7 @@ export class PackReader implements ColdRecords {
     const slices = found && this.#finder.cache.get<readonly RecordSlice[]>(blockName(found));
     if (found === undefined || slices === undefined)
       return this.#bound(request.topicId, (isFirst) => this.#load(request, isFirst));
-    this.#parts.status.cacheHits += 1;
+    this.#deps.status.cacheHits += 1;
     this.#ahead.touch(found);
     return wantedOf(slices, request);
   }
@@ -82,7 +82,7 @@ export class PackReader implements ColdRecords {
   }
 
   tick(): void {
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     this.#ahead.tick();
     for (const wait of this.#waits) {
       if (replica.clock.monotonicMs() < wait.sinceMs + tuning.coldWaitMs) return;
@@ -136,7 +136,7 @@ export class PackReader implements ColdRecords {
 
   /** Limits the number and the time of waits, and turns the bucket's errors into a reader's. */
   #bound<T>(topicId: number, work: (isFirst: boolean) => Promise<T>): Promise<T> {
-    const { replica, tuning } = this.#parts;
+    const { replica, tuning } = this.#deps;
     if (this.#isClosed) return Promise.reject(unavailable(CLOSED));
     const scope = this.#shares.ownerOfName(replica.state.byId(topicId)?.name ?? "");
     if (!this.#limit.fits(scope))
@@ -153,7 +153,7 @@ export class PackReader implements ColdRecords {
   }
 
   #end(wait: Wait): void {
-    const { replica, status } = this.#parts;
+    const { replica, status } = this.#deps;
     if (this.#waits.delete(wait)) status.readMs.record(replica.clock.monotonicMs() - wait.sinceMs);
   }
 }

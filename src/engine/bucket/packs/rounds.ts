@@ -18,8 +18,8 @@ import { packedUpTo, packStored } from "../../../base/model/pack-commands.ts";
 import { Deposed } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
 import { Backoff } from "../backoff.ts";
+import type { BucketDependencies } from "../dependencies.ts";
 import { packKey } from "../layout.ts";
-import type { BucketParts } from "../parts.ts";
 import { BucketError } from "../port.ts";
 import {
   encodePack,
@@ -38,7 +38,7 @@ const MEMORY_MARGIN = 1.25;
 
 /** Runs one round at a time, while the local files exceed `localBytes` or the disk is short. */
 export class Rounds {
-  readonly #parts: BucketParts;
+  readonly #deps: BucketDependencies;
   readonly #backoff: Backoff;
   #pace: Pace | undefined;
   #isBusy = false;
@@ -52,19 +52,19 @@ export class Rounds {
   /** The memory that a byte of records is expected to take, judged by the last round. */
   #memoryShare = 2;
 
-  constructor(parts: BucketParts) {
-    this.#parts = parts;
-    this.#backoff = new Backoff(parts, "pack");
+  constructor(deps: BucketDependencies) {
+    this.#deps = deps;
+    this.#backoff = new Backoff(deps, "pack");
   }
 
   tick(): void {
-    const { replica, settings, status, tuning } = this.#parts;
+    const { replica, settings, status, tuning } = this.#deps;
     this.#pace?.tick();
     if (this.#isBusy || settings.localBytes === 0) return;
     if (!replica.isLeading) status.backlogBytes = 0;
     if (!replica.isLeading || replica.state.featureLevel < FEATURE.packs) return;
     if (this.#pace === undefined || this.#pace.term.isOver) {
-      this.#pace = new Pace(this.#parts);
+      this.#pace = new Pace(this.#deps);
       this.#writer = undefined;
     }
     const { segments } = replica.log;
@@ -96,7 +96,7 @@ export class Rounds {
   }
 
   #failed(error: unknown): void {
-    const { logger, fail } = this.#parts;
+    const { logger, fail } = this.#deps;
     this.#writer = undefined;
     this.#backoff.failed(error instanceof BucketError ? error : undefined);
     if (error instanceof BucketError) logger.warn("pack_failed", { message: error.message });
@@ -105,16 +105,16 @@ export class Rounds {
 
   /** Resolves with whether it has packed anything. */
   async #round(pace: Pace): Promise<boolean> {
-    const { status, tuning } = this.#parts;
+    const { status, tuning } = this.#deps;
     const { topics, memoryBytes, peakBytes, plainBytes } = await gather(
-      this.#parts,
+      this.#deps,
       pace,
       this.#memoryShare,
     );
     if (topics.size === 0) return false;
     this.#memoryShare = (MEMORY_MARGIN * peakBytes) / plainBytes;
     status.roundBytes = 2 * memoryBytes;
-    this.#writer ??= this.#parts.writer();
+    this.#writer ??= this.#deps.writer();
     const writer = this.#writer;
     this.#busyWriter = writer;
     const waiting = [...topics];
@@ -123,7 +123,7 @@ export class Rounds {
       const outcomes = await Promise.allSettled(
         waiting.splice(0, tuning.packsAtOnce).map(async ([topic, runs]) => {
           // A deleted topic's numbers begin again, and a backup may still need its first pack.
-          if (this.#parts.replica.state.byId(topic.id) !== topic) return;
+          if (this.#deps.replica.state.byId(topic.id) !== topic) return;
           const head = await this.#upload(topic, runs, writer, pace);
           await this.#record(topic, head, pace);
         }),
@@ -140,7 +140,7 @@ export class Rounds {
     writer: string,
     pace: Pace,
   ): Promise<PackHead> {
-    const { replica, bucket, settings, status } = this.#parts;
+    const { replica, bucket, settings, status } = this.#deps;
     const identity = {
       topicId: topic.id,
       number: replica.state.packs.nextNumber(topic.id),
@@ -172,7 +172,7 @@ export class Rounds {
 
   /** Writes an uploaded pack into the log, unless its topic has changed. */
   async #record(topic: Topic, head: PackHead, { term }: Pace): Promise<void> {
-    const { broker, replica, status, logger } = this.#parts;
+    const { broker, replica, status, logger } = this.#deps;
     const { state } = replica;
     const { number, writer } = head;
     const { clusterId } = replica.self;

@@ -6,9 +6,9 @@ import { isReleased, type LogHolds } from "../holds.ts";
 import { diskBytesOf, type LiveSegment, tailOf } from "../live-segment.ts";
 import { NoSpace } from "../maintenance/space.ts";
 import { type Task, TaskRunner } from "../maintenance/task-runner.ts";
-import type { LogParts, Rewriter } from "../reclaim/rewriter.ts";
+import type { LogDependencies, Rewriter } from "../reclaim/rewriter.ts";
 
-interface CompressorOptions extends LogParts {
+interface CompressorOptions extends LogDependencies {
   readonly holds: LogHolds;
   readonly rewriter: Rewriter;
   /** Whether so little of a file is live that reclaiming will take it. */

@@ -9,10 +9,10 @@ import { fileName } from "../format/files.ts";
 import { IndexFile } from "../format/index-file.ts";
 import type { DeriveJob, Rederived, RederiveJob } from "../jobs.ts";
 import { isPlaceholder, type LiveSegment, sealedOf } from "../live-segment.ts";
-import type { LogParts } from "../reclaim/rewriter.ts";
+import type { LogDependencies } from "../reclaim/rewriter.ts";
 import type { Report } from "../recovery/files.ts";
 
-interface DerivedFilesOptions extends Omit<LogParts, "onDamage"> {
+interface DerivedFilesOptions extends Omit<LogDependencies, "onDamage"> {
   /** Returns whether the file is being repaired. */
   readonly onDamage: (file: LiveSegment, message: string) => boolean;
   readonly report: Report;

@@ -147,7 +147,7 @@ export class Maintenance {
     this.#underived = recovered.sealed.filter((segment) => !segment.isDerived);
     const holds = new LogHolds(segments, this.#tuning, () => space.isShort);
     this.holds = holds;
-    const parts = {
+    const deps = {
       ...{ holds, segments, files, indexes, jobs, manifest, space, clusterId, meta },
       segmentBytes: options.limits.segmentBytes,
       tuning: this.#tuning,
@@ -156,25 +156,25 @@ export class Maintenance {
       onCompressed: (segment: LiveSegment) => this.onCompressed(segment),
     };
     const isFreeing = (): boolean => this.#isFreeing;
-    this.spare = new Spare({ ...parts, randomSalt, isFreeing }, recovered.spare);
-    const rewriter = new Rewriter(parts);
+    this.spare = new Spare({ ...deps, randomSalt, isFreeing }, recovered.spare);
+    const rewriter = new Rewriter(deps);
     this.rewriter = rewriter;
     this.format = new FormatOwner(meta, jobs, (next) => rewriter.stamped(next));
     // A new format may keep a copy of the Raft state, which only a write of that state makes.
     this.format.onRaised = () => this.savedState.nameManifest(() => undefined);
-    this.keys = new KeyCompactor({ ...parts, rewriter, randomSalt });
-    this.reclaimer = new Reclaimer({ ...parts, rewriter, keys: this.keys });
+    this.keys = new KeyCompactor({ ...deps, rewriter, randomSalt });
+    this.reclaimer = new Reclaimer({ ...deps, rewriter, keys: this.keys });
     const isSparse = (segment: LiveSegment): boolean => this.reclaimer.isSparse(segment);
-    this.compressor = new Compressor({ ...parts, rewriter, isSparse });
-    this.#deadKeys = new DeadKeys(parts);
+    this.compressor = new Compressor({ ...deps, rewriter, isSparse });
+    this.#deadKeys = new DeadKeys(deps);
     const deriveJobOf = (file: LiveSegment): DeriveJob => this.#deriveJobOf(file);
-    this.derived = new DerivedFiles({ ...parts, report, deriveJobOf });
-    this.#bases = this.#newBases({ ...parts, report, derived: this.derived });
+    this.derived = new DerivedFiles({ ...deps, report, deriveJobOf });
+    this.#bases = this.#newBases({ ...deps, report, derived: this.derived });
   }
 
-  #newBases(parts: Omit<BasesOptions, "format" | "deadKeys" | "isWanted" | "onMerged">): Bases {
+  #newBases(deps: Omit<BasesOptions, "format" | "deadKeys" | "isWanted" | "onMerged">): Bases {
     return new Bases({
-      ...parts,
+      ...deps,
       format: this.format,
       deadKeys: this.#deadKeys,
       isWanted: () => this.reclaimer.wantsBase || this.keys.wantsBase,

@@ -29,10 +29,10 @@ import { NoSpace } from "../maintenance/space.ts";
 import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts";
 import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
 import { Purge } from "./purge.ts";
-import { type LogParts, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
+import { type LogDependencies, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
-interface ReclaimOptions extends LogParts {
+interface ReclaimOptions extends LogDependencies {
   readonly keys: KeyCompactor;
   readonly holds: LogHolds;
   readonly rewriter: Rewriter;

@@ -61,7 +61,7 @@ import { type Contents, filteredContents, liveContents } from "./contents.ts";
 import type { Floors } from "./live-share.ts";
 
 /** The parts of a log that its background work shares. */
-export interface LogParts {
+export interface LogDependencies {
   readonly segments: SegmentSet;
   readonly files: Files;
   readonly indexes: IndexPages;
@@ -108,7 +108,7 @@ export class Rewriter {
   appliedIndex: () => number = () => 0;
   /** The last entry that is durable on this node, which may have applied later ones. */
   syncedIndex: () => number = () => 0;
-  readonly #parts: LogParts;
+  readonly #deps: LogDependencies;
   /** The version that `meta.json` has, or is about to get. */
   #format: number;
   #savedFormat: number;
@@ -117,9 +117,9 @@ export class Rewriter {
   /** The files that have outgrown their limit while the feature level allowed no other order. */
   #grown = new WeakSet<LiveSegment>();
 
-  constructor(parts: LogParts) {
-    this.#parts = parts;
-    this.#format = parts.meta.format;
+  constructor(deps: LogDependencies) {
+    this.#deps = deps;
+    this.#format = deps.meta.format;
     this.#savedFormat = this.#format;
   }
 
@@ -132,14 +132,14 @@ export class Rewriter {
   /** Must run before a file appears that needs this format, by default a compressed one. */
   *formatSteps(format = COMPRESSED_FORMAT): Steps {
     if (this.#savedFormat >= format) return;
-    const bytes = encodeChecked(this.stamped({ ...this.#parts.meta, format }));
+    const bytes = encodeChecked(this.stamped({ ...this.#deps.meta, format }));
     yield { kind: "replace_file", name: META_FILE, bytes };
     this.#savedFormat = Math.max(this.#savedFormat, format);
   }
 
   /** The index at which a watch can resume. It skips deleted entries that changed no key. */
   afterKeyless(index: number): number {
-    const [first = 0, last = -1] = this.#parts.manifest.current.keyless ?? [];
+    const [first = 0, last = -1] = this.#deps.manifest.current.keyless ?? [];
     return first <= index && index <= last ? last + 1 : index;
   }
 
@@ -152,12 +152,12 @@ export class Rewriter {
 
   /** Whether the base has the state changes of a file. That ends if a damaged base is given up. */
   isCovered({ chain }: LiveSegment): boolean {
-    return chain.index <= (this.#parts.manifest.current.base?.lastIndex ?? 0);
+    return chain.index <= (this.#deps.manifest.current.base?.lastIndex ?? 0);
   }
 
   /** False on a short disk for a file that a backup or a transfer has open, because removing it would free no space. */
   wouldFree(file: LiveSegment): boolean {
-    return !this.#parts.space.isShort || !this.#parts.jobs.isPinned(nameOf(file));
+    return !this.#deps.space.isShort || !this.#deps.jobs.isPinned(nameOf(file));
   }
 
   /** Whether a rewrite has enlarged a file, and the feature level allows no other order. */
@@ -173,7 +173,7 @@ export class Rewriter {
 
   /** Handles the exception of a task: its files are retried with exponential backoff. Throws if the node must stop. */
   failed(error: unknown, olds: readonly LiveSegment[], nowMs: number): void {
-    const { segments, tuning, onDamage } = this.#parts;
+    const { segments, tuning, onDamage } = this.#deps;
     if (!(error instanceof FileError)) throw error;
     if (!isSurvived(error)) throw writeFailed("Cannot rewrite a file", error);
     const blamed = olds.filter(
@@ -192,17 +192,17 @@ export class Rewriter {
   }
 
   #isListed({ isRepairing, sequence }: LiveSegment): boolean {
-    return !isRepairing && !this.#parts.manifest.current.incoming.includes(sequence);
+    return !isRepairing && !this.#deps.manifest.current.incoming.includes(sequence);
   }
 
   #assertUnchanged(olds: readonly LiveSegment[]): void {
-    if (!olds.every((old) => this.#parts.segments.has(old) && this.#isListed(old)))
+    if (!olds.every((old) => this.#deps.segments.has(old) && this.#isListed(old)))
       throw new FileError("not_found", "A file was replaced during its rewrite");
   }
 
   /** Caches the decompressed content of these files for the following jobs. Evicts the files of the previous call. */
   keep(olds: readonly LiveSegment[]): void {
-    const { jobs, tuning } = this.#parts;
+    const { jobs, tuning } = this.#deps;
     const compressed = olds.filter(({ isCompressed }) => isCompressed);
     const bytes = compressed.reduce((sum, { position }) => sum + position, 0);
     const kept = bytes <= tuning.rewriteMemoryBytes ? compressed : [];
@@ -213,12 +213,12 @@ export class Rewriter {
   }
 
   #layoutOf(plainBytes: number): BlockLayout {
-    return { plainBytes, blockBytes: this.#parts.tuning.compressBlockBytes };
+    return { plainBytes, blockBytes: this.#deps.tuning.compressBlockBytes };
   }
 
   /** Replaces a file by its compressed form, with the same positions. Returns its size; undefined if it does not shrink. */
   *compress(file: LiveSegment): Task<DiskBytes | undefined> {
-    const { files, jobs, segments, space, tuning, onCompressed } = this.#parts;
+    const { files, jobs, segments, space, tuning, onCompressed } = this.#deps;
     const name = nameOf(file);
     const grant = space.grant(diskBytesOf(file));
     const plainBytes = Math.max(file.position, files.size(name) ?? 0);
@@ -237,14 +237,14 @@ export class Rewriter {
 
   *#check(file: LiveSegment): Steps {
     // The file is in the page cache by now, so this job is short.
-    yield verifyJobOf(file, this.#parts.meta.clusterId);
+    yield verifyJobOf(file, this.#deps.meta.clusterId);
     yield* this.formatSteps();
     this.#assertUnchanged([file]);
   }
 
   /** The form of an archive that replaces adjacent files. */
   formFor([first]: readonly LiveSegment[]): ArchiveForm {
-    const { archiveEntryBytes: entryBytes } = this.#parts.tuning;
+    const { archiveEntryBytes: entryBytes } = this.#deps.tuning;
     return { isSorted: this.isSorted, entryBytes, firstIndex: first?.firstIndex ?? 0 };
   }
 
@@ -254,7 +254,7 @@ export class Rewriter {
     floorOf: Floors["floorOf"],
     purpose: Purpose,
   ): Task<LiveSegment | undefined> {
-    const { jobs, meta, tuning } = this.#parts;
+    const { jobs, meta, tuning } = this.#deps;
     const sources = olds.map((old) => {
       const live = [...old.index.ranges()].filter(
         ({ key, nextOffset }) => floorOf(key) < nextOffset,
@@ -274,7 +274,7 @@ export class Rewriter {
 
   /** The same for what compaction by key has left of a file. Its plan must be complete. */
   keepFiltered(file: LiveSegment): Task<LiveSegment | undefined> {
-    const { tuning } = this.#parts;
+    const { tuning } = this.#deps;
     const isDecompressing = this.memoryBytes === 0 && file.isCompressed === true;
     const blockBytes = isDecompressing ? tuning.compressBlockBytes : 0;
     return this.#rewrite([file], "purge", (form) => filteredContents(blockBytes, form, tuning));
@@ -315,7 +315,7 @@ export class Rewriter {
     const isBetter = inTime.isBelow(present) && (this.mayKeepTime || purpose === "sort");
     return (isBetter ? inTime : present)
       .plus(this.#indexesOf(olds))
-      .times(this.#parts.tuning.sortGrowthMax);
+      .times(this.#deps.tuning.sortGrowthMax);
   }
 
   /** The expected size of an archive in the order of time, compressed if that pays. */
@@ -326,11 +326,11 @@ export class Rewriter {
     // Samples can miss what compresses, but the same records in the same order need no more than they take now.
     const present = DiskBytes.sum(olds.map(diskBytesOf));
     const size = present.isBelow(sampled) && !contents.opensBatch ? present : sampled;
-    return plain.times(this.#parts.tuning.compressShareMax).isBelow(size) ? plain : size;
+    return plain.times(this.#deps.tuning.compressShareMax).isBelow(size) ? plain : size;
   }
 
   *#attempt(choice: Choice, purpose: Purpose, limit?: DiskBytes): Task<LiveSegment | undefined> {
-    const { manifest, space } = this.#parts;
+    const { manifest, space } = this.#deps;
     const { olds, contents } = choice;
     this.memoryBytes = contents.memoryBytes ?? this.memoryBytes;
     const grant = space.grant(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
@@ -360,7 +360,7 @@ export class Rewriter {
   }
 
   #indexesOf(olds: readonly Pick<LiveSegment, "sequence">[]): DiskBytes {
-    const sizes = olds.map(({ sequence }) => this.#parts.files.size(fileName(sequence, "index")));
+    const sizes = olds.map(({ sequence }) => this.#deps.files.size(fileName(sequence, "index")));
     return DiskBytes.sum(sizes.map((size = 0) => new DiskBytes(size)));
   }
 
@@ -370,7 +370,7 @@ export class Rewriter {
       manifest,
       meta: { clusterId },
       tuning,
-    } = this.#parts;
+    } = this.#deps;
     const { olds, form, contents } = choice;
     const lead = form.isSorted ? encodeLead(form.firstIndex, form.isInTime) : new Uint8Array(0);
     const validBytes = SEGMENT_DATA_START + lead.length + contents.bytes;
@@ -410,7 +410,7 @@ export class Rewriter {
     { olds, form, contents }: Choice,
     layout: BlockLayout,
   ): Steps<DiskBytes | undefined> {
-    const { compressShareMax } = this.#parts.tuning;
+    const { compressShareMax } = this.#deps.tuning;
     const plain = new DiskBytes(layout.plainBytes);
     if (form.isInTime) {
       const size = this.#sizeInTime({ olds, contents });
@@ -436,9 +436,9 @@ export class Rewriter {
     olds: readonly LiveSegment[],
     archive: LiveSegment | undefined,
     then: () => void,
-    { grant = this.#parts.space.grant(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
+    { grant = this.#deps.space.grant(DiskBytes.NONE), isDropping = true, isCounted = true } = {},
   ): void {
-    const { manifest, segments, onReclaimed } = this.#parts;
+    const { manifest, segments, onReclaimed } = this.#deps;
     manifest.note((newest) => {
       const changed = replacing(newest, olds, archive);
       // Earlier releases deleted entries without setting `reclaimedAt`. For such a log, a sort leaves it unknown.
@@ -474,7 +474,7 @@ export class Rewriter {
     grant: SpaceGrant,
     then?: () => void,
   ): void {
-    const { jobs, manifest } = this.#parts;
+    const { jobs, manifest } = this.#deps;
     const gone = new Set(olds.map(({ sequence }) => sequence));
     const names = olds.flatMap(({ sequence, kind }) =>
       ([kind, "index", "delta"] as const).map((each) => fileName(sequence, each)),

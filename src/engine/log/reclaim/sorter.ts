@@ -4,9 +4,9 @@
 import type { LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { LiveShares } from "./live-share.ts";
-import type { LogParts, Rewriter } from "./rewriter.ts";
+import type { LogDependencies, Rewriter } from "./rewriter.ts";
 
-interface SorterOptions extends LogParts {
+interface SorterOptions extends LogDependencies {
   readonly holds: LogHolds;
   readonly rewriter: Rewriter;
 }

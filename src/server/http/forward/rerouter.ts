@@ -17,7 +17,7 @@ import type { Config } from "../../../base/config/mod.ts";
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
-import type { Account, ServingParts } from "../../serving/mod.ts";
+import type { Account, ServingDependencies } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import { type BodyServices, type HeldBody, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
@@ -39,7 +39,7 @@ export type RequestKind = "read" | "write" | "steps";
 /** The reply; or, if this node leads now, an equal request with an unread body, for the caller to serve. */
 export type Rerouted = Response | Request;
 
-interface RerouteServices extends BodyServices, Pick<ServingParts, "lifecycle"> {
+interface RerouteServices extends BodyServices, Pick<ServingDependencies, "lifecycle"> {
   readonly errors: ErrorReplies;
   readonly forwarder: Forwarder;
   readonly accountOf: (request: Request) => Account;

@@ -3,7 +3,7 @@
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { SYNCED } from "../../../base/model/produce.ts";
-import { type ServingParts, WAITER_BITS, type WriteOwner } from "../../serving/mod.ts";
+import { type ServingDependencies, WAITER_BITS, type WriteOwner } from "../../serving/mod.ts";
 
 /** What the broker reports of a stored part; see `ProduceSink`. */
 export interface Stored {
@@ -26,12 +26,12 @@ export class PartWrites implements WriteOwner {
   submittedMs = 0;
   /** `WriteDeadlines` counts them. */
   readonly waitingWrites = 0;
-  readonly #deadlines: ServingParts["deadlines"];
+  readonly #deadlines: ServingDependencies["deadlines"];
   readonly #ownerBits: number;
   readonly #waiting = new Map<number, Waiting>();
   #last = 0;
 
-  constructor({ completions, deadlines }: Pick<ServingParts, "completions" | "deadlines">) {
+  constructor({ completions, deadlines }: Pick<ServingDependencies, "completions" | "deadlines">) {
     this.#deadlines = deadlines;
     this.#ownerBits = completions.register(this);
   }

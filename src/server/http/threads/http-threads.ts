@@ -45,14 +45,14 @@ export class HttpThreads {
     this.#services = backend.services;
     this.#port = place.port;
     this.showState();
-    const parts = {
+    const deps = {
       ...backend,
       config: { ...this.#config, httpThreads: count },
       shared: this.#shared,
     };
     this.#threads = Array.from(
       { length: count },
-      (_, i) => new ThreadLink(i + 1, parts, died, () => this.showState()),
+      (_, i) => new ThreadLink(i + 1, deps, died, () => this.showState()),
     );
     this.#showTokens(backend.services.authority);
     this.#showHooks(backend.services.hooks.all);

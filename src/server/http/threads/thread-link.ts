@@ -69,23 +69,23 @@ export class ThreadLink implements WriteOwner {
 
   constructor(
     number: number,
-    parts: ThreadBackend & { readonly config: Config; readonly shared: SharedNumbers },
+    deps: ThreadBackend & { readonly config: Config; readonly shared: SharedNumbers },
     died: (error: Error) => void,
     showState: () => void,
   ) {
     this.number = number;
-    this.#services = parts.services;
-    this.#ownerBits = parts.services.completions.register(this);
-    this.#shared = parts.shared;
+    this.#services = deps.services;
+    this.#ownerBits = deps.services.completions.register(this);
+    this.#shared = deps.shared;
     this.#showState = showState;
-    this.#sendContinue = parts.sendContinue;
+    this.#sendContinue = deps.sendContinue;
     const [toLog, toHttp] = [queueMemory(QUEUE_BYTES), queueMemory(QUEUE_BYTES)];
     // The worker's path must be a URL: a plain string works when run from source, but fails in the compiled binary.
     this.#worker = new Worker(new URL("./http-worker.ts", import.meta.url).href);
     const wake = (): void => this.post(0);
     this.out = new QueueWriter(toHttp, wake);
     this.#in = new QueueReader(toLog, this.#take, wake);
-    this.requests = new IncomingRequests(parts, this.out, this.send);
+    this.requests = new IncomingRequests(deps, this.out, this.send);
     this.#worker.onmessage = ({ data }: MessageEvent<FromHttpThread>) => this.#onMessage(data);
     const end = (why: string): void =>
       died(new FatalError("http_thread_failed", `HTTP thread ${number} has ended: ${why}`));
@@ -97,14 +97,14 @@ export class ThreadLink implements WriteOwner {
     this.post({
       kind: "start",
       start: {
-        config: parts.config,
+        config: deps.config,
         thread: number,
-        threads: parts.config.httpThreads,
+        threads: deps.config.httpThreads,
         toLog,
         toHttp,
-        shared: parts.shared.memory,
-        admission: parts.services.admission.memory,
-        memoryGate: parts.services.memoryGate.memory,
+        shared: deps.shared.memory,
+        admission: deps.services.admission.memory,
+        memoryGate: deps.services.memoryGate.memory,
       },
     });
   }

@@ -8,7 +8,7 @@ import { NO_TOPICS } from "../../../base/model/scopes.ts";
 import {
   Grant,
   LARGE_BYTES,
-  type ServingParts,
+  type ServingDependencies,
   SLIGHT_BYTES,
   tokenRights,
 } from "../../serving/mod.ts";
@@ -59,7 +59,7 @@ export function atLeader<Request, Reply>(
 
 /** Carries out a request that a follower has passed on. Resolves to its reply; undefined if this node does not know the request, or lacks the memory. */
 export async function serveRelayed(
-  serving: ServingParts,
+  serving: ServingDependencies,
   { key, version, body, rights, access, topics }: RelayedRequest,
 ): Promise<string | undefined> {
   const declared = BY_KEY.get(key);

@@ -5,6 +5,10 @@ import { crc32 } from "../../../../src/base/lib/checksum.ts";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { ColdFailure, coldWait } from "../../../../src/base/model/cold-reads.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
+import {
+  type BucketDependencies,
+  BucketStatus,
+} from "../../../../src/engine/bucket/dependencies.ts";
 import { markerKey, packKey } from "../../../../src/engine/bucket/layout.ts";
 import { PackFinder } from "../../../../src/engine/bucket/packs/finder.ts";
 import {
@@ -13,7 +17,6 @@ import {
   type NewBlock,
 } from "../../../../src/engine/bucket/packs/format.ts";
 import { PackReader } from "../../../../src/engine/bucket/packs/reader.ts";
-import { type BucketParts, BucketStatus } from "../../../../src/engine/bucket/parts.ts";
 import type { Bucket } from "../../../../src/engine/bucket/port.ts";
 import { BUCKET_TUNING } from "../../../../src/engine/bucket/tuning.ts";
 import { encodeKept } from "../../../../src/engine/log/format/archive.ts";
@@ -80,7 +83,7 @@ function setUp(memoryBytes = 3_000_000, get?: Bucket["get"]) {
       clock: { monotonicMs: () => clock.nowMs },
       state: { byId: () => topic, packs: { seriesOf: () => series } },
     },
-  } as unknown as BucketParts;
+  } as unknown as BucketDependencies;
   const reader = new PackReader(parts, new PackFinder(parts));
   const read = async (offset: number) =>
     reader.read({ topicId: TOPIC, partition: 0, offset, maxRecords: 1, maxBytes: 1 });

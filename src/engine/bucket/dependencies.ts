@@ -108,7 +108,7 @@ export interface BucketHost {
 }
 
 /** What the work on one open log has. */
-export interface BucketParts extends BucketHost {
+export interface BucketDependencies extends BucketHost {
   readonly replica: Replica;
   readonly broker: Broker;
 }

@@ -23,7 +23,7 @@ import type { Traffic } from "./traffic.ts";
 import type { WriteDeadlines } from "./write-deadlines.ts";
 
 /** What the rules of this module need of a node. */
-export interface ServingParts {
+export interface ServingDependencies {
   readonly config: Config;
   readonly broker: BrokerApi;
   readonly authority: Authority;

@@ -3,7 +3,7 @@
 import { hostname } from "node:os";
 import type { ClusterConfig } from "./cluster.ts";
 import type { Findings } from "./findings.ts";
-import { type ListenerConfig, listenersOf, type NodePlace } from "./listeners.ts";
+import { type ListenerConfig, type ListenerDefaults, listenersOf } from "./listeners.ts";
 import type { Settings } from "./schema.ts";
 
 /** Kafka's default of `socket.request.max.bytes`. Clients assume it, because no request tells them the limit. */
@@ -31,7 +31,7 @@ export interface KafkaConfig {
 export function kafkaOf(
   settings: Settings,
   values: Readonly<Record<string, string>>,
-  node: NodePlace,
+  node: ListenerDefaults,
   found: Findings,
 ): KafkaConfig | undefined {
   // A node with the known token serves only its own machine, also through a container's published port.

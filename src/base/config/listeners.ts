@@ -27,7 +27,7 @@ export interface ListenerConfig {
 }
 
 /** The other settings from which the defaults of listeners follow. */
-export interface NodePlace extends Pick<ConfigInput, "hasIpv6"> {
+export interface ListenerDefaults extends Pick<ConfigInput, "hasIpv6"> {
   readonly httpHost: string;
   readonly httpPort: number;
   readonly hasKnownToken: boolean;
@@ -69,7 +69,7 @@ const ListenerSchema = v.strictObject(
  */
 export function listenersOf(
   settings: Settings,
-  node: NodePlace,
+  node: ListenerDefaults,
   ownName: () => string,
   found: Findings,
 ): readonly ListenerConfig[] {
@@ -116,14 +116,14 @@ export function listenersOf(
   return all;
 }
 
-type Place = Pick<ListenerConfig, "host" | "port">;
+type ListenAddress = Pick<ListenerConfig, "host" | "port">;
 
 /** One number can serve two listeners on different addresses of the machine. */
-const isOnePort = (left: Place, right: Place): boolean =>
+const isOnePort = (left: ListenAddress, right: ListenAddress): boolean =>
   left.port !== 0 &&
   left.port === right.port &&
   (left.host === right.host || ZEROS.test(left.host) || ZEROS.test(right.host));
 
 /** `host:port`, with brackets around an IPv6 address. */
-export const shownAddress = ({ host, port }: Place): string =>
+export const shownAddress = ({ host, port }: ListenAddress): string =>
   `${host.includes(":") ? `[${host}]` : host}:${port}`;

@@ -26,7 +26,7 @@ export interface BatchRequest {
 }
 
 /** Where a record of a batch is stored. */
-export interface BatchPlace {
+export interface RecordLocation {
   readonly partition: number;
   readonly offset: number;
   /** A value of `DUPLICATE`; never `unchecked`. */
@@ -34,4 +34,4 @@ export interface BatchPlace {
 }
 
 /** The result of one record of a batch. */
-export type BatchResult = BatchPlace | Refusal;
+export type BatchResult = RecordLocation | Refusal;

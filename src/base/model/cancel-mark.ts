@@ -3,21 +3,25 @@
 //   key: see `job-key.ts`        value: hash of the record's key u32
 
 import { ByteWriter, viewOf } from "../lib/bytes.ts";
-import { type JobPlace, jobKeyOf, type QueueIds } from "./job-key.ts";
+import { type JobLocation, jobKeyOf, type QueueIds } from "./job-key.ts";
 import { KEYED_TABLE, type KeyedCommand } from "./keyed-commands.ts";
 
 /** The most that a command about a mark takes. */
 export const CANCEL_MARK_BYTES = 48;
 
 /** The command that cancels the job at a place. The hash only tells for how long the mark is needed. */
-export const cancelMarkSet = (queue: QueueIds, place: JobPlace, keyHash: number): KeyedCommand => ({
+export const cancelMarkSet = (
+  queue: QueueIds,
+  place: JobLocation,
+  keyHash: number,
+): KeyedCommand => ({
   kind: "keyedSet",
   ...jobKeyOf(KEYED_TABLE.cancelMark, queue, place),
   value: new ByteWriter(4).u32(keyHash).written(),
 });
 
 /** The command that removes a mark. */
-export const cancelMarkRemoved = (queue: QueueIds, place: JobPlace): KeyedCommand => ({
+export const cancelMarkRemoved = (queue: QueueIds, place: JobLocation): KeyedCommand => ({
   kind: "keyedRemoved",
   ...jobKeyOf(KEYED_TABLE.cancelMark, queue, place),
 });

@@ -10,7 +10,7 @@ import { type Membership, parseMembership } from "./cluster.ts";
 import {
   KEYED_FIXED_BYTES,
   type KeyedCommand,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedValueOf,
   putKeyedBody,
 } from "./keyed-commands.ts";
@@ -508,9 +508,9 @@ export class CommandCursor {
         return queue && { kind: "queueSet", queueId: this.topicId, topicId, ...queue };
       }
       case COMMAND.keyedSet:
-        return { kind: "keyedSet", ...keyedPlaceOf(this), value: keyedValueOf(this) };
+        return { kind: "keyedSet", ...keyedAddressOf(this), value: keyedValueOf(this) };
       case COMMAND.keyedRemoved:
-        return { kind: "keyedRemoved", ...keyedPlaceOf(this) };
+        return { kind: "keyedRemoved", ...keyedAddressOf(this) };
       case COMMAND.queueDeleted:
         return { kind: "queueDeleted", queueId: this.topicId };
       case COMMAND.queueAdvanced:

@@ -5,7 +5,7 @@
 //                              and, unless both are 0: thorough from u64 | released to u64
 
 import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
-import { KEYED_TABLE, type KeyedCommand, type KeyedPlace, NO_KEY } from "./keyed-commands.ts";
+import { KEYED_TABLE, type KeyedAddress, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 /** The marks of one partition. */
 export interface CompactionMarks {
@@ -44,7 +44,7 @@ export const forgettableEndOf = (marks: CompactionMarks, cleanTo: number): numbe
   cleanTo < marks.thoroughFrom ? 0 : Math.min(cleanTo, marks.releasedTo);
 
 /** Where the marks of a partition are stored. */
-export const marksPlace = (topicId: number, partition: number): KeyedPlace => ({
+export const marksAddress = (topicId: number, partition: number): KeyedAddress => ({
   table: KEYED_TABLE.compactionMarks,
   topicId,
   partition,
@@ -56,7 +56,7 @@ export function marksSet(topicId: number, partition: number, marks: CompactionMa
   const writer = new ByteWriter(MARKS_BYTES);
   writer.u64(marks.cleanTo).u64(marks.cleanAtMs).u64(marks.purgeTo).u64(marks.removedBytes);
   if (marks.thoroughFrom > 0) writer.u64(marks.thoroughFrom).u64(marks.releasedTo);
-  return { kind: "keyedSet", ...marksPlace(topicId, partition), value: writer.written() };
+  return { kind: "keyedSet", ...marksAddress(topicId, partition), value: writer.written() };
 }
 
 /** Decodes the value of `marksSet`. */

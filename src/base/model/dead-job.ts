@@ -3,8 +3,8 @@
 //   key: see `job-key.ts`        value: time u64 | attempts u16 | reason as UTF-8 [| 0xff | stack trace as UTF-8]
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
-import { type JobPlace, jobKeyOf, offsetOfJobKey, type QueueIds } from "./job-key.ts";
-import { KEYED_TABLE, type KeyedCommand, type KeyedPlace } from "./keyed-commands.ts";
+import { type JobLocation, jobKeyOf, offsetOfJobKey, type QueueIds } from "./job-key.ts";
+import { KEYED_TABLE, type KeyedAddress, type KeyedCommand } from "./keyed-commands.ts";
 import type { JobFailure } from "./queue.ts";
 
 /** A job that was given up. Its record is still in its topic. */
@@ -32,13 +32,13 @@ export function deadJobKept(queue: QueueIds, job: DeadJob): KeyedCommand {
 }
 
 /** The command that removes a dead job. */
-export const deadJobRemoved = (queue: QueueIds, place: JobPlace): KeyedCommand => ({
+export const deadJobRemoved = (queue: QueueIds, place: JobLocation): KeyedCommand => ({
   kind: "keyedRemoved",
   ...jobKeyOf(KEYED_TABLE.deadJob, queue, place),
 });
 
 /** Decodes a dead job. */
-export function decodeDeadJob(place: KeyedPlace, value: Uint8Array): DeadJob {
+export function decodeDeadJob(place: KeyedAddress, value: Uint8Array): DeadJob {
   const at = value.indexOf(SEPARATOR, 10);
   return {
     partition: place.partition,

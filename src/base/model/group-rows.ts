@@ -5,7 +5,7 @@
 //   head   kind u8 | log id 8 | sum of the checksums of the other rows u32 | state of the group
 
 import { ByteWriter, decodeText, encodeText, viewOf } from "../lib/bytes.ts";
-import { KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
+import { KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 
 /** The protocols of groups. Each has its own encoding of states. The numbers are part of the file format. */
 export const GROUP_KIND = { classic: 1, http: 2, consumer: 3 } as const;
@@ -14,7 +14,7 @@ export const GROUP_KIND = { classic: 1, http: 2, consumer: 3 } as const;
 export const GROUP_PART = { head: 0, member: 1, assignment: 2 } as const;
 
 /** Names a group. `KEYED_NO_TOPIC` stands for a group of Kafka. */
-export interface GroupPlace {
+export interface GroupAddress {
   readonly topicId: number;
   readonly group: string;
 }
@@ -38,14 +38,17 @@ export interface GroupHead {
 const STATE_AT = 13;
 
 /** Where a row is stored. */
-export function placeOfRow({ topicId, group }: GroupPlace, { part, member }: RowName): KeyedPlace {
+export function placeOfRow(
+  { topicId, group }: GroupAddress,
+  { part, member }: RowName,
+): KeyedAddress {
   const name = encodeText(group);
   const key = new ByteWriter().u16(name.length).raw(name).u8(part).raw(encodeText(member));
   return { table: KEYED_TABLE.groupRow, topicId, partition: 0, key: key.written() };
 }
 
 /** The reverse of `placeOfRow`. */
-export function rowAt({ topicId, key }: KeyedPlace): GroupPlace & RowName {
+export function rowAt({ topicId, key }: KeyedAddress): GroupAddress & RowName {
   const partAt = 2 + viewOf(key).getUint16(0, true);
   return {
     topicId,

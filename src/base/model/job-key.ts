@@ -3,7 +3,7 @@
 //   queue id u32 | offset u64
 
 import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
-import { KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
+import { KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 
 /** Identifies a work queue. */
 export interface QueueIds {
@@ -12,7 +12,7 @@ export interface QueueIds {
 }
 
 /** Where the record of a job is. */
-export interface JobPlace {
+export interface JobLocation {
   readonly partition: number;
   readonly offset: number;
 }
@@ -25,8 +25,8 @@ export const isJobTable = (table: number): boolean =>
 export const jobKeyOf = (
   table: number,
   { id, topicId }: QueueIds,
-  { partition, offset }: JobPlace,
-): KeyedPlace => ({
+  { partition, offset }: JobLocation,
+): KeyedAddress => ({
   table,
   topicId,
   partition,
@@ -34,7 +34,7 @@ export const jobKeyOf = (
 });
 
 /** The id of the queue in such a key. */
-export const queueOfJobKey = ({ key }: KeyedPlace): number => viewOf(key).getUint32(0, true);
+export const queueOfJobKey = ({ key }: KeyedAddress): number => viewOf(key).getUint32(0, true);
 
 /** The offset in such a key. */
-export const offsetOfJobKey = ({ key }: KeyedPlace): number => getU64(viewOf(key), 4);
+export const offsetOfJobKey = ({ key }: KeyedAddress): number => getU64(viewOf(key), 4);

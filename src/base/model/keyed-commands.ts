@@ -64,7 +64,7 @@ export const KEYED_FIXED_BYTES = 10;
 export const NO_KEY = new Uint8Array(0);
 
 /** All that identifies a value. */
-export interface KeyedPlace {
+export interface KeyedAddress {
   readonly table: number;
   readonly topicId: number;
   readonly partition: number;
@@ -73,8 +73,8 @@ export interface KeyedPlace {
 
 /** A command that sets or removes the value of a key. */
 export type KeyedCommand =
-  | ({ readonly kind: "keyedSet"; readonly value: Uint8Array } & KeyedPlace)
-  | ({ readonly kind: "keyedRemoved" } & KeyedPlace);
+  | ({ readonly kind: "keyedSet"; readonly value: Uint8Array } & KeyedAddress)
+  | ({ readonly kind: "keyedRemoved" } & KeyedAddress);
 
 /** An encoded command, as a `CommandCursor` shows it. */
 interface EncodedCommand {
@@ -116,7 +116,7 @@ export const keyedIdentityOf = (command: EncodedCommand): Uint8Array =>
   command.bytes.subarray(command.bodyStart, keyedValueStart(command));
 
 /** Decodes the place of the keyed command at the cursor. The key is not a copy. */
-export const keyedPlaceOf = (command: EncodedCommand): KeyedPlace => ({
+export const keyedAddressOf = (command: EncodedCommand): KeyedAddress => ({
   table: keyedTableOf(command),
   topicId: command.topicId,
   partition: command.partition,

@@ -5,7 +5,7 @@
 //   packsDropped  no key                   value: first number kept u64
 
 import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
-import { KEYED_TABLE, type KeyedCommand, type KeyedPlace, NO_KEY } from "./keyed-commands.ts";
+import { KEYED_TABLE, type KeyedAddress, type KeyedCommand, NO_KEY } from "./keyed-commands.ts";
 
 /** Packs of a topic with consecutive numbers, which one writer has uploaded to the folder of one cluster. */
 export interface PackSeries {
@@ -24,7 +24,7 @@ export interface PackedEnd {
   readonly lastMs: number;
 }
 
-const seriesPlace = (topicId: number, first: number): KeyedPlace => ({
+const seriesAddress = (topicId: number, first: number): KeyedAddress => ({
   table: KEYED_TABLE.packStored,
   topicId,
   partition: 0,
@@ -34,7 +34,7 @@ const seriesPlace = (topicId: number, first: number): KeyedPlace => ({
 /** The command that starts or extends a series. */
 export const packStored = (topicId: number, series: PackSeries): KeyedCommand => ({
   kind: "keyedSet",
-  ...seriesPlace(topicId, series.first),
+  ...seriesAddress(topicId, series.first),
   value: new ByteWriter(32)
     .u64(series.last)
     .raw(Uint8Array.fromHex(series.writer + series.clusterId))
@@ -44,7 +44,7 @@ export const packStored = (topicId: number, series: PackSeries): KeyedCommand =>
 /** The command that forgets a series whose packs are all dropped. */
 export const seriesForgotten = (topicId: number, { first }: PackSeries): KeyedCommand => ({
   kind: "keyedRemoved",
-  ...seriesPlace(topicId, first),
+  ...seriesAddress(topicId, first),
 });
 
 /** The command after which no disk needs the records of a partition below `end.nextOffset`. */

@@ -23,14 +23,14 @@ const BATCH_BYTES = 12;
 export const PRODUCER_BODY_BYTES_MAX = BATCHES_AT + PRODUCER_BATCHES_MAX * BATCH_BYTES;
 
 /** The identity of a producer's state. */
-export interface ProducerPlace {
+export interface ProducerAddress {
   topicId: number;
   partition: number;
   producerId: number;
 }
 
 /** What is known of one producer in one partition. Read and written in place. */
-export interface ProducerState extends ProducerPlace {
+export interface ProducerState extends ProducerAddress {
   /** When its last batch was appended. */
   timeMs: number;
   /** The sequence number with which its next batch must begin. */
@@ -88,7 +88,7 @@ export function writeProducer(view: DataView, at: number, state: ProducerState):
 }
 
 /** Decodes topic, partition and producer id from the body of a producer's command at `at`. */
-export function readProducerPlace(view: DataView, at: number, place: ProducerPlace): void {
+export function readProducerAddress(view: DataView, at: number, place: ProducerAddress): void {
   place.topicId = view.getUint32(at, true);
   place.partition = view.getUint16(at + 4, true);
   place.producerId = getU64(view, at + KEYED_FIXED_BYTES);
@@ -99,7 +99,7 @@ export const producerTimeAt = (view: DataView, at: number): number => getU64(vie
 
 /** Decodes the body at `at` of a command that stores a producer's state. */
 export function readProducer(view: DataView, at: number, state: ProducerState): void {
-  readProducerPlace(view, at, state);
+  readProducerAddress(view, at, state);
   state.timeMs = producerTimeAt(view, at);
   state.nextSequence = view.getUint32(at + VALUE_AT + 8, true);
   state.epoch = view.getUint16(at + VALUE_AT + 12, true);

@@ -6,8 +6,8 @@ import { ByteWriter, getU64, viewOf } from "../lib/bytes.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
+  type KeyedAddress,
   type KeyedCommand,
-  type KeyedPlace,
   NO_KEY,
 } from "./keyed-commands.ts";
 
@@ -21,7 +21,7 @@ export interface RemovedNamespaces {
   readonly idMax: number;
 }
 
-const PLACE: KeyedPlace = {
+const PLACE: KeyedAddress = {
   table: KEYED_TABLE.namespacesRemoved,
   topicId: KEYED_NO_TOPIC,
   partition: 0,
@@ -38,7 +38,7 @@ export const namespacesRemoved = ({ floor, index, idMax }: RemovedNamespaces): K
 
 /** Reads the applied value from the keyed tables. */
 export function removedNamespacesIn(keyed: {
-  get(place: KeyedPlace): Uint8Array | undefined;
+  get(place: KeyedAddress): Uint8Array | undefined;
 }): RemovedNamespaces {
   const value = keyed.get(PLACE);
   if (value === undefined) return NONE;

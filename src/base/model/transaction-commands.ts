@@ -12,13 +12,13 @@ import type { GroupNote } from "./group-commands.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
+  type KeyedAddress,
   type KeyedCommand,
-  type KeyedPlace,
   NO_KEY,
 } from "./keyed-commands.ts";
 
 /** A partition by the id of its topic. */
-export type PartitionPlace = Pick<KeyedPlace, "topicId" | "partition">;
+export type PartitionAddress = Pick<KeyedAddress, "topicId" | "partition">;
 
 /** A transaction that is open, or committed and still has ranges. */
 export interface TransactionHead {
@@ -42,7 +42,7 @@ export interface TransactionRange {
 export const ABORTED_LATE = 0;
 
 /** Where a group continues if a transaction commits. */
-export interface PendingPosition extends PartitionPlace, GroupNote {
+export interface PendingPosition extends PartitionAddress, GroupNote {
   readonly group: string;
   /** Negative: the group has no position then. */
   readonly nextOffset: number;
@@ -69,10 +69,10 @@ export function numberIn(key: Uint8Array): number {
   return view.getUint32(0) * TWO_32 + view.getUint32(4);
 }
 
-const commandOf = (place: KeyedPlace, value: Uint8Array | undefined): KeyedCommand =>
+const commandOf = (place: KeyedAddress, value: Uint8Array | undefined): KeyedCommand =>
   value === undefined ? { kind: "keyedRemoved", ...place } : { kind: "keyedSet", ...place, value };
 
-const transactionPlace = (key: Uint8Array): KeyedPlace => ({
+const transactionAddress = (key: Uint8Array): KeyedAddress => ({
   table: KEYED_TABLE.transaction,
   topicId: KEYED_NO_TOPIC,
   partition: 0,
@@ -87,12 +87,12 @@ export const NO_LOG_TAG = logTagOf("0".repeat(32));
 
 /** The command that states the highest number of a transaction. */
 export const numberTaken = (number: number): KeyedCommand =>
-  commandOf(transactionPlace(NO_KEY), new ByteWriter(8).u64(number).written());
+  commandOf(transactionAddress(NO_KEY), new ByteWriter(8).u64(number).written());
 
 /** The command that opens or commits a transaction. */
 export const transactionSet = (head: TransactionHead): KeyedCommand =>
   commandOf(
-    transactionPlace(keyOf(head.number)),
+    transactionAddress(keyOf(head.number)),
     new ByteWriter(ID_AT)
       .u64(head.startMs)
       .raw(Uint8Array.fromHex(head.logTag))
@@ -103,14 +103,14 @@ export const transactionSet = (head: TransactionHead): KeyedCommand =>
 
 /** The command that aborts an open transaction, or forgets a committed one that has no ranges left. */
 export const transactionRemoved = (number: number): KeyedCommand =>
-  commandOf(transactionPlace(keyOf(number)), undefined);
+  commandOf(transactionAddress(keyOf(number)), undefined);
 
 /**
  * The command that goes with the removal of a committed transaction, and changes no state. A delta keeps only the last command of
  * a key, and so could not tell that removal from an abort. Needs `FEATURE.notedCommits`.
  */
 export const commitNoted = (number: number): KeyedCommand =>
-  commandOf(transactionPlace(keyOf(number, Uint8Array.of(1))), undefined);
+  commandOf(transactionAddress(keyOf(number, Uint8Array.of(1))), undefined);
 
 /** Whether a key of the table `transaction` is that of `commitNoted`. */
 export const isCommitNote = (key: Uint8Array): boolean => key.length > NUMBER_BYTES;
@@ -124,7 +124,7 @@ export const decodeTransaction = (key: Uint8Array, value: Uint8Array): Transacti
   isCommitted: value[16] === 1,
 });
 
-const rangePlace = ({ topicId, partition }: PartitionPlace, first: number): KeyedPlace => ({
+const rangeAddress = ({ topicId, partition }: PartitionAddress, first: number): KeyedAddress => ({
   table: KEYED_TABLE.transactionRange,
   topicId,
   partition,
@@ -132,15 +132,15 @@ const rangePlace = ({ topicId, partition }: PartitionPlace, first: number): Keye
 });
 
 /** The command that adds a range, or makes one longer. */
-export const rangeSet = (place: PartitionPlace, range: TransactionRange): KeyedCommand =>
+export const rangeSet = (place: PartitionAddress, range: TransactionRange): KeyedCommand =>
   commandOf(
-    rangePlace(place, range.first),
+    rangeAddress(place, range.first),
     new ByteWriter(16).u64(range.next).u64(range.number).written(),
   );
 
 /** The command that removes a range. Its records are ordinary ones from then on. */
-export const rangeRemoved = (place: PartitionPlace, first: number): KeyedCommand =>
-  commandOf(rangePlace(place, first), undefined);
+export const rangeRemoved = (place: PartitionAddress, first: number): KeyedCommand =>
+  commandOf(rangeAddress(place, first), undefined);
 
 /** Decodes the command of `rangeSet`. */
 export function decodeRange(key: Uint8Array, value: Uint8Array): TransactionRange {
@@ -148,7 +148,7 @@ export function decodeRange(key: Uint8Array, value: Uint8Array): TransactionRang
   return { first: numberIn(key), next: getU64(view, 0), number: getU64(view, 8) };
 }
 
-const positionPlace = (number: number, position: PendingPosition): KeyedPlace => ({
+const positionAddress = (number: number, position: PendingPosition): KeyedAddress => ({
   table: KEYED_TABLE.positionPending,
   topicId: position.topicId,
   partition: position.partition,
@@ -158,7 +158,7 @@ const positionPlace = (number: number, position: PendingPosition): KeyedPlace =>
 /** The command that adds a position to a transaction. */
 export const positionSet = (number: number, position: PendingPosition): KeyedCommand =>
   commandOf(
-    positionPlace(number, position),
+    positionAddress(number, position),
     new ByteWriter(20)
       .u64(Math.min(Math.max(-1, position.nextOffset) + 1, Number.MAX_SAFE_INTEGER))
       .u64(position.order)
@@ -169,13 +169,13 @@ export const positionSet = (number: number, position: PendingPosition): KeyedCom
 
 /** The command that takes a position from its transaction. */
 export const positionRemoved = (number: number, position: PendingPosition): KeyedCommand =>
-  commandOf(positionPlace(number, position), undefined);
+  commandOf(positionAddress(number, position), undefined);
 
 /** The group in the key of a pending position. */
 export const groupIn = (key: Uint8Array): string => decodeText(key.subarray(NUMBER_BYTES));
 
 /** Decodes the command of `positionSet`. */
-export function decodePosition(place: KeyedPlace, value: Uint8Array): PendingPosition {
+export function decodePosition(place: KeyedAddress, value: Uint8Array): PendingPosition {
   const view = viewOf(value);
   return {
     topicId: place.topicId,

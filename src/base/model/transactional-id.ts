@@ -10,7 +10,7 @@
 //          rank u32 | topics u16 | reach bytes u16 | each topic's id u32 | reach as UTF-8
 
 import { ByteWriter, decodeText, encodeText, getU64, viewOf } from "../lib/bytes.ts";
-import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedPlace } from "./keyed-commands.ts";
+import { KEYED_NO_TOPIC, KEYED_TABLE, type KeyedAddress } from "./keyed-commands.ts";
 import { EPOCH_MAX } from "./producer-codec.ts";
 import { ALL_TOPICS, type Scope, STORED_CHARS_MAX, storedScope } from "./scopes.ts";
 
@@ -114,7 +114,7 @@ export function storedScopeIn(text: string): string {
 }
 
 /** Where the state of an id is stored. */
-export const placeOfId = (id: string): KeyedPlace => ({
+export const placeOfId = (id: string): KeyedAddress => ({
   table: KEYED_TABLE.transactionState,
   topicId: KEYED_NO_TOPIC,
   partition: 0,

@@ -61,7 +61,7 @@ interface Page {
 }
 
 /** A name, split at its first slash. */
-interface Place {
+interface KeyName {
   /** With its slash, as the caller wrote it. */
   readonly namespace: string;
   /** The path of the namespace. */
@@ -90,7 +90,7 @@ export class Keys {
 
   /** Reads a key; undefined if it has no value. */
   async get(key: string, options?: CallOptions): Promise<Entry | undefined> {
-    const { path, rest } = keyPlaceOf(key);
+    const { path, rest } = keyAddressOf(key);
     if (!isSegment(rest)) return (await this.getMany([key], options))[0];
     try {
       const call = { ...options, path: `${path}/${segmentOf(rest)}` };
@@ -105,7 +105,7 @@ export class Keys {
   async getMany(keys: readonly string[], options?: CallOptions): Promise<(Entry | undefined)[]> {
     const found = new Map<string, Entry>();
     const limits = this.#cluster.limits(options);
-    const left = [...new Set(keys)].sort().map(keyPlaceOf);
+    const left = [...new Set(keys)].sort().map(keyAddressOf);
     for (let first = left[0]; first !== undefined; first = left[0]) {
       const { namespace } = first;
       let [query, count] = ["", 0];
@@ -130,7 +130,7 @@ export class Keys {
     value: Value,
     options: KeyWriteOptions & Expiry = {},
   ): Promise<{ readonly cas: number }> {
-    const place = keyPlaceOf(key);
+    const place = keyAddressOf(key);
     const { cas } = isSegment(place.rest)
       ? await this.#write<{ cas: number }>("PUT", place, options, bytesOf(contentOf(value)))
       : await this.#transact(key, (txn, expiry) => txn.put(key, value, expiry), options);
@@ -139,7 +139,7 @@ export class Keys {
 
   /** Deletes a key. Resolves to whether it had a value. */
   async delete(key: string, options: KeyWriteOptions = {}): Promise<boolean> {
-    const place = keyPlaceOf(key);
+    const place = keyAddressOf(key);
     if (isSegment(place.rest))
       return (await this.#write<{ deleted: boolean }>("DELETE", place, options)).deleted;
     return (await this.#transact(key, (txn) => txn.delete(key), options)).deleted === true;
@@ -188,7 +188,7 @@ export class Keys {
   }
 
   /** Returns the batch up to which it has covered all changes. Unlike a node's stream, a listing resumes in its middle. */
-  async *#existing(place: Place, options: StreamOptions): AsyncGenerator<KeyEvent, number> {
+  async *#existing(place: KeyName, options: StreamOptions): AsyncGenerator<KeyEvent, number> {
     let batchId: number | undefined;
     for await (const page of this.#pages(place, options)) {
       batchId ??= page.batch_id;
@@ -198,7 +198,7 @@ export class Keys {
     return batchId ?? 0;
   }
 
-  async *#changes(place: Place, from: number | undefined, options: StreamOptions) {
+  async *#changes(place: KeyName, from: number | undefined, options: StreamOptions) {
     const path = place.path + queryOf({ watch: 1, prefix: place.rest || undefined, from });
     let lastId: string | undefined;
     // Only the last change of a batch has an id. After a reconnect, the node sends the whole batch again.
@@ -214,7 +214,7 @@ export class Keys {
       }
   }
 
-  async *#pages({ path, rest }: Place, options: CallOptions | undefined): AsyncGenerator<Page> {
+  async *#pages({ path, rest }: KeyName, options: CallOptions | undefined): AsyncGenerator<Page> {
     let after: string | undefined;
     do {
       const query = queryOf({ values: 1, limit: 1000, prefix: rest || undefined, after });
@@ -224,7 +224,7 @@ export class Keys {
     } while (after !== undefined);
   }
 
-  #write<T>(method: string, place: Place, options: KeyWriteOptions & Expiry, body?: Uint8Array) {
+  #write<T>(method: string, place: KeyName, options: KeyWriteOptions & Expiry, body?: Uint8Array) {
     checkWrite(options, this.#cluster.warn);
     const { cas, ttlMs, idempotencyKey = randomName(), signal, timeoutMs } = options;
     const query = queryOf({ cas, ttl_ms: ttlMs, idempotency_key: idempotencyKey });
@@ -247,21 +247,21 @@ export class Keys {
   }
 }
 
-function placeOf(name: string): Place {
+function placeOf(name: string): KeyName {
   const [namespace = ""] = name.split("/", 1);
   // As in a transaction, `%` and `/` in a namespace are percent-encoded.
   const path = `/kv/${segmentOf(decodeURIComponent(namespace))}`;
   return { namespace: `${namespace}/`, path, rest: name.slice(namespace.length + 1) };
 }
 
-function keyPlaceOf(key: string): Place {
+function keyAddressOf(key: string): KeyName {
   const place = placeOf(key);
   if (place.rest !== "") return place;
   throw new AyderError("invalid_parameter", `The key "${key}" must be written as namespace/key`);
 }
 
 function changeOf(
-  { namespace }: Place,
+  { namespace }: KeyName,
   kind: "put" | "deleted" | "expired",
   wire: WireEntry & { readonly batch_id: number },
 ): KeyEvent {

@@ -9,7 +9,7 @@ import { FEATURE } from "../../base/model/features.ts";
 import { type PlainRecord, requestFor } from "../../base/model/produce.ts";
 import type { SharedLimit, Shares } from "../../base/model/shares.ts";
 import { Batcher, type Pending, type Replica } from "../replica/mod.ts";
-import { type EventPlace, eventKept, noSuchTopic, type Topic } from "../topics/mod.ts";
+import { type EventLocation, eventKept, noSuchTopic, type Topic } from "../topics/mod.ts";
 import { nextPartition } from "./produce.ts";
 import type { RecordRules } from "./record-rules.ts";
 import type { BrokerTuning } from "./tuning.ts";
@@ -34,12 +34,12 @@ export interface HookEvent {
 
 /** Where an event is stored, and whether an earlier request has stored it, perhaps with a body that differs. */
 export type Received = Result<
-  EventPlace & { readonly isRepeat: boolean; readonly differs?: true },
+  EventLocation & { readonly isRepeat: boolean; readonly differs?: true },
   Refusal
 >;
 
 /** An event in the log entry at `index`. */
-type Logged = EventPlace & { readonly index: number; readonly checksum: number };
+type Logged = EventLocation & { readonly index: number; readonly checksum: number };
 
 const nameOf = (topic: Topic, key: Uint8Array): string => `${topic.id} ${decodeLatin1(key)}`;
 

@@ -17,7 +17,7 @@ export {
 export { findMissingPacks } from "./backup/named-packs.ts";
 export { namesPacks, type Summary, summaryOf } from "./backup/preview.ts";
 export { rangeText, restoreFrom, type Target } from "./backup/restore.ts";
-export { type BackupPlace, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
+export { type BackupLocation, type Contents, contentsOf, rangesOf } from "./backup/stored.ts";
 export { verifyBucket } from "./backup/verify.ts";
 export {
   type BucketSettings,

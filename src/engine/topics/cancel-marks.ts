@@ -4,7 +4,7 @@
 import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
 import { DeadlineHeap } from "../../base/lib/deadline-heap.ts";
 import { keyHashOfMark } from "../../base/model/cancel-mark.ts";
-import { type JobPlace, offsetOfJobKey } from "../../base/model/job-key.ts";
+import { type JobLocation, offsetOfJobKey } from "../../base/model/job-key.ts";
 import type { KeyedCommand } from "../../base/model/keyed-commands.ts";
 
 interface Mark {
@@ -82,10 +82,10 @@ export class CancelMarks {
 
   /** Up to `max` marks that are no longer needed. @param headOf Finds the head of a key's backlog. */
   obsolete(
-    headOf: (partition: number, keyHash: number) => JobPlace | undefined,
+    headOf: (partition: number, keyHash: number) => JobLocation | undefined,
     max: number,
-  ): JobPlace[] {
-    const places: JobPlace[] = [];
+  ): JobLocation[] {
+    const places: JobLocation[] = [];
     for (const [partition, { passed }] of this.#partitions)
       for (const [keyHash, heap] of passed) {
         const headOffset = headOf(partition, keyHash)?.offset ?? Infinity;

@@ -19,7 +19,7 @@ const SHORT_FIXED_BYTES = 18;
 const SLOT_BYTES = HOOK_KEY_FIXED_BYTES + VALUE_FIXED_BYTES;
 
 /** Where the record of an event is. */
-export interface EventPlace {
+export interface EventLocation {
   readonly partition: number;
   readonly offset: number;
 }
@@ -28,7 +28,7 @@ export interface EventPlace {
 export function eventKept(
   topicId: number,
   key: Uint8Array,
-  { partition, offset }: EventPlace,
+  { partition, offset }: EventLocation,
   untilMs: number,
   checksum = 0,
 ): KeyedCommand {
@@ -62,7 +62,7 @@ export class HookEvents {
     return this.#bytes.length + this.#rows.bytes;
   }
 
-  find(key: Uint8Array): (EventPlace & { readonly checksum: number }) | undefined {
+  find(key: Uint8Array): (EventLocation & { readonly checksum: number }) | undefined {
     const row = this.#rowOf(key);
     if (row < 0) return undefined;
     const at = row * SLOT_BYTES + HOOK_KEY_FIXED_BYTES;

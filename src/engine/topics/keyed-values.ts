@@ -3,10 +3,10 @@
 
 import { decodeLatin1 } from "../../base/lib/bytes.ts";
 import { type Fingerprint, PrintSum } from "../../base/lib/checksum.ts";
-import type { KeyedCommand, KeyedPlace } from "../../base/model/keyed-commands.ts";
+import type { KeyedAddress, KeyedCommand } from "../../base/model/keyed-commands.ts";
 
 /** A stored value with its place. */
-export type KeyedValue = KeyedPlace & { readonly value: Uint8Array };
+export type KeyedValue = KeyedAddress & { readonly value: Uint8Array };
 
 /** Approximate memory of a stored value besides its bytes: its objects, its name and its entry in a map. */
 const OVERHEAD_BYTES = 320;
@@ -20,7 +20,7 @@ export class KeyedValues {
   readonly #byTopic = new Map<number, Map<string, KeyedValue>>();
   readonly #sum = new PrintSum();
 
-  get(place: KeyedPlace): Uint8Array | undefined {
+  get(place: KeyedAddress): Uint8Array | undefined {
     return this.#byTopic.get(place.topicId)?.get(nameOf(place))?.value;
   }
 
@@ -76,7 +76,7 @@ export class KeyedValues {
   }
 }
 
-const nameOf = ({ table, partition, key }: KeyedPlace): string =>
+const nameOf = ({ table, partition, key }: KeyedAddress): string =>
   `${table} ${partition} ${decodeLatin1(key)}`;
 
 const bytesOf = ({ key, value }: KeyedValue): number =>

@@ -5,7 +5,7 @@
 
 export { newestFirst } from "./dead-jobs.ts";
 export { noteBytesOf } from "./group-notes.ts";
-export { type EventPlace, eventKept, HOOK_KEY_FIXED_BYTES } from "./hook-events.ts";
+export { type EventLocation, eventKept, HOOK_KEY_FIXED_BYTES } from "./hook-events.ts";
 export type { IdRing } from "./id-table.ts";
 export { JobTable } from "./job-table.ts";
 export { type KeyCursor, KeyWindow } from "./key-window.ts";

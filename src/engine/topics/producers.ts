@@ -9,11 +9,11 @@ import { COMMAND, type CommandCursor } from "../../base/model/command-codec.ts";
 import {
   newProducerState,
   PRODUCER_BODY_BYTES_MAX,
-  type ProducerPlace,
+  type ProducerAddress,
   type ProducerState,
   producerTimeAt,
   readProducer,
-  readProducerPlace,
+  readProducerAddress,
   writeProducer,
 } from "../../base/model/producer-codec.ts";
 
@@ -30,7 +30,7 @@ const TWO_32 = 2 ** 32;
 /** A search for the oldest states of some kind, which continues where it has stopped. */
 export interface ProducerSearch {
   /** A state that is not wanted is looked at again only after its next change. */
-  readonly isWanted: (place: ProducerPlace) => boolean;
+  readonly isWanted: (place: ProducerAddress) => boolean;
   /** The newest row that the search has passed. */
   passed: number;
 }
@@ -46,8 +46,8 @@ export class ProducerTable {
   /** The latest time that was stored. State files are sorted by key, so loading them leaves the rows out of order. */
   #newestMs = 0;
   #isOrdered = true;
-  readonly #held: ProducerPlace = newProducerState();
-  readonly #given: ProducerPlace = newProducerState();
+  readonly #held: ProducerAddress = newProducerState();
+  readonly #given: ProducerAddress = newProducerState();
   readonly #sizes = new Map<number, number>();
   #searches: ProducerSearch[] = [];
 
@@ -65,12 +65,12 @@ export class ProducerTable {
     return this.#bytes.length + this.#rows.bytes;
   }
 
-  has(place: ProducerPlace): boolean {
+  has(place: ProducerAddress): boolean {
     return this.#rowOf(place) >= 0;
   }
 
   /** Copies the state of a producer into `state`. Returns false if there is none. */
-  find(place: ProducerPlace, state: ProducerState): boolean {
+  find(place: ProducerAddress, state: ProducerState): boolean {
     const row = this.#rowOf(place);
     if (row >= 0) readProducer(this.#view, row + BODY, state);
     return row >= 0;
@@ -79,7 +79,7 @@ export class ProducerTable {
   /** Applies a keyed command of the producers' table. */
   apply({ kind, bytes, view, bodyStart, bodyEnd }: CommandCursor): void {
     const place = this.#given;
-    readProducerPlace(view, bodyStart, place);
+    readProducerAddress(view, bodyStart, place);
     if (kind === COMMAND.keyedRemoved) {
       const row = this.#rowOf(place);
       if (row >= 0) this.#remove(row);
@@ -114,7 +114,7 @@ export class ProducerTable {
   oldest(search: ProducerSearch, state: ProducerState): boolean {
     if (!this.#isOrdered) this.#order();
     for (let row = this.#link(search.passed, NEWER); row !== RING; row = this.#link(row, NEWER)) {
-      readProducerPlace(this.#view, row + BODY, state);
+      readProducerAddress(this.#view, row + BODY, state);
       if (search.isWanted(state)) {
         readProducer(this.#view, row + BODY, state);
         return true;
@@ -158,7 +158,7 @@ export class ProducerTable {
   }
 
   /** Returns the row of a producer, or a new one, and makes it the newest. */
-  #renew(place: ProducerPlace, timeMs: number): number {
+  #renew(place: ProducerAddress, timeMs: number): number {
     let row = this.#rowOf(place);
     if (row < 0) {
       row = this.#allocate();
@@ -171,11 +171,11 @@ export class ProducerTable {
     return row;
   }
 
-  #rowOf(place: ProducerPlace): number {
+  #rowOf(place: ProducerAddress): number {
     const held = this.#held;
     // Addresses come as floating-point numbers, with which the JIT compiler would not inline the calls of a `DataView`.
     for (let row = this.#rows.first(hashOf(place)) | 0; row >= 0; row = this.#rows.next() | 0) {
-      readProducerPlace(this.#view, row + BODY, held);
+      readProducerAddress(this.#view, row + BODY, held);
       const isSameProducer = held.producerId === place.producerId;
       if (isSameProducer && held.topicId === place.topicId && held.partition === place.partition)
         return row;
@@ -221,7 +221,7 @@ export class ProducerTable {
   }
 
   #remove(row: number): void {
-    readProducerPlace(this.#view, row + BODY, this.#held);
+    readProducerAddress(this.#view, row + BODY, this.#held);
     this.#rows.remove(hashOf(this.#held), row);
     this.#count(this.#held.topicId, -1);
     this.#unlink(row);
@@ -264,7 +264,7 @@ function* bodiesOf(rows: Uint8Array): Generator<Uint8Array> {
       yield rows.subarray(row + BODY, row + ROW_FIXED_BYTES);
 }
 
-const hashOf = ({ topicId, partition, producerId }: ProducerPlace): number =>
+const hashOf = ({ topicId, partition, producerId }: ProducerAddress): number =>
   mix(mix(mix(producerId | 0) ^ (producerId / TWO_32)) ^ ((topicId << 8) + partition)) >>> 0;
 
 function mix(word: number): number {

@@ -37,7 +37,7 @@ import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
   type KeyedCommand,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedTableOf,
   keyedValueOf,
 } from "../../base/model/keyed-commands.ts";
@@ -203,7 +203,7 @@ export class TopicsState {
   apply(command: CommandCursor): Topic | undefined {
     if (command.kind === COMMAND.keyedSet) this.#verifyPacks(command);
     if (command.kind === COMMAND.keyedRemoved)
-      this.transactions.verify({ kind: "keyedRemoved", ...keyedPlaceOf(command) });
+      this.transactions.verify({ kind: "keyedRemoved", ...keyedAddressOf(command) });
     return this.#apply(command);
   }
 

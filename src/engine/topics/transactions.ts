@@ -12,7 +12,7 @@ import {
   decodeTransaction,
   groupIn,
   numberIn,
-  type PartitionPlace,
+  type PartitionAddress,
   type PendingPosition,
   rangeRemoved,
   type TransactionHead,
@@ -34,7 +34,7 @@ export interface LoggedTransaction {
 }
 
 /** The name of a partition in the maps of a transaction. */
-export const nameOfPlace = ({ topicId, partition }: PartitionPlace): string =>
+export const nameOfPlace = ({ topicId, partition }: PartitionAddress): string =>
   `${topicId} ${partition}`;
 
 /** Sets a partition's stable end: the first offset of its oldest open transaction, or the end of its records. */
@@ -132,7 +132,10 @@ export class TransactionTable {
   }
 
   /** The ranges of a transaction. */
-  *rangesOf({ head, partitions }: LoggedTransaction): Generator<PartitionPlace & TransactionRange> {
+  *rangesOf({
+    head,
+    partitions,
+  }: LoggedTransaction): Generator<PartitionAddress & TransactionRange> {
     for (const { topic, partition, from } of partitions.values())
       for (const range of topic.ranges.get(partition)?.after(from) ?? [])
         if (range.number === head.number) yield { topicId: topic.id, partition, ...range };

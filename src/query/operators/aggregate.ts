@@ -36,8 +36,8 @@ export interface Aggregation {
   readonly reads: readonly Read[];
   readonly measures: readonly Measure[];
   readonly window: Window | undefined;
-  readonly wants: Predicate<Place>;
-  readonly order: Order<Place>;
+  readonly wants: Predicate<RowKey>;
+  readonly order: Order<RowKey>;
   readonly groupsMax: number;
 }
 
@@ -69,8 +69,8 @@ function columnCompiler({
   names,
   measures,
   window,
-}: Pick<Aggregation, "names" | "measures" | "window">): CompilePath<Place> {
-  const columns = new Map<string, Read<Place>>();
+}: Pick<Aggregation, "names" | "measures" | "window">): CompilePath<RowKey> {
+  const columns = new Map<string, Read<RowKey>>();
   for (const [i, name] of names.entries()) columns.set(name, ({ group }) => group.values[i]);
   if (window !== undefined) {
     columns.set("window_start_ms", ({ cell }) => cell.firstMs);
@@ -98,7 +98,7 @@ interface Cell {
 }
 
 /** Identifies a row of an aggregation's result: one group in one time window. */
-interface Place {
+interface RowKey {
   readonly group: Group;
   readonly cell: Cell;
 }
@@ -198,7 +198,7 @@ export class Aggregates {
    */
   *rows(): Generator<AggregateRow | undefined> {
     const { window, wants, order, groupsMax } = this.#plan;
-    const first = new Top<Place & { readonly rank: Rank; readonly number: number }>(
+    const first = new Top<RowKey & { readonly rank: Rank; readonly number: number }>(
       groupsMax,
       (a, b) =>
         order.compare(a.rank, b.rank) || a.cell.firstMs - b.cell.firstMs || a.number - b.number,

@@ -13,14 +13,14 @@ import type { HttpServices } from "./services.ts";
 import { pathOf } from "./target.ts";
 
 /** A route path, split into segments, with its routes by HTTP method. */
-interface Place {
+interface RoutePath {
   readonly segments: readonly string[];
   readonly routes: ReadonlyMap<string, Route>;
 }
 
 /** The paths of all routes. `:name` matches any one segment; `*` at the end matches one or more segments. */
 class RouteTable {
-  readonly #places: readonly Place[];
+  readonly #places: readonly RoutePath[];
 
   constructor(routes: readonly Route[]) {
     const byPath = Map.groupBy(routes, (route) => route.path);
@@ -31,7 +31,7 @@ class RouteTable {
   }
 
   /** Returns the route paths that match the path of a request. */
-  at(pathname: string): readonly Place[] {
+  at(pathname: string): readonly RoutePath[] {
     const segments = segmentsOf(pathname);
     return this.#places.filter(
       (place) =>
@@ -47,14 +47,14 @@ class RouteTable {
 const segmentsOf = (pathname: string): readonly string[] => pathname.replace(/\/$/, "").split("/");
 
 /** The HTTP methods that the given route paths support, as the value of an `Allow` header. */
-function allowed(places: readonly Place[]): string {
+function allowed(places: readonly RoutePath[]): string {
   const methods = new Set(places.flatMap(({ routes }) => [...routes.keys()]));
   if (methods.has("GET")) methods.add("HEAD");
   return [...methods.add("OPTIONS")].sort().join(", ");
 }
 
 /** Extracts the parameters of a request path. Invalid percent-encoded UTF-8 becomes the replacement character, as in Bun's router. */
-function paramsOf({ segments }: Place, pathname: string): Params {
+function paramsOf({ segments }: RoutePath, pathname: string): Params {
   const parts = segmentsOf(pathname);
   const named = segments.flatMap((segment, i) =>
     segment.startsWith(":") ? [[segment.slice(1), decodePathText(parts[i] ?? "")]] : [],
@@ -120,13 +120,13 @@ export function createApp(services: HttpServices, routes: readonly Route[]): App
 }
 
 /** Without a token, a client must not find out which paths exist. The supported methods of a known path are public. */
-const isPublic = (places: readonly Place[], { method }: Request): boolean =>
+const isPublic = (places: readonly RoutePath[], { method }: Request): boolean =>
   (method === "OPTIONS" && places.length > 0) ||
   places.some(({ routes }) => routes.values().some(({ access }) => access === "open"));
 
 function answerLeftOver(
   services: HttpServices,
-  places: readonly Place[],
+  places: readonly RoutePath[],
   request: Request,
 ): Response {
   if (!isPublic(places, request)) {

@@ -11,7 +11,7 @@ import { KV_KEY_BYTES_MAX } from "../../base/model/kv.ts";
 import { decodeBytes, decodePathBytes } from "./schemas/parameters.ts";
 
 /** The key of the key-value store that a URL names. */
-export interface KeyPlace {
+export interface KeyAddress {
   readonly key: Uint8Array;
   /** Whether the URL asks for a key's metadata (`/meta`) instead of its value. */
   readonly isMeta: boolean;
@@ -22,7 +22,7 @@ const META = "/meta";
 const RULE = `must have 1 to ${KV_KEY_BYTES_MAX} bytes of UTF-8, percent-encoded, and not have meta as its last path segment`;
 
 /** Parses `/kv/{namespace}/{key}`, with or without `/meta` at the end. */
-export function keyPlaceOf(url: string): Result<KeyPlace, Refusal> {
+export function keyAddressOf(url: string): Result<KeyAddress, Refusal> {
   const host = url.indexOf("://");
   const start = url.indexOf(ROOT, host < 0 ? 0 : host + 3) + ROOT.length;
   const query = url.indexOf("?", start);

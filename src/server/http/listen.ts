@@ -25,7 +25,7 @@ export interface Listening {
 }
 
 /** The options of an HTTP listener that override the configuration: port, port sharing and certificate. */
-export interface Place {
+export interface ListenOptions {
   readonly port: number;
   /** Whether other HTTP servers of this process listen on the same port. */
   readonly isShared: boolean;
@@ -36,7 +36,7 @@ export interface Place {
 const serveOptions = (
   config: Config,
   { errors, logger }: Pick<HttpServices, "errors" | "logger">,
-  place?: Place,
+  place?: ListenOptions,
 ) => ({
   hostname: config.httpHost,
   port: place?.port ?? config.httpPort,
@@ -87,7 +87,7 @@ export function checkAddress(config: Config): void {
 export function listen(
   app: App,
   services: Pick<HttpServices, "config" | "errors" | "logger">,
-  place?: Place,
+  place?: ListenOptions,
 ): Bun.Server<unknown> {
   const { config } = services;
   const leavers = process.listeners("beforeExit").length;
@@ -130,7 +130,7 @@ export async function stopServers(
   clearInterval(check);
 }
 
-function tlsOf({ tls }: Config, place: Place | undefined) {
+function tlsOf({ tls }: Config, place: ListenOptions | undefined) {
   if (place?.tls !== undefined) return { tls: place.tls };
   return tls && { tls: { cert: readPem(tls.certPath), key: readPem(tls.keyPath) } };
 }

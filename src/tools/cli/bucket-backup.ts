@@ -3,7 +3,7 @@
 import { openBucket } from "../../adapters/s3/mod.ts";
 import { EXIT_CODES, FatalError } from "../../base/lib/fatal.ts";
 import {
-  type BackupPlace,
+  type BackupLocation,
   type Bucket,
   type Contents,
   contentsOf,
@@ -43,14 +43,14 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 /** The backup of one cluster. */
 export interface Opened {
-  readonly place: BackupPlace;
+  readonly place: BackupLocation;
   readonly contents: Contents;
 }
 
 /** The backups under an `s3://` address. All methods throw `FatalError` if the bucket does not answer. */
 export class BucketBackup {
   readonly #url: string;
-  readonly #ports: Omit<BackupPlace, "clusterId">;
+  readonly #ports: Omit<BackupLocation, "clusterId">;
   readonly #output: Output;
 
   constructor(url: string, env: Env, output: Output) {

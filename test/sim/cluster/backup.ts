@@ -15,7 +15,7 @@ import {
   parsePackKey,
 } from "../../../src/engine/bucket/layout.ts";
 import {
-  type BackupPlace,
+  type BackupLocation,
   contentsOf,
   findMissingPacks,
   rangesOf,
@@ -161,7 +161,7 @@ export class BackupJudge {
     claim(problems.length === 0, problems.join("; "));
   }
 
-  #contents(place: BackupPlace) {
+  #contents(place: BackupLocation) {
     const contents = atOnce(contentsOf(place));
     const horizon = Math.min(...this.#checkpoints.values());
     return {
@@ -171,7 +171,7 @@ export class BackupJudge {
   }
 
   /** Restores the horizon, the newest entry, and an index and a time between them. */
-  #checkRestores(place: BackupPlace): void {
+  #checkRestores(place: BackupLocation): void {
     const { ledger } = this.#world;
     const ranges = rangesOf(this.#contents(place));
     const range = ranges[this.#prng.below(ranges.length)];
@@ -192,7 +192,7 @@ export class BackupJudge {
     this.#checkRestore(place, { timeMs }, at);
   }
 
-  #checkRestore(place: BackupPlace, target: Target, index: number): void {
+  #checkRestore(place: BackupLocation, target: Target, index: number): void {
     const files = new SimDirectory(this.#prng, 512, 2 ** 28);
     const randomId = (): string =>
       Array.from({ length: 4 }, () => this.#prng.u32().toString(16).padStart(8, "0")).join("");

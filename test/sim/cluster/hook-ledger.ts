@@ -6,7 +6,7 @@ import { KEYED_TABLE } from "../../../src/base/model/keyed-commands.ts";
 import { RecordCursor } from "../../../src/base/model/record.ts";
 import { ENTRY_HEADER_BYTES, ENTRY_KIND, type EntryHeader } from "../../../src/engine/log/mod.ts";
 import { HOOK_KEY_FIXED_BYTES } from "../../../src/engine/topics/hook-events.ts";
-import type { EventPlace, TopicsState } from "../../../src/engine/topics/mod.ts";
+import type { EventLocation, TopicsState } from "../../../src/engine/topics/mod.ts";
 import { claim } from "../shadow.ts";
 
 /** The topics that get events. */
@@ -21,7 +21,7 @@ export interface Copy {
 }
 
 /** The record of an event. */
-export interface Stored extends EventPlace {
+export interface Stored extends EventLocation {
   readonly topicId: number;
   readonly copy: Copy;
   readonly term: number;

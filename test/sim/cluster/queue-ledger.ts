@@ -8,7 +8,7 @@ import {
   type CommandCursor,
   type ControlCommand,
 } from "../../../src/base/model/command-codec.ts";
-import type { JobPlace } from "../../../src/base/model/job-key.ts";
+import type { JobLocation } from "../../../src/base/model/job-key.ts";
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import {
   messageOffsetOf,
@@ -244,12 +244,12 @@ export class QueueLedger {
   }
 
   /** Whether an operator has asked to discard a job. */
-  isUnwanted(queue: LedgerQueue, job: JobPlace): boolean {
+  isUnwanted(queue: LedgerQueue, job: JobLocation): boolean {
     return this.isNamed(queue, job) || this.unwanted.has(`${queue.topic.name} ${queue.group} *`);
   }
 
   /** Whether a record is a job of the queue, and a discard has named its place or its whole key. */
-  isNamed(queue: LedgerQueue, { partition, offset }: JobPlace): boolean {
+  isNamed(queue: LedgerQueue, { partition, offset }: JobLocation): boolean {
     const { topic, group } = queue;
     const record = topic.partitions[partition]?.records[offset];
     if (record === undefined || !isFor(queue, record)) return false;

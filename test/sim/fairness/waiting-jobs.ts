@@ -1,14 +1,14 @@
 // Finds the jobs of a work queue that could run according to the committed log, and counts what may go before each.
 
 import { hash32 } from "../../../src/base/lib/checksum.ts";
-import type { JobPlace } from "../../../src/base/model/job-key.ts";
+import type { JobLocation } from "../../../src/base/model/job-key.ts";
 import type { TrackedJob } from "../../../src/base/model/queue.ts";
 import type { LedgerRecord } from "../cluster/ledger.ts";
 import { isFor, type LedgerQueue } from "../cluster/queue-ledger.ts";
 import { stableEndOf } from "../cluster/readable.ts";
 
 /** A job that could run. */
-export interface WaitingJob extends JobPlace {
+export interface WaitingJob extends JobLocation {
   readonly state: "due" | "tracked" | "unread";
   /** The turns that its partition may need to lease it as a fresh job. */
   readonly turns: number;

@@ -12,7 +12,7 @@ import { Decoders } from "../../../src/query/operators/decode/make.ts";
 import { unsnap } from "../../../src/query/operators/decode/snappy.ts";
 import { inflate } from "../../../src/query/runner/child/inflate.ts";
 import { splitLines } from "../../../src/server/http/body/ndjson.ts";
-import { keyPlaceOf } from "../../../src/server/http/key-path.ts";
+import { keyAddressOf } from "../../../src/server/http/key-path.ts";
 import { ProduceQuery, readProduceQuery } from "../../../src/server/http/routes/produce-query.ts";
 import { checkJson, checkQuery } from "../../../src/server/http/schemas/check.ts";
 import * as keys from "../../../src/server/http/schemas/keys.ts";
@@ -188,7 +188,7 @@ export const TEXT_TARGETS: readonly ParserTarget[] = [
     run: (bytes) => {
       const url = textOf(bytes);
       readProduceQuery(url, new ProduceQuery());
-      keyPlaceOf(url);
+      keyAddressOf(url);
       for (const schema of QUERY_SCHEMAS) checkQuery(schema, url);
       return true;
     },

@@ -7,7 +7,7 @@ import {
   type Client,
   DAY_MS,
   GROUP,
-  type Place,
+  type SendAddress,
   throttleKeyOf,
   timersOf,
 } from "../tasks/record.ts";
@@ -34,7 +34,7 @@ interface Effects {
 async function cancel(
   ayder: Client,
   set: string,
-  place: Place,
+  place: SendAddress,
   key: string | undefined,
   effects: Effects,
 ): Promise<boolean> {
@@ -92,7 +92,7 @@ export async function cancelTask(ayder: Client, set: string, task: ListedTask): 
 }
 
 /** Cancels the send at a place; with an id, all unfinished sends of its priority. Resolves to whether there was any. */
-export async function cancelAt({ ayder, set }: Shared, place: Place): Promise<boolean> {
+export async function cancelAt({ ayder, set }: Shared, place: SendAddress): Promise<boolean> {
   const { priority, offset, name, id } = place;
   if (id === undefined)
     return cancel(ayder, set, place, undefined, {

@@ -8,15 +8,15 @@ import {
   errorKeyOf,
   keyOf,
   type Outcome,
-  type Place,
   type Priority,
+  type SendAddress,
   stateOf,
 } from "../tasks/record.ts";
 
 /** Names one send within its set. */
-export type TaskRef = Pick<Place, "priority" | "partition" | "offset">;
+export type TaskRef = Pick<SendAddress, "priority" | "partition" | "offset">;
 /** A place in the set's dead-letter topic. */
-export type Letter = Pick<Place, "partition" | "offset">;
+export type Letter = Pick<SendAddress, "partition" | "offset">;
 
 /** A job as the node shows it. */
 export interface WireJob extends Letter {
@@ -38,7 +38,7 @@ export interface WireJob extends Letter {
 }
 
 /** The name of a record that is no task is empty. */
-export interface ListedTask extends Place {
+export interface ListedTask extends SendAddress {
   /** `ended`: it is over, and no outcome is known. `failed`: its stored outcome is an error. */
   readonly state:
     | "waiting"
@@ -122,7 +122,7 @@ export function listedOf(state: keyof typeof STATES, job: WireJob): ListedTask {
 }
 
 /** Whether a record's name and id fit into the key of an outcome. */
-export const mayHaveOutcome = (task: Place): boolean =>
+export const mayHaveOutcome = (task: SendAddress): boolean =>
   task.name !== "" && keyOf("r", task).length <= KEY_CHARS_MAX;
 
 /** The beginnings of some keys of a set; none if the token may not read them. */

@@ -1,9 +1,9 @@
 // Sends a task whose arguments a person has typed.
 
-import { type Client, type Place, recordOf, stemOf } from "../tasks/record.ts";
+import { type Client, recordOf, type SendAddress, stemOf } from "../tasks/record.ts";
 
 /** A task whose arguments are JSON text, which is stored as it is. */
-interface TextTask extends Pick<Place, "priority" | "name" | "id"> {
+interface TextTask extends Pick<SendAddress, "priority" | "name" | "id"> {
   readonly args: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly delayMs?: number | undefined;
@@ -27,7 +27,7 @@ export function sendText(set: string, { priority, name, id, args, headers, delay
       path: `/broker/topics/${topic}/produce-batch`,
       body: { records: [{ ...parts, value, delay_ms: delayMs }] },
     },
-    async send(ayder: Client): Promise<Place & { readonly handle: string }> {
+    async send(ayder: Client): Promise<SendAddress & { readonly handle: string }> {
       const { partition, offset } = await ayder.produce(topic, value, { ...parts, delayMs });
       const place = { priority, partition, offset, name, id };
       return { ...place, handle: `${set}/${stemOf(place)}${offset}` };

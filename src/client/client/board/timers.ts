@@ -1,12 +1,12 @@
 // Lists the debounces and the recurring schedules of a set.
 
 import { queryOf } from "../paths.ts";
-import { type Client, type Place, PRIORITIES } from "../tasks/record.ts";
+import { type Client, PRIORITIES, type SendAddress } from "../tasks/record.ts";
 import { idIn } from "./listed.ts";
 import type { Found, TaskFilter } from "./search.ts";
 
 /** A schedule that sends a task. Without `cron` and `everyMs`, it does so once. */
-export interface ListedTimer extends Pick<Place, "priority" | "name" | "id"> {
+export interface ListedTimer extends Pick<SendAddress, "priority" | "name" | "id"> {
   /** Its name among the schedules of its topic. */
   readonly schedule: string;
   readonly args: string;
@@ -28,7 +28,7 @@ interface WireSchedule {
   readonly paused?: boolean;
 }
 
-function timerOf(priority: Place["priority"], wire: WireSchedule): ListedTimer {
+function timerOf(priority: SendAddress["priority"], wire: WireSchedule): ListedTimer {
   const name = wire.headers?.["task"] ?? "";
   return {
     priority,
@@ -63,7 +63,7 @@ export async function* searchTimers(
   ];
   while (after !== undefined && room > 0) {
     const at: number = Number(after[0]);
-    const priority: Place["priority"] = priorities[at] ?? "normal";
+    const priority: SendAddress["priority"] = priorities[at] ?? "normal";
     const query: string = queryOf({ after: after.slice(1) || undefined, limit: 200 });
     const page: { schedules: WireSchedule[]; next_after: string | null } = await cluster.json({
       path: `/broker/topics/${set}.${priority}/schedules${query}`,

@@ -27,8 +27,8 @@ import {
   GROUP,
   keyOf,
   type Outcome,
-  type Place,
   resultOf,
+  type SendAddress,
   stateOf,
   stemOf,
   type TaskState,
@@ -66,13 +66,13 @@ const RUNNING: Partial<Record<JobState, TaskState>> = {
 /** The handle of a task in a cluster. */
 export class Handle<Result> implements TaskHandle<Result> {
   readonly #shared: Shared;
-  readonly #place: Place;
+  readonly #place: SendAddress;
   /** The end that it has reported. The end of a later send with its id must not replace that. */
   #end: Status | undefined;
   #seen: ReadonlySet<string> | undefined;
 
   /** @param seen `Results.seen` from before the send. */
-  constructor(shared: Shared, place: Place, seen?: ReadonlySet<string>) {
+  constructor(shared: Shared, place: SendAddress, seen?: ReadonlySet<string>) {
     this.#seen = seen;
     this.#shared = shared;
     this.#place = place;

@@ -5,7 +5,7 @@ import type { Cluster } from "../cluster.ts";
 import type { AyderError } from "../errors.ts";
 import { queryOf, segmentOf } from "../paths.ts";
 import { pause } from "../waiting.ts";
-import { errorKeyOf, type Place } from "./record.ts";
+import { errorKeyOf, type SendAddress } from "./record.ts";
 
 const CHARS_MAX = 1000;
 /** An outage of another service must not fill the node's keys. */
@@ -33,7 +33,7 @@ export class LastErrors {
     this.#namespace = `${set}.results`;
   }
 
-  async note(place: Place, text: string, ttlMs: number): Promise<void> {
+  async note(place: SendAddress, text: string, ttlMs: number): Promise<void> {
     const key = errorKeyOf(place);
     const stored = await this.#storedKeys().catch(this.#warn);
     if (stored === undefined || (stored.size >= KEYS_MAX && !stored.has(key))) return;
@@ -42,7 +42,7 @@ export class LastErrors {
     await this.#change(key, { op: "put", value, ttl_ms: ttlMs });
   }
 
-  forget(place: Place): Promise<void> {
+  forget(place: SendAddress): Promise<void> {
     return this.#change(errorKeyOf(place), { op: "delete" });
   }
 

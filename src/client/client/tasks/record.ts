@@ -37,7 +37,7 @@ export interface Client extends Pick<Producer, "produce"> {
 }
 
 /** Names one send of a task. */
-export interface Place {
+export interface SendAddress {
   readonly priority: Priority;
   readonly partition: number;
   readonly offset: number;
@@ -151,19 +151,19 @@ export function taskIn(message: Message):
 }
 
 /** What the keys of all sends with one id have in common. */
-export const stemOf = ({ priority, partition, name, id = "" }: Place): string =>
+export const stemOf = ({ priority, partition, name, id = "" }: SendAddress): string =>
   `${priority}/${partition}/${encodeURIComponent(name)}/${encodeURIComponent(id)}/`;
 
 /** The key of an outcome (`r`) or a progress (`p`) within its namespace. Keys of one stem sort by offset. */
-export const keyOf = (kind: "r" | "p", place: Place): string =>
+export const keyOf = (kind: "r" | "p", place: SendAddress): string =>
   `${kind}/${stemOf(place)}${`${place.offset}`.padStart(OFFSET_DIGITS, "0")}`;
 
 /** The key of the last error of an unfinished task. Sends of one id share it, since one can replace the other. */
-export const errorKeyOf = (place: Place): string =>
+export const errorKeyOf = (place: SendAddress): string =>
   `e/${stemOf(place)}${place.id === undefined ? place.offset : ""}`;
 
 /** The reverse of `${set}/${stemOf(place)}${place.offset}`. */
-export function placeIn(set: string, text: string): Place {
+export function placeIn(set: string, text: string): SendAddress {
   const [, its, priority, partition, name = "", id = "", offset] =
     /^([^/]+)\/(high|normal|low)\/(\d{1,3})\/([^/]+)\/([^/]*)\/(\d{1,16})$/.exec(text) ?? [];
   try {

@@ -5,7 +5,7 @@ import { Entry } from "../keys.ts";
 import type { Value } from "../messages.ts";
 import { queryOf, segmentOf } from "../paths.ts";
 import { store, Transaction } from "../transaction.ts";
-import { type Client, keyOf, type Outcome, type Place, stemOf } from "./record.ts";
+import { type Client, keyOf, type Outcome, type SendAddress, stemOf } from "./record.ts";
 
 /** The watch outlasts its last waiter by this long, for the next one. */
 const LINGER_MS = 1000;
@@ -50,7 +50,7 @@ export class Results {
   /** The value for a place: without an id its own, with one the first at or after it. */
   async read<T>(
     kind: "r" | "p",
-    place: Place,
+    place: SendAddress,
     signal?: AbortSignal,
   ): Promise<Found<T> | undefined> {
     const { offset } = place;
@@ -75,7 +75,7 @@ export class Results {
   /** Stores an outcome or a progress. It fails at once if the node has no room for keys. */
   async put(
     kind: "r" | "p",
-    place: Place,
+    place: SendAddress,
     value: Value,
     ttlMs: number,
     mayReplace: boolean,
@@ -95,7 +95,7 @@ export class Results {
   }
 
   /** Tells a waiter of outcomes while the watch runs. Returns the function that ends this. */
-  subscribe(place: Place, waiter: Waiter): () => void {
+  subscribe(place: SendAddress, waiter: Waiter): () => void {
     const name = place.id === undefined ? keyOf("r", place) : `r/${stemOf(place)}`;
     const waiters = this.#waiters.get(name) ?? new Set();
     this.#waiters.set(name, waiters.add(waiter));

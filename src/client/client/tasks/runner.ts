@@ -32,8 +32,8 @@ import {
   keyOf,
   type LastAttempt,
   NO_TASK,
-  type Place,
   type Priority,
+  type SendAddress,
   taskIn,
 } from "./record.ts";
 import type { Shared } from "./set-state.ts";
@@ -82,7 +82,10 @@ export class Runner implements Omit<Policy, "prepare"> {
     return job.topic === `${this.#deps.set}.dead`;
   }
 
-  #placeOf({ topic, partition, offset }: Job, { name, id }: Pick<Place, "name" | "id">): Place {
+  #placeOf(
+    { topic, partition, offset }: Job,
+    { name, id }: Pick<SendAddress, "name" | "id">,
+  ): SendAddress {
     return {
       priority: topic.slice(this.#deps.set.length + 1) as Priority,
       partition,
@@ -92,7 +95,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     };
   }
 
-  #outcomeKey(place: Place): string {
+  #outcomeKey(place: SendAddress): string {
     return `${this.#deps.results.namespace}/${keyOf("r", place)}`;
   }
 
@@ -176,7 +179,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   /** Keeps the error of an attempt until the task ends. */
-  async #record(job: Job, place: Place, verdict: Verdict): Promise<void> {
+  async #record(job: Job, place: SendAddress, verdict: Verdict): Promise<void> {
     const { kind, reason = "", trace = reason, delayMs = 0 } = verdict;
     if (kind === "retry") return this.#errors.note(place, trace, delayMs + DAY_MS);
     if (kind === "reject") await this.#storeDeath(job, place, trace);
@@ -184,7 +187,7 @@ export class Runner implements Omit<Policy, "prepare"> {
   }
 
   /** Precedes the rejection, so that a handle never finds a dead task without its error. */
-  async #storeDeath(job: Job, place: Place, message: string): Promise<void> {
+  async #storeDeath(job: Job, place: SendAddress, message: string): Promise<void> {
     const error = { code: "task_failed", message } as const;
     const ttlMs = Math.max(DAY_MS, this.#definitionOf(job)?.resultTtlMs ?? 0);
     await this.#deps.results
@@ -231,7 +234,7 @@ export class Runner implements Omit<Policy, "prepare"> {
     return true;
   }
 
-  #progressOf(job: Job, place: Place, ttlMs = DAY_MS): (value: unknown) => void {
+  #progressOf(job: Job, place: SendAddress, ttlMs = DAY_MS): (value: unknown) => void {
     const { results, report } = this.#deps;
     let [next, isBusy]: [string | undefined, boolean] = [undefined, false];
     const write = (): void => {

@@ -3,7 +3,7 @@
 // page, leaves, or has timed out. A new leader restores the members and their partitions from the log.
 
 import { decodeText, encodeText } from "../../../base/lib/bytes.ts";
-import { GROUP_KIND, type GroupPlace } from "../../../base/model/group-rows.ts";
+import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
 import type { GroupImage, LoadedGroup } from "./group-store.ts";
 
 /** Generations of one term lie in one range of this size, so they exceed those of all earlier leaders. */
@@ -81,14 +81,14 @@ const keyOf = (topicId: number, group: string): string => `${topicId} ${group}`;
 export class Coordinator {
   readonly #groups = new Map<string, Group>();
   #generation = 0;
-  readonly #changed: (place: GroupPlace) => void;
+  readonly #changed: (place: GroupAddress) => void;
   #unstored: Unstored = { atMs: 0, lastTopicId: 0 };
   #nextCheckMs = Number.POSITIVE_INFINITY;
   /** Number of members of all groups. */
   size = 0;
 
   /** @param changed Called whenever the image of a group may change. */
-  constructor(changed: (place: GroupPlace) => void) {
+  constructor(changed: (place: GroupAddress) => void) {
     this.#changed = changed;
   }
 
@@ -99,7 +99,7 @@ export class Coordinator {
   }
 
   /** What a later leader needs to go on with a group. Undefined: it has no members. */
-  image({ topicId, group: name }: GroupPlace): GroupImage | undefined {
+  image({ topicId, group: name }: GroupAddress): GroupImage | undefined {
     const group = this.#groups.get(keyOf(topicId, name));
     if (group === undefined) return undefined;
     const members = Array.from(group.members.values(), (member) => {

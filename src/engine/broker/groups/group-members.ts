@@ -6,7 +6,7 @@ import type { Result } from "../../../base/lib/result.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import { GROUP_KIND, type GroupPlace } from "../../../base/model/group-rows.ts";
+import { GROUP_KIND, type GroupAddress } from "../../../base/model/group-rows.ts";
 import { KEYED_NO_TOPIC } from "../../../base/model/keyed-commands.ts";
 import { partsOfName, type Scope } from "../../../base/model/scopes.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
@@ -227,7 +227,7 @@ export class GroupMembers {
    * Resolves when the last `share` of a group is certain; undefined if it need not be, because no later leader accepts its page.
    * A page could otherwise follow a commit that is lost, or come from a deposed leader and repeat committed records.
    */
-  confirm(place: GroupPlace): Promise<Result<undefined, Refusal>> | undefined {
+  confirm(place: GroupAddress): Promise<Result<undefined, Refusal>> | undefined {
     if (!this.#store.isOn) return undefined;
     const { log, reads } = this.#replica;
     // A disk without any space holds entries up, and the page depends only on those with commits of its group.
@@ -241,13 +241,13 @@ export class GroupMembers {
     return term.outcomeOf(confirmed());
   }
 
-  #isCommitting({ topicId, group }: GroupPlace): boolean {
+  #isCommitting({ topicId, group }: GroupAddress): boolean {
     const name = encodeText(group);
     const partitions = this.#replica.state.byId(topicId)?.nextOffset.keys() ?? [];
     return [...partitions].some((partition) => this.#commits.isUnderWay(topicId, partition, name));
   }
 
-  #stored(place: GroupPlace): Promise<Result<undefined, Refusal>> {
+  #stored(place: GroupAddress): Promise<Result<undefined, Refusal>> {
     this.catchUp();
     return this.#store.stored(place);
   }

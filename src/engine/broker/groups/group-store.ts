@@ -22,7 +22,7 @@ import {
   decodeHead,
   encodeHead,
   GROUP_PART,
-  type GroupPlace,
+  type GroupAddress,
   placeOfRow,
   type RowName,
   rowAt,
@@ -52,7 +52,7 @@ export interface GroupImage {
 }
 
 /** A group as a new leader finds it. It has no members if the log was restored from a backup. */
-export interface LoadedGroup extends GroupImage, GroupPlace {
+export interface LoadedGroup extends GroupImage, GroupAddress {
   /** False: the last change is committed only in part, so some members are older than the state, or missing. */
   readonly isWhole: boolean;
 }
@@ -75,17 +75,17 @@ const DONE: Stored = Promise.resolve(succeed(undefined));
 /** The space of an entry that a row's value cannot use: headers, the key, and what a head has more than a member. */
 const ROW_RESERVED_BYTES = 4096;
 
-const keyOf = ({ topicId, group }: GroupPlace): string => `${topicId} ${group}`;
+const keyOf = ({ topicId, group }: GroupAddress): string => `${topicId} ${group}`;
 const nameOf = ({ part, member }: RowName): string => `${part} ${member}`;
 
 /** The groups in the log, during one time as the leader. */
 export class GroupStore {
   readonly #replica: Replica;
   readonly #stepBytes: number;
-  readonly #imageOf: (place: GroupPlace) => GroupImage | undefined;
+  readonly #imageOf: (place: GroupAddress) => GroupImage | undefined;
   /** The rows in the leader's log, applied or not. */
   readonly #written = new Map<string, Rows>();
-  readonly #changed = new Map<string, GroupPlace>();
+  readonly #changed = new Map<string, GroupAddress>();
   /** Resolves when the newest rows are applied. */
   #applied = DONE;
   /** What resolves `#applied` and its predecessors, for the rows that are not applied yet. */
@@ -99,7 +99,7 @@ export class GroupStore {
   constructor(
     replica: Replica,
     stepBytes: number,
-    imageOf: (place: GroupPlace) => GroupImage | undefined,
+    imageOf: (place: GroupAddress) => GroupImage | undefined,
   ) {
     this.#replica = replica;
     this.#stepBytes = stepBytes;
@@ -137,7 +137,7 @@ export class GroupStore {
   }
 
   /** Notes that the image of a group may have changed. */
-  changed(place: GroupPlace): void {
+  changed(place: GroupAddress): void {
     if (this.isOn) this.#changed.set(keyOf(place), place);
   }
 
@@ -145,7 +145,7 @@ export class GroupStore {
    * Resolves once a group is committed as it is now. It does not wait while the disk has no space at all, because consumers must
    * go on then.
    */
-  stored(place: GroupPlace): Stored {
+  stored(place: GroupAddress): Stored {
     const { gate, isLeading, log } = this.#replica;
     if (!isLeading) return Promise.resolve(fail(gate.refusalOfOthers));
     if (log.space.isOut) return DONE;
@@ -173,7 +173,7 @@ export class GroupStore {
    * Adds the rows of a group that differ to the log. False: some are left, because the log takes no writes now, or because copying
    * them all would hold up the leader's heartbeats.
    */
-  #write(place: GroupPlace): boolean {
+  #write(place: GroupAddress): boolean {
     const { gate, state } = this.#replica;
     const key = keyOf(place);
     if (this.#stepping.has(key)) return false;
@@ -263,7 +263,7 @@ const membersIn = (rows: Rows): readonly MemberImage[] =>
     }));
 
 /** The head comes first, so no row is newer than its generation. Removals come next, so no two members have one instance id. */
-function differenceOf(place: GroupPlace, before: Rows, after: Rows): readonly Change[] {
+function differenceOf(place: GroupAddress, before: Rows, after: Rows): readonly Change[] {
   const [heads, removals, others]: [Change[], Change[], Change[]] = [[], [], []];
   for (const [name, row] of before)
     if (!after.has(name))

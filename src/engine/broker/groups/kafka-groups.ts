@@ -64,7 +64,7 @@ import type { KafkaCoordinator, KafkaGroup } from "./kafka-coordinator.ts";
 import { isPattern, searchTopics } from "./topic-patterns.ts";
 
 /** A partition, by the names that clients know. */
-export interface Place {
+export interface NamedPartition {
   readonly topic: string;
   readonly partition: number;
   /** If set, another topic of that name counts as missing. */
@@ -72,7 +72,7 @@ export interface Place {
 }
 
 /** Where a group continues in a partition. */
-export interface Position extends Place, GroupNote {
+export interface Position extends NamedPartition, GroupNote {
   /** The next offset to read, which may lie past the end. Negative: none, except `EARLIEST`. */
   readonly nextOffset: number;
 }
@@ -345,7 +345,7 @@ export class KafkaGroups {
    * Returns why a caller may not commit; undefined when it may. Call it in the turn that adds the positions to the log. A client
    * that assigns partitions itself has no generation, and may commit while the group has no members.
    */
-  fence(caller: Caller, places: readonly Place[]): GroupError | undefined {
+  fence(caller: Caller, places: readonly NamedPartition[]): GroupError | undefined {
     if (caller.generation < 0 && !this.#hasMembers(caller.group))
       return this.#gate(caller.group, true);
     return this.#ask(caller.group, (group) =>
@@ -400,7 +400,7 @@ export class KafkaGroups {
     return { ...position, nextOffset, leaderEpoch: -1 };
   }
 
-  #topicOf({ topic: name, partition, topicId }: Place): Topic | undefined {
+  #topicOf({ topic: name, partition, topicId }: NamedPartition): Topic | undefined {
     const topic = this.#deps.replica.state.byName(name);
     if (topic === undefined || topic.isBeingDeleted || topic.mode === "rocket") return undefined;
     if (topicId !== undefined && topicId !== topic.id) return undefined;
@@ -434,7 +434,7 @@ export class KafkaGroups {
   }
 
   /** The partitions of a scope in which a plain name has a position, committed or in an open transaction. */
-  #placesOf(name: string, scope: Scope): readonly Place[] {
+  #placesOf(name: string, scope: Scope): readonly NamedPartition[] {
     const { commits, replica } = this.#deps;
     const held = commits.heldOf(name).map(({ topicId, partition }) => ({
       topic: replica.state.byId(topicId)?.name ?? "",
@@ -504,12 +504,12 @@ export class KafkaGroups {
   }
 
   /** Deletes a group's positions in topics that none of its members reads. Resolves with the error of each. */
-  deletePositions(id: string, places: readonly Place[]): Outcome<Errors> {
+  deletePositions(id: string, places: readonly NamedPartition[]): Outcome<Errors> {
     const error = this.#gate(id) ?? (this.#exists(id) ? undefined : "groupIdNotFound");
     return error === undefined ? this.#write(this.#removal(plainOf(id), places)) : refused(error);
   }
 
-  #removal(name: string, places: readonly Place[]): Change {
+  #removal(name: string, places: readonly NamedPartition[]): Change {
     const { commits, members } = this.#deps;
     const group = encodeText(name);
     const free: { readonly topicId: number; readonly partition: number }[] = [];

@@ -36,7 +36,7 @@ import type { Replica } from "../../replica/mod.ts";
 import { nameOfPlace } from "../../topics/mod.ts";
 import type { Caller, GroupError } from "../groups/classic-protocol.ts";
 import type { GroupCommits } from "../groups/group-commits.ts";
-import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
+import type { KafkaGroups, NamedPartition, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { IdClaims } from "./id-claims.ts";
@@ -515,7 +515,7 @@ export class KafkaTransactions {
   }
 
   /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
-  unstable(group: string): (place: Place) => boolean {
+  unstable(group: string): (place: NamedPartition) => boolean {
     const { state } = this.#deps.replica;
     const isStaged = this.#staged.unstable(group);
     const held = [...state.transactions.open()].flatMap(({ groups }) => groups.get(group) ?? []);

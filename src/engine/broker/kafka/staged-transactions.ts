@@ -8,7 +8,7 @@ import { type EncodedBatch, emptyRequest } from "../../../base/model/produce.ts"
 import { type IdState, NOBODY } from "../../../base/model/transactional-id.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { Topic } from "../../topics/mod.ts";
-import type { KafkaGroups, Place, Position } from "../groups/kafka-groups.ts";
+import type { KafkaGroups, NamedPartition, Position } from "../groups/kafka-groups.ts";
 import type { Producer } from "../produce.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { ADVANCE_RESERVED_BYTES, type Sequences } from "./sequences.ts";
@@ -165,7 +165,7 @@ export class StagedTransactions {
   }
 
   /** Returns a function that tells whether a transaction may still move a group in a partition. Use it in the same turn. */
-  unstable(group: string): (place: Place) => boolean {
+  unstable(group: string): (place: NamedPartition) => boolean {
     const held = [...Array.from(this.#open.values(), ({ groups }) => groups), ...this.#committing];
     const names = new Set(held.flatMap((groups) => [...(groups.get(group)?.keys() ?? [])]));
     // A name that no transaction has may be long, and would be copied for each place.

@@ -7,7 +7,7 @@ import type { EncodedBatch } from "../../../base/model/produce.ts";
 import { PRODUCER_BATCHES_MAX, SEQUENCE_MAX } from "../../../base/model/producer-codec.ts";
 import { partitionKey } from "../../log/mod.ts";
 import { GroupCommits } from "../groups/group-commits.ts";
-import type { Place, Position } from "../groups/kafka-groups.ts";
+import type { NamedPartition, Position } from "../groups/kafka-groups.ts";
 import { ADVANCE_RESERVED_BYTES } from "./sequences.ts";
 
 /** Approximate memory of the objects of a batch or a position. */
@@ -17,7 +17,7 @@ const OVERHEAD_BYTES = 512;
 export type StagedBatch = Readonly<EncodedBatch> & { readonly valueBytes: number };
 
 /** The name of a group's position in a partition. */
-export const nameOfPosition = (group: string, { topic, partition }: Place): string =>
+export const nameOfPosition = (group: string, { topic, partition }: NamedPartition): string =>
   `${topic} ${partition} ${group}`;
 
 /** The content of an open transaction. */

@@ -3,7 +3,7 @@
 
 import { CANCEL_MARK_BYTES, cancelMarkRemoved } from "../../../base/model/cancel-mark.ts";
 import { FEATURE } from "../../../base/model/features.ts";
-import type { JobPlace } from "../../../base/model/job-key.ts";
+import type { JobLocation } from "../../../base/model/job-key.ts";
 import { HELD, MESSAGE_HELD_BYTES, QUEUE_ADVANCED_BYTES } from "../../../base/model/queue-codec.ts";
 import type { SharedLimit, Shares } from "../../../base/model/shares.ts";
 import type { Pending, Replica } from "../../replica/mod.ts";
@@ -55,7 +55,7 @@ export class Cancellations {
   }
 
   /** Cancels an untracked job. If it is in its key's backlog, the same entry takes it out of that count. */
-  mark(queue: Queue, place: JobPlace, keyHash: number): void {
+  mark(queue: Queue, place: JobLocation, keyHash: number): void {
     const { replica, changes } = this.#deps;
     const isUnread = place.offset >= changes.positionOf(queue, place.partition).nextOffset;
     const head = isUnread ? undefined : changes.backlogHeadOf(queue, place.partition, keyHash);

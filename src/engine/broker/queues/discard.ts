@@ -16,7 +16,7 @@
 
 import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
-import type { JobPlace } from "../../../base/model/job-key.ts";
+import type { JobLocation } from "../../../base/model/job-key.ts";
 import type { TrackedJob } from "../../../base/model/queue.ts";
 import { HELD, MESSAGE_HELD_BYTES, SETTLED } from "../../../base/model/queue-codec.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
@@ -38,7 +38,7 @@ import { noSuchQueue } from "./waiting-workers.ts";
 /** Which jobs to discard: those that have the key and the place, as far as these are given. */
 export interface Unwanted {
   readonly key: Uint8Array | undefined;
-  readonly place: JobPlace | undefined;
+  readonly place: JobLocation | undefined;
   /** Of each partition, the first offset that stays. Not for dead jobs. */
   readonly endOffsets?: readonly number[] | undefined;
   readonly max: number;
@@ -79,7 +79,7 @@ interface Run extends Unwanted {
 }
 
 /** The record of an unwanted job. */
-interface Match extends JobPlace {
+interface Match extends JobLocation {
   readonly keyHash: number;
 }
 

@@ -103,7 +103,11 @@ export class ReadAhead {
     }
   }
 
-  #read(queue: Queue, wanted: readonly Place[], isCold: boolean): RecordSet | Promise<RecordSet> {
+  #read(
+    queue: Queue,
+    wanted: readonly ReadPosition[],
+    isCold: boolean,
+  ): RecordSet | Promise<RecordSet> {
     const { queueReadAheadMax: maxRecords, queueReadAheadBytes: maxBytes } = this.#tuning;
     const requests = wanted.map((place) => ({
       topicId: queue.topicId,
@@ -118,8 +122,8 @@ export class ReadAhead {
   }
 
   /** Where to continue reading in the other partitions that have few cached records. */
-  #toExtend(queue: Queue, topic: Topic, own: number): Place[] {
-    const places: Place[] = [];
+  #toExtend(queue: Queue, topic: Topic, own: number): ReadPosition[] {
+    const places: ReadPosition[] = [];
     for (const [partition, position] of this.#positions(queue, topic)) {
       const known = this.#ranges.get(`${queue.id} ${partition}`);
       if (partition === own || known instanceof Promise) continue;
@@ -136,7 +140,7 @@ export class ReadAhead {
 
   #await(
     queue: Queue,
-    wanted: readonly Place[],
+    wanted: readonly ReadPosition[],
     set: Promise<RecordSet>,
     isCold: boolean,
   ): Promise<void> {
@@ -165,7 +169,7 @@ export class ReadAhead {
   /** Keeps what a read has found. Returns what it has found of the first partition. */
   #take(
     queue: Queue,
-    wanted: readonly Place[],
+    wanted: readonly ReadPosition[],
     { batches, passedBytes }: RecordSet,
   ): "read" | DamagedRecords | undefined {
     const last = this.#stragglers.get(queue);
@@ -208,7 +212,7 @@ export class ReadAhead {
 }
 
 /** Where a read of a partition begins, and from where the records before that are kept. */
-interface Place {
+interface ReadPosition {
   readonly partition: number;
   readonly offset: number;
   readonly keptFrom?: number;

@@ -7,7 +7,7 @@ import { packFolder } from "../layout.ts";
 import { type Done, foldersOf, readDone } from "./catalog.ts";
 import { isAfter, planRestore, type Target } from "./restore.ts";
 import {
-  type BackupPlace,
+  type BackupLocation,
   type Checkpoint,
   type Contents,
   controlsIn,
@@ -37,7 +37,7 @@ export interface Summary {
 }
 
 /** Describes a cluster by its newest checkpoint and the start of the log after it. The first checkpoint has no topics yet. */
-export async function summaryOf(place: BackupPlace, contents: Contents): Promise<Summary> {
+export async function summaryOf(place: BackupLocation, contents: Contents): Promise<Summary> {
   const done = await doneOf(place, contents.checkpoints.at(-1));
   const names = new Map<number, string | undefined>(
     done?.topics.map(({ topicId }) => [topicId, undefined]),
@@ -84,7 +84,7 @@ export async function summaryOf(place: BackupPlace, contents: Contents): Promise
  * meets a pack that no later entry has dropped, which in a cluster that writes packs is soon. Throws like `planRestore`.
  */
 export async function namesPacks(
-  place: BackupPlace,
+  place: BackupLocation,
   contents: Contents,
   wanted: Target,
 ): Promise<boolean> {
@@ -122,7 +122,7 @@ export async function namesPacks(
 }
 
 async function doneOf(
-  { bucket, clusterId }: BackupPlace,
+  { bucket, clusterId }: BackupLocation,
   checkpoint: Checkpoint | undefined,
 ): Promise<Done | undefined> {
   const done = checkpoint && (await readDone(bucket, clusterId, checkpoint));

@@ -6,7 +6,7 @@ import { FatalError } from "../../../base/lib/fatal.ts";
 import { type ChainEnd, chainOf, FileError, type Files, Restore } from "../../log/mod.ts";
 import { logFolder, logKey } from "../layout.ts";
 import {
-  type BackupPlace,
+  type BackupLocation,
   type Checkpoint,
   type Contents,
   damage,
@@ -53,7 +53,7 @@ export interface Restored {
  * with the name of a damaged or missing object.
  */
 export async function restoreFrom(
-  place: BackupPlace,
+  place: BackupLocation,
   contents: Contents,
   options: RestoreOptions,
 ): Promise<Restored> {
@@ -89,7 +89,7 @@ export async function restoreFrom(
 
 /** The exact target, and the checkpoints from which it can be reached, oldest first. Throws like `restoreFrom` if there is none. */
 export function planRestore(
-  place: BackupPlace,
+  place: BackupLocation,
   contents: Contents,
   asked: Target,
 ): { readonly target: Target; readonly usable: Checkpoint[] } {
@@ -131,7 +131,7 @@ const reaches = (point: Point, { index = Infinity, timeMs = Infinity }: Target):
   point.index >= index || point.timeMs > timeMs;
 
 /** Turns a target at or after the newest entry into that entry's index. Throws if objects before that entry are missing. */
-function resolved({ clusterId }: BackupPlace, contents: Contents, target: Target): Target {
+function resolved({ clusterId }: BackupLocation, contents: Contents, target: Target): Target {
   const end = rangesOf(contents).at(-1)?.to;
   if (end === undefined)
     throw new FileError(
@@ -155,7 +155,7 @@ async function replay(
     target,
     onDamage,
   }: Pick<RestoreOptions, "target" | "onDamage"> & {
-    readonly place: BackupPlace;
+    readonly place: BackupLocation;
     readonly restore: Restore;
   },
   from: ChainEnd,

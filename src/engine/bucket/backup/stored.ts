@@ -32,7 +32,7 @@ const DOWNLOADS = { count: 32, bytes: 64 << 20 };
 const UNPACKINGS = { count: 3 };
 
 /** Where a backup is. */
-export interface BackupPlace {
+export interface BackupLocation {
   readonly bucket: Bucket;
   readonly zstd: Zstd;
   readonly clusterId: string;
@@ -69,7 +69,7 @@ export interface Contents {
 }
 
 /** Lists a backup. */
-export async function contentsOf({ bucket, clusterId }: BackupPlace): Promise<Contents> {
+export async function contentsOf({ bucket, clusterId }: BackupLocation): Promise<Contents> {
   const checkpoints: Checkpoint[] = [];
   const problems: string[] = [];
   const names = await listCheckpoints(bucket, clusterId);
@@ -133,7 +133,7 @@ export const asDamage =
 
 /** Passes the backup stream of a checkpoint to a visitor. */
 export async function readCheckpoint(
-  { bucket, clusterId }: BackupPlace,
+  { bucket, clusterId }: BackupLocation,
   checkpoint: Checkpoint,
   visitor: ConstructorParameters<typeof BackupParser>[0],
 ): Promise<void> {
@@ -175,7 +175,7 @@ export interface LogObject {
 
 /** Reads log objects ahead of the caller, and yields them in the given order. */
 export function* readLogs(
-  { bucket, zstd, clusterId }: BackupPlace,
+  { bucket, zstd, clusterId }: BackupLocation,
   names: readonly ListedLog[],
 ): Generator<readonly [ListedLog, Promise<LogObject>], void> {
   const window = { ...DOWNLOADS, bytesOf: ({ bytes }: ListedLog) => bytes };

@@ -11,7 +11,7 @@ import { readPack } from "../packs/versions.ts";
 import { readDone } from "./catalog.ts";
 import {
   asDamage,
-  type BackupPlace,
+  type BackupLocation,
   type Contents,
   controlsIn,
   damage,
@@ -34,7 +34,7 @@ export interface Verified {
 type NeededPacks = Map<string, PackName>;
 
 /** Verifies a backup. Rejects only if the bucket does not answer, or has an unknown format or feature level. */
-export async function verifyBucket(place: BackupPlace, contents: Contents): Promise<Verified> {
+export async function verifyBucket(place: BackupLocation, contents: Contents): Promise<Verified> {
   const { bucket, clusterId } = place;
   const problems = [...contents.problems, ...gapsIn(clusterId, contents)];
   const note = (error: unknown): void => {
@@ -123,7 +123,7 @@ function verifyLog(
 }
 
 async function verifyPack(
-  { bucket, zstd }: BackupPlace,
+  { bucket, zstd }: BackupLocation,
   key: string,
   name: PackName,
 ): Promise<void> {

@@ -5,7 +5,7 @@ import { decodeText, viewOf } from "../../../base/lib/bytes.ts";
 import { COMMAND, type CommandCursor, encodeCommand } from "../../../base/model/command-codec.ts";
 import {
   KEYED_TABLE,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedTableOf,
   keyedValueOf,
 } from "../../../base/model/keyed-commands.ts";
@@ -75,7 +75,7 @@ function take(item: CommandCursor, fences: Map<string, Uint8Array>): void {
   const isSet = item.kind === COMMAND.keyedSet;
   if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
   if (keyedTableOf(item) !== KEYED_TABLE.transactionState) return;
-  const place = keyedPlaceOf(item);
+  const place = keyedAddressOf(item);
   const id = decodeText(place.key);
   fences.delete(id);
   if (!isSet || idTagOf(keyedValueOf(item)) !== undefined) return;

@@ -32,7 +32,7 @@ interface TopicMetadata {
   readonly mode: number;
 }
 
-interface GroupPlace extends StoredPosition {
+interface GroupPosition extends StoredPosition {
   /** Index of the newest log entry that changed the consumer group's committed offset. */
   readonly index: number;
 }
@@ -44,7 +44,7 @@ export class StoredTopic {
   /** The last `topicConfigured` command by topic id. */
   readonly #settings = new Map<number, { readonly text: string; readonly index: number }>();
   /** Committed offsets by topic id, then by partition and group. */
-  readonly #groups = new Map<number, Map<string, GroupPlace>>();
+  readonly #groups = new Map<number, Map<string, GroupPosition>>();
   /** The last log index that the backup's state snapshot includes. Consumer group commands in older log entries are ignored. */
   readonly #baseIndex: number;
   readonly #topicId: number | undefined;

@@ -4,7 +4,7 @@
 import { COMMAND, CommandCursor } from "../../../base/model/command-codec.ts";
 import {
   KEYED_TABLE,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedTableOf,
   keyedValueOf,
 } from "../../../base/model/keyed-commands.ts";
@@ -131,7 +131,7 @@ export class TopicTally {
     }
     this.packed.take(item);
     if (item.kind === COMMAND.keyedSet && keyedTableOf(item) === KEYED_TABLE.transactionRange) {
-      const range = decodeRange(keyedPlaceOf(item).key, keyedValueOf(item));
+      const range = decodeRange(keyedAddressOf(item).key, keyedValueOf(item));
       if (range.number === ABORTED_LATE) this.#holes.getOrInsert(keyOf(item), []).push(range);
     }
     if (!CONTROLS.has(item.kind)) return;

@@ -32,7 +32,7 @@ export interface EntrySpan {
 }
 
 /** A position in the log: a segment and a byte position in it. */
-interface Place {
+interface LogPosition {
   segment: LiveSegment;
   position: number;
 }
@@ -55,9 +55,12 @@ export class EntryReader {
   /** A counter that changes whenever the cached file positions of log entries become invalid. */
   #generation = 0;
   /** Cached file positions by log index: where earlier reads ended, so that the next read needs no search. */
-  readonly #places = new Map<number, Place>();
+  readonly #places = new Map<number, LogPosition>();
   /** For each follower, the file position of the next log entry to send to it. Other readers of the log cannot evict these positions. */
-  readonly #followerPlaces = new Map<string, { readonly index: number; readonly place: Place }>();
+  readonly #followerPlaces = new Map<
+    string,
+    { readonly index: number; readonly place: LogPosition }
+  >();
   /** Called when a read of log entries finds a damaged segment, before the read's promise is rejected. */
   onDamage: (segment: LiveSegment, message: string) => boolean = () => false;
 
@@ -131,13 +134,13 @@ export class EntryReader {
 
   /** Clears the positions in files that are gone. All other reads keep their progress. */
   forgetGone(): void {
-    const isGone = ({ segment }: Place): boolean => !this.#segments.has(segment);
+    const isGone = ({ segment }: LogPosition): boolean => !this.#segments.has(segment);
     for (const [index, place] of this.#places) if (isGone(place)) this.#places.delete(index);
     for (const [follower, { place }] of this.#followerPlaces)
       if (isGone(place)) this.#followerPlaces.delete(follower);
   }
 
-  #placeOf(index: number, follower: string | undefined): Place {
+  #placeOf(index: number, follower: string | undefined): LogPosition {
     const own = follower === undefined ? undefined : this.#followerPlaces.get(follower);
     const known = own?.index === index ? own.place : this.#places.get(index);
     if (known !== undefined) return { ...known };
@@ -148,7 +151,7 @@ export class EntryReader {
     return { segment, position: entryPoints[at]?.position ?? SEGMENT_DATA_START };
   }
 
-  #remember(span: EntrySpan, place: Place, follower: string | undefined): void {
+  #remember(span: EntrySpan, place: LogPosition, follower: string | undefined): void {
     const index = span.lastIndex + 1;
     if (follower !== undefined) this.#followerPlaces.set(follower, { index, place });
     if (this.#places.size >= this.#tuning.entryPlacesMax)
@@ -157,7 +160,7 @@ export class EntryReader {
   }
 
   /** Adds log entries from the in-memory tail of the log to the result `span`, and advances `place` past them. */
-  #walkMemory(span: EntrySpan, place: Place, lastIndex: number, bytesMax: number): void {
+  #walkMemory(span: EntrySpan, place: LogPosition, lastIndex: number, bytesMax: number): void {
     while (span.lastIndex < lastIndex && span.bytes < bytesMax) {
       // Skip log segments that contain no entries.
       while (place.position >= place.segment.position) {
@@ -181,7 +184,7 @@ export class EntryReader {
 
   async #readDisk(
     span: EntrySpan,
-    place: Place,
+    place: LogPosition,
     lastIndex: number,
     bytesMax: number,
     follower: string | undefined,

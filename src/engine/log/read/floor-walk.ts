@@ -35,7 +35,7 @@ export interface FloorSearch {
 }
 
 /** The position, within one segment, of retention's search for a partition's new start offset. */
-interface Place {
+interface SearchPosition {
   readonly search: FloorSearch;
   /** Position in the segment from which to scan for the partition's next record batch. */
   position: number;
@@ -50,9 +50,9 @@ interface Place {
 export class FloorWalk {
   readonly #reader: SegmentReader;
   readonly #segments: SegmentSet;
-  readonly #waiting = new Map<LiveSegment, Map<number, Place>>();
+  readonly #waiting = new Map<LiveSegment, Map<number, SearchPosition>>();
   #segment: LiveSegment | undefined;
-  #places = new Map<number, Place>();
+  #places = new Map<number, SearchPosition>();
 
   constructor(reader: SegmentReader, segments: SegmentSet) {
     this.#reader = reader;
@@ -87,7 +87,7 @@ export class FloorWalk {
       }
       const isKept = point.timestampMs > search.olderThanMs;
       if (isKept && search.bytesBelow >= search.dropToBytes) return;
-      const places = this.#waiting.get(segment) ?? new Map<number, Place>();
+      const places = this.#waiting.get(segment) ?? new Map<number, SearchPosition>();
       this.#waiting.set(segment, places.set(key, place));
       return;
     }
@@ -97,7 +97,7 @@ export class FloorWalk {
    * Retention: advances a partition's candidate start offset, which is at the start of a record batch, as far as is possible
    * from the segment's index alone. Returns true if the offset is now past all of the partition's records in the segment.
    */
-  #leavesSegment(place: Place, segment: LiveSegment): boolean {
+  #leavesSegment(place: SearchPosition, segment: LiveSegment): boolean {
     const { search } = place;
     const { key, endOffset, olderThanMs, dropToBytes } = search;
     const held = segment.index.range(key);
@@ -216,7 +216,7 @@ export class FloorWalk {
   };
 
   /** If retention deletes the partition's next record batch, advances the partition's new start offset past that batch. */
-  #take(place: Place, slice: RecordSlice, plainBytes: number, checksum: number): void {
+  #take(place: SearchPosition, slice: RecordSlice, plainBytes: number, checksum: number): void {
     const { baseOffset, count, timestampMs } = slice;
     const { search } = place;
     const next = baseOffset + count;

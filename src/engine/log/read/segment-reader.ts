@@ -34,9 +34,9 @@ import type { TailBuffer } from "./tail-buffer.ts";
 import {
   behind,
   type Part,
-  type Place,
   type ReadLimits,
   type ReadRange,
+  type ResumePosition,
   type StoredSlice,
   Walk,
 } from "./walk.ts";
@@ -49,7 +49,7 @@ export interface FoundSet {
 }
 
 /** Where the last read of a partition has ended, and where its last slice was. */
-interface ReadEnd extends Place, Pick<Part, "lastSegment" | "lastPosition"> {
+interface ReadEnd extends ResumePosition, Pick<Part, "lastSegment" | "lastPosition"> {
   readonly lastOffset: number;
 }
 
@@ -158,7 +158,7 @@ export class SegmentReader {
     };
   }
 
-  #startOf(key: number, offset: number): Omit<Place, "offset"> | undefined {
+  #startOf(key: number, offset: number): Omit<ResumePosition, "offset"> | undefined {
     const end = this.#ends.get(key);
     if (end !== undefined && offset === end.offset) return end;
     if (end !== undefined && offset >= end.lastOffset && offset < end.offset) {

@@ -38,14 +38,14 @@ export interface ReadRange extends ReadLimits {
 }
 
 /** A position in a file, before which a partition has no record from `offset` on. */
-export interface Place {
+export interface ResumePosition {
   segment: LiveSegment;
   position: number;
   offset: number;
 }
 
 /** One partition of a read. Its place is that of the next record that the read must return. */
-export interface Part extends Place {
+export interface Part extends ResumePosition {
   readonly key: number;
   readonly range: ReadRange;
   /** The records and bytes that the read may still return for it. */

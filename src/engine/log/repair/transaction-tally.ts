@@ -6,7 +6,7 @@ import { COMMAND, type CommandCursor } from "../../../base/model/command-codec.t
 import { AbortedRuns } from "../../../base/model/holes.ts";
 import {
   KEYED_TABLE,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedTableOf,
   keyedValueOf,
 } from "../../../base/model/keyed-commands.ts";
@@ -18,7 +18,7 @@ import {
   decodeTransaction,
   isCommitNote,
   numberIn,
-  type PartitionPlace,
+  type PartitionAddress,
   type TransactionHead,
   type TransactionRange,
 } from "../../../base/model/transaction-commands.ts";
@@ -73,7 +73,7 @@ export class TransactionTally {
     if (!isSet && item.kind !== COMMAND.keyedRemoved) return;
     const table = keyedTableOf(item);
     if (table !== KEYED_TABLE.transaction && table !== KEYED_TABLE.transactionRange) return;
-    const { key, topicId, partition } = keyedPlaceOf(item);
+    const { key, topicId, partition } = keyedAddressOf(item);
     const note = <Value>(into: Table<Value>, value: Value | undefined): void => {
       const noted = into.getOrInsert(numberIn(key), {
         value,
@@ -157,7 +157,7 @@ export class TransactionTally {
   }
 }
 
-const placeOf = (key: number): PartitionPlace => ({
+const placeOf = (key: number): PartitionAddress => ({
   topicId: Math.floor(key / PARTITIONS_PER_TOPIC_MAX),
   partition: key % PARTITIONS_PER_TOPIC_MAX,
 });

@@ -14,7 +14,7 @@ import { isJobTable, queueOfJobKey } from "../../../base/model/job-key.ts";
 import {
   KEYED_NO_TOPIC,
   KEYED_TABLE,
-  keyedPlaceOf,
+  keyedAddressOf,
   keyedTableOf,
   keyedValueOf,
 } from "../../../base/model/keyed-commands.ts";
@@ -120,7 +120,7 @@ function forgottenRanges(clean: CleanOffsets): (item: CommandCursor) => boolean 
     const table = item.kind === COMMAND.keyedSet ? keyedTableOf(item) : undefined;
     if (table !== KEYED_TABLE.compactionMarks && table !== KEYED_TABLE.transactionRange)
       return false;
-    const { topicId, partition, key } = keyedPlaceOf(item);
+    const { topicId, partition, key } = keyedAddressOf(item);
     const [place, value] = [partitionKey(topicId, partition), keyedValueOf(item)];
     if (table === KEYED_TABLE.transactionRange)
       return decodeRange(key, value).next <= (ends.get(place) ?? 0);
@@ -159,7 +159,8 @@ function isKept(
     case COMMAND.kvDeleted:
       return kvCasOf(item) > (floors.get(item.topicId) ?? 0);
     case COMMAND.keyedSet:
-      if (isJobTable(keyedTableOf(item))) return liveQueues.has(queueOfJobKey(keyedPlaceOf(item)));
+      if (isJobTable(keyedTableOf(item)))
+        return liveQueues.has(queueOfJobKey(keyedAddressOf(item)));
       return item.topicId === KEYED_NO_TOPIC || liveTopics.has(item.topicId);
     case COMMAND.retentionSet:
       return item.topicId === RETENTION_ALL_TOPICS || liveTopics.has(item.topicId);

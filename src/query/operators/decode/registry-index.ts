@@ -4,13 +4,13 @@
 import { decodeText } from "../../../base/lib/bytes.ts";
 
 /** Where a record lies in the registry's topic. */
-export interface Place {
+export interface SchemaLocation {
   readonly partition: number;
   readonly offset: number;
 }
 
 /** One version of a subject. */
-export interface Version extends Place {
+export interface Version extends SchemaLocation {
   readonly id: number;
   readonly subject: string;
   readonly version: number;
@@ -31,7 +31,7 @@ export class RegistryIndex {
   #sequence = -1;
 
   /** Takes the next record of the topic. One that is no schema is passed over. @param stored null: a tombstone. */
-  take(key: Uint8Array, stored: Uint8Array | null, { partition, offset }: Place): void {
+  take(key: Uint8Array, stored: Uint8Array | null, { partition, offset }: SchemaLocation): void {
     // Karapace's tombstones are empty.
     const value = stored?.length === 0 ? null : stored;
     const { keytype, subject, version, seq } = objectIn(key);

@@ -7,10 +7,16 @@ import { registeredAvro } from "./avro.ts";
 import { SchemaError } from "./avro-schema.ts";
 import { type PayloadReader, payloadOf, type Referred } from "./confluent.ts";
 import { registeredProto } from "./proto.ts";
-import { contextOf, objectIn, type Place, RegistryIndex, type Version } from "./registry-index.ts";
+import {
+  contextOf,
+  objectIn,
+  RegistryIndex,
+  type SchemaLocation,
+  type Version,
+} from "./registry-index.ts";
 
 /** Reads the value of a record of the registry's topic. Throws if that is gone. */
-export type ReadPlace = (place: Place) => Uint8Array;
+export type ReadSchema = (place: SchemaLocation) => Uint8Array;
 
 /** A schema that can read records, or why it cannot. */
 export type Compiled = PayloadReader | string;
@@ -40,11 +46,11 @@ const JSON_READER: PayloadReader = {
 /** The schemas of one registry's topic. */
 export class RegistrySchemas {
   readonly index = new RegistryIndex();
-  readonly #read: ReadPlace;
+  readonly #read: ReadSchema;
   readonly #kept = new Map<Version, Compiled>();
   #bytes = 0;
 
-  constructor(read: ReadPlace) {
+  constructor(read: ReadSchema) {
     this.#read = read;
   }
 

@@ -8,7 +8,7 @@ import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES } from "../../serving/mod.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
-import { keyPlaceOf, keysInQuery } from "../key-path.ts";
+import { keyAddressOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/held-reply.ts";
 import {
   confirmed,
@@ -215,7 +215,7 @@ class KeyWriter implements WriteHandler {
   > {
     const path = checkPath(NamespacePath, params);
     if (!path.ok) return path;
-    const place = keyPlaceOf(url);
+    const place = keyAddressOf(url);
     if (!place.ok) return place;
     if (place.value.isMeta)
       return fail(invalidParameter("key", `${decodeText(place.value.key)}/meta`, META_RULE));
@@ -262,7 +262,7 @@ const META_RULE = "is the path of a key's metadata, which cannot be written";
 function read(services: HttpServices, call: Call): Outcome | Promise<Outcome> {
   const path = checkPath(NamespacePath, call.params);
   if (!path.ok) return path;
-  const place = keyPlaceOf(call.request.url);
+  const place = keyAddressOf(call.request.url);
   if (!place.ok) return place;
   const query = checkQuery(GetKeyQuery, call.request.url);
   if (!query.ok) return query;

@@ -39,7 +39,14 @@ import { ErrorReplies } from "../errors.ts";
 import { asReceived } from "../exact-path.ts";
 import { Verifier } from "../hooks/verifier.ts";
 import { foreignRefusal } from "../host-check.ts";
-import { type Listening, listen, MOVED_ON_MS, type Place, sendOn, stopServers } from "../listen.ts";
+import {
+  type Listening,
+  type ListenOptions,
+  listen,
+  MOVED_ON_MS,
+  sendOn,
+  stopServers,
+} from "../listen.ts";
 import { RefusalBatches, refusedWritesOf } from "../refused-writes.ts";
 import { withClose } from "../reply/replies.ts";
 import type { Params, Route } from "../route.ts";
@@ -167,7 +174,7 @@ export class HttpThread {
    * Starts this thread's HTTP server. After a certificate renewal, the previous server asks its clients to reconnect.
    * @throws FatalError when it cannot listen.
    */
-  listen(place: Place): Listening {
+  listen(place: ListenOptions): Listening {
     this.#app ??= elysiaApp(this.#services, this.#routes(), this.#pass);
     const next = listen(this.#app, this.#services, place);
     const former = this.#server;

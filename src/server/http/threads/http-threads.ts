@@ -2,7 +2,7 @@
 
 import type { Config, Holder, Hook } from "../../../base/config/mod.ts";
 import type { Authority } from "../../serving/mod.ts";
-import type { Place, ServedTls } from "../listen.ts";
+import type { ListenOptions, ServedTls } from "../listen.ts";
 import type { HttpServices } from "../services.ts";
 import type { RouteCounts } from "../stats.ts";
 import { SharedNumbers } from "./frames.ts";
@@ -39,7 +39,7 @@ export class HttpThreads {
   async start(
     count: number,
     backend: ThreadBackend,
-    place: Place,
+    place: ListenOptions,
     died: (error: Error) => void,
   ): Promise<void> {
     this.#services = backend.services;

@@ -19,7 +19,7 @@ import {
 } from "../../../base/model/produce.ts";
 import type { TopicTraffic, WriteOwner } from "../../serving/mod.ts";
 import { whyNotCreated } from "../../serving/mod.ts";
-import type { Listening, Place } from "../listen.ts";
+import type { Listening, ListenOptions } from "../listen.ts";
 import { confirmedRefusal, failed, revealsState } from "../route.ts";
 import { slotOf } from "../waiters.ts";
 import {
@@ -115,7 +115,7 @@ export class ThreadLink implements WriteOwner {
   }
 
   /** Tells the HTTP thread to listen, and resolves when it does. Port 0 selects a free port. */
-  listen(place: Place): Promise<Listening> {
+  listen(place: ListenOptions): Promise<Listening> {
     this.#listening = Promise.withResolvers();
     this.post({ kind: "listen", place });
     return this.#listening.promise;

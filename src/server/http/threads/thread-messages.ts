@@ -4,7 +4,7 @@
 import type { Config, Holder, Hook } from "../../../base/config/mod.ts";
 import type { FatalReason } from "../../../base/lib/fatal.ts";
 import type { HookFault, LimiterStates, RefusedWrites, Verified } from "../../serving/mod.ts";
-import type { Listening, Place } from "../listen.ts";
+import type { Listening, ListenOptions } from "../listen.ts";
 
 /** What an HTTP thread gets from the main thread when it starts. */
 export interface ThreadStart {
@@ -25,7 +25,7 @@ export interface ThreadStart {
 export type ToHttpThread =
   | 0
   | { readonly kind: "start"; readonly start: ThreadStart }
-  | { readonly kind: "listen"; readonly place: Place }
+  | { readonly kind: "listen"; readonly place: ListenOptions }
   | {
       readonly kind: "tokens";
       readonly tokens: readonly Holder[];

@@ -65,12 +65,12 @@ function looseNumberOf(text: string): string | undefined {
 }
 
 /** A value and its line, for a message. */
-interface Place {
+interface Example {
   readonly cell: string;
   readonly line: number;
 }
 
-const placeOf = ({ cell, line }: Place): string => `line ${line} has ${shown(cell)}`;
+const describeExample = ({ cell, line }: Example): string => `line ${line} has ${shown(cell)}`;
 const DECIDES = "--decimal point or --decimal comma decides";
 /** Part of the remark on a column that can only be text, which leaves nothing to decide. */
 export const NO_CURE = "no option makes a number of that";
@@ -84,14 +84,14 @@ export class Column {
   #numberLike = 0;
   #nullLike = 0;
   /** The first value that is no number with each decimal sign. */
-  readonly #notNumber: Partial<Record<Decimal, Place>> = {};
-  #neither: Place | undefined;
+  readonly #notNumber: Partial<Record<Decimal, Example>> = {};
+  #neither: Example | undefined;
   /** The values that may stand for a missing number, and the first one that cannot, such as `22-23`. */
   readonly #marks = new Set<string>();
-  #text: Place | undefined;
-  #ambiguous: Place | undefined;
+  #text: Example | undefined;
+  #ambiguous: Example | undefined;
   /** The first value with each currency sign. */
-  readonly #currencies = new Map<string, Place>();
+  readonly #currencies = new Map<string, Example>();
   #hasClearFraction = false;
   #hasOnlyBooleans = true;
   /** Undefined: the column is text. */
@@ -127,7 +127,7 @@ export class Column {
     this.#hasOnlyBooleans &&= PLAIN_BOOLEAN.test(cell);
     if (this.#reading.isBooleans && !BOOLEAN.test(cell))
       throw new BadInput(
-        `--boolean ${this.#name}: ${placeOf({ cell, line })}; ${nullOption(this.#name, cell)} makes null of such cells, if they stand for no value`,
+        `--boolean ${this.#name}: ${describeExample({ cell, line })}; ${nullOption(this.#name, cell)} makes null of such cells, if they stand for no value`,
       );
     const currency = CURRENCY.exec(cell)?.[0];
     if (currency !== undefined) this.#currencies.getOrInsert(currency, { cell, line });
@@ -173,22 +173,23 @@ export class Column {
       if (isText && !isNumbers) return undefined;
       const obstacle = this.#text ?? this.#neither;
       uncertainty = obstacle
-        ? `${placeOf(obstacle)}; ${this.#cureOf(obstacle.cell)}`
-        : `${placeOf(point)}, and ${placeOf(comma)}; ${DECIDES}`;
+        ? `${describeExample(obstacle)}; ${this.#cureOf(obstacle.cell)}`
+        : `${describeExample(point)}, and ${describeExample(comma)}; ${DECIDES}`;
     } else if (given === undefined) {
       if (this.#ambiguous && !this.#hasClearFraction && !signs.usual.includes(decimal))
-        uncertainty = `${placeOf(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
+        uncertainty = `${describeExample(this.#ambiguous)}, a fraction or thousands; ${DECIDES}`;
       else if (point !== undefined && !signs.possible.includes(decimal))
-        uncertainty = `${placeOf(point)}, a fraction or a list; --decimal comma makes numbers of it`;
+        uncertainty = `${describeExample(point)}, a fraction or a list; --decimal comma makes numbers of it`;
     }
     const [one, other] = this.#currencies.values();
-    if (one && other) uncertainty = `${placeOf(one)}, and ${placeOf(other)}, another currency`;
+    if (one && other)
+      uncertainty = `${describeExample(one)}, and ${describeExample(other)}, another currency`;
     if (uncertainty !== undefined && isNumbers)
       throw new BadInput(`--number ${this.#name}: ${uncertainty}`);
     if (uncertainty !== undefined) return `stays text: ${uncertainty}; --text confirms text`;
     this.#decimal = decimal;
     if (given !== undefined || point === undefined) return undefined;
-    return `is read with decimal commas: ${placeOf(point)}; --decimal comma confirms that, and --text keeps it`;
+    return `is read with decimal commas: ${describeExample(point)}; --decimal comma confirms that, and --text keeps it`;
   }
 
   /** The option that gets a column of numbers past a cell. */

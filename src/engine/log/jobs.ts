@@ -176,7 +176,7 @@ export type PlanJob =
   | { readonly kind: "drop_plan" };
 
 /** A piece that a `plan_keys` job has made: the keys of its partitions, and about what a job reads for it. */
-export interface KeyPiece {
+export interface KeyFragment {
   readonly keys: readonly number[];
   readonly readBytes: number;
 }
@@ -336,7 +336,7 @@ export interface JobResult {
   /** Result of the `merge_base` job: size and last log index of the new state snapshot. */
   readonly base?: { readonly bytes: number; readonly lastIndex: number };
   /** Results of the jobs `plan_keys` and `lay_out_plan`. */
-  readonly planned?: readonly KeyPiece[];
+  readonly planned?: readonly KeyFragment[];
   readonly laidOut?: LaidOut;
   readonly drafted?: Drafted | undefined;
   /** Result of the jobs `derive_segment` and `derive_archive`. */

@@ -76,7 +76,7 @@ export type { LogLimits } from "./maintenance/maintenance.ts";
 export { reserveFor } from "./maintenance/space.ts";
 export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";
 export type { ArchiveRepair } from "./peer-repair/archive-repair.ts";
-export { type IncomingFiles, pieceChecksum } from "./peer-repair/incoming-files.ts";
+export { fragmentChecksum, type IncomingFiles } from "./peer-repair/incoming-files.ts";
 export type { SegmentRepair } from "./peer-repair/segment-repair.ts";
 export type { ChunkVisitor } from "./read/chunk-scan.ts";
 export type { EntrySpan } from "./read/entry-reader.ts";

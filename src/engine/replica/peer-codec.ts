@@ -30,7 +30,7 @@ const PIECE_HEAD_BYTES = 24;
 const RECORDS_HEAD_BYTES = 16;
 
 /** A piece of the list of a snapshot's files: `text` is at `position` of the `length` characters of its JSON. From level 4 on. */
-export interface ListPiece {
+export interface ListFragment {
   readonly kind: "listPiece";
   readonly index: number;
   /** The id of the whole list (`listOf`). */
@@ -75,7 +75,7 @@ export type ControlMessage =
   | { readonly kind: "form"; readonly clusterId: string; readonly membership: Membership }
   /** The control messages of a snapshot transfer (`file-transfer.ts`). */
   | { readonly kind: "wantFiles"; readonly index: number; readonly position: number }
-  | ListPiece
+  | ListFragment
   | { readonly kind: "files"; readonly offer: OfferedFiles }
   | {
       readonly kind: "wantPiece";
@@ -209,7 +209,7 @@ export function encodeControl(message: ControlMessage, wallMs: number): Uint8Arr
 }
 
 /** Encodes the message header for a piece of a snapshot file. */
-export function encodePieceHead(
+export function encodeFragmentHead(
   piece: {
     readonly transfer: number;
     readonly file: number;

@@ -19,7 +19,7 @@ import {
   decodePeer,
   encodeControl,
   encodeEntriesHead,
-  encodePieceHead,
+  encodeFragmentHead,
   encodeRaft,
   encodeRecordsHead,
 } from "../../../src/engine/replica/peer-codec.ts";
@@ -179,7 +179,7 @@ export const WIRE_TARGETS: readonly ParserTarget[] = [
     seeds: [
       ...MESSAGES.map((message) => encodeRaft(message, 5)),
       ...TALKS,
-      encodePieceHead({ transfer: 1, file: 2, checksum: 3, position: 4 }, 5),
+      encodeFragmentHead({ transfer: 1, file: 2, checksum: 3, position: 4 }, 5),
       encodeEntriesHead(5),
       encodeRecordsHead(1, 2, 5),
     ],

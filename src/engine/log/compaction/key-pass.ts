@@ -10,7 +10,7 @@ import type {
   ChunkSelection,
   DiskJob,
   JobResult,
-  KeyPiece,
+  KeyFragment,
   MappedPartition,
   PlanKeysJob,
   Remains,
@@ -239,7 +239,7 @@ export class KeyPass {
     file: LiveSegment,
     floors: readonly number[],
     limits?: PlanKeysJob["limits"],
-  ): KeySteps<readonly KeyPiece[]> {
+  ): KeySteps<readonly KeyFragment[]> {
     const { chunks, readBytes } = this.#select(file, floors);
     const { pieceBytes } = this.#options;
     const job: DiskJob = { kind: "plan_keys", ...chunks, pieceBytes, ...(limits && { limits }) };
@@ -330,7 +330,7 @@ export class KeyPass {
     kind: "map_keys" | "filter_chunks",
     file: LiveSegment,
     piece: number,
-    { keys, readBytes }: KeyPiece,
+    { keys, readBytes }: KeyFragment,
   ): KeyStep {
     const source = sourceOf(file, this.#options.clusterId);
     return {

@@ -21,7 +21,7 @@ import { CompactionFilter } from "./filter.ts";
 import type { FilterSpec } from "./filter-spec.ts";
 
 /** Chunks of a plan that one job encodes. */
-export interface Piece {
+export interface Fragment {
   readonly chunks: Float64Array;
   readonly form: ArchiveForm;
 }
@@ -30,18 +30,18 @@ export interface Piece {
 export function layOutPlan(
   chunks: Float64Array,
   { form, blockBytes, pieceBytes, sampleBytes }: LayOutJob,
-  all: Piece[],
+  all: Fragment[],
 ): LaidOut {
   const inTime = { chunks: inTimeOrder(chunks), form: { ...form, isInTime: true } };
   const chosen = form.isInTime ? inTime : { chunks, form };
-  const piecesFrom = (whole: Piece, at: number, bytes: number) =>
+  const piecesFrom = (whole: Fragment, at: number, bytes: number) =>
     piecesOf(whole.chunks.subarray(at * CHUNK_FIELDS), bytes, blockBytes).map(
       (part): Content => ({
         piece: all.push({ chunks: part, form: whole.form }) - 1,
         bytes: laidOutBytes(whole.form, keptChunksOf(part)),
       }),
     );
-  const samplesOf = (whole: Piece): Content[] =>
+  const samplesOf = (whole: Fragment): Content[] =>
     sampledChunks(whole.chunks).flatMap((at) =>
       piecesFrom(whole, at, sampleBytes).take(1).toArray(),
     );
@@ -54,11 +54,11 @@ export function layOutPlan(
 }
 
 /** Encodes a piece. Throws `FileError` or `DamagedRecords` if its source is damaged. */
-export function encodePiece(
+export function encodeFragment(
   files: ReadableFiles,
   source: ArchiveSource,
   spec: FilterSpec,
-  { chunks, form }: Piece,
+  { chunks, form }: Fragment,
 ): Uint8Array {
   const walk = walkOf(files, source);
   const filter = new CompactionFilter(spec, files);

@@ -11,7 +11,14 @@
 import { assert } from "../../../base/lib/assert.ts";
 import type { Files, ReadableFiles } from "../disk.ts";
 import { KEPT_OVERHEAD_BYTES } from "../format/archive.ts";
-import type { ArchiveSource, JobResult, KeyPiece, PlanJob, PlanKeysJob, Remains } from "../jobs.ts";
+import type {
+  ArchiveSource,
+  JobResult,
+  KeyFragment,
+  PlanJob,
+  PlanKeysJob,
+  Remains,
+} from "../jobs.ts";
 import {
   CHUNK,
   CHUNK_FIELDS,
@@ -21,7 +28,7 @@ import {
 } from "../reclaim/archive-jobs.ts";
 import type { FilterSpec } from "./filter-spec.ts";
 import { filterChunks, mapKeys } from "./key-jobs.ts";
-import { encodePiece, layOutPlan, type Piece } from "./plan-layout.ts";
+import { encodeFragment, type Fragment, layOutPlan } from "./plan-layout.ts";
 
 const NO_CHUNKS: Float64Array = new Float64Array(0);
 
@@ -35,7 +42,7 @@ interface Plan {
   remains: Remains;
   /** All chunks of the new archive, and how they are filtered. */
   whole?: { readonly chunks: Float64Array; readonly spec: FilterSpec };
-  pieces: Piece[];
+  pieces: Fragment[];
 }
 
 const plans = new WeakMap<Files, Plan>();
@@ -95,7 +102,7 @@ export function readPiece(directory: Files, files: ReadableFiles, number: number
   const { source, whole, pieces } = planOf(directory);
   const piece = pieces[number];
   assert(whole !== undefined && piece !== undefined, "A plan must be laid out");
-  return readingFile(source, () => encodePiece(files, source, whole.spec, piece));
+  return readingFile(source, () => encodeFragment(files, source, whole.spec, piece));
 }
 
 /** The chunks within the limits of their partitions. Append times never decrease, so this leaves out only the end of each. */
@@ -112,7 +119,7 @@ function settled(chunks: Float64Array, limits: PlanKeysJob["limits"]): Float64Ar
   return chunks.subarray(0, end);
 }
 
-function describe(chunks: Float64Array): KeyPiece {
+function describe(chunks: Float64Array): KeyFragment {
   const keys: number[] = [];
   let readBytes = 0;
   for (let at = 0; at < chunks.length; at += CHUNK_FIELDS) {

@@ -266,4 +266,4 @@ const identitiesOf = ({ segments, archives, base }: OfferedFiles, source: string
 ];
 
 /** Computes the checksum that is sent with each piece of a file in a snapshot transfer. */
-export const pieceChecksum = (bytes: Uint8Array): number => crc32(bytes);
+export const fragmentChecksum = (bytes: Uint8Array): number => crc32(bytes);

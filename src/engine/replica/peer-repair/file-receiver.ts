@@ -5,12 +5,12 @@
 import {
   type DiskBytes,
   type FileError,
+  fragmentChecksum,
   type IncomingFiles,
   type OfferedFiles,
-  pieceChecksum,
 } from "../../log/mod.ts";
-import { type ListPiece, parseOffer } from "../peer-codec.ts";
-import { listOf, PIECE_BYTES, type PieceHead, type TransferOptions } from "./file-transfer.ts";
+import { type ListFragment, parseOffer } from "../peer-codec.ts";
+import { type FragmentHead, listOf, PIECE_BYTES, type TransferOptions } from "./file-transfer.ts";
 import type { Shortage } from "./shortage.ts";
 import { needsOf } from "./snapshot-needs.ts";
 
@@ -116,7 +116,7 @@ export class FileReceiver {
   }
 
   /** Handles a piece of the list of the snapshot's files. */
-  takeList(from: string, { index, list, position, length, text }: ListPiece): void {
+  takeList(from: string, { index, list, position, length, text }: ListFragment): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.index !== index || hasArrived(receiving)) return;
     receiving.isUnsure = false;
@@ -247,13 +247,13 @@ export class FileReceiver {
   }
 
   /** Handles a received piece of a snapshot file. */
-  take(from: string, head: PieceHead, bytes: Uint8Array): void {
+  take(from: string, head: FragmentHead, bytes: Uint8Array): void {
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.index !== head.transfer) return;
     const { fetching } = receiving;
     const { file, position } = head;
     // Ignore a file piece with a wrong checksum. The piece is requested again later.
-    if (fetching === undefined || pieceChecksum(bytes) !== head.checksum) return;
+    if (fetching === undefined || fragmentChecksum(bytes) !== head.checksum) return;
     fetching.activeMs = this.#options.nowMs();
     if (!fetching.awaited.delete(`${file} ${position}`)) return;
     fetching.writing += 1;

@@ -9,9 +9,9 @@ import {
   type DiskFile,
   FileError,
   filesOf,
+  fragmentChecksum,
   type OfferedFiles,
   type PlainDisk,
-  pieceChecksum,
   plainName,
   type SegmentLog,
   sentFilesOf,
@@ -25,7 +25,7 @@ export const PIECE_BYTES = 256 << 10;
 /** The list of a snapshot's files as JSON, and its id. Two snapshots up to the same index can consist of different files. */
 export function listOf(offer: OfferedFiles): { readonly id: number; readonly text: string } {
   const text = JSON.stringify(offer);
-  return { id: pieceChecksum(encodeText(text)), text };
+  return { id: fragmentChecksum(encodeText(text)), text };
 }
 
 /** Dependencies of both the sender and the receiver of a snapshot's files. */
@@ -40,7 +40,7 @@ export interface TransferOptions {
 }
 
 /** Identifies a piece of a file in a snapshot transfer. */
-export interface PieceHead {
+export interface FragmentHead {
   /** Identifies the snapshot transfer: the last log index that the snapshot's files contain. */
   readonly transfer: number;
   readonly file: number;
@@ -51,7 +51,7 @@ export interface PieceHead {
 /** Dependencies of the leader's side of a snapshot transfer. */
 interface SendOptions extends TransferOptions {
   /** Sends a peer a piece of a snapshot file. Returns false if the send queue is full. */
-  readonly sendPiece: (to: string, piece: PieceHead, bytes: Uint8Array) => boolean;
+  readonly sendFragment: (to: string, piece: FragmentHead, bytes: Uint8Array) => boolean;
   /** Sends a list of files behind the pieces that were sent before, so that none of them is taken for a piece of its files. */
   readonly sendList: (to: string, message: ControlMessage) => void;
   /** The highest feature level that both this node and a peer know. */
@@ -238,9 +238,9 @@ export class FileSender {
       (count) => {
         if (count !== length) log.scrubFiles([name]);
         const bytes = memory.subarray(0, count);
-        const head = { transfer, file, checksum: pieceChecksum(bytes), position };
+        const head = { transfer, file, checksum: fragmentChecksum(bytes), position };
         const send = (): boolean =>
-          count !== length || sending.isOver || this.#options.sendPiece(to, head, bytes);
+          count !== length || sending.isOver || this.#options.sendFragment(to, head, bytes);
         sending.unsent.push({ send, done });
         this.#flush(sending);
       },

@@ -9,7 +9,7 @@ import type { PartitionOffsets } from "../partition-offsets.ts";
 import {
   type ControlMessage,
   encodeEntriesHead,
-  encodePieceHead,
+  encodeFragmentHead,
   encodeRecordsHead,
   type PeerMessage,
 } from "../peer-codec.ts";
@@ -96,8 +96,8 @@ export class PeerRepair {
     const { clock, transport } = consensus;
     return new FileSender({
       ...shared,
-      sendPiece: (to, piece, bytes) =>
-        transport.send(to, "bulk", [encodePieceHead(piece, clock.wallMs()), bytes]),
+      sendFragment: (to, piece, bytes) =>
+        transport.send(to, "bulk", [encodeFragmentHead(piece, clock.wallMs()), bytes]),
       sendList: (to, message) => consensus.sendControl(to, message, true),
       sharedLevel: (nodeId) => this.#sharedLevel(nodeId),
     });

@@ -63,7 +63,7 @@ export interface HeldBody {
 }
 
 /** Collects the chunks of a request body. The memory of each chunk is reserved before the chunk is kept. */
-class CountedPieces {
+class CountedChunks {
   readonly #account: Account;
   readonly #bytesMax: number;
   readonly #pieces: Uint8Array[] = [];
@@ -121,7 +121,7 @@ export async function unpackBody(
   bytesMax: number,
   packing: Packing,
 ): Promise<Result<HeldBody, Refusal>> {
-  const pieces = new CountedPieces(account, bytesMax);
+  const pieces = new CountedChunks(account, bytesMax);
   const small = unpackSmall(bytes, packing, LARGE_BYTES);
   if (small !== undefined) {
     const refusal = pieces.add(small);
@@ -142,7 +142,7 @@ async function receive(
   bytesMax: number,
 ): Promise<Result<HeldBody, Refusal>> {
   if (request.body === null) return succeed({ bytes: EMPTY, reserved: 0 });
-  const pieces = new CountedPieces(account, bytesMax);
+  const pieces = new CountedChunks(account, bytesMax);
   const reader = request.body.getReader();
   try {
     for (;;) {

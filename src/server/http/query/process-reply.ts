@@ -5,7 +5,7 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../../query/runner/mod.ts";
 import { putSlice, SCHEMAS_SOURCE } from "../../../query/runner/mod.ts";
 import { type HeldTopic, outcomeOf, overloaded, readChunk, readGate } from "../../serving/mod.ts";
-import { PieceReply } from "../reply/piece-reply.ts";
+import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 import { findSchemas, schemasSourceOf } from "./registry.ts";
@@ -60,7 +60,7 @@ export function answerByProcess(
   const release = admit(services, call);
   if (!release.ok) return Promise.resolve(release);
   const scope = call.grant.scope;
-  const reply = new PieceReply(services, scope, TYPES[work.form], work.form === "lines");
+  const reply = new ChunkedReply(services, scope, TYPES[work.form], work.form === "lines");
   answer(services, call, work, reply)
     .catch((error: unknown) => reply.reject(error))
     .finally(release.value);
@@ -96,7 +96,7 @@ async function answer(
   services: HttpServices,
   call: Call,
   { timeMsMax, isLinearizable, open }: ProcessWork,
-  reply: PieceReply,
+  reply: ChunkedReply,
 ): Promise<void> {
   if (isLinearizable) {
     const confirmed = await services.broker.readBarrier(timeMsMax);

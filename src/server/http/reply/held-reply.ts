@@ -40,7 +40,7 @@ export function partsReply(services: HttpServices, scope: Scope, parts: Iterable
 }
 
 /** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */
-export function piecesReply(
+export function chunkedReply(
   services: HttpServices,
   scope: Scope,
   pieces: readonly Uint8Array[],

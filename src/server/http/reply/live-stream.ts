@@ -20,7 +20,7 @@ export class StreamEnd {
 }
 
 /** The next output of a streamed reply: a chunk, the end, or undefined if there is nothing yet. `poll again`: no output yet, but more data to scan. */
-export type NextPiece = Uint8Array | StreamEnd | "poll again" | undefined;
+export type NextChunk = Uint8Array | StreamEnd | "poll again" | undefined;
 
 /** The source of a live stream's data: a tail of a topic or a watch of keys. */
 export interface StreamSource {
@@ -31,7 +31,7 @@ export interface StreamSource {
   /** The stream's last bytes, which tell the client why it ends. */
   end(reason: string): StreamEnd;
   /** Returns the next chunk of the stream. Each call scans a limited number of records, because the client may have disconnected. */
-  next(): Promise<NextPiece>;
+  next(): Promise<NextChunk>;
   /** Where the stream takes its turn when it is woken. By default among the narrow readers. */
   readonly readerClass?: ReaderClass;
   /** Milliseconds without data after which the stream sends a keep-alive. */
@@ -99,7 +99,7 @@ class LiveStream {
     // The stream is also woken by changes that its client does not get. Such wake-ups must not delay the keep-alive.
     const dueMs = performance.now() + source.keepAliveMs;
     while (this.#isOpen) {
-      let next: NextPiece;
+      let next: NextChunk;
       try {
         const reason = Date.now() < this.#expiresMs ? this.#permit.refusal?.code : "token_expired";
         next = reason === undefined ? await source.next() : source.end(reason);

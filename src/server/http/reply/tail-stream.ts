@@ -22,7 +22,7 @@ import {
 } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 import { commentAt, endAt } from "./event-stream.ts";
-import { type NextPiece, StreamEnd, type StreamSource } from "./live-stream.ts";
+import { type NextChunk, StreamEnd, type StreamSource } from "./live-stream.ts";
 import { endWriter, RecordWriter } from "./record-writer.ts";
 
 /** Output format of a record stream. `events`: Server-Sent Events. `lines`: one JSON object per line. `raw`: only values, one per line. */
@@ -136,12 +136,12 @@ export class TailSource implements StreamSource {
     this.#services.logger.info("tail_cut_off", { topic, partition });
   }
 
-  async next(): Promise<NextPiece> {
+  async next(): Promise<NextChunk> {
     const piece = await outcomeOf(this.#next());
     return piece.ok ? piece.value : this.end(reasonOf(piece.error));
   }
 
-  async #next(): Promise<NextPiece> {
+  async #next(): Promise<NextChunk> {
     const reason = this.#isComplete ? COMPLETE : this.#reasonToEnd();
     if (reason !== undefined) return this.end(reason);
     const topic = this.#topic;

@@ -17,7 +17,7 @@ import { readGate } from "../../serving/mod.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
 import {
-  type NextPiece,
+  type NextChunk,
   openStream,
   type StreamEnd,
   type StreamSource,
@@ -160,7 +160,7 @@ class Watch implements StreamSource {
     return this.#services.broker.onKeyChange(this.#asked.namespace, this.#nextIndex, wake);
   }
 
-  async next(): Promise<NextPiece> {
+  async next(): Promise<NextChunk> {
     const { broker, lifecycle, reading, replyMemory } = this.#services;
     if (lifecycle.isStopping) return this.end("stopping");
     // A re-sync may take long, and another node can go on at once.

@@ -10,7 +10,7 @@ import {
 } from "../../../base/lib/saved-json.ts";
 import { BadInput } from "./bad-input.ts";
 import type { Located } from "./json-values.ts";
-import { decoded, openText, type Pieces, withPlainEnds } from "./text-stream.ts";
+import { type ByteChunks, decoded, openText, withPlainEnds } from "./text-stream.ts";
 
 /** No node stores a longer record. */
 const LINE_BYTES_MAX = 67_108_864;
@@ -24,7 +24,7 @@ type Texts = AsyncIterable<string>;
 
 /** Yields the lines that are not blank, as soon as they have arrived. JSON in another layout becomes one line per value. */
 export async function* inputLines(
-  input: Pieces,
+  input: ByteChunks,
   warn: (warning: string) => void,
 ): AsyncGenerator<readonly Located[]> {
   const [start, texts] = await headOf(bytesOf(input), (head) => head.includes("\n"));
@@ -38,7 +38,7 @@ export async function* inputLines(
     : linesOf(all, 1);
 }
 
-async function* bytesOf(input: Pieces): Texts {
+async function* bytesOf(input: ByteChunks): Texts {
   const { encoding, bytes } = await openText(input);
   if (encoding === "utf-8") for await (const piece of bytes) yield piece.toString("latin1");
   else

@@ -14,7 +14,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { attempt } from "../../../adapters/io/mod.ts";
 import { BadInput } from "./bad-input.ts";
-import { checkUtf8, decoded, openText, type Pieces, withPlainEnds } from "./text-stream.ts";
+import { type ByteChunks, checkUtf8, decoded, openText, withPlainEnds } from "./text-stream.ts";
 
 const PIECE_BYTES = 65_536;
 
@@ -50,7 +50,7 @@ export async function openSource(
     : await copyOf(name === "-" ? process.stdin : createReadStream(name));
   opened.defer(() => closeSync(fd));
   const { size } = fstatSync(fd);
-  async function* pieces(): Pieces {
+  async function* pieces(): ByteChunks {
     for (let at = 0; at < size; ) {
       const piece = Buffer.allocUnsafe(Math.min(PIECE_BYTES, size - at));
       const length = attempt(`read ${name}`, () => readSync(fd, piece, 0, piece.length, at));
@@ -62,7 +62,7 @@ export async function openSource(
   }
   const start = await openText(pieces());
   const hasher = new Bun.CryptoHasher("sha256");
-  async function* hashed(): Pieces {
+  async function* hashed(): ByteChunks {
     for await (const piece of start.bytes) {
       if (start.encoding === "utf-8" && !givenEncoding?.startsWith("utf-16") && piece.includes(0))
         throw new BadInput(
@@ -107,7 +107,7 @@ function isRegular(name: string): boolean {
 }
 
 /** Copies a pipe to a temporary file without a name, which even a killed process does not leave behind. */
-async function copyOf(pipe: Pieces): Promise<number> {
+async function copyOf(pipe: ByteChunks): Promise<number> {
   const path = join(tmpdir(), `ayder-import-${crypto.randomUUID()}`);
   const act = `copy the input to ${tmpdir()}`;
   const fd = attempt(act, () => openSync(path, "wx+", 0o600));

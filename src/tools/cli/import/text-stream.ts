@@ -6,7 +6,7 @@ import { startOf, type TextStart } from "../../../base/lib/user-text.ts";
 import { BadInput } from "./bad-input.ts";
 
 /** A stream of bytes. */
-export type Pieces = AsyncIterable<Buffer>;
+export type ByteChunks = AsyncIterable<Buffer>;
 
 /** Enough bytes to recognise a compression or an encoding. */
 const START_BYTES = 8;
@@ -16,7 +16,7 @@ const PACKINGS = [
 ] as const;
 
 /** Returns the first bytes of a stream, and the whole stream. A first line that is typed is not held back. */
-async function peek(input: Pieces): Promise<readonly [Buffer, Pieces]> {
+async function peek(input: ByteChunks): Promise<readonly [Buffer, ByteChunks]> {
   const rest = input[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
   while (head.length < START_BYTES && (!head.includes("\n") || head.includes(0))) {
@@ -24,14 +24,14 @@ async function peek(input: Pieces): Promise<readonly [Buffer, Pieces]> {
     if (next.done) break;
     head = Buffer.concat([head, next.value]);
   }
-  async function* whole(): Pieces {
+  async function* whole(): ByteChunks {
     yield head;
     yield* { [Symbol.asyncIterator]: () => rest };
   }
   return [head, whole()];
 }
 
-async function* unpacked(input: Pieces): Pieces {
+async function* unpacked(input: ByteChunks): ByteChunks {
   const [head, whole] = await peek(input);
   const packing = PACKINGS.find(({ magic }) => head.subarray(0, 4).toHex().startsWith(magic));
   if (packing === undefined) return yield* whole;
@@ -51,18 +51,20 @@ async function* unpacked(input: Pieces): Pieces {
 }
 
 /** Unpacks a stream if it is compressed, and takes off its byte order mark. Throws `BadInput` for UTF-32. */
-export async function openText(input: Pieces): Promise<TextStart & { readonly bytes: Pieces }> {
+export async function openText(
+  input: ByteChunks,
+): Promise<TextStart & { readonly bytes: ByteChunks }> {
   const [head, whole] = await peek(unpacked(input));
   const start = startOf(head);
   if (start.encoding === "utf-32") throw new BadInput("The text is in UTF-32: save it as UTF-8");
-  async function* bytes(): Pieces {
+  async function* bytes(): ByteChunks {
     for await (const piece of whole) yield piece === head ? head.subarray(start.markBytes) : piece;
   }
   return { ...start, bytes: bytes() };
 }
 
 /** Decodes a stream. Throws `BadInput` for bytes that the encoding does not have. */
-export async function* decoded(bytes: Pieces, encoding: string): AsyncGenerator<string> {
+export async function* decoded(bytes: ByteChunks, encoding: string): AsyncGenerator<string> {
   const decoder = new TextDecoder(encoding as "utf-8", { fatal: true });
   const decode = (piece?: Buffer): string => {
     try {
@@ -102,7 +104,7 @@ export interface Utf8Check {
 }
 
 /** Reads a whole stream, and tells how far it is UTF-8. */
-export async function checkUtf8(bytes: Pieces): Promise<Utf8Check> {
+export async function checkUtf8(bytes: ByteChunks): Promise<Utf8Check> {
   let [line, hasUtf8] = [1, false];
   let badLine: number | undefined;
   const check = (piece: Buffer): void => {

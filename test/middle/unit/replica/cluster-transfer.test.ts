@@ -452,7 +452,7 @@ function withSender() {
     committedIndex: () => given.committedIndex,
     sendControl: () => undefined,
     sendList: () => undefined,
-    sendPiece: () => true,
+    sendFragment: () => true,
   });
   const offer = (entryBytes = Number.POSITIVE_INFINITY) => sender.offer("late", 1, entryBytes);
   return { sender, tuning, index, given, offer };

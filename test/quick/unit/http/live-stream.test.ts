@@ -6,7 +6,7 @@ import { type Refusal, refuse } from "../../../../src/base/model/errors.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
 import {
-  type NextPiece,
+  type NextChunk,
   openStream,
   StreamEnd,
   type StreamSource,
@@ -18,7 +18,7 @@ import { ReplyMemory } from "../../../../src/server/serving/reply-memory.ts";
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Creates a streamed reply that sends the given chunks. `ring` fires all pending timeouts. */
-function streamOf(pieces: NextPiece[], own: Partial<StreamSource> = {}) {
+function streamOf(pieces: NextChunk[], own: Partial<StreamSource> = {}) {
   const alarms = new Set<() => void>();
   const after = (_ms: number, ring: () => void) => {
     alarms.add(ring);

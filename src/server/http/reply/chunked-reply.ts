@@ -7,11 +7,11 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
-import { piecesReply } from "./held-reply.ts";
+import { chunkedReply } from "./held-reply.ts";
 import { streamedReply } from "./streamed-reply.ts";
 
 /** Streams one reply to its client chunk by chunk, with backpressure. */
-export class PieceReply {
+export class ChunkedReply {
   readonly #services: HttpServices;
   readonly #scope: Scope;
   readonly #headers: Readonly<Record<string, string>>;
@@ -47,7 +47,7 @@ export class PieceReply {
   /** Sends the last chunk and ends the streamed reply. */
   async end(piece: Uint8Array, headers: Readonly<Record<string, string>> = {}): Promise<void> {
     if (this.#controller === undefined) {
-      const reply = piecesReply(
+      const reply = chunkedReply(
         this.#services,
         this.#scope,
         [piece],

@@ -12,7 +12,7 @@ import {
   FileError,
   gapsField,
   ownParts,
-  restOn,
+  referToEarlierBackups,
   tablesOf,
 } from "../log/mod.ts";
 import type { Replica } from "../replica/mod.ts";
@@ -102,7 +102,7 @@ export class Backups {
       const files = replica.log.filesUpTo(applied.index);
       const tables = skipsDamage ? tablesOf(replica.disk.files, files.offer) : [];
       const format = Math.max(dataFormat(replica.state.featureLevel), files.offer.format ?? 0);
-      const head = restOn({ format, ...moment, ...files, tables }, held);
+      const head = referToEarlierBackups({ format, ...moment, ...files, tables }, held);
       check = new BackupCheck(replica.log, head);
       if (check.hasKnownDamage && !skipsDamage && replica.peerRepair.canRepair) {
         check.close();

@@ -76,7 +76,7 @@ import { Transactions } from "./transactions.ts";
 import { BROKER_TUNING, type BrokerTuning } from "./tuning.ts";
 import { waitFor, waitForKeys, waitForTopic, wakeReaders } from "./waits.ts";
 
-/** A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `HeldTopic`. */
+/** A topic as a request sees it. It may be deleted during a wait, so a listener that waits keeps a `PinnedTopic`. */
 export type TopicView = Readonly<
   Pick<Topic, "id" | "name" | "partitions" | "mode"> & Partial<Pick<Topic, "isBeingDeleted">>
 >;

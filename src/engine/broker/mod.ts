@@ -5,7 +5,7 @@
 // queues/DESIGN.md explains work queues, and kafka/DESIGN.md Kafka's groups and transactions.
 
 export type { KeyEntry } from "../kv/mod.ts";
-export type { HeldFiles, ReadLimits } from "../log/mod.ts";
+export type { EarlierFiles, ReadLimits } from "../log/mod.ts";
 export type { BackupStream, BucketClaim, BucketClaimed } from "./backups.ts";
 export { Broker, type TopicView } from "./broker.ts";
 export type { PackedFloors } from "./controls.ts";

@@ -18,7 +18,7 @@ export {
   ownParts,
   partsOf,
 } from "./backup/format.ts";
-export { type HeldFiles, heldBy, restOn } from "./backup/increment.ts";
+export { type EarlierFiles, heldBy, referToEarlierBackups } from "./backup/increment.ts";
 export { type FindBackup, identify, readParts, type StoredBackup } from "./backup/reader.ts";
 export { Restore } from "./backup/restore.ts";
 export { BackupSource } from "./backup/source.ts";

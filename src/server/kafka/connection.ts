@@ -24,9 +24,9 @@ import { ALL_TOPICS, type Scope } from "../../base/model/scopes.ts";
 import {
   type Account,
   type Budget,
-  type Held,
   LARGE_BYTES,
   PUBLIC_GRANT,
+  type ReplyReservation,
   readerClassOf,
   SLIGHT_BYTES,
   type Step,
@@ -116,7 +116,7 @@ export class Connection implements Line {
   #stage: "new" | "counted" | "in line" | "due" | "admitted" = "new";
   readonly #pace = new Pace();
   #afterReply: (() => void) | undefined;
-  #unsent: { readonly output: Output; readonly held: Held } | undefined;
+  #unsent: { readonly output: Output; readonly held: ReplyReservation } | undefined;
   /** `leaving`: no more requests begin. `gone`: the client has closed, but its last requests are still carried out. */
   #state: "open" | "leaving" | "gone" | "closed" = "open";
   /** Why the connection is leaving, if the client is at fault. */

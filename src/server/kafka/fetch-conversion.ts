@@ -3,7 +3,7 @@
 import { AT } from "../../base/model/batches/layout.ts";
 import { metadataOf, packedCodecOf } from "../../base/model/batches/whole.ts";
 import type { RecordCursor, RecordSlice } from "../../base/model/record.ts";
-import { type HeldTopic, Overtaken } from "../serving/mod.ts";
+import { Overtaken, type PinnedTopic } from "../serving/mod.ts";
 import { BatchWriter, type HoleForm } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
 import type { Found } from "./fetch-wait.ts";
@@ -33,7 +33,7 @@ export const RECORD_GROWTH_BYTES = 4;
 
 /** The scan of one partition for a reply. */
 export class Conversion implements Scan {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly partition: number;
   readonly from: number;
   readonly to: number;

@@ -3,7 +3,7 @@
 
 import { limits } from "../../base/config/mod.ts";
 import { PARTITIONS_PER_TOPIC_MAX } from "../../base/model/record.ts";
-import { type ColdPartitions, type Held, WaitingLine } from "../serving/mod.ts";
+import { type ColdPartitions, type ReplyReservation, WaitingLine } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import { compressBatches } from "./batches/compress.ts";
 import { buffers } from "./buffers.ts";
@@ -65,7 +65,7 @@ class Page implements ScanPage {
   readonly behind: Found[] = [];
   readonly #call: ConnectionCall;
   readonly #bytesMax: number;
-  readonly #held: Held;
+  readonly #held: ReplyReservation;
   readonly cold: ColdPartitions;
   passedBytes = 0;
   /** The room of the conversions that run now. */

@@ -1,7 +1,7 @@
 // The short way of a wide Fetch whose partitions are all read to their ends, as those of an idle consumer are. It compares offsets,
 // waits once, and creates only the reply. Whatever else it meets is left to the full way, which creates objects for each partition.
 
-import type { HeldTopic } from "../serving/mod.ts";
+import type { PinnedTopic } from "../serving/mod.ts";
 import type { ConnectionCall } from "./api.ts";
 import { CODE } from "./codes.ts";
 import type { PartitionReply } from "./fetch-page.ts";
@@ -27,7 +27,7 @@ export async function quietReplies(
   if (!isQuiet(found)) return undefined;
   if (mayWait(call, wait)) {
     const watched = topics.map(({ partitions }, i) => ({
-      topic: found[i]?.held as HeldTopic,
+      topic: found[i]?.held as PinnedTopic,
       partitions,
     }));
     const hadRoom = await waitOnce(call, watchOfTopics(call, watched), wait);

@@ -4,7 +4,7 @@ import { limits } from "../../base/config/mod.ts";
 import { DamagedRecords } from "../../base/lib/fatal.ts";
 import { AT } from "../../base/model/batches/layout.ts";
 import { plainBytesOf } from "../../base/model/batches/whole.ts";
-import { type HeldTopic, Overtaken, type ReaderClass, type Subscribe } from "../serving/mod.ts";
+import { Overtaken, type PinnedTopic, type ReaderClass, type Subscribe } from "../serving/mod.ts";
 import type { Call, ConnectionCall } from "./api.ts";
 import { type HoleForm, MARKER_BYTES } from "./batches/batch-writer.ts";
 import { CODE } from "./codes.ts";
@@ -25,7 +25,7 @@ export interface Wanted extends Located {
 }
 
 /** A partition of a request that this node can read. */
-export type Found = Wanted & { readonly topic: HeldTopic };
+export type Found = Wanted & { readonly topic: PinnedTopic };
 
 /** Whether this node can read a partition. */
 export const isFound = (one: Wanted): one is Found => one.error === CODE.none;
@@ -165,7 +165,7 @@ interface Watch {
 
 /** Some partitions of a topic. */
 interface Watched {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly partitions: readonly { readonly index: number }[];
 }
 

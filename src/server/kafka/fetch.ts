@@ -1,7 +1,7 @@
 // Fetch: waits for records, and returns them as batches that begin at the offsets asked for.
 
 import { limits } from "../../base/config/mod.ts";
-import { ColdPartitions, type HeldTopic, readerClassOf, waitMsOf } from "../serving/mod.ts";
+import { ColdPartitions, type PinnedTopic, readerClassOf, waitMsOf } from "../serving/mod.ts";
 import { api, type Call, type ConnectionCall } from "./api.ts";
 import type { HoleForm } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
@@ -96,7 +96,7 @@ function wantedOf(signal: AbortSignal, at: Located, asked: Asked, holeForm: Hole
 
 /** Returns a function that finds a request's topics anew, and remembers in `first` those that it has found first. */
 const finderOf =
-  (call: Call, { topics }: Request, first: (HeldTopic | undefined)[]) =>
+  (call: Call, { topics }: Request, first: (PinnedTopic | undefined)[]) =>
   (): NamedTopic[] =>
     topics.map(({ name, id }, i) => {
       const named = new NamedTopic(call, call.version >= BY_ID ? id : name);
@@ -108,7 +108,7 @@ const finderOf =
 function partitionFinder(
   call: Call,
   request: Request,
-  first: (HeldTopic | undefined)[],
+  first: (PinnedTopic | undefined)[],
 ): () => Wanted[] {
   const { topics, isolation } = request;
   const find = finderOf(call, request, first);
@@ -158,7 +158,7 @@ async function partitionsOf(call: ConnectionCall, request: Request): Promise<Par
     keptBytes: keptBytesOf(request),
     readerClass,
   };
-  const first: (HeldTopic | undefined)[] = [];
+  const first: (PinnedTopic | undefined)[] = [];
   if (readerClass === "wide") {
     const find = finderOf(call, request, first);
     const findSame = () => find().map((named, i) => (first[i]?.refusal ? undefined : named));

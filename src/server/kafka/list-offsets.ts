@@ -6,7 +6,7 @@ import { AT } from "../../base/model/batches/layout.ts";
 import { opened } from "../../base/model/batches/open.ts";
 import { ColdFailure } from "../../base/model/cold-reads.ts";
 import { RecordCursor, type RecordSlice } from "../../base/model/record.ts";
-import { type HeldTopic, Overtaken } from "../serving/mod.ts";
+import { Overtaken, type PinnedTopic } from "../serving/mod.ts";
 import { api, type Call } from "./api.ts";
 import { timeOf } from "./batches/batch-writer.ts";
 import { CODE, codeOf } from "./codes.ts";
@@ -40,7 +40,7 @@ interface Found {
 /** Of the records below `endOffset`, the first whose time is at least `timeMs`, or the first with the highest time. */
 async function search(
   call: Call,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   partition: number,
   timeMs: number,
   endOffset: number,

@@ -1,6 +1,6 @@
 // Finds the partition that a reader names, or the reason why it cannot read it here.
 
-import { HeldTopic } from "../serving/mod.ts";
+import { PinnedTopic } from "../serving/mod.ts";
 import { type Call, mayUse } from "./api.ts";
 import { CODE } from "./codes.ts";
 import { leaderEpochOf, NO_EPOCH } from "./epochs.ts";
@@ -12,7 +12,7 @@ const BARRIER_MS = 2000;
 /** A partition and its readable range. With an error, it has no topic, and the offsets are -1. */
 export interface Located {
   readonly error: number;
-  readonly topic: HeldTopic | undefined;
+  readonly topic: PinnedTopic | undefined;
   readonly startOffset: number;
   /** The stable end, and the end of the records of open transactions. */
   readonly nextOffset: number;
@@ -34,7 +34,7 @@ export const failed = (error: number): Located => ({
 /** A topic that a reader names, as the node's state has it until the next wait. */
 export class NamedTopic {
   /** Undefined if the reader may not or cannot read it here. */
-  readonly held: HeldTopic | undefined;
+  readonly held: PinnedTopic | undefined;
   readonly #broker: Call["broker"];
   readonly #error: number;
   readonly #epoch: number;
@@ -47,7 +47,7 @@ export class NamedTopic {
     this.#error = errorOf(call, name);
     const isOpen = name !== undefined && this.#error === CODE.none;
     const found = isOpen ? listedTopic(broker, name) : undefined;
-    this.held = found && new HeldTopic(call.serving, found);
+    this.held = found && new PinnedTopic(call.serving, found);
   }
 
   /** @param epoch The leader epoch that the client knows. A client that sends 0 knows none. */

@@ -11,9 +11,9 @@ import {
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import {
   type ColdPartitions,
-  type HeldSet,
-  HeldTopic,
   Overtaken,
+  type PinnedSet,
+  PinnedTopic,
   type SetRead,
 } from "../serving/mod.ts";
 import type { Call } from "./api.ts";
@@ -21,7 +21,7 @@ import { SCAN_PLAN_FACTOR, SCAN_PLAN_MIN, SCAN_STEP_BYTES } from "./tuning.ts";
 
 /** What to read of one partition, and who takes it. */
 export interface Scan {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly partition: number;
   readonly from: number;
   readonly to: number;
@@ -94,7 +94,7 @@ export async function scanSet(
       one.isOver = read === undefined;
       return read !== undefined && reads.push(read) > 0;
     });
-    const take = ({ batches, passedBytes }: HeldSet): undefined => {
+    const take = ({ batches, passedBytes }: PinnedSet): undefined => {
       if (page !== undefined) page.passedBytes += passedBytes;
       const reached = planned.filter((one, i) => {
         const batch = batches[i];
@@ -109,7 +109,7 @@ export async function scanSet(
     if (planned.length === 0) return take({ batches: [], passedBytes: 0 });
     const maxPassedBytes = page?.maxPassedBytes ?? Infinity;
     const most = { maxRecords: Number.MAX_SAFE_INTEGER, maxBytes, maxPassedBytes };
-    const set = page?.cold.read(reads, most) ?? HeldTopic.readSet(reads, most);
+    const set = page?.cold.read(reads, most) ?? PinnedTopic.readSet(reads, most);
     if (!(set instanceof Promise)) return take(set);
     return set.then((found) => reading.count(() => take(found)));
   };

@@ -1,7 +1,7 @@
 // Converts a range of a partition once for the readers that fetch it at about the same time. The reader that is ahead pays for the
 // conversion, so the others catch up with it, and a few megabytes are enough. A range that was read ahead waits here too.
 
-import type { HeldTopic } from "../serving/mod.ts";
+import type { PinnedTopic } from "../serving/mod.ts";
 import { buffers } from "./buffers.ts";
 import { READ_AHEAD_BYTES, SHARED_RANGES_BYTES, SHARED_RANGES_MS } from "./tuning.ts";
 
@@ -25,7 +25,7 @@ export interface Range {
 
 /** What a reader asks for. The records of its topic must change only by being cut off at the start. */
 export interface Asked {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly index: number;
   readonly offset: number;
   /** The end of the partition's readable records. */
@@ -38,7 +38,7 @@ export interface Asked {
 }
 
 interface Entry {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly converted: Promise<unknown>;
   /** The reader for which it was read ahead, and the room that this has taken, until somebody asks for it. */
   ahead?: { readonly reader: object; readonly bytes: number } | undefined;
@@ -47,7 +47,7 @@ interface Entry {
 }
 
 /** Whether a reader would get about the same from a conversion of its own. */
-function suits(range: Range, topic: HeldTopic, asked: Asked): boolean {
+function suits(range: Range, topic: PinnedTopic, asked: Asked): boolean {
   const { index, offset, nextOffset, bytesMax } = asked;
   if (topic.refusal !== undefined || offset < topic.partition(index).startOffset) return false;
   if (range.plainBytes > bytesMax || range.next > nextOffset) return false;
@@ -105,7 +105,7 @@ export class SharedRanges {
 
   #keep(
     key: string,
-    topic: HeldTopic,
+    topic: PinnedTopic,
     converting: Promise<Range>,
     ahead?: Entry["ahead"],
   ): Promise<Range> {

@@ -5,12 +5,12 @@ import { limits } from "../../base/config/mod.ts";
 import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import type { PinnedTopic } from "./pinned-topic.ts";
 import type { ReadTurns } from "./read-turns.ts";
 
 /** What a page is read from. */
 export interface Source {
-  readonly topic: Pick<HeldTopic, "name" | "partition" | "read">;
+  readonly topic: Pick<PinnedTopic, "name" | "partition" | "read">;
   readonly reading: ReadTurns;
 }
 
@@ -106,7 +106,7 @@ export async function browse<T>(source: Source, request: Browse<T>): Promise<Bro
 }
 
 /** The position after the newest record of each partition. */
-export const endOf = (topic: Pick<HeldTopic, "partitions" | "partition">): Position =>
+export const endOf = (topic: Pick<PinnedTopic, "partitions" | "partition">): Position =>
   new Map(
     Array.from({ length: topic.partitions }, (_, at) => [at, topic.partition(at).nextOffset]),
   );

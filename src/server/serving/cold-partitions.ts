@@ -3,13 +3,19 @@
 import { limits } from "../../base/config/mod.ts";
 import { isColdWait } from "../../base/model/cold-reads.ts";
 import type { ReadLimits } from "../../engine/broker/mod.ts";
-import { type HeldRead, type HeldSet, HeldTopic, type SetRead, setOf } from "./held-topic.ts";
+import {
+  type PinnedRead,
+  type PinnedSet,
+  PinnedTopic,
+  type SetRead,
+  setOf,
+} from "./pinned-topic.ts";
 
 /** The last read of a cold partition. `loaded`: its block has reached the cache. */
-type Progress = "read" | "waiting" | "loaded" | { readonly failed: HeldSet | Promise<HeldSet> };
+type Progress = "read" | "waiting" | "loaded" | { readonly failed: PinnedSet | Promise<PinnedSet> };
 
 /** The end of a partition, as a reader has seen it. */
-type End = Pick<HeldRead, "partition" | "offset"> & { readonly topic: HeldTopic };
+type End = Pick<PinnedRead, "partition" | "offset"> & { readonly topic: PinnedTopic };
 
 const nameOf = (topicId: number, partition: number): string => `${topicId} ${partition}`;
 
@@ -28,7 +34,7 @@ export class ColdPartitions {
   }
 
   /** Whether a partition must wait: for the bucket, or because so many others are cold that their blocks would displace each other. */
-  isWaiting(topic: HeldTopic, partition: number, offset: number): boolean {
+  isWaiting(topic: PinnedTopic, partition: number, offset: number): boolean {
     if (this.isEmpty) return false;
     const name = nameOf(topic.id, partition);
     if (!topic.isCold(partition, offset)) {
@@ -41,11 +47,11 @@ export class ColdPartitions {
       : progress === "waiting";
   }
 
-  /** Like `HeldTopic.readSet`, but a first partition that would wait for the bucket gets no result. Its next read gives the outcome. */
-  read(reads: readonly SetRead[], most: ReadLimits): HeldSet | Promise<HeldSet> {
+  /** Like `PinnedTopic.readSet`, but a first partition that would wait for the bucket gets no result. Its next read gives the outcome. */
+  read(reads: readonly SetRead[], most: ReadLimits): PinnedSet | Promise<PinnedSet> {
     const { topic, partition, offset } = reads[0] as SetRead;
     if (this.isWaiting(topic, partition, offset)) return setOf(undefined);
-    if (!topic.isCold(partition, offset)) return HeldTopic.readSet(reads, most);
+    if (!topic.isCold(partition, offset)) return PinnedTopic.readSet(reads, most);
     const name = nameOf(topic.id, partition);
     const progress = this.#partitions.get(name);
     if (typeof progress === "object") {
@@ -53,7 +59,7 @@ export class ColdPartitions {
       return progress.failed;
     }
     this.#partitions.set(name, "read");
-    const set = HeldTopic.readSet(reads, most);
+    const set = PinnedTopic.readSet(reads, most);
     // If the cache has dropped the block again, the reader waits for it, so that it gets on however small the cache is.
     if (progress === "loaded" || !isColdWait(set)) return set;
     this.#partitions.set(name, "waiting");

@@ -10,7 +10,7 @@ import type { Job, Letters, RecordBatch } from "../../engine/broker/mod.ts";
 import { type Browse, browse, endOf, isAtStart, type Source } from "./browse.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { Grant } from "./grant.ts";
-import type { HeldRead, HeldTopic } from "./held-topic.ts";
+import type { PinnedRead, PinnedTopic } from "./pinned-topic.ts";
 import { findReadable } from "./topic-access.ts";
 
 /** A page to read. `from` is the `next` of the page before. */
@@ -63,7 +63,7 @@ export async function newestDeadJobs<T>(
 }
 
 /** The topic without the letters that a redrive has passed. */
-const unpassed = (topic: HeldTopic, letters: Letters): Source["topic"] => ({
+const unpassed = (topic: PinnedTopic, letters: Letters): Source["topic"] => ({
   name: topic.name,
   partition: (at) => ({ ...topic.partition(at), startOffset: letters.firstOffset(at) }),
   read: (request) => readIntact(topic, request),
@@ -71,8 +71,8 @@ const unpassed = (topic: HeldTopic, letters: Letters): Source["topic"] => ({
 
 /** Damaged records count as missing: they must not hide the other jobs. */
 export function readIntact(
-  topic: HeldTopic,
-  request: HeldRead,
+  topic: PinnedTopic,
+  request: PinnedRead,
 ): RecordBatch | Promise<RecordBatch> {
   const batch = topic.read(request);
   if (!(batch instanceof Promise)) return batch;

@@ -9,7 +9,7 @@ import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import { ColdPartitions } from "./cold-partitions.ts";
 import type { ServingDependencies } from "./dependencies.ts";
-import type { HeldSet, HeldTopic } from "./held-topic.ts";
+import type { PinnedSet, PinnedTopic } from "./pinned-topic.ts";
 
 /** The read position in one of the partitions from which a page of records is built. */
 export interface PagePart {
@@ -50,7 +50,7 @@ const cursor = new RecordCursor();
 export class FairPage<T> {
   readonly parts: readonly PagePart[];
   readonly #services: ServingDependencies;
-  readonly #topic: HeldTopic;
+  readonly #topic: PinnedTopic;
   readonly #recordsMax: number;
   readonly #bytesMax: number;
   readonly #visitor: PageVisitor<T>;
@@ -73,7 +73,7 @@ export class FairPage<T> {
 
   constructor(
     services: ServingDependencies,
-    topic: HeldTopic,
+    topic: PinnedTopic,
     parts: readonly PagePart[],
     max: { readonly records: number; readonly bytes: number },
     visitor: PageVisitor<T>,
@@ -166,7 +166,7 @@ export class FairPage<T> {
       maxRecords: records,
       maxBytes: Math.min(limits.CONSUME_STEP_BYTES, bytes),
     }));
-    const take = ({ batches, passedBytes }: HeldSet): undefined | Promise<undefined> => {
+    const take = ({ batches, passedBytes }: PinnedSet): undefined | Promise<undefined> => {
       this.#passedBytes += passedBytes;
       for (const [i, share] of shares.entries()) {
         const batch = batches[i];

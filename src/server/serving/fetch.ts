@@ -9,9 +9,9 @@ import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
-import { type HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { Subscribe } from "./long-polls.ts";
 import type { Claim } from "./permits.ts";
+import { outcomeOf, type PinnedTopic } from "./pinned-topic.ts";
 import { type ReaderClass, readerClassFor } from "./poll-scheduler.ts";
 import { findReadable, partitionsOf, readGate } from "./topic-access.ts";
 
@@ -46,7 +46,7 @@ export interface FetchRequest {
 
 /** The topic of a read, and where its page starts in each partition. */
 export interface Fetched {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly parts: readonly PagePart[];
   /** What a member holds. */
   readonly share?: Share | undefined;
@@ -168,7 +168,7 @@ function pollTopic<T>(
 function pollAsMember<T>(
   services: ServingDependencies,
   poll: Poll<T>,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   member: NonNullable<FetchRequest["joining"]>,
 ): Answer<T> {
   const { broker } = services;
@@ -195,7 +195,7 @@ function pollAsMember<T>(
 function pollPartitions<T>(
   services: ServingDependencies,
   poll: Poll<T>,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   partitions: readonly number[],
   offsets: readonly number[],
   share?: Share,
@@ -245,7 +245,7 @@ function answerOf<T>(
 function offsetsOf<T>(
   { broker }: ServingDependencies,
   { request }: Poll<T>,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   known: Known | undefined,
 ): readonly number[] {
   // If the topic was created or recreated during the long poll, start at its first record: earlier offsets do not apply to it.
@@ -263,7 +263,7 @@ function offsetsOf<T>(
 function waitForMore<T>(
   services: ServingDependencies,
   poll: Poll<T>,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   wanted: Known,
   parts: readonly PagePart[],
   available: number,

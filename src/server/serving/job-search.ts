@@ -11,7 +11,7 @@ import { browse, type Source } from "./browse.ts";
 import { readIntact } from "./dead-jobs.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { Grant } from "./grant.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import type { PinnedTopic } from "./pinned-topic.ts";
 import { findTopic } from "./topic-access.ts";
 
 /** A page to read. `from` is the `next` of the page before. */
@@ -38,7 +38,7 @@ interface SearchedJobs<T> {
 
 /** A partition that is read, and the queues whose jobs it has. */
 interface Part {
-  readonly held: HeldTopic;
+  readonly held: PinnedTopic;
   readonly partition: number;
   readonly lenses: readonly [JobLens, ...JobLens[]];
 }
@@ -132,7 +132,7 @@ function partsOf(
 function asOneTopic(parts: readonly Part[]): Source["topic"] {
   const starts = parts.map(({ lenses, partition }) => lenses[0].seek(partition, 0));
   const ends = parts.map(({ lenses, partition }) => lenses[0].endOffset?.(partition));
-  const rangeOf = (at: number): ReturnType<HeldTopic["partition"]> => {
+  const rangeOf = (at: number): ReturnType<PinnedTopic["partition"]> => {
     const { held, partition } = parts[at] as Part;
     const range = held.partition(partition);
     const nextOffset = ends[at] ?? range.nextOffset;

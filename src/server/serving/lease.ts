@@ -23,9 +23,9 @@ import { RecordCursor } from "../../base/model/record.ts";
 import type { Scope } from "../../base/model/scopes.ts";
 import type { Portion, QueueName, RecordBatch } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
-import { type HeldSet, HeldTopic, outcomeOf } from "./held-topic.ts";
 import type { ClientSignal } from "./long-polls.ts";
 import type { Claim } from "./permits.ts";
+import { outcomeOf, type PinnedSet, PinnedTopic } from "./pinned-topic.ts";
 import { holdTopic } from "./topic-access.ts";
 import { notConfirmed } from "./write-deadlines.ts";
 
@@ -200,7 +200,7 @@ function leaseOrWait(
   return { leased: bounded, committed: leased, leave };
 }
 
-function hasColdRecords(topic: HeldTopic | undefined): boolean {
+function hasColdRecords(topic: PinnedTopic | undefined): boolean {
   for (let at = 0; topic !== undefined && at < topic.partitions; at++)
     if (topic.isCold(at, topic.localStart(at) - 1)) return true;
   return false;
@@ -212,7 +212,7 @@ function hasColdRecords(topic: HeldTopic | undefined): boolean {
  */
 async function visit<T>(
   { traffic }: ServingDependencies,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   { queue, messages }: NamedPortion,
   visitor: LeaseVisitor<T>,
   sent: { bytes: number; count: number },
@@ -253,7 +253,7 @@ async function visit<T>(
   // Records are encoded at once: the bytes of a read are valid only until the next `await`.
   for (let [first] = left; first !== undefined && hasRoom(); [first] = left) {
     const runs = ofDifferentPartitions(left);
-    const end = (set: HeldSet): void => {
+    const end = (set: PinnedSet): void => {
       passedBytes += set.passedBytes;
       for (const [i, batch] of set.batches.entries()) {
         if (batch instanceof Error) throw batch;
@@ -261,7 +261,7 @@ async function visit<T>(
       }
     };
     const most = { maxRecords: messages.length, maxBytes: limits.CONSUME_STEP_BYTES };
-    const set = HeldTopic.readSet(runs.map(readOf), most);
+    const set = PinnedTopic.readSet(runs.map(readOf), most);
     if (!(set instanceof Promise)) end(set);
     else if (!isColdWait(set) || (count === 0 && left.every(isCold))) await set.then(end);
     else {

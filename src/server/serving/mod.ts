@@ -33,7 +33,6 @@ export {
   topicRefusal,
   waitMsOf,
 } from "./grant.ts";
-export { type HeldSet, HeldTopic, Overtaken, outcomeOf, type SetRead } from "./held-topic.ts";
 export { tokenRights } from "./holders.ts";
 export { type HookFault, Hooks } from "./hooks.ts";
 export { searchJobs } from "./job-search.ts";
@@ -42,12 +41,13 @@ export type { ClientSignal, Subscribe } from "./long-polls.ts";
 export { LARGE_BYTES, MemoryGate, SLIGHT_BYTES, type Step } from "./memory-gate.ts";
 export { OidcTokens, type Verified } from "./oidc-tokens.ts";
 export type { Claim, Permit, Use } from "./permits.ts";
+export { Overtaken, outcomeOf, type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";
 export { type ReaderClass, readerClassFor, readerClassOf } from "./poll-scheduler.ts";
 export { readChunk } from "./query-records.ts";
 export { type Counted, limitRanges } from "./range-limits.ts";
 export { localTimeAt, sinceOf, timeAt } from "./record-times.ts";
 export { Refusals, type RefusedWrites, type Trouble } from "./refusals.ts";
-export type { Held } from "./reply-memory.ts";
+export type { ReplyReservation } from "./reply-memory.ts";
 export { type NodeListener, Serving } from "./serving.ts";
 export { looksExpired } from "./signed-tokens.ts";
 export {

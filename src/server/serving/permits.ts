@@ -28,7 +28,7 @@ export interface Permit {
   release(): void;
 }
 
-interface Held extends Permit {
+interface OpenPermit extends Permit {
   refusal: Refusal | undefined;
   readonly claim: Claim;
   readonly onLoss: () => void;
@@ -60,7 +60,7 @@ interface Dependencies {
 /** The permits of all open waits of a node. */
 export class Permits {
   readonly #deps: Dependencies;
-  readonly #held = new Set<Held>();
+  readonly #held = new Set<OpenPermit>();
   /** The issuer's keys at the last review. */
   #keys: ReadonlySet<string> | undefined;
 
@@ -74,7 +74,7 @@ export class Permits {
    */
   hold(claim: Claim, onLoss: () => void): Permit {
     const { authority, alarms } = this.#deps;
-    const held: Held = {
+    const held: OpenPermit = {
       claim,
       onLoss,
       refusal: refusalIn(authority, claim),

@@ -4,7 +4,7 @@ import { limits } from "../../base/config/mod.ts";
 import type { ByteWriter } from "../../base/lib/bytes.ts";
 import type { putSlice, WantedRecords } from "../../query/runner/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
-import { type HeldSet, HeldTopic, type SetRead } from "./held-topic.ts";
+import { type PinnedSet, PinnedTopic, type SetRead } from "./pinned-topic.ts";
 
 /** A chunk for a query process, and how records are put into it. */
 interface Chunk {
@@ -18,7 +18,7 @@ interface Chunk {
  */
 export async function readChunk(
   { reading }: ServingDependencies,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   { partition, offset, bytes = limits.QUERY_CHUNK_BYTES, others }: WantedRecords,
   { into, put }: Chunk,
 ): Promise<void> {
@@ -29,7 +29,7 @@ export async function readChunk(
   };
   let rest = others;
   /** Returns whether the partition has its answer. */
-  const take = (own: SetRead, { batches: [batch, ...more] }: HeldSet): boolean => {
+  const take = (own: SetRead, { batches: [batch, ...more] }: PinnedSet): boolean => {
     if (batch instanceof Error) throw batch;
     for (const slice of batch?.slices ?? []) put(into, partition, slice);
     for (const [i, [other]] of rest.entries()) {
@@ -47,7 +47,7 @@ export async function readChunk(
     const own = readOf(partition, offset);
     rest = rest.filter(([other, from]) => from >= topic.localStart(other));
     const reads = [own, ...rest.map(([other, from]) => readOf(other, from))];
-    const set = HeldTopic.readSet(reads, { maxRecords, maxBytes: limits.QUERY_REPLY_BYTES });
+    const set = PinnedTopic.readSet(reads, { maxRecords, maxBytes: limits.QUERY_REPLY_BYTES });
     return set instanceof Promise
       ? set.then((found) => reading.count(() => take(own, found)))
       : take(own, set);

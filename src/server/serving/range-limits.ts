@@ -2,7 +2,7 @@
 // offsets of a range with holes tell only how many records it has at most, so its records are counted.
 
 import { browse, type Source } from "./browse.ts";
-import type { HeldTopic } from "./held-topic.ts";
+import type { PinnedTopic } from "./pinned-topic.ts";
 
 /** The offsets `[from, to)` of a partition. */
 interface Range {
@@ -33,7 +33,7 @@ const STEP_RECORDS = 65_536;
 
 /** Gives each partition an equal share of the limit, and shares out what some do not use. Rejects as `browse` does. */
 export async function limitRanges<T extends Range>(
-  source: Source & { readonly topic: HeldTopic },
+  source: Source & { readonly topic: PinnedTopic },
   ranges: readonly T[],
   limit: Limit,
 ): Promise<readonly Counted<T>[]> {

@@ -9,7 +9,7 @@ import { invalidParameter } from "../../base/model/invalid-parameter.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
-import { type HeldTopic, Overtaken } from "./held-topic.ts";
+import { Overtaken, type PinnedTopic } from "./pinned-topic.ts";
 
 /** The request parameters that set the time from which records are read. */
 interface Since {
@@ -40,7 +40,7 @@ const cursor = new RecordCursor();
  */
 export function timeAt(
   { reading }: ServingDependencies,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
@@ -56,7 +56,7 @@ export function timeAt(
 /** Like `timeAt`, but never waits for the bucket, and rejects only with `Overtaken`. Until a cold record is cached, the oldest local one stands in for it. */
 export function localTimeAt(
   { reading }: ServingDependencies,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   partition: number,
   offset: number,
 ): Promise<number | undefined> {
@@ -75,7 +75,7 @@ export function localTimeAt(
 }
 
 function readTime(
-  topic: HeldTopic,
+  topic: PinnedTopic,
   partition: number,
   offset: number,
 ): number | undefined | Promise<number | undefined> {

@@ -11,7 +11,7 @@ import { Budget, overloaded } from "./budget.ts";
 import { type MemoryGate, SLIGHT_BYTES } from "./memory-gate.ts";
 
 /** The memory reservation for the bytes of one reply that its client has not read yet. */
-export interface Held {
+export interface ReplyReservation {
   /** Counts more bytes as buffered for this reply. */
   add(bytes: number): void;
   /** Reports that the client has read some bytes of the reply, so it is still active. */
@@ -126,7 +126,7 @@ export class ReplyMemory {
   }
 
   /** @param cutOff Called to disconnect a stalled client: must end the reply and release its memory. */
-  hold(scope: Scope, bytes: number, cutOff: () => void): Held {
+  hold(scope: Scope, bytes: number, cutOff: () => void): ReplyReservation {
     const holder: Holder = { scope, bytes, sinceMs: performance.now(), cutOff };
     this.#holders.add(holder);
     this.#budget.add(scope, bytes);

@@ -16,7 +16,7 @@ import {
 } from "../../engine/topics/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import { type Grant, topicRefusal } from "./grant.ts";
-import { HeldTopic, type Holder } from "./held-topic.ts";
+import { type Holder, PinnedTopic } from "./pinned-topic.ts";
 
 /** The refusal for a missing topic: the name is missing, is invalid, or belongs to no topic. */
 export function noTopic(name: string): Refusal {
@@ -54,9 +54,9 @@ export const recordsGate = (
 ): Refusal | undefined => (topic.mode === "rocket" ? services.broker.leaderGate() : undefined);
 
 /** A handle of the topic with this name; undefined if there is none. */
-export function holdTopic(node: Holder, name: string): HeldTopic | undefined {
+export function holdTopic(node: Holder, name: string): PinnedTopic | undefined {
   const topic = node.broker.topic(name);
-  return topic && new HeldTopic(node, topic);
+  return topic && new PinnedTopic(node, topic);
 }
 
 /** Finds a topic by name, if the client may read it. */
@@ -64,7 +64,7 @@ export function findTopic(
   services: ServingDependencies,
   grant: Grant,
   name: string,
-): Result<HeldTopic, Refusal> {
+): Result<PinnedTopic, Refusal> {
   const refusal = topicRefusal(grant, "read", name);
   if (refusal !== undefined) return fail(refusal);
   const topic = holdTopic(services, name);
@@ -87,7 +87,7 @@ export function findReadable(
   grant: Grant,
   name: string,
   partition: number,
-): Result<HeldTopic | undefined, Refusal> {
+): Result<PinnedTopic | undefined, Refusal> {
   const topic = findTopic(services, grant, name);
   if (!topic.ok) return topic.error.code === "topic_not_found" ? succeed(undefined) : topic;
   const elsewhere = recordsGate(services, topic.value);

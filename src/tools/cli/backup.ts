@@ -22,7 +22,7 @@ import {
 } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf, bucketAt, isBucket, storedIn } from "./backup-shelf.ts";
 import { dataDirectory } from "./data-directory.ts";
-import { heldIn, wireOf } from "./held-files.ts";
+import { heldIn, wireOf } from "./earlier-files.ts";
 import { usageOf } from "./help.ts";
 import { missingDetails, missingLines, packedDetails, packedLines } from "./missing-records.ts";
 import {

@@ -40,13 +40,13 @@ import {
   type OpenPart,
   ownParts,
 } from "./format.ts";
-import { type HeldFiles, restOn } from "./increment.ts";
+import { type EarlierFiles, referToEarlierBackups } from "./increment.ts";
 import { tablesOf } from "./tables.ts";
 
 /** Options for a backup of a stopped node's data directory. */
 export interface BackupOptions {
   /** Files that earlier backups contain, and that the new incremental backup need not repeat. */
-  readonly held?: HeldFiles | undefined;
+  readonly held?: EarlierFiles | undefined;
   /** Whether the backup may contain damaged log files. If so, it also gets their indexes and state-change files, to keep the intact parts usable. */
   readonly skipsDamage?: boolean;
   /** Ends the backup with the entry at `index`. `report` learns what the later entries contain, if there are any. */
@@ -61,7 +61,7 @@ export function* backupOf(
   const whole = withDamage(() => headOf(files));
   const cut = until && withDamage(() => cutAfter(files, whole, until.index));
   if (cut?.leftOut !== undefined) until?.report(cut.leftOut);
-  const rested = restOn(cut?.head ?? whole, held);
+  const rested = referToEarlierBackups(cut?.head ?? whole, held);
   // The verification of a full backup finds its gaps.
   const gaps = rested.earlier.length > 0 ? withDamage(() => gapsIn(files, rested)) : [];
   const found = { ...rested, ...gapsField(gaps) };

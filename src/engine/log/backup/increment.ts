@@ -6,7 +6,7 @@ import type { OfferedFiles } from "../offered-files.ts";
 import { type BackupHead, type BackupMark, ownParts } from "./format.ts";
 
 /** The immutable log files that earlier backups contain, and that an incremental backup can leave out. */
-export interface HeldFiles {
+export interface EarlierFiles {
   /** The incarnation (unique id) of the data directory that all the earlier backups were made from. */
   readonly incarnation: string;
   readonly backups: readonly (BackupMark & {
@@ -30,7 +30,7 @@ const labelsOf = ({ segments, archives, base }: OfferedFiles): readonly string[]
 ];
 
 /** Lists the immutable files of a backup, each with the backup (this one or an earlier one) that stores it. */
-export function heldBy(head: BackupHead, mark: BackupMark): HeldFiles {
+export function heldBy(head: BackupHead, mark: BackupMark): EarlierFiles {
   const labels = labelsOf(head.offer);
   const filesAt = (parts: readonly number[]) => parts.flatMap((part) => labels[part] ?? []);
   const own = { ...mark, files: filesAt(ownParts(head).map(({ part }) => part)) };
@@ -39,7 +39,10 @@ export function heldBy(head: BackupHead, mark: BackupMark): HeldFiles {
 }
 
 /** Makes a new backup refer to earlier ones for files that have not changed. */
-export function restOn(head: BackupHead, held: HeldFiles | undefined): BackupHead {
+export function referToEarlierBackups(
+  head: BackupHead,
+  held: EarlierFiles | undefined,
+): BackupHead {
   if (held === undefined || held.incarnation !== head.incarnation) return head;
   const parts = new Map(labelsOf(head.offer).map((label, part) => [label, part]));
   const earlier = held.backups.map(({ createdMs, checksum, bytes, files }) => {

@@ -40,7 +40,7 @@ export interface Hole {
 }
 
 /** A chunk with its data. */
-export interface HeldChunk extends Chunk {
+export interface LoadedChunk extends Chunk {
   readonly data: Uint8Array;
 }
 
@@ -50,11 +50,19 @@ export function* holeChunks({ key, from, to, timestampMs }: Omit<Hole, "isLost">
     const count = Math.min(SLICE_OFFSETS_MAX, to - baseOffset);
     const data = holeSlice(baseOffset, count, timestampMs).bytes;
     const metadata = { bytes: data.length, checksum: crc32(data), batchBytes: 0, term: 1 };
-    yield { key, baseOffset, count, timestampMs, raftIndex, data, ...metadata } satisfies HeldChunk;
+    yield {
+      key,
+      baseOffset,
+      count,
+      timestampMs,
+      raftIndex,
+      data,
+      ...metadata,
+    } satisfies LoadedChunk;
   }
 }
 
-const sliceOf = ({ data, baseOffset, count, timestampMs }: HeldChunk): RecordSlice => ({
+const sliceOf = ({ data, baseOffset, count, timestampMs }: LoadedChunk): RecordSlice => ({
   ...{ bytes: data, start: 0, end: data.length },
   ...{ baseOffset, count, timestampMs },
 });
@@ -169,7 +177,13 @@ export class Holes {
   }
 
   /** The intact chunks of a file that have wanted offsets. Their data is valid until the next one. */
-  *#chunksOf({ name, firstIndex, lastIndex, validBytes, problem }: LogFile): Generator<HeldChunk> {
+  *#chunksOf({
+    name,
+    firstIndex,
+    lastIndex,
+    validBytes,
+    problem,
+  }: LogFile): Generator<LoadedChunk> {
     const [files, chunk] = [withFiller(this.#files), new ChunkCursor()];
     if (isForeign(files, name, this.#clusterId)) return;
     for (const { bytes, view, at, header } of intactEntries(files, name, { end: validBytes })) {
@@ -191,9 +205,9 @@ export class Holes {
   }
 
   /** The chunks of the archive that replaces a file, in their order. */
-  contentsOf(file: LogFile): HeldChunk[] {
+  contentsOf(file: LogFile): LoadedChunk[] {
     const starts = this.#starts.get(file);
-    const chunks: HeldChunk[] = [];
+    const chunks: LoadedChunk[] = [];
     for (const chunk of this.#chunksOf(file))
       if (starts === undefined || chunk.baseOffset >= (starts.get(chunk.key) ?? Infinity))
         chunks.push({ ...chunk, data: chunk.data.slice() });

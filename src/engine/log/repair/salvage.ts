@@ -254,7 +254,7 @@ export class Salvage {
           while (commands.next()) this.#note(commands, reader.header.chain.index, true);
         }
         if (!isBase) continue;
-        this.#transactions.restOn(reader.header.chain.index);
+        this.#transactions.referToEarlierBackups(reader.header.chain.index);
         if (reader.header.topicIdMax >= this.#based.idMax)
           this.#based = { idMax: reader.header.topicIdMax, topicIds };
       } catch (error) {

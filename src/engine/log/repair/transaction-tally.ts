@@ -99,7 +99,7 @@ export class TransactionTally {
   }
 
   /** Notes that a whole base was taken. It does not list what is removed, so older files count for nothing. */
-  restOn(baseIndex: number): void {
+  referToEarlierBackups(baseIndex: number): void {
     this.#baseIndex = Math.max(this.#baseIndex, baseIndex);
     for (const table of [this.#heads, ...this.#ranges.values()])
       for (const [number, { savedAt }] of table) if (savedAt < baseIndex) table.delete(number);

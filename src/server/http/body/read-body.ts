@@ -57,7 +57,7 @@ export function declaredLength(header: string | null): number {
 }
 
 /** A complete request body and its reserved memory, which the caller must release. */
-export interface HeldBody {
+export interface BufferedBody {
   readonly bytes: Uint8Array;
   readonly reserved: number;
 }
@@ -91,7 +91,7 @@ class CountedChunks {
   }
 
   /** Returns the complete request body. From now on the caller must release its memory. */
-  held(): HeldBody {
+  held(): BufferedBody {
     return { bytes: joined(this.#pieces, this.#bytes), reserved: this.#bytes };
   }
 }
@@ -103,7 +103,7 @@ export async function readPieces(
   account: Account,
   bytesMax: number,
   packing?: Packing,
-): Promise<Result<HeldBody, Refusal>> {
+): Promise<Result<BufferedBody, Refusal>> {
   const received = await receive(request, account, bytesMax);
   if (!received.ok || packing === undefined) return received;
   // Senders name their compression also when they have nothing to send.
@@ -120,7 +120,7 @@ export async function unpackBody(
   account: Account,
   bytesMax: number,
   packing: Packing,
-): Promise<Result<HeldBody, Refusal>> {
+): Promise<Result<BufferedBody, Refusal>> {
   const pieces = new CountedChunks(account, bytesMax);
   const small = unpackSmall(bytes, packing, LARGE_BYTES);
   if (small !== undefined) {
@@ -140,7 +140,7 @@ async function receive(
   request: Request,
   account: Account,
   bytesMax: number,
-): Promise<Result<HeldBody, Refusal>> {
+): Promise<Result<BufferedBody, Refusal>> {
   if (request.body === null) return succeed({ bytes: EMPTY, reserved: 0 });
   const pieces = new CountedChunks(account, bytesMax);
   const reader = request.body.getReader();
@@ -179,7 +179,7 @@ export async function readBody(
   request: Request,
   account: Account,
   bytesMax: number,
-): Promise<Result<HeldBody, Refusal>> {
+): Promise<Result<BufferedBody, Refusal>> {
   const { alarms } = services;
   const packing = packingOf(request.headers.get("content-encoding"));
   if (!packing.ok) return packing;
@@ -190,11 +190,11 @@ export async function readBody(
   const refusal = account.admit(Math.max(declared, 0));
   if (refusal !== undefined) return fail(refusal);
   askForBody(services, request);
-  const reading: Promise<Result<HeldBody, Refusal>> =
+  const reading: Promise<Result<BufferedBody, Refusal>> =
     declared < 0
       ? readPieces(services, request, account, bytesMax, packing.value)
       : request.bytes().then((bytes) => succeed({ bytes, reserved: declared }));
-  const late = Promise.withResolvers<Result<HeldBody, Refusal>>();
+  const late = Promise.withResolvers<Result<BufferedBody, Refusal>>();
   const cancel = alarms.after(limits.BODY_DEADLINE_MS, () => late.resolve(fail(bodyTooSlow())));
   let isLate = false;
   try {
@@ -213,7 +213,7 @@ export async function readBody(
 }
 
 function releaseLater(
-  reading: Promise<Result<HeldBody, Refusal>>,
+  reading: Promise<Result<BufferedBody, Refusal>>,
   account: Account,
   declared: number,
 ): void {

@@ -19,12 +19,12 @@ import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import type { Account, ServingDependencies } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
-import { type BodyServices, type HeldBody, readBody } from "../body/read-body.ts";
+import { type BodyServices, type BufferedBody, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import { type ErrorReplies, LEADER_CHANGED } from "../errors.ts";
 import { targetOf } from "../target.ts";
 import { askedMs, type Forwarder, leaderUrlOf } from "./forwarder.ts";
-import { HeldWrites } from "./held-writes.ts";
+import { PausedWrites } from "./paused-writes.ts";
 
 /** What a held write counts besides its body, for its headers and objects. */
 const HELD_BYTES = 4096;
@@ -51,7 +51,7 @@ interface RerouteServices extends BodyServices, Pick<ServingDependencies, "lifec
 export class Rerouter {
   readonly #config: Config;
   readonly #services: RerouteServices;
-  readonly #held: HeldWrites;
+  readonly #held: PausedWrites;
   readonly #bodies = new WeakMap<Request, Uint8Array>();
   /** Of the requests that are served again: a second change of leader gives them no more time. */
   readonly #deadlines = new WeakMap<Request, number>();
@@ -59,7 +59,7 @@ export class Rerouter {
   constructor(config: Config, services: RerouteServices) {
     this.#config = config;
     this.#services = services;
-    this.#held = new HeldWrites(services.alarms, services.broker);
+    this.#held = new PausedWrites(services.alarms, services.broker);
   }
 
   /** Keeps the decompressed body of a request that has been read, for as long as the request exists. */
@@ -169,7 +169,7 @@ export class Rerouter {
   async #bodyOf(
     request: Request,
     account: Account,
-  ): Promise<Result<HeldBody | undefined, Refusal>> {
+  ): Promise<Result<BufferedBody | undefined, Refusal>> {
     if (request.method === "GET" || request.method === "HEAD") return succeed(undefined);
     const bytes = this.#bodies.get(request);
     if (bytes === undefined)

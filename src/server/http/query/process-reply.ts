@@ -4,7 +4,7 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import type { Query, QueryHost, ReplyForm } from "../../../query/runner/mod.ts";
 import { putSlice, SCHEMAS_SOURCE } from "../../../query/runner/mod.ts";
-import { type HeldTopic, outcomeOf, overloaded, readChunk, readGate } from "../../serving/mod.ts";
+import { outcomeOf, overloaded, type PinnedTopic, readChunk, readGate } from "../../serving/mod.ts";
 import { ChunkedReply } from "../reply/chunked-reply.ts";
 import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
@@ -39,7 +39,7 @@ export interface ProcessRequest
   extends Pick<Query, "request" | "details">,
     Partial<Pick<QueryHost, "tables">> {
   /** Returns the topic of the SQL table or query source with this index. */
-  readonly topicOf?: (source: number) => HeldTopic | undefined;
+  readonly topicOf?: (source: number) => PinnedTopic | undefined;
 }
 
 /** The options for running one request in a query process. */
@@ -118,7 +118,7 @@ function run(
   work: ProcessRequest & Pick<Query, "timeMsMax"> & Pick<QueryHost, "send">,
 ): ReturnType<HttpServices["queries"]["run"]> {
   const { topicOf, tables = noTables, send, ...query } = work;
-  let schemas: HeldTopic | undefined;
+  let schemas: PinnedTopic | undefined;
   const host: QueryHost = {
     // A refusal, unlike an error, keeps the process, and reaches a client that already has a part of the reply.
     tables: (names) => outcomeOf(tables(names)).then((found) => (found.ok ? found.value : found)),

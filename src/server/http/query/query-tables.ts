@@ -9,9 +9,9 @@ import {
   type Counted,
   findTopic,
   type Grant,
-  HeldTopic,
   limitRanges,
   noTopic,
+  PinnedTopic,
   partitionsOf,
   readGate,
   recordsGate,
@@ -27,7 +27,7 @@ const ROW_BYTES = 32;
 
 /** A topic that an SQL statement reads as a table. */
 export interface Table {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly source: TableSource;
 }
 
@@ -67,7 +67,7 @@ function topicOf(
   grant: Grant,
   { tables, sql }: SqlQuery,
   name: string,
-): Result<HeldTopic, Refusal> {
+): Result<PinnedTopic, Refusal> {
   // During a re-sync, every topic would seem to be missing.
   const gate = readGate(services);
   if (gate !== undefined) return fail(gate);
@@ -78,7 +78,7 @@ function topicOf(
       (topic) =>
         isSameName(topic.name, name) && topicRefusal(grant, "read", topic.name) === undefined,
     )
-    .map((topic) => new HeldTopic(services, topic))
+    .map((topic) => new PinnedTopic(services, topic))
     .toArray();
   const [topic, another] = found;
   if (topic === undefined) return fail(topicRefusal(grant, "read", name) ?? noTopic(name));
@@ -105,7 +105,7 @@ interface Part extends PartitionRange {
 
 async function sourceOf(
   services: HttpServices,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   query: SqlQuery,
   name: string,
 ): Promise<Result<TableSource, Refusal>> {
@@ -142,7 +142,7 @@ async function sourceOf(
 /** The offset ranges that an SQL request selects in a topic, before the record limit is applied. */
 async function partsOf(
   services: HttpServices,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   query: SqlQuery,
   offsets: readonly number[] | undefined,
   name: string,
@@ -177,7 +177,7 @@ async function partsOf(
 }
 
 /** Estimates the size of an offset range as table rows, from the partition's average record size. */
-function bytesOf(topic: HeldTopic, part: Counted<Part>): number {
+function bytesOf(topic: PinnedTopic, part: Counted<Part>): number {
   const { partition, from, to, startOffset, nextOffset, bytes, records } = part;
   if (records === 0) return 0;
   const offsets = topic.recordCount(partition, from, to);

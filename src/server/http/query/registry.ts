@@ -6,14 +6,14 @@ import type { SchemasSource } from "../../../query/runner/mod.ts";
 import {
   findReadable,
   type Grant,
-  type HeldTopic,
+  type PinnedTopic,
   partitionsOf,
   readGate,
 } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The registry's topic, if the client may read it. */
-export function findSchemas(services: HttpServices, grant: Grant): Result<HeldTopic, Refusal> {
+export function findSchemas(services: HttpServices, grant: Grant): Result<PinnedTopic, Refusal> {
   // During a re-sync, the topic would seem to be missing.
   const gate = readGate(services);
   if (gate !== undefined) return fail(gate);
@@ -26,7 +26,7 @@ export function findSchemas(services: HttpServices, grant: Grant): Result<HeldTo
 }
 
 /** What a query process may read of the registry's topic. */
-export const schemasSourceOf = (topic: HeldTopic): SchemasSource => ({
+export const schemasSourceOf = (topic: PinnedTopic): SchemasSource => ({
   topicId: topic.id,
   ranges: partitionsOf(topic, undefined).map((partition) => {
     const { startOffset, nextOffset } = topic.partition(partition);

@@ -5,14 +5,14 @@ import { fail, type Result, succeed } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { StreamSource } from "../../../query/runner/mod.ts";
-import { findReadable, type HeldTopic, partitionsOf, sinceOf } from "../../serving/mod.ts";
+import { findReadable, type PinnedTopic, partitionsOf, sinceOf } from "../../serving/mod.ts";
 import type { Call } from "../route.ts";
 import type { SourceRequest } from "../schemas/stream-source.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The resolved input of a query or join. `topic` is undefined when the topic does not exist yet. */
 export interface OpenSource {
-  readonly topic: HeldTopic | undefined;
+  readonly topic: PinnedTopic | undefined;
   readonly source: StreamSource;
 }
 
@@ -82,7 +82,7 @@ function offsetAt(
 
 /** The offset after the last offset that a consumer group has committed. */
 function committedEnd(
-  topic: HeldTopic | undefined,
+  topic: PinnedTopic | undefined,
   partition: number,
   group: string | undefined,
 ): number | undefined {

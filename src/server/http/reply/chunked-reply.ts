@@ -7,7 +7,7 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
-import { chunkedReply } from "./held-reply.ts";
+import { chunkedReply } from "./buffered-reply.ts";
 import { streamedReply } from "./streamed-reply.ts";
 
 /** Streams one reply to its client chunk by chunk, with backpressure. */

@@ -3,7 +3,7 @@
 import { limits } from "../../../base/config/mod.ts";
 import { encodeText } from "../../../base/lib/bytes.ts";
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
-import { HeldTopic, localTimeAt, Overtaken, outcomeOf } from "../../serving/mod.ts";
+import { localTimeAt, Overtaken, outcomeOf, PinnedTopic } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The committed offset of one consumer group in one partition, as HTTP replies show it. */
@@ -23,7 +23,7 @@ const shownOffset = (committedOffset: number): number | null =>
  * @returns `nextAfter` is the start of the next page; null after the last page.
  */
 export function groupsOf(
-  topic: HeldTopic,
+  topic: PinnedTopic,
   { after, limit }: { readonly after?: string | undefined; readonly limit: number },
 ): { readonly groups: readonly ShownOffset[]; readonly nextAfter: string | null } {
   const { broker } = topic;
@@ -54,7 +54,7 @@ interface ShownGroup {
 /** Describes a consumer group in every partition of its topic. Reads the oldest uncommitted record of each partition with lag. */
 export async function showGroup(
   services: HttpServices,
-  topic: HeldTopic,
+  topic: PinnedTopic,
   group: string,
 ): Promise<ShownGroup> {
   const { broker } = topic;
@@ -114,7 +114,7 @@ interface ListedGroup {
 
 /** The groups of a topic whose names sort after the given name, in order. @param others Groups that may have no committed offset. */
 function* groupsAfter(
-  topic: HeldTopic,
+  topic: PinnedTopic,
   after: string | undefined,
   others: readonly ListedGroup[],
 ): Iterable<ListedGroup> {
@@ -172,12 +172,12 @@ export async function listGroups(
   const topics = Array.from(broker.topics())
     .filter(({ name }) => covers(name) && (firstTopic === undefined || name >= firstTopic))
     .sort((one, other) => (one.name < other.name ? -1 : 1))
-    .map((topic) => new HeldTopic(services, topic));
+    .map((topic) => new PinnedTopic(services, topic));
   const groups: (ShownGroup | ShownQueue)[] = [];
   const joined = Map.groupBy(hasMembers ? broker.groupMembers.groups() : [], (one) => one.topicId);
   let partitions = 0;
   /** Resolves to whether the page has room for all groups of the topic. */
-  const add = async (topic: HeldTopic): Promise<boolean> => {
+  const add = async (topic: PinnedTopic): Promise<boolean> => {
     const { id, name } = topic;
     const after = name === firstTopic ? firstGroup : undefined;
     const queues = Array.from(hasQueues ? topic.broker.queues.backlogs(id) : []);

@@ -10,7 +10,7 @@ import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES, readGate } from "../../serving/mod.ts";
 import type { Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
-import { largeTextReply, partsReply } from "./held-reply.ts";
+import { largeTextReply, partsReply } from "./buffered-reply.ts";
 
 const NO_BYTES = new Uint8Array(0);
 

@@ -7,9 +7,9 @@ import type { LeasedMessage } from "../../../base/model/queue.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
 import type { QueueName } from "../../../engine/broker/mod.ts";
-import type { Held, LeaseVisitor } from "../../serving/mod.ts";
+import type { LeaseVisitor, ReplyReservation } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
-import { heldReply } from "./held-reply.ts";
+import { bufferedReply } from "./buffered-reply.ts";
 import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
 
 /** The writer takes only ASCII as text. */
@@ -30,7 +30,7 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
   readonly #names: Map<QueueName, string> | undefined;
   #count = 0;
   /** The reservation for a large reply while it is built, and its bytes. */
-  #held: Held | undefined;
+  #held: ReplyReservation | undefined;
   #heldBytes = 0;
 
   /** @param results Outcomes of the settlements (ack, retry, ...) that came with the lease request. */
@@ -97,7 +97,13 @@ export class LeasedRecords implements LeaseVisitor<Uint8Array | Response> {
     const reply =
       writer.length <= limits.SMALL_REPLY_BYTES
         ? succeed(writer.copy())
-        : heldReply(this.#services, this.#scope, [writer.take()], "application/json", reuseMemory);
+        : bufferedReply(
+            this.#services,
+            this.#scope,
+            [writer.take()],
+            "application/json",
+            reuseMemory,
+          );
     endWriter(writer);
     return reply;
   }

@@ -4,7 +4,7 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Claim, Held, Permit, ReaderClass } from "../../serving/mod.ts";
+import type { Claim, Permit, ReaderClass, ReplyReservation } from "../../serving/mod.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The end of a streamed reply, with the last bytes that tell the client the reason. */
@@ -79,7 +79,7 @@ class LiveStream {
   #wake: () => void = () => undefined;
   #cancelStall: () => void = () => undefined;
   /** The memory reservation for the chunk that the stream's client is reading. */
-  #held: Held | undefined;
+  #held: ReplyReservation | undefined;
 
   constructor(services: Services, scope: Scope, source: StreamSource, claim: Claim) {
     this.#expiresMs = claim.expiresMs ?? Infinity;

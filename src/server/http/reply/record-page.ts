@@ -5,11 +5,11 @@ import type { DamagedRecords } from "../../../base/lib/fatal.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Fetched, Held, PagePart, PageVisitor } from "../../serving/mod.ts";
+import type { Fetched, PagePart, PageVisitor, ReplyReservation } from "../../serving/mod.ts";
 import { FairPage } from "../../serving/mod.ts";
 import { damageRefusal, type Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
-import { heldReply } from "./held-reply.ts";
+import { bufferedReply } from "./buffered-reply.ts";
 import { type Encoding, endWriter, RecordWriter, reuseMemory } from "./record-writer.ts";
 import { bytesReply, withLogId } from "./replies.ts";
 
@@ -53,7 +53,7 @@ class JsonPage implements PageVisitor<Outcome> {
   /** The finished chunks of JSON, if the page of records is too large for one chunk. */
   readonly #pieces: Uint8Array[] = [];
   /** The memory reservation for the chunks of the page of records while it is being built. */
-  #held: Held | undefined;
+  #held: ReplyReservation | undefined;
 
   constructor(
     services: HttpServices,
@@ -112,7 +112,7 @@ class JsonPage implements PageVisitor<Outcome> {
     const reply =
       this.#pieces.length === 0 && writer.length <= limits.SMALL_REPLY_BYTES
         ? succeed(bytesReply(writer.view()))
-        : heldReply(
+        : bufferedReply(
             services,
             this.#scope,
             [...this.#pieces, writer.take()],

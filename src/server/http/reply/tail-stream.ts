@@ -9,10 +9,10 @@ import type { Scope } from "../../../base/model/scopes.ts";
 import type { RecordBatch } from "../../../engine/broker/mod.ts";
 import {
   ColdPartitions,
-  type HeldSet,
-  type HeldTopic,
   holdTopic,
   outcomeOf,
+  type PinnedSet,
+  type PinnedTopic,
   partitionsOf,
   type ReaderClass,
   readerClassOf,
@@ -45,7 +45,7 @@ export interface TailRequest {
 /** The topic and offsets at which a tail (streaming read) starts. */
 export interface TailStart {
   /** The topic whose records are streamed. Undefined: the topic does not exist yet, and will be read from its first record on. */
-  readonly topic: HeldTopic | undefined;
+  readonly topic: PinnedTopic | undefined;
   /** The first offset to stream from each partition. */
   readonly offsets: readonly number[];
 }
@@ -72,7 +72,7 @@ export class TailSource implements StreamSource {
   readonly #services: HttpServices;
   readonly #request: TailRequest;
   /** The topic whose records are streamed; undefined until the topic exists. */
-  #topic: HeldTopic | undefined;
+  #topic: PinnedTopic | undefined;
   /** The next offset to stream from each partition. */
   #offsets: number[];
   /** The offset of each partition at which the stream stops, if it has an end. */
@@ -156,7 +156,7 @@ export class TailSource implements StreamSource {
   }
 
   /** The partitions that have records to stream, in turn, as indexes in `#offsets`. `removed`: the next record of one was deleted. */
-  #readable(topic: HeldTopic): readonly number[] | "removed" {
+  #readable(topic: PinnedTopic): readonly number[] | "removed" {
     const { length } = this.#offsets;
     const parts: number[] = [];
     for (let i = 0; i < length; i++) {
@@ -189,7 +189,7 @@ export class TailSource implements StreamSource {
 
   /** Reads the next chunk of the record stream, or returns the reason why it cannot be read. */
   async #read(
-    topic: HeldTopic,
+    topic: PinnedTopic,
     parts: readonly number[],
   ): Promise<Uint8Array | undefined | ErrorCode> {
     try {
@@ -254,7 +254,7 @@ export class TailSource implements StreamSource {
 
   /** Builds the next chunk of a record stream from one read; undefined when that gives no records. */
   #piece(
-    topic: HeldTopic,
+    topic: PinnedTopic,
     readable: readonly number[],
   ): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const parts = this.#chosen(readable);
@@ -273,7 +273,7 @@ export class TailSource implements StreamSource {
       maxRecords: Math.ceil(most.maxRecords / shares),
       maxBytes: Math.ceil(most.maxBytes / shares),
     }));
-    const take = ({ batches }: HeldSet): Uint8Array | undefined => {
+    const take = ({ batches }: PinnedSet): Uint8Array | undefined => {
       const writer = new RecordWriter().reset(0, this.#request.isBase64 ? "b64" : "text");
       this.#turn = ((parts[0] ?? 0) + 1) % this.#offsets.length;
       try {
@@ -303,7 +303,7 @@ export class TailSource implements StreamSource {
   }
 
   /** Writes a partition's records into the stream's chunk, as far as that has room. */
-  #append(topic: HeldTopic, writer: RecordWriter, batch: RecordBatch, part: number): void {
+  #append(topic: PinnedTopic, writer: RecordWriter, batch: RecordBatch, part: number): void {
     const before = this.#offsets[part] as number;
     writer.ofPartition(this.#partitionOf(part));
     // Records were deleted before the client read them. Send nothing: the next call detects the gap and ends the stream instead of skipping them.

@@ -5,7 +5,7 @@
 import { limits } from "../../../base/config/mod.ts";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
-import type { BackupStream, HeldFiles } from "../../../engine/broker/mod.ts";
+import type { BackupStream, EarlierFiles } from "../../../engine/broker/mod.ts";
 import { readGate } from "../../serving/mod.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
@@ -66,7 +66,7 @@ export const backupRoutes = (services: HttpServices): readonly Route[] => [
 async function begin(
   services: HttpServices,
   { request }: Call,
-  held?: HeldFiles,
+  held?: EarlierFiles,
 ): Promise<Outcome> {
   const query = checkQuery(BackupQuery, request.url);
   if (!query.ok) return query;

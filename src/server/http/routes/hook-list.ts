@@ -17,8 +17,8 @@ import {
   topicRefusal,
 } from "../../serving/mod.ts";
 import { HOOK_HEADER } from "../hooks/event.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { HooksQuery, HooksReply } from "../schemas/hooks.ts";

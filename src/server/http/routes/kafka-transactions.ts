@@ -5,7 +5,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
 import { abortRefusal, nameRefusal, nodeRefusal, readGate, viewerOf } from "../../serving/mod.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import {

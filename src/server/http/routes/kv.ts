@@ -9,7 +9,7 @@ import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES } from "../../serving/mod.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { keyAddressOf, keysInQuery } from "../key-path.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import {
   confirmed,
   namedKeysReply,

@@ -18,14 +18,14 @@ import {
   type Browsed,
   browse,
   findReadable,
-  type HeldTopic,
   noTopic,
+  type PinnedTopic,
   type Position,
   partitionsOf,
   readGate,
 } from "../../serving/mod.ts";
 import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
@@ -75,7 +75,7 @@ export const messageRoutes = (services: HttpServices): readonly Route[] => [
   guarded(services, GET, (call) => get(services, call)),
 ];
 
-function topicOf(services: HttpServices, call: Call, partition = 0): Result<HeldTopic, Refusal> {
+function topicOf(services: HttpServices, call: Call, partition = 0): Result<PinnedTopic, Refusal> {
   const refusal = readGate(services);
   if (refusal !== undefined) return fail(refusal);
   if (!services.replyMemory.hasRoom(call.grant.scope))
@@ -117,7 +117,7 @@ async function list(services: HttpServices, call: Call): Promise<Outcome> {
 }
 
 interface Reading {
-  readonly topic: HeldTopic;
+  readonly topic: PinnedTopic;
   readonly from: Position;
   readonly parts: FramedParts;
   /** Counts memory that the page takes. */
@@ -172,7 +172,7 @@ async function pageOf(
 }
 
 /** The members of a reply that say where its page lies in the topic. */
-function boundsOf(topic: HeldTopic, older: Position, newer: Position) {
+function boundsOf(topic: PinnedTopic, older: Position, newer: Position) {
   const counts = { older: 0, newer: 0, searched: 0 };
   for (const [partition, low] of older) {
     const high = newer.get(partition) ?? 0;
@@ -191,7 +191,7 @@ function boundsOf(topic: HeldTopic, older: Position, newer: Position) {
 
 /** Where a page begins. A message at the requested time or offset belongs to the page in both directions. */
 async function startOf(
-  topic: HeldTopic,
+  topic: PinnedTopic,
   { order, cursor, time, offset, partition }: Query,
 ): Promise<Result<Position, Refusal>> {
   if ([cursor, time, offset].filter((given) => given !== undefined).length > 1)

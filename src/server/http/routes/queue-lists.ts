@@ -14,8 +14,8 @@ import {
   searchJobs,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";

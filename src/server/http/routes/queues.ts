@@ -11,7 +11,7 @@ import { shownSettings } from "../../../base/model/shown-queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";
 import { createOnDemand, groupRefusal, topicRefusal } from "../../serving/mod.ts";
 import { operationRoute } from "../operation.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";

@@ -19,8 +19,8 @@ import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../servi
 import { sentHeaders } from "../body/record-parts.ts";
 import { clockWarnings, scheduleOf, timerWarnings } from "../body/schedule-parts.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
+import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
-import { largeJsonReply } from "../reply/held-reply.ts";
 import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
 import {
   asStep,

@@ -6,10 +6,10 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import {
   findReadable,
-  type HeldTopic,
   noTopic,
   offsetRemoved,
   outcomeOf,
+  type PinnedTopic,
   partitionsOf,
   readerClassFor,
   readGate,
@@ -275,6 +275,6 @@ function findStart(
 }
 
 const fromStart = (
-  topic: HeldTopic,
+  topic: PinnedTopic,
   ranges: readonly { readonly startOffset: number }[],
 ): TailStart => ({ topic, offsets: ranges.map(({ startOffset }) => startOffset) });

@@ -9,15 +9,15 @@ import { onlyOutcome } from "../../../engine/broker/mod.ts";
 import type { SettingChanges } from "../../../engine/topics/mod.ts";
 import {
   findTopic,
-  type HeldTopic,
   holdTopic,
   newTopicDefaults,
+  type PinnedTopic,
   readGate,
   recordsGate,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { largeTextReply } from "../reply/buffered-reply.ts";
 import { groupsOf } from "../reply/group-page.ts";
-import { largeTextReply } from "../reply/held-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import {
   asStep,
@@ -259,7 +259,7 @@ async function listTopics(
 }
 
 /** Describes a topic as JSON text without the closing brace, so that the caller can append fields. */
-function describe({ monitor }: HttpServices, topic: HeldTopic, isBrief = false): string {
+function describe({ monitor }: HttpServices, topic: PinnedTopic, isBrief = false): string {
   const { broker, id, partitions } = topic;
   const ranges = Array.from({ length: partitions }, (_, partition) => {
     const { startOffset, nextOffset, bytes } = topic.partition(partition);

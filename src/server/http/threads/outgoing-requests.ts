@@ -11,7 +11,7 @@ import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { Account, Authority } from "../../serving/mod.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import type { BodyServices } from "../body/read-body.ts";
-import { bodyCutOff, type HeldBody, readBody } from "../body/read-body.ts";
+import { type BufferedBody, bodyCutOff, readBody } from "../body/read-body.ts";
 import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import type { ErrorReplies } from "../errors.ts";
@@ -35,7 +35,7 @@ interface Open {
 }
 
 /** A body, and the account that holds its memory. */
-type Body = HeldBody & { readonly account?: Account | undefined };
+type Body = BufferedBody & { readonly account?: Account | undefined };
 
 /** A frame that waits for space in the flow-control window. */
 interface Queued {

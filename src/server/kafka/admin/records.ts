@@ -1,7 +1,7 @@
 // DeleteRecords and DescribeLogDirs: where the partitions begin, and how large they are.
 
 import { statfsSync } from "node:fs";
-import { HeldTopic } from "../../serving/mod.ts";
+import { PinnedTopic } from "../../serving/mod.ts";
 import { api, type Call, mayUse } from "../api.ts";
 import { CODE, codeOf } from "../codes.ts";
 import { catchUp } from "../locate.ts";
@@ -39,7 +39,7 @@ async function deleteBefore(
   const topic = topicWith(call.broker, name, partition);
   if (topic === undefined) return { error: CODE.unknownTopicOrPartition };
   if (call.broker.topicSettings(topic.id).isKept) return { error: CODE.policyViolation };
-  const held = new HeldTopic(call.serving, topic);
+  const held = new PinnedTopic(call.serving, topic);
   const { startOffset, nextOffset } = held.partition(partition);
   if (offset < AT_END || offset > held.writtenOffset(partition))
     return { error: CODE.offsetOutOfRange };
@@ -141,7 +141,7 @@ export const DESCRIBE_LOG_DIRS = api({
         (topic) =>
           isListed(topic) && grant.may("read", topic.name) && (wanted?.has(topic.name) ?? true),
       )
-      .map((topic) => new HeldTopic(serving, topic))
+      .map((topic) => new PinnedTopic(serving, topic))
       .map((topic) => ({
         name: topic.name,
         partitions: Array.from({ length: topic.partitions }, (_, index) => index)

@@ -6,7 +6,7 @@ import { coldWait } from "../../../../src/base/model/cold-reads.ts";
 import { holeSlice } from "../../../../src/base/model/holes.ts";
 import { MARKER_BYTES } from "../../../../src/server/kafka/batches/batch-writer.ts";
 import { FETCH } from "../../../../src/server/kafka/fetch.ts";
-import { HeldTopic } from "../../../../src/server/serving/held-topic.ts";
+import { PinnedTopic } from "../../../../src/server/serving/pinned-topic.ts";
 import { ADMIN_GRANT } from "../../../support/grant.ts";
 import { only } from "../../../support/kafka.ts";
 import { decodeBatches } from "../../../support/kafka-batch.ts";
@@ -23,11 +23,11 @@ async function reader(version: number) {
   const ends = { startOffset: 0, nextOffset: END, bytes: 100 };
   let cached = 0;
   const spies = [
-    spyOn(HeldTopic.prototype, "isCold").mockImplementation((_, offset) => offset < END),
+    spyOn(PinnedTopic.prototype, "isCold").mockImplementation((_, offset) => offset < END),
     spyOn(node.broker, "partition").mockReturnValue(ends),
     spyOn(node.broker, "writtenOffset").mockReturnValue(END),
-    spyOn(HeldTopic.prototype, "recordCount").mockImplementation((_, offset) => END - offset),
-    spyOn(HeldTopic.prototype, "read").mockImplementation(({ offset }) =>
+    spyOn(PinnedTopic.prototype, "recordCount").mockImplementation((_, offset) => END - offset),
+    spyOn(PinnedTopic.prototype, "read").mockImplementation(({ offset }) =>
       Math.floor(offset / BLOCK) === cached
         ? { ...ends, slices: [holeSlice(cached * BLOCK, BLOCK, 0)] }
         : coldWait(new Promise(() => 0)),

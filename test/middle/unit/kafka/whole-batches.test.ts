@@ -9,7 +9,7 @@ import { emptyEncodedBatch } from "../../../../src/base/model/produce.ts";
 import { CODEC } from "../../../../src/base/model/record.ts";
 import { inspectLog, Salvage } from "../../../../src/engine/log/mod.ts";
 import { unpack } from "../../../../src/server/kafka/batches/unpack.ts";
-import { HeldTopic } from "../../../../src/server/serving/held-topic.ts";
+import { PinnedTopic } from "../../../../src/server/serving/pinned-topic.ts";
 import { localTimeAt } from "../../../../src/server/serving/record-times.ts";
 import { expected } from "../../../support/fuzz/kafka-parsers.ts";
 import { only } from "../../../support/kafka.ts";
@@ -274,7 +274,7 @@ test("looking up a lag, or a time that a header has, opens no batch", async () =
   const { wall } = node.clock;
 
   expect(await side.search(0, 150)).toMatchObject({ offset: 20, timeMs: 200 });
-  const topic = new HeldTopic(http.serving, node.broker.topic("t")!);
+  const topic = new PinnedTopic(http.serving, node.broker.topic("t")!);
   for (const offset of [10, 15])
     expect(await localTimeAt(http.serving, topic, 0, offset)).toBe(wall);
   expect(await side.search(0, 105)).toMatchObject({ offset: 15, timeMs: 105 });

@@ -4,7 +4,11 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
 import { type BackupMark, ownParts } from "../../../../src/engine/log/backup/format.ts";
-import { type HeldFiles, heldBy, restOn } from "../../../../src/engine/log/backup/increment.ts";
+import {
+  type EarlierFiles,
+  heldBy,
+  referToEarlierBackups,
+} from "../../../../src/engine/log/backup/increment.ts";
 import {
   identify,
   readParts,
@@ -36,7 +40,7 @@ class Shelf {
   readonly all = new Map<string, StoredBackup>();
 
   /** Takes a backup of a node. An incremental backup omits the files in `held`, which earlier backups contain. */
-  take(node: SimNode, held?: HeldFiles): { backup: StoredBackup; held: HeldFiles } {
+  take(node: SimNode, held?: EarlierFiles): { backup: StoredBackup; held: EarlierFiles } {
     const begun = node.broker.backup({ held });
     if (!begun.ok) throw new Error(`Refused: ${begun.error.code}`);
     const stream = begun.value;
@@ -71,7 +75,7 @@ test("a chain of backups restores the state and records of the last one, even if
     let node = SimNode.ready(simDisk(seed), OPTIONS);
     const topics = [node.topic("a"), node.topic("b")];
     const shelf = new Shelf();
-    let held: HeldFiles | undefined;
+    let held: EarlierFiles | undefined;
     for (let round = 0; round < 6; round++) {
       for (let i = prng.below(60); i > 0; i--)
         node.produce(topics[prng.below(2)] as number, new Uint8Array(1 + prng.below(9000)));
@@ -115,7 +119,8 @@ test("an increment skips only files that an earlier backup of the same directory
   const { backup, held } = shelf.take(node);
   const { head } = identify(backup);
   const complete = head.offer.segments.length + 1;
-  const countOf = (known: HeldFiles): number => ownParts(restOn(head, known)).length;
+  const countOf = (known: EarlierFiles): number =>
+    ownParts(referToEarlierBackups(head, known)).length;
 
   expect(ownParts(head).length - countOf(held)).toBe(complete);
   expect(countOf({ ...held, incarnation: "0".repeat(32) })).toBe(ownParts(head).length);

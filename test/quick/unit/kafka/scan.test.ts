@@ -5,7 +5,7 @@ import { holeSlice } from "../../../../src/base/model/holes.ts";
 import type { Call } from "../../../../src/server/kafka/api.ts";
 import { type Scan, type ScanPage, scanSet } from "../../../../src/server/kafka/scan.ts";
 import { SCAN_STEP_BYTES } from "../../../../src/server/kafka/tuning.ts";
-import type { HeldTopic, SetRead } from "../../../../src/server/serving/mod.ts";
+import type { PinnedTopic, SetRead } from "../../../../src/server/serving/mod.ts";
 
 const [PARTITIONS, ARCHIVES, REACHED] = [200, 2, 10];
 const ENDS = { startOffset: 0, nextOffset: ARCHIVES };
@@ -24,7 +24,7 @@ async function scanAll(passedBytes: number, wants = (_partition: number) => true
     );
     return { batches, passedBytes };
   };
-  const topic = { id: 1, partition: () => ENDS } as unknown as HeldTopic;
+  const topic = { id: 1, partition: () => ENDS } as unknown as PinnedTopic;
   const scans = Array.from({ length: PARTITIONS }, (_, i): Scan => {
     const partition = (77 * i) % PARTITIONS;
     const bytesWanted = () => Number(widths.length === 0 || wants(partition));

@@ -17,19 +17,19 @@ import type { ServingDependencies } from "./dependencies.ts";
 /** What a handle needs of its node. `broker` is the node's broker at each moment. */
 export type Holder = Pick<ServingDependencies, "broker" | "reading">;
 
-/** A read of one of the held topic's partitions. */
-export type HeldRead = Omit<RecordRead, "topicId">;
+/** A read of one of the pinned topic's partitions. */
+export type PinnedRead = Omit<RecordRead, "topicId">;
 
 /** A partition of a read of several. */
-export type SetRead = HeldRead & { readonly topic: HeldTopic };
+export type SetRead = PinnedRead & { readonly topic: PinnedTopic };
 
 /** Like `RecordSet`. A partition can also have the end of its topic. */
-export interface HeldSet extends Omit<RecordSet, "batches"> {
+export interface PinnedSet extends Omit<RecordSet, "batches"> {
   readonly batches: readonly (RecordSet["batches"][number] | Overtaken)[];
 }
 
 /** The result of a read that has come to the first of its partitions only. */
-export const setOf = (first: HeldSet["batches"][number]): HeldSet => ({
+export const setOf = (first: PinnedSet["batches"][number]): PinnedSet => ({
   batches: [first],
   passedBytes: 0,
 });
@@ -52,7 +52,7 @@ export const outcomeOf = <T>(task: Promise<T>): Promise<Result<T, Refusal>> =>
   });
 
 /** A topic, bound to the broker in which it was found. A request may keep it across any wait. */
-export class HeldTopic implements TopicView {
+export class PinnedTopic implements TopicView {
   readonly id: number;
   readonly name: string;
   readonly mode: TopicView["mode"];
@@ -115,7 +115,7 @@ export class HeldTopic implements TopicView {
     maxBytes,
     includesOpen,
     keepsBatch,
-  }: HeldRead): RecordBatch | Promise<RecordBatch> {
+  }: PinnedRead): RecordBatch | Promise<RecordBatch> {
     const { refusal, id: topicId } = this;
     if (refusal !== undefined) return Promise.reject(new Overtaken(refusal));
     const batch = this.#broker.read({
@@ -134,7 +134,7 @@ export class HeldTopic implements TopicView {
    * Like `Broker.readSet`, for at least one partition. If the first is in the bucket, it is read alone, as by `read`. Never
    * rejects with `Overtaken` or `DamagedRecords`.
    */
-  static readSet(reads: readonly SetRead[], limits: ReadLimits): HeldSet | Promise<HeldSet> {
+  static readSet(reads: readonly SetRead[], limits: ReadLimits): PinnedSet | Promise<PinnedSet> {
     const first = reads[0] as SetRead;
     if (first.topic.isCold(first.partition, first.offset)) {
       const batch = first.topic.read(first);
@@ -145,7 +145,7 @@ export class HeldTopic implements TopicView {
       });
     }
     const topics = [...new Set(reads.map(({ topic }) => topic))];
-    const checked = (set: RecordSet): HeldSet => {
+    const checked = (set: RecordSet): PinnedSet => {
       const ended = topics.filter(({ refusal }) => refusal !== undefined);
       if (ended.length === 0) return set;
       const batches = reads.map(({ topic }, i) =>
@@ -166,7 +166,7 @@ export class HeldTopic implements TopicView {
         keepsBatch,
       }),
     );
-    const set = (topics[0] as HeldTopic).#broker.readSet(requests, limits);
+    const set = (topics[0] as PinnedTopic).#broker.readSet(requests, limits);
     if (!(set instanceof Promise)) return checked(set);
     return set.then(checked, (error: unknown) => {
       if (!(error instanceof DamagedRecords)) throw error;

@@ -5,7 +5,7 @@ import { expect, spyOn, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
 import { ALL_TOPICS } from "../../../../src/base/model/scopes.ts";
 import { Shares } from "../../../../src/base/model/shares.ts";
-import { heldReply } from "../../../../src/server/http/reply/held-reply.ts";
+import { bufferedReply } from "../../../../src/server/http/reply/buffered-reply.ts";
 import type { HttpServices } from "../../../../src/server/http/services.ts";
 import { ReplyMemory } from "../../../../src/server/serving/reply-memory.ts";
 
@@ -39,7 +39,7 @@ const PIECES = [new Uint8Array(600).fill(97), new Uint8Array(400).fill(98)];
 
 test("a reply arrives completely, and its memory is freed", async () => {
   const { parts, memory } = services(1000);
-  const outcome = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
+  const outcome = bufferedReply(parts, ALL_TOPICS, PIECES, "text/plain");
   if (!outcome.ok) throw new Error("It fits");
 
   expect(memory.bytes).toBe(1000);
@@ -49,9 +49,9 @@ test("a reply arrives completely, and its memory is freed", async () => {
 
 test("a reply without enough memory is refused with `overloaded`", () => {
   const { parts, memory } = services(1000);
-  heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
+  bufferedReply(parts, ALL_TOPICS, PIECES, "text/plain");
 
-  expect(heldReply(parts, ALL_TOPICS, PIECES, "text/plain")).toMatchObject({
+  expect(bufferedReply(parts, ALL_TOPICS, PIECES, "text/plain")).toMatchObject({
     error: { code: "overloaded" },
   });
   expect(memory.bytes).toBe(1000);
@@ -94,8 +94,8 @@ test("if the memory is full, the reply whose client has read nothing for the lon
 
 test("a reply is ended if its client reads nothing or disconnects", async () => {
   const { parts, memory, expire } = services(2000);
-  const unread = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
-  const left = heldReply(parts, ALL_TOPICS, PIECES, "text/plain");
+  const unread = bufferedReply(parts, ALL_TOPICS, PIECES, "text/plain");
+  const left = bufferedReply(parts, ALL_TOPICS, PIECES, "text/plain");
   if (!unread.ok || !left.ok) throw new Error("They fit");
   await left.value.body?.cancel();
   expect(memory.bytes).toBe(1000);

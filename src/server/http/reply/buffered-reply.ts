@@ -36,7 +36,7 @@ export function partsReply(services: HttpServices, scope: Scope, parts: Iterable
     for (let at = 0; at < bytes.length; at += limits.CONSUME_STEP_BYTES)
       pieces.push(bytes.subarray(at, at + limits.CONSUME_STEP_BYTES));
   }
-  return heldReply(services, scope, [...pieces, NEWLINE], "application/json");
+  return bufferedReply(services, scope, [...pieces, NEWLINE], "application/json");
 }
 
 /** Replies with a body that consists of the given chunks. A small body is sent as one buffer. */
@@ -47,7 +47,7 @@ export function chunkedReply(
   contentType: string,
 ): Outcome {
   const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
-  if (bytes > limits.SMALL_REPLY_BYTES) return heldReply(services, scope, pieces, contentType);
+  if (bytes > limits.SMALL_REPLY_BYTES) return bufferedReply(services, scope, pieces, contentType);
   const headers = { "content-type": contentType };
   return succeed(new Response(Buffer.concat(pieces), { headers }));
 }
@@ -57,7 +57,7 @@ export function chunkedReply(
  * @param reuse Gets each chunk back once the server has copied it to the socket. Only for chunks that are whole, reusable
  * buffers.
  */
-export function heldReply(
+export function bufferedReply(
   { replyMemory, alarms, logger }: HttpServices,
   scope: Scope,
   pieces: readonly Uint8Array[],

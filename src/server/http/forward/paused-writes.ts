@@ -3,16 +3,16 @@
 import type { BrokerApi } from "../../../engine/broker/mod.ts";
 import type { Alarms } from "../../serving/mod.ts";
 
-interface Held {
+interface PausedWrite {
   readonly mustWait: () => boolean;
   readonly release: () => void;
 }
 
 /** The held writes of one node. */
-export class HeldWrites {
+export class PausedWrites {
   readonly #alarms: Alarms;
   readonly #broker: () => Pick<BrokerApi, "leaderChange">;
-  readonly #line = new Set<Held>();
+  readonly #line = new Set<PausedWrite>();
 
   constructor(alarms: Alarms, broker: () => Pick<BrokerApi, "leaderChange">) {
     this.#alarms = alarms;

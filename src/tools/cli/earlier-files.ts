@@ -3,7 +3,7 @@
 import { statSync } from "node:fs";
 import { dirname } from "node:path";
 import { FatalError } from "../../base/lib/fatal.ts";
-import { type HeldFiles, heldBy, identify } from "../../engine/log/mod.ts";
+import { type EarlierFiles, heldBy, identify } from "../../engine/log/mod.ts";
 import { asBackupFailure, BackupShelf } from "./backup-shelf.ts";
 import { usageOf } from "./help.ts";
 
@@ -11,7 +11,7 @@ import { usageOf } from "./help.ts";
  * Lists the files that an earlier backup holds, together with the backups in its directory on which it is based. If one of
  * those backups is missing, its files are not listed, so the new incremental backup contains them again.
  */
-export function heldIn(since: string, file: string): HeldFiles {
+export function heldIn(since: string, file: string): EarlierFiles {
   using shelf = new BackupShelf(dirname(since));
   try {
     const { head, mark } = identify(shelf.open(since));
@@ -43,7 +43,7 @@ function isSameFile(one: string, other: string): boolean {
 }
 
 /** The request body of an incremental backup, which tells the node which files it need not send. */
-export const wireOf = ({ incarnation, backups }: HeldFiles): string =>
+export const wireOf = ({ incarnation, backups }: EarlierFiles): string =>
   JSON.stringify({
     incarnation,
     backups: backups.map(({ createdMs, ...rest }) => ({ created_ms: createdMs, ...rest })),

@@ -191,7 +191,7 @@ export class KafkaListener implements NodeListener, Owner {
     this.serving.broker.relay.serve(this.#serveRelayed);
     this.serving.broker.kafkaTransactions.onConnectionsTooOld(this.#reconnectOldClients);
     this.#pumpWaiting();
-    this.writes.turns.check();
+    this.writes.submitQueue.check();
     const nowMs = performance.now();
     if (nowMs - this.#checkedMs < tuning.CHECK_MS) return;
     this.#checkedMs = nowMs;

@@ -202,7 +202,7 @@ class Produce {
   }
 
   async #submitInTurn(i: number): Promise<void> {
-    await this.#call.writes.turns.next(this.#call.grant.scope);
+    await this.#call.writes.submitQueue.next(this.#call.grant.scope);
     this.#turnBytes = 0;
     this.#isLate = performance.now() >= this.deadlineMs;
     await this.submit(i);

@@ -8,7 +8,7 @@ import type { Scope } from "../../base/model/scopes.ts";
 import type { BrokerApi } from "../../engine/broker/mod.ts";
 import { Budget, type ServingDependencies, type WriteOwner } from "../serving/mod.ts";
 import { CODE, codeOf } from "./codes.ts";
-import { Turns } from "./turns.ts";
+import { SubmitQueue } from "./submit-queue.ts";
 
 /** A batch that waits for its outcome. */
 export interface WaitingWrite {
@@ -22,7 +22,7 @@ export interface WaitingWrite {
 
 /** Matches the outcomes that the broker reports with the batches that wait for them. */
 export class Writes implements WriteOwner {
-  readonly turns: Turns;
+  readonly submitQueue: SubmitQueue;
   submittedMs = 0;
   readonly #budget: Budget;
   readonly #scopes: Scope[] = [];
@@ -40,7 +40,7 @@ export class Writes implements WriteOwner {
       name: "kafka_waiting_writes",
       max: limits.WAITERS_MAX,
     });
-    this.turns = new Turns((scope) => this.isBehindFor(scope), admitWaiting);
+    this.submitQueue = new SubmitQueue((scope) => this.isBehindFor(scope), admitWaiting);
   }
 
   get waitingWrites(): number {
@@ -116,7 +116,7 @@ export class Writes implements WriteOwner {
   #release(id: number): void {
     this.#waiting[id] = undefined;
     this.#free.push(id);
-    this.turns.check();
+    this.submitQueue.check();
   }
 
   #end(id: number, error: number, isNew = true): void {

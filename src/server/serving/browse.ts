@@ -6,12 +6,12 @@ import { replyBytesOf } from "../../base/model/header-list.ts";
 import { RecordCursor } from "../../base/model/record.ts";
 import type { RecordBatch } from "../../engine/broker/mod.ts";
 import type { PinnedTopic } from "./pinned-topic.ts";
-import type { ReadTurns } from "./read-turns.ts";
+import type { ReadScheduler } from "./read-scheduler.ts";
 
 /** What a page is read from. */
 export interface Source {
   readonly topic: Pick<PinnedTopic, "name" | "partition" | "read">;
-  readonly reading: ReadTurns;
+  readonly reading: ReadScheduler;
 }
 
 /** A position between records, by partition: the records below its offset are older, the others newer. */

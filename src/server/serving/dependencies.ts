@@ -16,7 +16,7 @@ import type { LongPolls } from "./long-polls.ts";
 import type { MemoryGate } from "./memory-gate.ts";
 import type { Permits } from "./permits.ts";
 import type { PollScheduler } from "./poll-scheduler.ts";
-import type { ReadTurns } from "./read-turns.ts";
+import type { ReadScheduler } from "./read-scheduler.ts";
 import type { Refusals } from "./refusals.ts";
 import type { ReplyMemory } from "./reply-memory.ts";
 import type { Traffic } from "./traffic.ts";
@@ -42,7 +42,7 @@ export interface ServingDependencies {
   readonly longPolls: LongPolls;
   readonly permits: Permits;
   readonly pollScheduler: PollScheduler;
-  readonly reading: ReadTurns;
+  readonly reading: ReadScheduler;
   readonly traffic: Traffic;
   /** The processes that run queries, joins and SQL statements. */
   readonly queries: QueryProcesses;

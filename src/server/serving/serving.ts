@@ -20,7 +20,7 @@ import { MemoryGate } from "./memory-gate.ts";
 import { OidcIssuer } from "./oidc-issuer.ts";
 import { Permits } from "./permits.ts";
 import { PollScheduler } from "./poll-scheduler.ts";
-import { ReadTurns } from "./read-turns.ts";
+import { ReadScheduler } from "./read-scheduler.ts";
 import { Refusals } from "./refusals.ts";
 import { ReplyMemory } from "./reply-memory.ts";
 import { Traffic } from "./traffic.ts";
@@ -72,7 +72,7 @@ export class Serving implements ServingDependencies {
   readonly pollScheduler = new PollScheduler();
   readonly longPolls: LongPolls;
   readonly permits: Permits = new Permits(this);
-  readonly reading = new ReadTurns(() => this.completions.waitingWrites > 0);
+  readonly reading = new ReadScheduler(() => this.completions.waitingWrites > 0);
   readonly traffic = new Traffic();
   readonly queries: QueryProcesses;
   readonly runningQueries: Budget;

@@ -1,7 +1,7 @@
 // Planted bugs by which jobs starve, a backlog becomes tracked jobs, or a cancelled job runs.
 
 import { HandOut } from "../../../src/engine/broker/queues/hand-out.ts";
-import { Turns } from "../../../src/engine/broker/queues/turns.ts";
+import { RoundRobin } from "../../../src/engine/broker/queues/round-robin.ts";
 import { UnreadScan } from "../../../src/engine/broker/queues/unread-scan.ts";
 import { CancelMarks } from "../../../src/engine/topics/cancel-marks.ts";
 import { TrackedJobs } from "../../../src/engine/topics/tracked-jobs.ts";
@@ -51,7 +51,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
     violation: /The due job .* is passed over/,
     hint: 3,
     plant: () =>
-      replace(Turns.prototype, {
+      replace(RoundRobin.prototype, {
         count() {
           this.endLine("due");
         },
@@ -62,7 +62,7 @@ export const FAIRNESS_PLANTED: Record<string, Findable & { readonly plant: () =>
     violation: /The (unread|tracked) job .* is passed over/,
     hint: 2,
     features: { partitions: true },
-    plant: () => replace(Turns.prototype, { endPartition: () => undefined }),
+    plant: () => replace(RoundRobin.prototype, { endPartition: () => undefined }),
   },
   /** A partition's turn tracks the jobs that it does not lease. */
   turn_tracks_backlog: {

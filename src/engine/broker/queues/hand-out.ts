@@ -6,7 +6,7 @@ import type { Queue, Topic } from "../../topics/mod.ts";
 import { type ChoiceDependencies, JobChoice, type Stop, type Wanted } from "./job-choice.ts";
 import { auditLeases } from "./lease-audit.ts";
 import { LeaseEntry } from "./lease-entry.ts";
-import { Turns } from "./turns.ts";
+import { RoundRobin } from "./round-robin.ts";
 import { UnreadScan } from "./unread-scan.ts";
 
 /** What one attempt to lease has done. */
@@ -17,7 +17,7 @@ export type LeaseAttempt =
 /** Leases the jobs of all work queues, on the leader. */
 export class HandOut {
   readonly #deps: ChoiceDependencies;
-  readonly #turns = new WeakMap<Queue, Turns>();
+  readonly #roundRobin = new WeakMap<Queue, RoundRobin>();
 
   constructor(deps: ChoiceDependencies) {
     this.#deps = deps;
@@ -26,7 +26,7 @@ export class HandOut {
   /** Leases jobs to a worker in the next log entry. */
   lease(queue: Queue, topic: Topic, wanted: Wanted, leaseMs: number): LeaseAttempt {
     const entry = new LeaseEntry(this.#deps, queue, topic);
-    const stop = new JobChoice(this.#deps, entry, this.#turnsOf(queue), wanted).choose();
+    const stop = new JobChoice(this.#deps, entry, this.#roundRobinOf(queue), wanted).choose();
     const messages = entry.write(leaseMs);
     const { queueAuditedMax } = this.#deps.tuning;
     if (queueAuditedMax > 0) auditLeases(this.#deps, queue, messages.slice(0, queueAuditedMax));
@@ -51,7 +51,7 @@ export class HandOut {
     const { readAhead, changes } = this.#deps;
     if (readAhead.countScattered(queue, topic) >= limit) return undefined;
     let count = 0;
-    for (const partition of this.#turnsOf(queue).partitions(topic.partitions)) {
+    for (const partition of this.#roundRobinOf(queue).partitions(topic.partitions)) {
       count += queue.tracked.freshCount(partition);
       if (count >= limit) break;
       const offset = changes.unreadOffset(queue, topic, partition);
@@ -63,10 +63,10 @@ export class HandOut {
     return undefined;
   }
 
-  #turnsOf(queue: Queue): Turns {
-    return this.#turns.getOrInsertComputed(
+  #roundRobinOf(queue: Queue): RoundRobin {
+    return this.#roundRobin.getOrInsertComputed(
       queue,
-      () => new Turns(this.#deps.replica.raft.term - 1, this.#deps.tuning.queueFreshPerRound),
+      () => new RoundRobin(this.#deps.replica.raft.term - 1, this.#deps.tuning.queueFreshPerRound),
     );
   }
 }

@@ -1,4 +1,4 @@
-// Chooses the jobs for one lease request, in the order of the queue's turns (`turns.ts`). A
+// Chooses the jobs for one lease request, in the order of the queue's turns (`round-robin.ts`). A
 // partition's fresh jobs go oldest first: those that are tracked, and only then unread ones. So a
 // queue tracks no more of a backlog than it needs to find a job.
 //
@@ -23,7 +23,7 @@ import type { Queue } from "../../topics/mod.ts";
 import type { LeaseEntry } from "./lease-entry.ts";
 import type { MergeSearch, Merging } from "./merging.ts";
 import { isKeyPaused } from "./pauses.ts";
-import type { Line, Turns } from "./turns.ts";
+import type { Line, RoundRobin } from "./round-robin.ts";
 import { type ScanDependencies, UnreadScan } from "./unread-scan.ts";
 
 /** What the choice of jobs depends on. */
@@ -62,7 +62,7 @@ export type Stop =
 export class JobChoice {
   readonly #deps: ChoiceDependencies;
   readonly #entry: LeaseEntry;
-  readonly #turns: Turns;
+  readonly #roundRobin: RoundRobin;
   readonly #wanted: Wanted;
   readonly #scan: UnreadScan;
   /** Number of tracked jobs in each line that turned out not to be leasable. */
@@ -70,10 +70,10 @@ export class JobChoice {
   /** Set when the choice must stop at the job whose turn it is. */
   #unfinished: { readonly reading: Promise<void> | undefined } | undefined;
 
-  constructor(deps: ChoiceDependencies, entry: LeaseEntry, turns: Turns, wanted: Wanted) {
+  constructor(deps: ChoiceDependencies, entry: LeaseEntry, roundRobin: RoundRobin, wanted: Wanted) {
     this.#deps = deps;
     this.#entry = entry;
-    this.#turns = turns;
+    this.#roundRobin = roundRobin;
     this.#wanted = wanted;
     this.#scan = new UnreadScan(deps, entry);
   }
@@ -82,10 +82,10 @@ export class JobChoice {
     const { state, writes } = this.#deps.replica;
     const movedMax = Math.max(this.#wanted.limit, state.tuning.queueMovedMax);
     this.#entry.queue.tracked.advance(writes.entryMs, movedMax);
-    const [first, second] = this.#turns.lines;
+    const [first, second] = this.#roundRobin.lines;
     const { dueCount } = this.#entry.queue.tracked;
     this.#takeLine(first);
-    this.#turns.count(first, this.#entry.leasedCount, dueCount);
+    this.#roundRobin.count(first, this.#entry.leasedCount, dueCount);
     this.#takeLine(second);
     const isIdle = this.#entry.isEmpty && this.#skipped.due + this.#skipped.fresh === 0;
     if (isIdle && this.#wantsMore && this.#entry.queue.tracked.nextReadyMs > writes.entryMs)
@@ -121,8 +121,8 @@ export class JobChoice {
     const { queue, topic } = this.#entry;
     if (line === "due") this.#takeTracked(line, (max) => queue.tracked.due(max));
     else
-      for (const partition of this.#turns.partitions(topic.partitions))
-        if (this.#wantsMore && this.#takeFresh(partition)) this.#turns.endPartition(partition);
+      for (const partition of this.#roundRobin.partitions(topic.partitions))
+        if (this.#wantsMore && this.#takeFresh(partition)) this.#roundRobin.endPartition(partition);
   }
 
   /** Returns whether the partition has used its turn: it has leased a job, or got further in its unread records. */
@@ -207,8 +207,8 @@ export class JobChoice {
       this.#unfinished = step;
       // A job whose records cannot be read must not keep the turn.
       step.reading.catch(() => {
-        this.#turns.endLine(line);
-        this.#turns.endPartition(partition);
+        this.#roundRobin.endLine(line);
+        this.#roundRobin.endPartition(partition);
       });
       return undefined;
     }

@@ -21,7 +21,7 @@ import type { Bucket } from "../../../../src/engine/bucket/port.ts";
 import { BUCKET_TUNING } from "../../../../src/engine/bucket/tuning.ts";
 import { encodeKept } from "../../../../src/engine/log/format/archive.ts";
 import { partitionKey } from "../../../../src/engine/log/mod.ts";
-import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
 import { runs, seeds } from "../../../support/seeded.ts";
 import { SIM_ZSTD, SimBucket } from "../../../support/sim/bucket.ts";
 
@@ -200,7 +200,7 @@ test("a scope whose reads wait for the bucket leaves a reserve to another", asyn
 });
 
 test("waits for the bucket take no turn from reads of the disk", async () => {
-  const turns = new ReadTurns(() => false);
+  const turns = new ReadScheduler(() => false);
   for (let i = 0; i < 100; i++)
     void turns.run(() => coldWait(new Promise(() => undefined)).then(() => i));
   expect(await turns.run(() => Promise.resolve("from the disk"))).toBe("from the disk");

@@ -8,7 +8,7 @@ import { RECORD_HOLE, RecordCursor } from "../../../../src/base/model/record.ts"
 import { divideChunk } from "../../../../src/engine/log/read/chunk-blocks.ts";
 import { BatchWriter } from "../../../../src/server/kafka/batches/batch-writer.ts";
 import { limitRanges } from "../../../../src/server/serving/range-limits.ts";
-import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
 import { holeyParts, holeySlice, offsetsIn } from "../../../support/holes.ts";
 import { decodeBatches } from "../../../support/kafka-batch.ts";
 import { runs } from "../../../support/seeded.ts";
@@ -106,7 +106,7 @@ test("a limit of records counts no holes", async () => {
         to: count,
         offsets,
       }));
-      const source = { topic: held as never, reading: new ReadTurns(() => false) };
+      const source = { topic: held as never, reading: new ReadScheduler(() => false) };
       const countOf = (all: typeof ranges | Readonly<typeof ranges>) =>
         all.flatMap(({ from, to, offsets }) => offsets.filter((at) => at >= from && at < to))
           .length;

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { putRecord, type RecordSlice, recordSize } from "../../../../src/base/model/record.ts";
 import { browse, type Position } from "../../../../src/server/serving/browse.ts";
-import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
 import { runs } from "../../../support/seeded.ts";
 
 interface Stored {
@@ -89,7 +89,7 @@ function topicOf(
     const batch = { slices, ...partition(request.partition) };
     return world.isSlow ? Promise.resolve(batch) : batch;
   };
-  const source = { topic: { name: "t", partition, read }, reading: new ReadTurns(() => false) };
+  const source = { topic: { name: "t", partition, read }, reading: new ReadScheduler(() => false) };
   const page = (from: Position, isBackward: boolean) =>
     browse(source, {
       from,

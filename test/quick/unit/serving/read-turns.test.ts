@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import { limits } from "../../../../src/base/config/mod.ts";
-import { ReadTurns } from "../../../../src/server/serving/read-turns.ts";
+import { ReadScheduler } from "../../../../src/server/serving/read-scheduler.ts";
 
 /** Keeps the CPU busy for a millisecond. */
 function work(): number {
@@ -12,13 +12,13 @@ function work(): number {
 }
 
 test("a single reader with little data does not wait", () => {
-  const turns = new ReadTurns(() => false);
+  const turns = new ReadScheduler(() => false);
 
   expect(turns.run(() => "piece")).toBe("piece");
 });
 
 test("other work runs between the pieces of many readers, and all readers make progress", async () => {
-  const turns = new ReadTurns(() => false);
+  const turns = new ReadScheduler(() => false);
   const made = new Map<number, number>();
   let pieces = 0;
   const passes: number[] = [];
@@ -43,7 +43,7 @@ test("other work runs between the pieces of many readers, and all readers make p
 });
 
 test("an error of one reader does not affect the next one", async () => {
-  const turns = new ReadTurns(() => false);
+  const turns = new ReadScheduler(() => false);
   work();
   const outcomes = await Promise.allSettled(
     [1, 2, 3, 4, 5, 6].map(async (i) =>
@@ -66,7 +66,7 @@ test("an error of one reader does not affect the next one", async () => {
 });
 
 test("while writes are in progress, readers pause between their pieces, but continue", async () => {
-  const turns = new ReadTurns(() => true);
+  const turns = new ReadScheduler(() => true);
   const startMs = performance.now();
   // Unlike the clock, this counts a stall of the machine as one tick.
   let ticks = 0;
@@ -83,7 +83,7 @@ test("while writes are in progress, readers pause between their pieces, but cont
 });
 
 test("only a few reads from the disk run at the same time", async () => {
-  const turns = new ReadTurns(() => false);
+  const turns = new ReadScheduler(() => false);
   let underWay = 0;
   let most = 0;
   await Promise.all(

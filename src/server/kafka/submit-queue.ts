@@ -4,7 +4,7 @@
 import type { Scope } from "../../base/model/scopes.ts";
 
 /** The line of requests that wait to submit their next batches. */
-export class Turns {
+export class SubmitQueue {
   readonly #line: { readonly scope: Scope; readonly go: () => void }[] = [];
   readonly #isBehind: (scope: Scope) => boolean;
   readonly #admitOthers: () => void;

@@ -5,7 +5,7 @@
 export type Line = "due" | "fresh";
 
 /** The turns of one queue, in the leader's memory. A new leader begins another round. */
-export class Turns {
+export class RoundRobin {
   /** By how many jobs the fresh line is ahead of its share. The line that is behind begins the next lease. */
   #freshLead: number;
   readonly #freshPerRound: number;

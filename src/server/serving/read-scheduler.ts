@@ -9,7 +9,7 @@ import { isColdWait } from "../../base/model/cold-reads.ts";
  * Schedules the reads of all consumers of a node. Writes have priority: while writes are in flight, reads pause briefly
  * between two passes of the event loop, so that not every step of a write (request, disk, reply) waits for readers.
  */
-export class ReadTurns {
+export class ReadScheduler {
   readonly #areWritesWaiting: () => boolean;
   readonly #waiting: (() => void)[] = [];
   /** Milliseconds spent on replies to readers in the current event-loop iteration. */

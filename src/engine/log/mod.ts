@@ -74,7 +74,6 @@ export type { DiskJob, JobResult } from "./jobs.ts";
 export { diskBytesOf, type LiveSegment } from "./live-segment.ts";
 export type { LogLimits } from "./maintenance/maintenance.ts";
 export { reserveFor } from "./maintenance/space.ts";
-export { filesOf, type OfferedFiles, sentFilesOf } from "./offered-files.ts";
 export type { ArchiveRepair } from "./peer-repair/archive-repair.ts";
 export { fragmentChecksum, type IncomingFiles } from "./peer-repair/incoming-files.ts";
 export type { SegmentRepair } from "./peer-repair/segment-repair.ts";
@@ -107,4 +106,5 @@ export { type MissingRecords, Salvage, type SalvagedRecords } from "./repair/sal
 export { Survey } from "./repair/survey.ts";
 export { runJob } from "./run-job.ts";
 export { SegmentLog } from "./segment-log.ts";
+export { filesOf, type SnapshotManifest, sentFilesOf } from "./snapshot-manifest.ts";
 export { LOG_TUNING } from "./tuning.ts";

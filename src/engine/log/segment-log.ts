@@ -51,7 +51,6 @@ import {
 } from "./live-segment.ts";
 import type { DiskJobs, LogEvent } from "./maintenance/disk-jobs.ts";
 import { type LogLimits, Maintenance } from "./maintenance/maintenance.ts";
-import { NOTHING_OFFERED, type OfferedFiles } from "./offered-files.ts";
 import { ArchiveRepair } from "./peer-repair/archive-repair.ts";
 import { IncomingFiles, type Origin } from "./peer-repair/incoming-files.ts";
 import { SegmentRepair } from "./peer-repair/segment-repair.ts";
@@ -64,6 +63,7 @@ import type { Purge } from "./reclaim/purge.ts";
 import type { RecoveredLog } from "./recovery/recovery.ts";
 import { replaceFile } from "./run-job.ts";
 import { SegmentSet } from "./segment-set.ts";
+import { EMPTY_SNAPSHOT, type SnapshotManifest } from "./snapshot-manifest.ts";
 import { logTuningOf } from "./tuning.ts";
 
 const APPEND_TOKEN = 0;
@@ -569,7 +569,7 @@ export class SegmentLog {
   }
 
   /** The log's immutable files, as a snapshot from which another node can re-sync; undefined if there are none yet. */
-  offer(): OfferedFiles | undefined {
+  offer(): SnapshotManifest | undefined {
     return this.#maintenance.offer();
   }
 
@@ -578,7 +578,7 @@ export class SegmentLog {
    * which may also contain later entries.
    */
   filesUpTo(appliedIndex: number): Pick<BackupHead, "offer" | "open"> {
-    const offer = this.offer() ?? NOTHING_OFFERED;
+    const offer = this.offer() ?? EMPTY_SNAPSHOT;
     const open: OpenPart[] = [];
     for (const segment of this.segments.all()) {
       const { kind, sequence, salt, firstIndex, chain, position } = segment;
@@ -590,7 +590,7 @@ export class SegmentLog {
   }
 
   /** Begins to receive a snapshot from a peer. Its files are stored next to those of this log. */
-  receive(offer: OfferedFiles, origin: Origin, begun: () => void): IncomingFiles {
+  receive(offer: SnapshotManifest, origin: Origin, begun: () => void): IncomingFiles {
     const tuning = logTuningOf(this.#limits);
     const transfer = { ...origin, tuning, formatSteps: () => this.rewriter.formatSteps() };
     return new IncomingFiles(offer, this.#maintenance.host, this.#clusterId, begun, transfer);

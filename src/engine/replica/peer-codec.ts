@@ -20,7 +20,7 @@ import {
 } from "../../base/model/cluster.ts";
 import { isRelayMessage, type RelayMessage } from "../../base/model/relayed.ts";
 import { isVitals, type Vitals } from "../../base/model/vitals.ts";
-import type { OfferedFiles } from "../log/mod.ts";
+import type { SnapshotManifest } from "../log/mod.ts";
 import { decodeMessage, encodeMessage, type RaftMessage } from "../raft/mod.ts";
 
 const KIND = { raft: 1, control: 2, piece: 3, entries: 4, records: 5 } as const;
@@ -76,7 +76,7 @@ export type ControlMessage =
   /** The control messages of a snapshot transfer (`file-transfer.ts`). */
   | { readonly kind: "wantFiles"; readonly index: number; readonly position: number }
   | ListFragment
-  | { readonly kind: "files"; readonly offer: OfferedFiles }
+  | { readonly kind: "files"; readonly offer: SnapshotManifest }
   | {
       readonly kind: "wantPiece";
       readonly index: number;
@@ -335,10 +335,10 @@ function parseControl(text: string): ControlMessage | undefined {
 }
 
 /** Parses the list of a snapshot's files; undefined when it is malformed. Never throws. */
-export function parseOffer(text: string): OfferedFiles | undefined {
+export function parseSnapshotManifest(text: string): SnapshotManifest | undefined {
   try {
     const offer: unknown = JSON.parse(text);
-    return isOffer(offer) ? offer : undefined;
+    return isSnapshotManifest(offer) ? offer : undefined;
   } catch {
     return undefined;
   }
@@ -369,7 +369,7 @@ function readControl(said: Said): ControlMessage | undefined {
         : undefined;
     }
     case "files":
-      return isOffer(offer) ? { kind, offer } : undefined;
+      return isSnapshotManifest(offer) ? { kind, offer } : undefined;
     case "wantPiece":
       return isCount(index) && isCount(file) && isCount(position)
         ? { kind, index, list: isCount(list) ? list : undefined, file, position }
@@ -493,8 +493,8 @@ const areCounts = (value: unknown): value is number[] =>
   Array.isArray(value) && value.every(isCount);
 
 /** Whether a peer's list of snapshot files is valid in the fields that the receiver relies on. The files' contents are verified later. */
-function isOffer(value: unknown): value is OfferedFiles {
-  const offer = value as Partial<OfferedFiles> | undefined;
+function isSnapshotManifest(value: unknown): value is SnapshotManifest {
+  const offer = value as Partial<SnapshotManifest> | undefined;
   if (!isCount(offer?.index) || !isCount(offer.term) || !Array.isArray(offer.segments))
     return false;
   const { base, segments, archives, compacted, stored = [] } = offer;

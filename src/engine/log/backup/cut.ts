@@ -10,7 +10,7 @@ import { corrupt } from "../format/damage.ts";
 import { fileName } from "../format/files.ts";
 import { chainOf, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
 import { type EntryVisitor, scanSegment } from "../format/segment-scan.ts";
-import { endOfOffer } from "../offered-files.ts";
+import { endOfSnapshot } from "../snapshot-manifest.ts";
 import type { BackupHead } from "./format.ts";
 
 /** The entries of a directory after the end of its backup, and what they contain. */
@@ -32,7 +32,7 @@ export function cutAfter(
   whole: BackupHead,
   index: number,
 ): { readonly head: BackupHead; readonly leftOut: LeftOut | undefined } {
-  let chain = endOfOffer(whole.offer);
+  let chain = endOfSnapshot(whole.offer);
   if (index < chain.index || index > whole.applied.index)
     throw new FatalError(
       "invalid_arguments",

@@ -25,11 +25,11 @@ import {
   type UnsealedSegments,
 } from "../format/unsealed.ts";
 import { TopicTally } from "../inspect/topics.ts";
-import type { OfferedSegment } from "../offered-files.ts";
 import { refuseUnknownFormat } from "../recovery/identity.ts";
 import { refuseMixed } from "../recovery/own-folder.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
 import { readAround } from "../repair/salvage.ts";
+import type { SnapshotSegment } from "../snapshot-manifest.ts";
 import { isUsableDelta } from "../state/state-file.ts";
 import { cutAfter, type LeftOut } from "./cut.ts";
 import {
@@ -129,7 +129,7 @@ function headOf(files: Files): BackupHead {
   const [missing] = missingFiles(files, manifest, meta.clusterId);
   if (missing !== undefined) throw corrupt(`Cannot find ${missing}, which the manifest lists`);
 
-  const segments: OfferedSegment[] = [];
+  const segments: SnapshotSegment[] = [];
   const open: OpenPart[] = [];
   const compacted = manifest.compacted ?? CHAIN_START;
   let end = compacted;

@@ -8,8 +8,8 @@ import { crc32 } from "../../../base/lib/checksum.ts";
 import { FileError } from "../disk.ts";
 import { EXTENDED_FORMAT, fileName, isKnownFormat, parseFileName } from "../format/files.ts";
 import type { ChainEnd } from "../format/segment.ts";
-import { filesOf, type OfferedFile, type OfferedFiles } from "../offered-files.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
+import { filesOf, type SnapshotFile, type SnapshotManifest } from "../snapshot-manifest.ts";
 
 /** A backed-up log segment that was still being written or had no index yet. The copy ends at a position after the backup's last log entry. */
 export interface OpenPart {
@@ -57,12 +57,12 @@ export interface BackupHead {
   /** Hash of the node's state at the log entry `applied`; null if the state was too large to hash during the backup. */
   readonly stateHash: string | null;
   /** The immutable files of the log: sealed segments, files produced by compaction, and the full state snapshot. */
-  readonly offer: OfferedFiles;
+  readonly offer: SnapshotManifest;
   /**
    * The index and state-change files of the backup's immutable log files. With them, the intact part of a damaged log file
    * can be read. Empty unless the backup may contain damaged files.
    */
-  readonly tables: readonly OfferedFile[];
+  readonly tables: readonly SnapshotFile[];
   /** The backup's newest segments, which were still being written or had no index yet, in log order. */
   readonly open: readonly OpenPart[];
   /** Earlier backups that contain some of this incremental backup's files. This backup does not repeat those files. */
@@ -83,7 +83,7 @@ export const partsOf = ({
   offer,
   tables,
   open,
-}: Pick<BackupHead, "offer" | "tables" | "open">): readonly OfferedFile[] => [
+}: Pick<BackupHead, "offer" | "tables" | "open">): readonly SnapshotFile[] => [
   ...filesOf(offer),
   ...tables,
   ...open.map(({ sequence, bytes }) => ({
@@ -94,7 +94,7 @@ export const partsOf = ({
 ];
 
 /** A file that is stored in this backup, not in an earlier one. */
-export interface OwnPart extends OfferedFile {
+export interface OwnPart extends SnapshotFile {
   /** Position of this file in the backup's full list of files. */
   readonly part: number;
 }
@@ -106,7 +106,7 @@ export function ownParts(head: BackupHead): readonly OwnPart[] {
 }
 
 /** Sums the sizes in bytes of a list of files. */
-export const bytesOf = (files: readonly OfferedFile[]): number =>
+export const bytesOf = (files: readonly SnapshotFile[]): number =>
   files.reduce((sum, { bytes }) => sum + bytes, 0);
 
 const MAGIC_LOW = 0x45_44_59_41; // "AYDE": the first half of a backup's magic number "AYDERBAK".
@@ -399,7 +399,7 @@ function checkedHead(head: BackupHead): BackupHead | undefined {
   if (new Set(elsewhere).size < elsewhere.length || !elsewhere.every((part) => part in complete))
     return undefined;
   const sequences = new Set(complete.map(({ name }) => parseFileName(name)?.sequence));
-  const isTable = ({ name, kind }: OfferedFile): boolean =>
+  const isTable = ({ name, kind }: SnapshotFile): boolean =>
     (kind === "index" || kind === "delta") &&
     parseFileName(name)?.kind === kind &&
     sequences.has(parseFileName(name)?.sequence);

@@ -2,7 +2,7 @@
 // instead of repeating them. The client that requests a backup states which files it has. The node decides which of them
 // are unchanged.
 
-import type { OfferedFiles } from "../offered-files.ts";
+import type { SnapshotManifest } from "../snapshot-manifest.ts";
 import { type BackupHead, type BackupMark, ownParts } from "./format.ts";
 
 /** The immutable log files that earlier backups contain, and that an incremental backup can leave out. */
@@ -19,7 +19,7 @@ export interface EarlierFiles {
  * Returns a label that identifies each immutable file of a data directory. The file's sequence number is not enough: after a
  * crash, a file with different contents may get the same number.
  */
-const labelsOf = ({ segments, archives, base }: OfferedFiles): readonly string[] => [
+const labelsOf = ({ segments, archives, base }: SnapshotManifest): readonly string[] => [
   ...segments.map(({ sequence, validBytes, lastChecksum }) =>
     [sequence, validBytes, lastChecksum].join("."),
   ),

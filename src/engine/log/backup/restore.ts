@@ -35,10 +35,10 @@ import {
 } from "../format/segment.ts";
 import { scanSegment } from "../format/segment-scan.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
-import { endOfOffer, type OfferedFile } from "../offered-files.ts";
 import { type FileSetHost, IncomingFiles } from "../peer-repair/incoming-files.ts";
 import { writeIdentity } from "../recovery/identity.ts";
 import { replaceFile, runJob } from "../run-job.ts";
+import { endOfSnapshot, type SnapshotFile } from "../snapshot-manifest.ts";
 import { deriveSegment } from "../state/derive.ts";
 import { StateFileReader } from "../state/state-file.ts";
 import { LOG_TUNING } from "../tuning.ts";
@@ -156,7 +156,7 @@ export class Restore implements BackupVisitor {
   }
 
   /** Restores the index or state-change file of a segment or compacted file, under that file's new sequence number. Skips it if it is damaged. */
-  #takeTable(incoming: IncomingFiles, { name, kind }: OfferedFile): void {
+  #takeTable(incoming: IncomingFiles, { name, kind }: SnapshotFile): void {
     const bytes = new Uint8Array(Buffer.concat(this.#table));
     const source = sequenceOf(name);
     const file = incoming.files.findIndex((offered) => sequenceOf(offered.name) === source);
@@ -180,7 +180,7 @@ export class Restore implements BackupVisitor {
   /** Continues the log after the whole backup was read. The entries must be verified, and follow the last one. */
   append(entries: Uint8Array): void {
     const segments = this.#segments();
-    const end = endOfOffer({ segments, compacted: this.#known.offer.compacted });
+    const end = endOfSnapshot({ segments, compacted: this.#known.offer.compacted });
     this.#later ??= new LaterSegment(this.#files, this.#allocate(), this.#clusterId, end);
     this.#later.append(entries);
     this.#epoch = Math.max(this.#epoch, this.#later.epoch);
@@ -205,10 +205,10 @@ export class Restore implements BackupVisitor {
     for (const [i, part] of head.open.entries()) {
       const sequence = this.#openSequences[i];
       assert(sequence !== undefined, "Every part must have been read");
-      const end = endOfOffer({ segments: all, compacted });
+      const end = endOfSnapshot({ segments: all, compacted });
       all.push(this.#seal(sequence, part.salt, part.bytes, end, head.applied));
     }
-    const { index, term, checksum } = endOfOffer({ segments: all, compacted });
+    const { index, term, checksum } = endOfSnapshot({ segments: all, compacted });
     const { applied } = head;
     if (index !== applied.index || term !== applied.term || checksum !== applied.checksum)
       throw damaged(
@@ -223,7 +223,7 @@ export class Restore implements BackupVisitor {
     const head = this.#known;
     this.#sealLater();
     const all = this.#segments();
-    const { index, term } = endOfOffer({ segments: all, compacted: head.offer.compacted });
+    const { index, term } = endOfSnapshot({ segments: all, compacted: head.offer.compacted });
     const manifest = {
       ...readManifest(this.#files),
       // The files were found clean at a later entry, before which a transaction may have committed that is aborted here.
@@ -267,7 +267,7 @@ export class Restore implements BackupVisitor {
   /** Fences the transactional producers that the node would not (`fences.ts`). Call it once the finished state is checked. */
   fence(): void {
     const log = readManifest(this.#files);
-    const entries = [...entriesOf(fencesIn(this.#files, log), endOfOffer(log))];
+    const entries = [...entriesOf(fencesIn(this.#files, log), endOfSnapshot(log))];
     if (entries.length === 0) return;
     // The check has opened the directory, which creates an empty segment.
     for (const name of this.#files.list())
@@ -340,7 +340,7 @@ export class Restore implements BackupVisitor {
 
   /** Returns the first bytes of a restored file, with the new cluster id in the file's header. */
   #headed(
-    file: OfferedFile & { readonly sequence: number; readonly salt: number },
+    file: SnapshotFile & { readonly sequence: number; readonly salt: number },
     piece: Uint8Array,
   ): Uint8Array {
     const { name, kind, sequence, salt, bytes: fileBytes } = file;

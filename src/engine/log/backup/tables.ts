@@ -4,17 +4,17 @@
 import type { FileError, Files, ReadableFiles } from "../disk.ts";
 import { type FileKind, fileName } from "../format/files.ts";
 import { readIndex } from "../format/index-file.ts";
-import type { OfferedFile, OfferedFiles } from "../offered-files.ts";
+import type { SnapshotFile, SnapshotManifest } from "../snapshot-manifest.ts";
 import { verifyBase } from "../state/state-file.ts";
 import type { BackupHead } from "./format.ts";
 
 /** Lists the index files of a log's sealed segments and archives, and the incremental state snapshots newer than the full one. */
 export function tablesOf(
   files: Pick<Files, "size">,
-  { segments, archives, base }: OfferedFiles,
-): readonly OfferedFile[] {
+  { segments, archives, base }: SnapshotManifest,
+): readonly SnapshotFile[] {
   const baseEnd = base?.lastIndex ?? 0;
-  const tableOf = (sequence: number, kind: FileKind): readonly OfferedFile[] => {
+  const tableOf = (sequence: number, kind: FileKind): readonly SnapshotFile[] => {
     const name = fileName(sequence, kind);
     const bytes = files.size(name) ?? 0;
     return bytes === 0 ? [] : [{ name, kind, bytes }];

@@ -8,9 +8,9 @@ import { endOf } from "../format/manifest.ts";
 import { CHAIN_START, chainOf, SEGMENT_DATA_START } from "../format/segment.ts";
 import { scanSegment, verifySegment } from "../format/segment-scan.ts";
 import { TopicTally } from "../inspect/topics.ts";
-import { beforeIn, endOfOffer, type OfferedFile } from "../offered-files.ts";
 import type { RecordRange } from "../repair/packed-tally.ts";
 import { type MissingRecords, Salvage, type SalvageableFiles } from "../repair/salvage.ts";
+import { beforeIn, endOfSnapshot, type SnapshotFile } from "../snapshot-manifest.ts";
 import { verifyBase } from "../state/state-file.ts";
 import { BACKUP_PIECE_BYTES, type BackupHead, partsOf } from "./format.ts";
 import { type FindBackup, type PartsVisitor, readParts, type StoredBackup } from "./reader.ts";
@@ -70,7 +70,7 @@ interface PlacedPart {
 
 /** The files inside a stored backup, which can be read at any position. */
 class BackupParts implements SalvageableFiles, PartsVisitor {
-  #parts: readonly OfferedFile[] = [];
+  #parts: readonly SnapshotFile[] = [];
   readonly #files = new Map<string, PlacedPart>();
 
   head(head: BackupHead): void {
@@ -162,7 +162,7 @@ function verifyParts(files: ReadableFiles, head: BackupHead, tally: TopicTally):
   if (files.size(baseName) !== undefined)
     verifyBase(files, baseName, clusterId, (item) => tally.take(item));
 
-  end = endOfOffer(offer);
+  end = endOfSnapshot(offer);
   for (const { sequence, salt, bytes } of open) {
     const name = fileName(sequence, "log");
     const scan = { salt, from: SEGMENT_DATA_START, end: bytes, chain: end };

@@ -35,7 +35,6 @@ import {
   sealedOf,
   tailOf,
 } from "../live-segment.ts";
-import type { OfferedFiles, OfferedSegment } from "../offered-files.ts";
 import type { RepairHost } from "../peer-repair/incoming-files.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import type { Floors } from "../reclaim/live-share.ts";
@@ -43,6 +42,7 @@ import { Reclaimer } from "../reclaim/reclaim.ts";
 import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";
 import type { SegmentSet } from "../segment-set.ts";
+import type { SnapshotManifest, SnapshotSegment } from "../snapshot-manifest.ts";
 import { type LogTuning, logTuningOf } from "../tuning.ts";
 import { Bases, type BasesOptions } from "./bases.ts";
 import { DeadKeys } from "./dead-keys.ts";
@@ -226,9 +226,9 @@ export class Maintenance {
    * the last compacted entry. Undefined if there are none. Compaction may remove these files later, so the caller must open
    * them before it yields to the event loop.
    */
-  offer(): OfferedFiles | undefined {
+  offer(): SnapshotManifest | undefined {
     const { compacted } = this.#segments;
-    const segments: OfferedSegment[] = [];
+    const segments: SnapshotSegment[] = [];
     const archives: ArchiveFile[] = [];
     for (const live of this.#segments.all()) {
       if (!live.isDerived) break;

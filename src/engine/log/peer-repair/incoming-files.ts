@@ -11,11 +11,16 @@ import { encodeManifest, endOf, type Manifest } from "../format/manifest.ts";
 import { MANIFEST_FILE } from "../format/metadata.ts";
 import { CHAIN_START } from "../format/segment.ts";
 import type { DiskJob, JobResult } from "../jobs.ts";
-import { beforeIn, type OfferedFile, type OfferedFiles, sentFilesOf } from "../offered-files.ts";
 import type { IndexPages } from "../read/index-pages.ts";
 import { withoutGap } from "../recovery/files.ts";
 import { raiseFormat } from "../recovery/identity.ts";
 import { replaceFile } from "../run-job.ts";
+import {
+  beforeIn,
+  type SnapshotFile,
+  type SnapshotManifest,
+  sentFilesOf,
+} from "../snapshot-manifest.ts";
 import type { LogTuning } from "../tuning.ts";
 
 /** What `IncomingFiles` needs from its owner, which is the running log or a restore. */
@@ -53,8 +58,8 @@ interface Transfer extends Origin {
 
 /** The log files that are being received from a peer's snapshot or from a backup. */
 export class IncomingFiles {
-  readonly offer: OfferedFiles;
-  readonly files: readonly OfferedFile[];
+  readonly offer: SnapshotManifest;
+  readonly files: readonly SnapshotFile[];
   readonly #host: FileSetHost;
   readonly #clusterId: string;
   readonly #transfer: Omit<Transfer, keyof Origin> | undefined;
@@ -68,7 +73,7 @@ export class IncomingFiles {
 
   /** @param begun Called once the manifest lists the incoming files as incomplete. From then on they may be written. */
   constructor(
-    offer: OfferedFiles,
+    offer: SnapshotManifest,
     host: FileSetHost,
     clusterId: string,
     begun: () => void,
@@ -258,7 +263,7 @@ export class IncomingFiles {
  * The chain of checksums proves a segment's entries, whoever has sent it. Nothing like it covers which records an archive
  * has, so an archive or a base counts as the same only if it is the same file of the same data directory.
  */
-const identitiesOf = ({ segments, archives, base }: OfferedFiles, source: string): string[] => [
+const identitiesOf = ({ segments, archives, base }: SnapshotManifest, source: string): string[] => [
   ...segments.map(({ salt, validBytes, firstIndex, lastIndex, lastChecksum }) =>
     [salt, validBytes, firstIndex, lastIndex, lastChecksum].join(),
   ),

@@ -7,9 +7,9 @@ import {
   type FileError,
   fragmentChecksum,
   type IncomingFiles,
-  type OfferedFiles,
+  type SnapshotManifest,
 } from "../../log/mod.ts";
-import { type ListFragment, parseOffer } from "../peer-codec.ts";
+import { type ListFragment, parseSnapshotManifest } from "../peer-codec.ts";
 import { type FragmentHead, listOf, PIECE_BYTES, type TransferOptions } from "./file-transfer.ts";
 import type { Shortage } from "./shortage.ts";
 import { needsOf } from "./snapshot-needs.ts";
@@ -135,13 +135,13 @@ export class FileReceiver {
       this.#askList(receiving);
       return;
     }
-    const offer = parseOffer(listing.text);
+    const offer = parseSnapshotManifest(listing.text);
     if (offer?.index === index && listOf(offer).id === list) this.listed(from, offer);
     else this.#fail(receiving, "its list of files is not valid");
   }
 
   /** Handles the whole list of the snapshot's files. */
-  listed(from: string, offer: OfferedFiles): void {
+  listed(from: string, offer: SnapshotManifest): void {
     const { incarnationOf, log, logger, nowMs } = this.#options;
     const receiving = this.#receiving;
     if (receiving?.from !== from || receiving.index !== offer.index) return;

@@ -10,10 +10,10 @@ import {
   FileError,
   filesOf,
   fragmentChecksum,
-  type OfferedFiles,
   type PlainDisk,
   plainName,
   type SegmentLog,
+  type SnapshotManifest,
   sentFilesOf,
 } from "../../log/mod.ts";
 import type { ControlMessage } from "../peer-codec.ts";
@@ -23,7 +23,7 @@ import type { ReplicaTuning } from "../tuning.ts";
 export const PIECE_BYTES = 256 << 10;
 
 /** The list of a snapshot's files as JSON, and its id. Two snapshots up to the same index can consist of different files. */
-export function listOf(offer: OfferedFiles): { readonly id: number; readonly text: string } {
+export function listOf(offer: SnapshotManifest): { readonly id: number; readonly text: string } {
   const text = JSON.stringify(offer);
   return { id: fragmentChecksum(encodeText(text)), text };
 }
@@ -58,13 +58,13 @@ interface SendOptions extends TransferOptions {
   readonly sharedLevel: (nodeId: string) => number;
 }
 
-type OfferedFile = ReturnType<typeof filesOf>[number];
+type SnapshotFile = ReturnType<typeof filesOf>[number];
 
 /** The state of a snapshot transfer to one follower. */
 interface Sending {
-  readonly offer: OfferedFiles;
+  readonly offer: SnapshotManifest;
   readonly list: ReturnType<typeof listOf>;
-  readonly offered: readonly OfferedFile[];
+  readonly offered: readonly SnapshotFile[];
   /** The files whose removal waits for the transfer. */
   readonly pin: { has(name: string): boolean };
   /** Whether a file of the snapshot cannot be opened any more, so that another snapshot must follow. */
@@ -90,7 +90,7 @@ export class FileSender {
   /** By follower: when the leader last decided against sending a snapshot, because it was much larger than the log entries the follower lacks. */
   readonly #tooMuchMs = new Map<string, number>();
   /** By follower of version 0.3.0: the files that it has fetched. It verifies them only then, and does not say which one it rejects. */
-  readonly #fetched = new Map<string, readonly OfferedFile[]>();
+  readonly #fetched = new Map<string, readonly SnapshotFile[]>();
   /** Sequence numbers, with which file names begin, of the files that a follower was last unable to use. */
   #rejected: readonly number[] = [];
   readonly #pieces: Uint8Array[] = [];
@@ -103,7 +103,7 @@ export class FileSender {
    * Offers a follower a snapshot that reaches beyond `nextIndex`; undefined when there is nothing to offer now.
    * @param entryBytes Size of the log entries that the follower lacks; `Infinity` when the log no longer has them.
    */
-  offer(to: string, nextIndex: number, entryBytes: number): OfferedFiles | undefined {
+  offer(to: string, nextIndex: number, entryBytes: number): SnapshotManifest | undefined {
     const now = this.#options.nowMs();
     const failedMs = this.#failedMs.get(to) ?? Number.NEGATIVE_INFINITY;
     const { filesAgainMs, offerAgainMs } = this.#options.tuning;
@@ -148,7 +148,7 @@ export class FileSender {
   }
 
   /** A file that is compressed later still travels plain. */
-  #asStored(offer: OfferedFiles): OfferedFiles {
+  #asStored(offer: SnapshotManifest): SnapshotManifest {
     const { files } = this.#options.disk;
     const stored = filesOf(offer).map(({ name, kind }) => {
       const sizeOf = (table: string): number => files.size(name.replace(kind, table)) ?? 0;
@@ -157,7 +157,7 @@ export class FileSender {
     return { ...offer, stored };
   }
 
-  #begin(to: string, offer: OfferedFiles): void {
+  #begin(to: string, offer: SnapshotManifest): void {
     const { log, logger, nowMs } = this.#options;
     const kinds = new Map(filesOf(offer).map(({ name, kind }) => [name, kind]));
     // On a short disk, freeing space goes first: a follower that misses a file gets a new offer, and keeps what it has. The

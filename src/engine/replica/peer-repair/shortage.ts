@@ -1,7 +1,7 @@
 // Knows whether this node's disk is too small to catch up with its leader, and by how much. Decides when the node gives up its
 // own outdated log, because a snapshot fits only in its place, and before that the files that it has set aside.
 
-import { canDropLog, DiskBytes, type Files, type OfferedFiles } from "../../log/mod.ts";
+import { canDropLog, DiskBytes, type Files, type SnapshotManifest } from "../../log/mod.ts";
 import { termAt } from "../../raft/mod.ts";
 import type { Consensus } from "../consensus.ts";
 import type { Outlook } from "../peer-codec.ts";
@@ -15,7 +15,7 @@ export class Shortage {
   readonly #consensus: Consensus;
   readonly #files: Files;
   /** The snapshot that did not fit, and since when none has. */
-  #refused: { offer: OfferedFiles; lacking: DiskBytes; sinceMs: number } | undefined;
+  #refused: { offer: SnapshotManifest; lacking: DiskBytes; sinceMs: number } | undefined;
   /** The end of the durable log, and since when entries have waited there. */
   #stand = { index: 0, sinceMs: 0 };
   #lacking = DiskBytes.NONE;
@@ -44,7 +44,7 @@ export class Shortage {
   }
 
   /** Notes that a snapshot does not fit. */
-  refused(offer: OfferedFiles, lacking: DiskBytes): void {
+  refused(offer: SnapshotManifest, lacking: DiskBytes): void {
     const atMs = this.#consensus.clock.monotonicMs();
     const sinceMs = (this.awaitsSnapshot ? this.#refused?.sinceMs : undefined) ?? atMs;
     this.#refused = { offer, lacking, sinceMs };

@@ -12,16 +12,16 @@ import { CHAIN_START, type ChainEnd } from "./format/segment.ts";
 import { chainBefore } from "./live-segment.ts";
 
 /** A sealed segment in a snapshot for another node. Its bytes are the same on every node. */
-export interface OfferedSegment extends SealedSegment {
+export interface SnapshotSegment extends SealedSegment {
   readonly salt: number;
 }
 
 /** The immutable files that contain the log and the state up to an index: the snapshot for a peer or a backup. */
-export interface OfferedFiles {
+export interface SnapshotManifest {
   readonly index: number;
   readonly term: number;
   /** The snapshot's sealed segments in log order. There is no gap between those after the last compacted entry. */
-  readonly segments: readonly OfferedSegment[];
+  readonly segments: readonly SnapshotSegment[];
   /** The snapshot's archives (files with the records that compaction kept), in log order. */
   readonly archives: readonly ArchiveFile[];
   /** The last compacted log entry (compaction point). The full state snapshot includes at least all entries up to it. */
@@ -40,7 +40,7 @@ export interface OfferedFiles {
 }
 
 /** The empty snapshot of a log that has no immutable files yet. */
-export const NOTHING_OFFERED: OfferedFiles = {
+export const EMPTY_SNAPSHOT: SnapshotManifest = {
   index: 0,
   term: 0,
   segments: [],
@@ -50,14 +50,14 @@ export const NOTHING_OFFERED: OfferedFiles = {
 };
 
 /** One file of a snapshot for a peer or a backup. Files are numbered: the segments in order, then the archives, then the state snapshot. */
-export interface OfferedFile {
+export interface SnapshotFile {
   readonly name: string;
   readonly kind: FileKind;
   readonly bytes: number;
 }
 
 /** The files of an offered snapshot, with their names on the sending node. */
-export const filesOf = (offer: OfferedFiles): readonly OfferedFile[] => [
+export const filesOf = (offer: SnapshotManifest): readonly SnapshotFile[] => [
   ...offer.segments.map(({ sequence, validBytes }) => ({
     name: fileName(sequence, "log"),
     kind: "log" as const,
@@ -80,7 +80,7 @@ export const filesOf = (offer: OfferedFiles): readonly OfferedFile[] => [
 ];
 
 /** The same files, with the names and sizes of the form in which they travel. */
-export const sentFilesOf = (offer: OfferedFiles): readonly OfferedFile[] =>
+export const sentFilesOf = (offer: SnapshotManifest): readonly SnapshotFile[] =>
   filesOf(offer).map((file, i) => {
     const [bytes = 0] = offer.stored?.[i] ?? [];
     return bytes === 0 ? file : { ...file, name: compressedName(file.name), bytes };
@@ -88,17 +88,19 @@ export const sentFilesOf = (offer: OfferedFiles): readonly OfferedFile[] =>
 
 /** Returns the log entry before a segment of a snapshot. After the last compacted entry, there are no gaps between segments. */
 export const beforeIn = (
-  { compacted }: OfferedFiles,
-  segment: OfferedSegment,
+  { compacted }: SnapshotManifest,
+  segment: SnapshotSegment,
   previous: ChainEnd,
 ): ChainEnd =>
   chainBefore(segment, segment.firstIndex - 1 === compacted?.index ? compacted : previous);
 
 /** The last log entry that a snapshot covers: the end of its last segment, or the last compacted entry if that is later. */
-export function endOfOffer({
+export function endOfSnapshot({
   segments,
   compacted,
-}: Pick<OfferedFiles, "compacted"> & { readonly segments: readonly SealedSegment[] }): ChainEnd {
+}: Pick<SnapshotManifest, "compacted"> & {
+  readonly segments: readonly SealedSegment[];
+}): ChainEnd {
   const last = segments.at(-1);
   return last === undefined || last.lastIndex <= (compacted?.index ?? 0)
     ? (compacted ?? CHAIN_START)

@@ -21,7 +21,7 @@ const MIB = 1 << 20;
 /** Reserves are given in units: this part of the memory, up to `UNIT_BYTES_MAX`. */
 const UNIT_PART = 1 / 512;
 const UNIT_BYTES_MAX = 2 * MIB;
-/** The pool is full when so many units are left. With teams it is twice as many. */
+/** The pool is full when so many units are left. With tenants it is twice as many. */
 const RESERVED_UNITS = 16;
 /** What each table may have however full the pool is. The work of clients gets it on top of what it had then. */
 const OWN_UNITS: Readonly<Record<OwnerClass, number>> = { state: 0.5, evicting: 4, work: 8 };
@@ -38,13 +38,13 @@ const CACHES_LEAVE_UNITS = 32;
 const GIVE_WAY_UNITS = 16;
 /** Beyond a quarter of the memory, keys leave so much free for timers, topics and jobs. */
 const KEYS_LEAVE_UNITS = 8;
-/** What the reserves of all teams keep of a table in a full pool, where that is not half a unit. */
-const TEAM_UNITS: Readonly<Record<string, number>> = {
+/** What the reserves of all tenants keep of a table in a full pool, where that is not half a unit. */
+const TENANT_UNITS: Readonly<Record<string, number>> = {
   key_bytes: 6,
   schedule_bytes: 3,
   // Each queue has room of its own.
   queue_messages: 0,
-  // A reserve that shrank would have a team lose its dead jobs to those of another.
+  // A reserve that shrank would have a tenant lose its dead jobs to those of another.
   dead_jobs: Infinity,
 };
 
@@ -88,8 +88,8 @@ export interface Allowance {
   max: number;
   /** So much of its `total` takes one unit of the reserves. */
   readonly unit: number;
-  /** So much of it the reserves of all teams have at least. */
-  readonly forTeams: number;
+  /** So much of it the reserves of all tenants have at least. */
+  readonly forTenants: number;
   /** `max` never falls below about this. */
   readonly least: number;
 }
@@ -119,7 +119,7 @@ export class MemoryPool {
   /** The bytes that old idempotency keys should free for the state. */
   wantedBytes = 0;
   /** Whether tokens have scopes, whose reserves then lie in the pool. */
-  hasTeams = false;
+  hasTenants = false;
   readonly #unitBytes: number;
   readonly #owners = new Map<string, () => number>();
   readonly #members = new Map<string, Member>();
@@ -150,7 +150,7 @@ export class MemoryPool {
       limitBytes - marginBytes - this.processBytes,
       limitBytes * POOL_PART_MIN,
     );
-    return Math.floor(poolBytes) - (this.hasTeams ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
+    return Math.floor(poolBytes) - (this.hasTenants ? 2 : 1) * RESERVED_UNITS * this.#unitBytes;
   }
 
   /** What is set aside for the process now. */
@@ -208,11 +208,11 @@ export class MemoryPool {
   /** The allowance of a table, which each look updates. It has no end for a table that does not draw from the pool. */
   allowanceOf(table: PooledTable): Readonly<Allowance> {
     const owner = POOLED.get(table.name);
-    if (owner === undefined) return { max: Infinity, unit: 0, forTeams: 0, least: 0 };
+    if (owner === undefined) return { max: Infinity, unit: 0, forTenants: 0, least: 0 };
     const unit = this.#unitBytes / owner.itemBytes;
-    const forTeams = unit * (TEAM_UNITS[table.name] ?? 0.5);
+    const forTenants = unit * (TENANT_UNITS[table.name] ?? 0.5);
     const least = unit * ownUnitsOf(table.name, owner.kind);
-    const member = { max: Infinity, unit, forTeams, least, ...owner, table, grantedBytes: 0 };
+    const member = { max: Infinity, unit, forTenants, least, ...owner, table, grantedBytes: 0 };
     this.#members.set(table.name, member);
     return member;
   }

@@ -77,7 +77,7 @@ function ranksOf(scopes: readonly Scope[]) {
 /** The scopes of a node's tokens, and the limits that they share. */
 export class Shares {
   readonly pool: MemoryPool;
-  /** Those that overlap the fewest others come first, so that a token for the topics of two teams does not join their shares. */
+  /** Those that overlap the fewest others come first, so that a token for the topics of two tenants does not join their shares. */
   #scopes: readonly Scope[] = [ALL_TOPICS];
   #given: ReadonlySet<Scope> = new Set();
   readonly #owners = new Map<string, Scope>();
@@ -103,7 +103,7 @@ export class Shares {
     const ranked = ranksOf([...new Set(all)].filter((scope) => scope !== ALL_TOPICS).sort());
     ranked.sort((one, other) => one.overlaps - other.overlaps || other.wider - one.wider);
     this.#scopes = [...ranked.map(({ scope }) => scope), ALL_TOPICS];
-    this.pool.hasTeams = ranked.length > 0;
+    this.pool.hasTenants = ranked.length > 0;
     this.#owners.clear();
   }
 
@@ -203,7 +203,7 @@ export class SharedLimit {
   /** The reserves of all scopes get the memory that is left at the table's limit, and at least what the pool keeps for them. */
   get reserve(): number {
     const [{ max }, { allowance }] = [this.table, this];
-    const room = Math.max(allowance.forTeams, allowance.max - max);
+    const room = Math.max(allowance.forTenants, allowance.max - max);
     return this.#shares.reserveOf(Math.min(max, room / RESERVED_PART));
   }
 

@@ -13,7 +13,7 @@ export { isAssignor } from "./groups/assignors.ts";
 export type { Caller, GroupError } from "./groups/classic-protocol.ts";
 export { EPOCH } from "./groups/consumer-member.ts";
 export { CONSUMER_TYPE } from "./groups/consumer-protocol.ts";
-export type { Joining, Seat, Share } from "./groups/coordinator.ts";
+export type { Joining, MemberAssignment, Seat } from "./groups/coordinator.ts";
 export type { FoundGroup, GroupUser, Hints } from "./groups/group-finder.ts";
 export type { GroupView, Position } from "./groups/kafka-groups.ts";
 export { byTopic, type PartitionSet, type TopicPartitions } from "./groups/partition-sets.ts";

@@ -55,7 +55,7 @@ export interface QueueFinding extends Reader {
   readonly dropped: number;
   readonly deadKept: number;
   readonly hasDeadLetterTopic: boolean;
-  /** Set if the limit of dead jobs is near, and this queue would be the first of its team to forget some. */
+  /** Set if the limit of dead jobs is near, and this queue would be the first of its tenant to forget some. */
   readonly deadLimit: DeadLimit | undefined;
   readonly lost: number;
   /** Only the leader has it. */

@@ -58,7 +58,7 @@ import { EntryReader } from "./read/entry-reader.ts";
 import { OpenFiles } from "./read/open-files.ts";
 import { SegmentReader } from "./read/segment-reader.ts";
 import { type SealedWrite, TailBuffer } from "./read/tail-buffer.ts";
-import type { Floors } from "./reclaim/live-share.ts";
+import type { Floors } from "./reclaim/live-size.ts";
 import type { Purge } from "./reclaim/purge.ts";
 import type { RecoveredLog } from "./recovery/recovery.ts";
 import { replaceFile } from "./run-job.ts";

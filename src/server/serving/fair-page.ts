@@ -37,7 +37,7 @@ export interface PageVisitor<T> {
 }
 
 /** What a partition may still add to the page in this round. */
-interface Share {
+interface Quota {
   readonly part: PagePart;
   records: number;
   bytes: number;
@@ -60,7 +60,7 @@ export class FairPage<T> {
   #valueBytes = 0;
   #isFull = false;
   /** The shares of this round that are not used up. */
-  #round: Share[] = [];
+  #round: Quota[] = [];
   /** Bytes of the log that the reads have looked at in vain. */
   #passedBytes = 0;
   /** Up to so many of them the shares are equal. */
@@ -91,9 +91,9 @@ export class FairPage<T> {
   /** Reads the page, and returns what the visitor makes of it. Returns no promise when the page is small and its records are in memory. Rejects with `Overtaken`. */
   read(): T | Promise<T> {
     for (;;) {
-      const shares = this.#nextShares();
-      if (shares.length === 0) return this.#waitForBucket() ?? this.#finish();
-      const step = this.#services.reading.run(() => this.#readSome(shares));
+      const quotas = this.#nextShares();
+      if (quotas.length === 0) return this.#waitForBucket() ?? this.#finish();
+      const step = this.#services.reading.run(() => this.#readSome(quotas));
       if (step instanceof Promise)
         return step.then(
           () => this.read(),
@@ -121,7 +121,7 @@ export class FairPage<T> {
   }
 
   /** The partitions of the next read; none when the page is complete. */
-  #nextShares(): readonly Share[] {
+  #nextShares(): readonly Quota[] {
     if (this.#isFull || this.#count >= this.#recordsMax || this.#bytes >= this.#bytesMax) return [];
     this.#round = this.#round.filter(
       ({ part, records, bytes }) => records > 0 && bytes > 0 && this.#isReadable(part),
@@ -144,12 +144,12 @@ export class FairPage<T> {
     );
   }
 
-  #shareOut(): Share[] {
+  #shareOut(): Quota[] {
     const recordsLeft = this.#recordsMax - this.#count;
     const all = this.parts.filter((part) => this.#isReadable(part));
-    const shares = this.#isFair ? all.length : 1;
-    const records = Math.ceil(recordsLeft / shares);
-    const bytes = Math.ceil((this.#bytesMax - this.#bytes) / shares);
+    const quotas = this.#isFair ? all.length : 1;
+    const records = Math.ceil(recordsLeft / quotas);
+    const bytes = Math.ceil((this.#bytesMax - this.#bytes) / quotas);
     const count = this.#isFair ? Math.ceil(recordsLeft / records) : all.length;
     // If the page has no room for a share of every partition, start at a random partition, so that none starves.
     const parts = count < all.length ? fromAnywhere(all).slice(0, count) : all;
@@ -157,9 +157,9 @@ export class FairPage<T> {
   }
 
   /** Reads the next records of some partitions into the page. */
-  #readSome(shares: readonly Share[]): undefined | Promise<undefined> {
+  #readSome(quotas: readonly Quota[]): undefined | Promise<undefined> {
     const topic = this.#topic;
-    const reads = shares.map(({ part, records, bytes }) => ({
+    const reads = quotas.map(({ part, records, bytes }) => ({
       topic,
       partition: part.partition,
       offset: part.nextOffset,
@@ -168,12 +168,12 @@ export class FairPage<T> {
     }));
     const take = ({ batches, passedBytes }: PinnedSet): undefined | Promise<undefined> => {
       this.#passedBytes += passedBytes;
-      for (const [i, share] of shares.entries()) {
+      for (const [i, quota] of quotas.entries()) {
         const batch = batches[i];
         if (batch === undefined || this.#isFull) continue;
-        if (batch instanceof DamagedRecords) this.#failed(share.part, batch);
+        if (batch instanceof DamagedRecords) this.#failed(quota.part, batch);
         else if (batch instanceof Error) return Promise.reject(batch);
-        else this.#take(share, batch);
+        else this.#take(quota, batch);
       }
       return undefined;
     };
@@ -188,15 +188,15 @@ export class FairPage<T> {
       : take(set);
   }
 
-  #take(share: Share, batch: RecordBatch): void {
-    const { part } = share;
+  #take(quota: Quota, batch: RecordBatch): void {
+    const { part } = quota;
     const before = part.nextOffset;
     this.#visitor.partition(part.partition);
     try {
       // The partition's next record does not fit into its share or into the page, or its records were deleted.
-      if (this.#append(share, batch)) {
-        this.#isFull ||= !share.isBegun;
-        share.records = 0;
+      if (this.#append(quota, batch)) {
+        this.#isFull ||= !quota.isBegun;
+        quota.records = 0;
       } else if (part.nextOffset === before) this.#stuck.add(part);
     } catch (error) {
       if (!(error instanceof DamagedRecords)) throw error;
@@ -206,8 +206,8 @@ export class FairPage<T> {
   }
 
   /** Writes a batch of records to the page. Returns true when the next record does not fit into the partition's share of the page. */
-  #append(share: Share, batch: RecordBatch): boolean {
-    const { part } = share;
+  #append(quota: Quota, batch: RecordBatch): boolean {
+    const { part } = quota;
     part.endOffset = batch.nextOffset;
     // Skip records that retention has deleted since the previous read.
     part.nextOffset = Math.max(part.nextOffset, batch.startOffset);
@@ -216,16 +216,16 @@ export class FairPage<T> {
       while (cursor.next()) {
         const bytes = replyBytesOf(cursor);
         // Each partition's first record may exceed its share of the bytes, and the very first may exceed the total limit.
-        const room = Math.min(this.#bytesMax - this.#bytes, share.isBegun ? share.bytes : Infinity);
-        const isUsedUp = share.records === 0 || this.#count === this.#recordsMax;
+        const room = Math.min(this.#bytesMax - this.#bytes, quota.isBegun ? quota.bytes : Infinity);
+        const isUsedUp = quota.records === 0 || this.#count === this.#recordsMax;
         if (isUsedUp || (this.#count > 0 && bytes > room)) return true;
         this.#visitor.record(cursor, this.#count);
         this.#count += 1;
         this.#bytes += bytes;
         this.#valueBytes += cursor.valueEnd - cursor.valueStart;
-        share.isBegun = true;
-        share.records -= 1;
-        share.bytes -= bytes;
+        quota.isBegun = true;
+        quota.records -= 1;
+        quota.bytes -= bytes;
         part.nextOffset = cursor.offset + 1;
       }
       part.nextOffset = Math.max(part.nextOffset, slice.baseOffset + slice.count);
@@ -253,9 +253,9 @@ export class FairPage<T> {
  * Reads begin with the oldest records, so one partition that they have not reached gets a read of its own. It is the one that
  * is nearest to its end, or any, so that none starves.
  */
-function stragglerOf(round: readonly Share[]): Share | undefined {
+function stragglerOf(round: readonly Quota[]): Quota | undefined {
   const unreached = fromAnywhere(round.filter(({ isBegun }) => !isBegun));
-  const lagOf = ({ part }: Share): number => part.endOffset - part.nextOffset;
+  const lagOf = ({ part }: Quota): number => part.endOffset - part.nextOffset;
   if (Math.random() < 0.5) unreached.sort((left, right) => lagOf(left) - lagOf(right));
   return unreached[0];
 }

@@ -5,7 +5,7 @@ import type { Result } from "../../base/lib/result.ts";
 import { fail } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import { refuse } from "../../base/model/errors.ts";
-import type { Joining, Seat, Share } from "../../engine/broker/mod.ts";
+import type { Joining, MemberAssignment, Seat } from "../../engine/broker/mod.ts";
 import type { ServingDependencies } from "./dependencies.ts";
 import type { PagePart } from "./fair-page.ts";
 import type { Grant } from "./grant.ts";
@@ -49,7 +49,7 @@ export interface Fetched {
   readonly topic: PinnedTopic;
   readonly parts: readonly PagePart[];
   /** What a member holds. */
-  readonly share?: Share | undefined;
+  readonly share?: MemberAssignment | undefined;
 }
 
 type Answer<T> = Result<T, Refusal> | Promise<Result<T, Refusal>>;
@@ -198,7 +198,7 @@ function pollPartitions<T>(
   topic: PinnedTopic,
   partitions: readonly number[],
   offsets: readonly number[],
-  share?: Share,
+  share?: MemberAssignment,
 ): Answer<T> {
   const { request } = poll;
   const parts: PagePart[] = [];

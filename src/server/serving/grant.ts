@@ -122,7 +122,7 @@ export class Grant {
     return hash32(encodeText(`${user ?? makerScope} ${this.topicsOf("any")}`));
   }
 
-  /** Makes an idempotency key the client's own, so that the keys of different teams do not collide. */
+  /** Makes an idempotency key the client's own, so that the keys of different tenants do not collide. */
   ownKey(name: string): string {
     return this.rights.keyPrefix + name;
   }

@@ -103,7 +103,7 @@ export class Transactors {
   readonly #prng: Prng;
   readonly #tokens: Prng;
   /** The feature level before the first id was taken, and whether the producers are teams. */
-  #start: { readonly level: number; readonly hasTeams: boolean } | undefined;
+  #start: { readonly level: number; readonly hasTenants: boolean } | undefined;
   readonly #clients: Client[];
   readonly #waiters: ((answer: Answer) => void)[] = [];
 
@@ -226,7 +226,7 @@ export class Transactors {
 
   /** Teams that wrote the same topic under their one name would fence each other. */
   #mayWrite(number: number | undefined, topicId: number): boolean {
-    return this.#start?.hasTeams !== true || topicId % this.#clients.length === number;
+    return this.#start?.hasTenants !== true || topicId % this.#clients.length === number;
   }
 
   *#live(number: number): Script {
@@ -258,12 +258,12 @@ export class Transactors {
 
   *#init(number: number, last?: Run): Script<Run> {
     const level = this.#world.ledger.featureLevel;
-    this.#start ??= { level, hasTeams: level >= FEATURE.scopedIds && this.#tokens.chance(0.5) };
-    const { hasTeams } = this.#start;
+    this.#start ??= { level, hasTenants: level >= FEATURE.scopedIds && this.#tokens.chance(0.5) };
+    const { hasTenants } = this.#start;
     const group = `txn-${number}`;
-    const name = hasTeams ? "app" : group;
+    const name = hasTenants ? "app" : group;
     const pattern = `team${number}.${this.#tokens.below(6)}`;
-    const scope = hasTeams ? scopeOf([pattern, ...(last?.sender.scope.split("+") ?? [])]) : "";
+    const scope = hasTenants ? scopeOf([pattern, ...(last?.sender.scope.split("+") ?? [])]) : "";
     const isVersionTwo = level >= FEATURE.loggedTransactions && this.#prng.chance(0.5);
     const sender = {
       name,

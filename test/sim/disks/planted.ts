@@ -5,7 +5,7 @@ import { Compressor } from "../../../src/engine/log/compression/compressor.ts";
 import { DiskSpace } from "../../../src/engine/log/maintenance/space.ts";
 import { DiskBytes, diskBytesOf } from "../../../src/engine/log/mod.ts";
 import { IncomingFiles } from "../../../src/engine/log/peer-repair/incoming-files.ts";
-import { LiveShares } from "../../../src/engine/log/reclaim/live-share.ts";
+import { LiveSizes } from "../../../src/engine/log/reclaim/live-size.ts";
 import { replace, type Stall } from "../cluster/replace.ts";
 import { only } from "../features.ts";
 import type { Findable } from "../search.ts";
@@ -13,7 +13,7 @@ import { DISK_FEATURES, type DiskFeature, SEGMENT_BYTES } from "./plan.ts";
 
 const { allows, room } = DiskSpace.prototype;
 const { verifyFile } = IncomingFiles.prototype;
-const { of } = LiveShares.prototype;
+const { of } = LiveSizes.prototype;
 
 export const DISK_PLANTED = {
   // Entries do not wait for compression, which wants a free segment beside its result.
@@ -52,7 +52,7 @@ export const DISK_PLANTED = {
     hint: 1,
     features: only(DISK_FEATURES, ["zstd"]),
     plant: () => [
-      replace(LiveShares.prototype, {
+      replace(LiveSizes.prototype, {
         of(file) {
           const share = of.call(this, file);
           const isKept = file.isCompressed && 2 * share.keptBytes > diskBytesOf(file).count;

@@ -29,7 +29,7 @@ export interface Seat {
 }
 
 /** The partitions that a member holds, and the generation with which it commits them. */
-export interface Share {
+export interface MemberAssignment {
   readonly generation: number;
   readonly partitions: readonly number[];
 }
@@ -175,7 +175,12 @@ export class Coordinator {
    * Gives up the partitions that a member has too many, and takes free ones. Undefined: the request is not its newest.
    * @param waitMs For how long the request may wait from now on. The session does not end meanwhile.
    */
-  share(seat: Seat, partitions: number, nowMs: number, waitMs: number): Share | undefined {
+  share(
+    seat: Seat,
+    partitions: number,
+    nowMs: number,
+    waitMs: number,
+  ): MemberAssignment | undefined {
     const { member } = seat;
     const { group, since } = member;
     if (member.seat !== seat) return undefined;
@@ -322,7 +327,7 @@ export class Coordinator {
 }
 
 /** The present share of a member. */
-export const shareOf = ({ group, since }: Readonly<Member>): Share => ({
+export const shareOf = ({ group, since }: Readonly<Member>): MemberAssignment => ({
   generation: group.generation,
   partitions: [...since.keys()].sort((left, right) => left - right),
 });

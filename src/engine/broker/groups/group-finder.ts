@@ -144,7 +144,7 @@ function choose(
   const readers = active.filter((one) => readsAny(one, topics));
   // Two clients can begin a group each before they see the other's topics. One of them then moves to the other's group.
   const seats = isJoining && readers.length > 0 ? readers : active;
-  // A topic that the client merely may consume does not draw it into the group of another team.
+  // A topic that the client merely may consume does not draw it into the group of another tenant.
   const isNear = (one: Namesake): boolean => !isJoining || reaches({ scope, topics: scope }, one);
   return (
     seats.find(({ group }) => member !== undefined && group.has(member)) ??

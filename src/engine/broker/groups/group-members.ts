@@ -14,7 +14,7 @@ import type { Replica } from "../../replica/mod.ts";
 import { wrongMode } from "../../topics/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
 import { assignedPartitions } from "./consumer-protocol.ts";
-import type { Coordinator, Joining, Seat, Share, Unstored } from "./coordinator.ts";
+import type { Coordinator, Joining, MemberAssignment, Seat, Unstored } from "./coordinator.ts";
 import { shareOf } from "./coordinator.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { GroupRounds } from "./group-rounds.ts";
@@ -35,7 +35,7 @@ interface MemberName {
 }
 
 /** A member of either kind, with its partitions of one topic. */
-interface ListedMember extends Share {
+interface ListedMember extends MemberAssignment {
   readonly member: string;
   readonly sessionMs: number;
   /** Milliseconds until its session ends. */
@@ -210,7 +210,7 @@ export class GroupMembers {
     seat: Seat,
     { topicId, group }: Joining,
     waitMs: number,
-  ): (Share & { readonly committed: readonly number[] }) | undefined {
+  ): (MemberAssignment & { readonly committed: readonly number[] }) | undefined {
     const topic = this.#replica.state.byId(topicId);
     const share = topic && this.#coordinator.share(seat, topic.partitions, this.#nowMs, waitMs);
     if (share === undefined) return undefined;

@@ -37,7 +37,7 @@ import { type Budget, newestFirst, type Queue } from "../../topics/mod.ts";
 import type { PartitionOffset } from "../groups/group-changes.ts";
 import { partsByName } from "../owned.ts";
 import type { BrokerTuning } from "../tuning.ts";
-import { firstToForget, takeSurplus, useByTeam } from "./dead-limit.ts";
+import { firstToForget, takeSurplus, useByTenant } from "./dead-limit.ts";
 import type { Unwanted } from "./discard.ts";
 import { QUEUES_FULL, type QueueChanges } from "./queue-changes.ts";
 import { type ReadRecords, readRecord } from "./record-range.ts";
@@ -80,7 +80,7 @@ export class KeptJobs {
   readonly #removed: Pending<Queue>;
   /** Set until the first tick of a leader whose predecessor may have been an older version. */
   #needsRecount: boolean;
-  /** The most dead jobs that may stay. A log of 0.6.0 can have the teams' reserves on top of the limit, and loses none by an upgrade. */
+  /** The most dead jobs that may stay. A log of 0.6.0 can have the tenants' reserves on top of the limit, and loses none by an upgrade. */
   #allowed = 0;
   #firstToForget: { readonly index: number; readonly queues: ReadonlySet<Queue> } | undefined;
 
@@ -142,7 +142,7 @@ export class KeptJobs {
     });
   }
 
-  /** The limit, if it is near and this queue would be the first of its team to forget jobs. Every node knows it. */
+  /** The limit, if it is near and this queue would be the first of its tenant to forget jobs. Every node knows it. */
   limitNear(queue: Queue): DeadLimit | undefined {
     const { replica, shares } = this.#deps;
     const { state, appliedIndex: index } = replica;
@@ -152,8 +152,8 @@ export class KeptJobs {
     const isNear = isExposed || used >= max * this.#tuning.deadJobsWarnedPart;
     if (queue.dead.size === 0 || !isNear) return undefined;
     if (this.#firstToForget?.index !== index) {
-      const teams = useByTeam(state.queues.all(), shares, ({ dead }) => dead.size);
-      this.#firstToForget = { index, queues: firstToForget(teams, this.#limit.reserve) };
+      const tenants = useByTenant(state.queues.all(), shares, ({ dead }) => dead.size);
+      this.#firstToForget = { index, queues: firstToForget(tenants, this.#limit.reserve) };
     }
     return this.#firstToForget.queues.has(queue)
       ? { used, max, ...(isExposed && { isExposed }) }
@@ -179,8 +179,8 @@ export class KeptJobs {
     if (surplus <= 0) return;
     const removed = Map.groupBy(this.#removed.keys(), (name) => this.#removed.get(name));
     const sizeOf = (queue: Queue): number => queue.dead.size - (removed.get(queue)?.length ?? 0);
-    const teams = useByTeam(queues.all(), shares, sizeOf);
-    for (const [queue, count] of takeSurplus(teams, surplus, this.#limit.reserve)) {
+    const tenants = useByTenant(queues.all(), shares, sizeOf);
+    for (const [queue, count] of takeSurplus(tenants, surplus, this.#limit.reserve)) {
       const jobs = queue.dead.oldestFirst().filter((job) => this.#find(queue, job) === job);
       for (const job of jobs.take(count).toArray()) this.#forget(queue, job);
     }

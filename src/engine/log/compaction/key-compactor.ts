@@ -9,7 +9,7 @@ import { isReleased, type LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import type { ManifestOwner } from "../maintenance/manifest-owner.ts";
 import type { DiskSpace } from "../maintenance/space.ts";
-import { deadShareMin } from "../reclaim/live-share.ts";
+import { deadShareMin } from "../reclaim/live-size.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import { KeyMap } from "./key-map.ts";

@@ -18,7 +18,7 @@ import type {
 } from "../jobs.ts";
 import type { LiveSegment } from "../live-segment.ts";
 import { sourceOf, WALK_BYTES } from "../reclaim/archive-jobs.ts";
-import { type LiveShare, shareOf } from "../reclaim/live-share.ts";
+import { type LiveSize, shareOf } from "../reclaim/live-size.ts";
 import { stretchesOf } from "../reclaim/stretches.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { FilterSpec, PartitionSpec } from "./filter-spec.ts";
@@ -310,7 +310,7 @@ export class KeyPass {
   }
 
   /** Whether enough of a file is dead. Whole batches count as their records, so that they are compacted as early as those. */
-  #isWorthIt(file: LiveSegment, remains: Remains, others: LiveShare): boolean {
+  #isWorthIt(file: LiveSegment, remains: Remains, others: LiveSize): boolean {
     const { compresses, partitions, rounds, shareMin, spare } = this.#options;
     // A segment that was sealed early counts with its whole size, so that it becomes an archive, which can be merged.
     const freed =

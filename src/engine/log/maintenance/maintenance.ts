@@ -37,7 +37,7 @@ import {
 } from "../live-segment.ts";
 import type { RepairHost } from "../peer-repair/incoming-files.ts";
 import type { IndexPages } from "../read/index-pages.ts";
-import type { Floors } from "../reclaim/live-share.ts";
+import type { Floors } from "../reclaim/live-size.ts";
 import { Reclaimer } from "../reclaim/reclaim.ts";
 import { Rewriter } from "../reclaim/rewriter.ts";
 import type { RecoveredLog } from "../recovery/recovery.ts";

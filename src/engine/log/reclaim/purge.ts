@@ -7,7 +7,7 @@ import { isReleased, type LogHolds } from "../holds.ts";
 import { hasEntries, type LiveSegment } from "../live-segment.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
-import type { Floors } from "./live-share.ts";
+import type { Floors } from "./live-size.ts";
 
 /** What a purge must reach. */
 export interface PurgeRequest {

@@ -27,7 +27,7 @@ import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { NoSpace } from "../maintenance/space.ts";
 import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts";
-import { deadShareMin, type Floors, LiveShares, shareOf } from "./live-share.ts";
+import { deadShareMin, type Floors, LiveSizes, shareOf } from "./live-size.ts";
 import { Purge } from "./purge.ts";
 import { type LogDependencies, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
@@ -56,7 +56,7 @@ export class Reclaimer {
   readonly sorter: Sorter;
   readonly runner: TaskRunner;
   readonly #options: ReclaimOptions;
-  readonly #shares: LiveShares;
+  readonly #liveSizes: LiveSizes;
   /** The live bytes of a file when reclaiming last enlarged it. */
   readonly #triedBytes = new WeakMap<LiveSegment, number>();
   /** A pass of compaction by key. It takes turns with other tasks, file by file. */
@@ -79,8 +79,8 @@ export class Reclaimer {
       jobs,
       () => this.#isHurried || (this.#pass !== undefined && keys.isHurried),
     );
-    this.#shares = new LiveShares(tuning.rangesPerStepMax);
-    this.sorter = new Sorter(options, this.#shares);
+    this.#liveSizes = new LiveSizes(tuning.rangesPerStepMax);
+    this.sorter = new Sorter(options, this.#liveSizes);
   }
 
   /** Turns off the throttle until there is no more disk space to reclaim. */
@@ -95,19 +95,19 @@ export class Reclaimer {
   /** Whether the next steps have something to continue. Otherwise they only look for new work. */
   get hasWork(): boolean {
     const isAsked = this.#isHurried || this.wantsBase || !this.purge.isDone;
-    return isAsked || this.runner.isBusy || this.#pass !== undefined || this.#shares.isCounting;
+    return isAsked || this.runner.isBusy || this.#pass !== undefined || this.#liveSizes.isCounting;
   }
 
   /** Whether at most half of a file is live, and a rewrite may be tried. */
   isSparse(file: LiveSegment): boolean {
-    const { keptBytes } = this.#shares.of(file);
+    const { keptBytes } = this.#liveSizes.of(file);
     return 2 * keptBytes <= file.position && this.#mayTry(file, keptBytes);
   }
 
   /** Below feature level 8, a file that has grown is tried again only after a further deletion. */
   #mayTry(file: LiveSegment, keptBytes?: number): boolean {
     if (!this.#options.rewriter.wouldGrow(file)) return true;
-    const kept = keptBytes ?? this.#shares.of(file).keptBytes;
+    const kept = keptBytes ?? this.#liveSizes.of(file).keptBytes;
     return kept === 0 || kept < (this.#triedBytes.get(file) ?? Infinity);
   }
 
@@ -118,7 +118,7 @@ export class Reclaimer {
     return { plainBytes, disk: diskBytesOf(file).times(plainBytes / file.position) };
   }
 
-  #isWorthIt(file: LiveSegment, keptBytes = this.#shares.of(file).keptBytes): boolean {
+  #isWorthIt(file: LiveSegment, keptBytes = this.#liveSizes.of(file).keptBytes): boolean {
     const { space, tuning } = this.#options;
     if (!this.#mayTry(file, keptBytes)) return false;
     const deadBytes = file.position - keptBytes;
@@ -128,7 +128,7 @@ export class Reclaimer {
   }
 
   #gainOf(file: LiveSegment): DiskBytes {
-    return diskBytesOf(file).times(1 - this.#shares.of(file).keptBytes / file.position);
+    return diskBytesOf(file).times(1 - this.#liveSizes.of(file).keptBytes / file.position);
   }
 
   /** Takes the next step, if one is due. @param rival On a short disk, the space that a waiting compression would free. */
@@ -173,7 +173,7 @@ export class Reclaimer {
     const { holds, manifest, rewriter, segments, space, tuning } = this.#options;
     const sealed = segments.all().filter((file) => file.isDerived);
     const files = `${segments.generation} ${sealed.length} ${sealed.at(-1)?.sequence} ${floors.version} ${rewriter.isSorted}`;
-    if (!this.#shares.step(sealed, files, floors, rewriter.isSorted)) return;
+    if (!this.#liveSizes.step(sealed, files, floors, rewriter.isSorted)) return;
     const unneededIndex = holds.releasedIndex(true);
     const spareIndex = Math.max(holds.spareIndex(), space.isFull ? unneededIndex : 0);
     const free = sealed.filter(
@@ -181,7 +181,7 @@ export class Reclaimer {
     );
     // No event reports newly free disk space, so the check also repeats periodically.
     const period = Math.floor(this.#nowMs / (1 + tuning.reclaimAgainMs / 5));
-    const seen = `${this.#shares.seen} ${this.#baseIndex} ${space.isFull} ${free.length} ${rival.count} ${period}`;
+    const seen = `${this.#liveSizes.seen} ${this.#baseIndex} ${space.isFull} ${free.length} ${rival.count} ${period}`;
     if (seen === this.#settled) return;
     // Unless the disk is full, a file whose entries a reader still needs is rewritten only if half of it is deleted.
     const waiting = free.filter((file) =>
@@ -203,7 +203,7 @@ export class Reclaimer {
   }
 
   #count(sealed: readonly LiveSegment[], waiting: readonly LiveSegment[]): void {
-    const live = sealed.map((file) => Math.min(file.position, this.#shares.of(file).keptBytes));
+    const live = sealed.map((file) => Math.min(file.position, this.#liveSizes.of(file).keptBytes));
     this.probe.liveBytes = live.reduce((sum, bytes) => sum + bytes, 0);
     this.probe.deadBytes = plainBytesOf(sealed) - this.probe.liveBytes;
     this.reclaimable = DiskBytes.sum(waiting.map((file) => this.#gainOf(file)));
@@ -222,7 +222,7 @@ export class Reclaimer {
       (file) =>
         // An index that is not derived again yet may be that of a placeholder, whose entries say nothing.
         file.index instanceof IndexFile &&
-        this.#shares.of(file).keptBytes === 0 &&
+        this.#liveSizes.of(file).keptBytes === 0 &&
         shareOf(file, floors.floorOf, false).keptBytes === 0,
     );
     if (dead.length > 0) return this.#drop(dead);
@@ -263,7 +263,7 @@ export class Reclaimer {
       const run: LiveSegment[] = [];
       let keptBytes = 0;
       for (let file = files[from]; file !== undefined; file = files[from + run.length]) {
-        keptBytes += this.#shares.of(file).keptBytes;
+        keptBytes += this.#liveSizes.of(file).keptBytes;
         const isAlike = rewriter.compresses || !file.isCompressed === !first.isCompressed;
         const fits = run.length < countMax && keptBytes <= segmentBytes;
         const mayJoin = !rewriter.wouldGrow(first) && !rewriter.wouldGrow(file);
@@ -283,7 +283,7 @@ export class Reclaimer {
     const { rewriter } = this.#options;
     const onPurged = this.purge.noting();
     const [only] = olds.length === 1 && purpose === "reclaim" ? olds : [];
-    const keptBytes = only ? this.#shares.of(only).keptBytes : 0;
+    const keptBytes = only ? this.#liveSizes.of(only).keptBytes : 0;
     try {
       const archive = yield* rewriter.keepLive(olds, floorOf, purpose);
       this.runner.allowance -= (archive?.position ?? 0) * READ_COST;

@@ -58,7 +58,7 @@ import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import { sourceOf } from "./archive-jobs.ts";
 import { type Contents, filteredContents, liveContents } from "./contents.ts";
-import type { Floors } from "./live-share.ts";
+import type { Floors } from "./live-size.ts";
 
 /** The parts of a log that its background work shares. */
 export interface LogDependencies {

@@ -3,7 +3,7 @@
 
 import type { LogHolds } from "../holds.ts";
 import type { LiveSegment } from "../live-segment.ts";
-import type { LiveShares } from "./live-share.ts";
+import type { LiveSizes } from "./live-size.ts";
 import type { LogDependencies, Rewriter } from "./rewriter.ts";
 
 interface SorterOptions extends LogDependencies {
@@ -20,12 +20,12 @@ export class Sorter {
   /** The time of the log's clock. */
   logMs: () => number = () => 0;
   readonly #options: SorterOptions;
-  readonly #shares: LiveShares;
+  readonly #liveSizes: LiveSizes;
   #nextCheckMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: SorterOptions, shares: LiveShares) {
+  constructor(options: SorterOptions, liveSizes: LiveSizes) {
     this.#options = options;
-    this.#shares = shares;
+    this.#liveSizes = liveSizes;
   }
 
   /** The segment to sort now, or `base` if the full state snapshot must cover it first. */
@@ -48,7 +48,7 @@ export class Sorter {
   }
 
   #isScattered(file: LiveSegment): boolean {
-    const { strayChunks } = this.#shares.of(file);
+    const { strayChunks } = this.#liveSizes.of(file);
     return (
       file.kind === "log" &&
       strayChunks > 0 &&

@@ -7,7 +7,7 @@ import { unitWarnings } from "../../../base/lib/time-number.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Scope } from "../../../base/model/scopes.ts";
-import type { Share } from "../../../engine/broker/mod.ts";
+import type { MemberAssignment } from "../../../engine/broker/mod.ts";
 import type { Fetched, PagePart } from "../../serving/mod.ts";
 import { fetchRecords, groupRefusal, sinceOf, waitMsOf } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
@@ -134,13 +134,13 @@ function memberRefusal(
 }
 
 /** The last members of a consume reply: a member's share, and warnings. */
-function endOf(query: Query, { generation, partitions }: Share = NO_SHARE): string {
+function endOf(query: Query, { generation, partitions }: MemberAssignment = NO_SHARE): string {
   const share =
     query.member === undefined ? "" : `,"generation":${generation},"partitions":[${partitions}]`;
   return share + warningsMember(unitWarnings("since_ms", query.since_ms));
 }
 
-const NO_SHARE: Share = { generation: 0, partitions: [] };
+const NO_SHARE: MemberAssignment = { generation: 0, partitions: [] };
 
 const noRecords = (path: Path, query: Query): Outcome =>
   succeed(

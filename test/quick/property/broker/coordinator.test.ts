@@ -2,7 +2,10 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../../../src/base/lib/prng.ts";
-import { Coordinator, type Share } from "../../../../src/engine/broker/groups/coordinator.ts";
+import {
+  Coordinator,
+  type MemberAssignment,
+} from "../../../../src/engine/broker/groups/coordinator.ts";
 import { seeds } from "../../../support/seeded.ts";
 
 const SESSION_MS = 100;
@@ -13,7 +16,7 @@ function begun(term = 1, lastTopicId = 0) {
   const join = (member: string, nowMs = 0, held?: number[]) =>
     coordinator.join({ topicId: 1, group: "g", member, sessionMs: SESSION_MS, held }, nowMs);
   const ask = (member: string, partitions: number, nowMs = 0, held?: number[]) =>
-    coordinator.share(join(member, nowMs, held), partitions, nowMs, 0) as Share;
+    coordinator.share(join(member, nowMs, held), partitions, nowMs, 0) as MemberAssignment;
   return { coordinator, join, ask };
 }
 
@@ -21,8 +24,8 @@ test("a partition is in one hand, and only that hand can commit it", () => {
   for (const seed of seeds(200)) {
     const prng = new Prng(seed);
     const { coordinator, ask } = begun();
-    const pages = new Map<string, Share & { endMs: number }>();
-    const given: (Share & { member: string })[] = [];
+    const pages = new Map<string, MemberAssignment & { endMs: number }>();
+    const given: (MemberAssignment & { member: string })[] = [];
     let partitions = 1 + prng.below(9);
     for (let nowMs = 0; nowMs < 1500; nowMs += prng.below(25)) {
       coordinator.tick(nowMs);

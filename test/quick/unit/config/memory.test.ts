@@ -142,7 +142,7 @@ test("the shares of any memory permit progress", () => {
       fc.oneof(fc.integer({ min: 64, max: 2048 }), fc.integer({ min: 64, max: 2 ** 20 })),
       (mib) => {
         const pool = new MemoryPool(poolSizeOf(load(mib).config));
-        Object.assign(pool, { hasTeams: true, measuredBytes: mib * MIB });
+        Object.assign(pool, { hasTenants: true, measuredBytes: mib * MIB });
         return pool.fullBytes > 0 && pool.requestBytes() > 3 * MIB;
       },
     ),

@@ -18,7 +18,7 @@ export interface Floors {
 }
 
 /** The size of the live (not deleted) records in one segment or archive. */
-export interface LiveShare {
+export interface LiveSize {
   /** Stored bytes of the file's live records: those that neither retention nor a topic deletion has deleted. */
   readonly liveBytes: number;
   /** Bytes that the file's live records would take if compaction moved them to a new archive file. May be slightly too low. */
@@ -34,7 +34,7 @@ export function shareOf(
   segment: LiveSegment,
   floorOf: Floors["floorOf"],
   isSorted: boolean,
-): LiveShare {
+): LiveSize {
   const sum = newSum();
   for (const range of segment.index.ranges()) addRange(sum, segment, range, floorOf);
   return shareFrom(sum, segment, isSorted);
@@ -83,7 +83,7 @@ function addRange(
  * In a sorted entry a chunk takes less than anywhere else. It still counts as in its present file, so that only deleted records
  * and other commands make a file worth a rewrite that costs others their entries.
  */
-function shareFrom(sum: Sum, { position }: LiveSegment, isSorted: boolean): LiveShare {
+function shareFrom(sum: Sum, { position }: LiveSegment, isSorted: boolean): LiveSize {
   const { liveBytes, chunks, allBytes, allChunks } = sum;
   const present = (position - SEGMENT_DATA_START - allBytes) / Math.max(1, allChunks);
   const chunkBytes = Math.min(KEPT_OVERHEAD_BYTES, isSorted ? present : Infinity);
@@ -93,8 +93,8 @@ function shareFrom(sum: Sum, { position }: LiveSegment, isSorted: boolean): Live
 }
 
 /** Computes and caches the size of the live (not deleted) records in each sealed segment and archive. */
-export class LiveShares {
-  readonly #known = new WeakMap<LiveSegment, LiveShare>();
+export class LiveSizes {
+  readonly #known = new WeakMap<LiveSegment, LiveSize>();
   #pending: LiveSegment[] = [];
   #ranges: Iterator<PartitionRange> | undefined;
   #sum = newSum();
@@ -147,7 +147,7 @@ export class LiveShares {
   }
 
   /** The last computed live size of a segment. Until a segment has been checked, all of it counts as live. */
-  of(segment: LiveSegment): LiveShare {
+  of(segment: LiveSegment): LiveSize {
     const { position } = segment;
     const all = { liveBytes: position, keptBytes: position, chunkBytes: 0, strayChunks: 0 };
     return this.#known.get(segment) ?? all;

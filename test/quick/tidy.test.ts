@@ -52,7 +52,7 @@ const FORMAT_LIMITS = [
   "engine/log/state/state-file.ts: SYNC_BYTES",
   "engine/raft/message-codec.ts: ID_BYTES_MAX",
   "engine/raft/messages.ts: RUNS_MAX",
-  "engine/replica/healing/file-transfer.ts: PIECE_BYTES",
+  "engine/replica/peer-repair/file-transfer.ts: PIECE_BYTES",
   "engine/replica/members.ts: MEMBERS_MAX",
   "engine/replica/replica.ts: READS_PER_MS",
   "engine/topics/names.ts: GROUP_NAME_BYTES_MAX",
@@ -135,7 +135,7 @@ describe("services", () => {
     const direct = /\bbroker\)?\s*\.(?:read|findTime|partition|isCold|localStart|onRecords)\b/g;
     const found: string[] = [];
     for (const file of await filesOf("{serving,http,kafka}/**/*.ts", "src/server")) {
-      if (file === "serving/held-topic.ts") continue;
+      if (file === "serving/pinned-topic.ts") continue;
       for (const [call] of codeOf(await textOf(join("src/server", file))).matchAll(direct))
         found.push(`${file}: ${call}`);
     }

@@ -298,9 +298,9 @@ export class Invariants {
     const each = nodes.map((node) => {
       const { replica, isUp, isPaused } = node;
       if (replica === undefined) return `${node.id} ${isUp ? "forming" : "down"}`;
-      const { raft, log, appliedIndex, isReady, isLeading, healing } = replica;
+      const { raft, log, appliedIndex, isReady, isLeading, peerRepair } = replica;
       const part = `${raft.role}${isLeading ? "!" : ""}${raft.isFenced ? " fenced" : ""}${isReady ? " ready" : ""}${isPaused ? " paused" : ""}${replica.self.incarnation === node.oldIncarnation ? " on an old copy" : ""}`;
-      return `${node.id} ${part} term ${raft.term} last ${raft.lastIndex} synced ${log.syncedIndex} committed ${raft.commitIndex} applied ${appliedIndex}${log.isFull ? " full" : ""}${healing.repairs.size > 0 ? ` repairs ${healing.repairs.size}` : ""}`;
+      return `${node.id} ${part} term ${raft.term} last ${raft.lastIndex} synced ${log.syncedIndex} committed ${raft.commitIndex} applied ${appliedIndex}${log.isFull ? " full" : ""}${peerRepair.repairs.size > 0 ? ` repairs ${peerRepair.repairs.size}` : ""}`;
     });
     return `agreed ${ledger.lastIndex}; ${each.join("; ")}`;
   }

@@ -11,7 +11,7 @@ import { only } from "../features.ts";
 import type { Findable } from "../search.ts";
 import { DISK_FEATURES, type DiskFeature, SEGMENT_BYTES } from "./plan.ts";
 
-const { allows, room } = DiskSpace.prototype;
+const { allows, grant } = DiskSpace.prototype;
 const { verifyFile } = IncomingFiles.prototype;
 const { of } = LiveSizes.prototype;
 
@@ -70,8 +70,8 @@ export const DISK_PLANTED = {
         allows(needs) {
           return this.has(needs);
         },
-        room(frees) {
-          return { ...room.call(this, frees), take: () => undefined, use: () => undefined };
+        grant(frees) {
+          return { ...grant.call(this, frees), take: () => undefined, use: () => undefined };
         },
       }),
     ],

@@ -326,7 +326,7 @@ export class SimDisk implements MeasuredDisk {
     // A job is one step here, while real queues overlap. So no two queues may write one small file.
     this.files.onWrite = (name) => {
       const owner = { state: "state", manifest: "log", meta: "log" }[name.split(".")[0]];
-      assert((owner ?? queue) === queue, `The lane ${queue} writes ${name}`);
+      assert((owner ?? queue) === queue, `The queue ${queue} writes ${name}`);
     };
     try {
       this.#completions.push({ token, error: undefined, result: runJob(this.files, job) });

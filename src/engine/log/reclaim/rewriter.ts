@@ -345,7 +345,7 @@ export class Rewriter {
     } catch (error) {
       const remove = (then?: () => void): void =>
         this.#remove([{ sequence, kind: "archive" }], grant, then);
-      // A second attempt needs the room of this one.
+      // A second attempt needs the space of this one.
       if (error instanceof NoSpace) yield remove;
       else remove();
       throw error;
@@ -488,7 +488,7 @@ export class Rewriter {
   }
 }
 
-/** A room that throws `Outgrown` as soon as its file exceeds `limit`. */
+/** A grant that throws `Outgrown` as soon as its file exceeds `limit`. */
 const limited = (grant: SpaceGrant, limit: DiskBytes): SpaceGrant => ({
   ...grant,
   use: (size) => {

@@ -27,7 +27,7 @@ test("a node that is not ready tells EventSource to try again, and other clients
 /** Replaces the node's broker before a stream builds its next chunk, as a re-sync does. */
 function replaceBroker({ serving }: HttpNode, atChunk: number, next: () => typeof serving.broker) {
   let chunks = 0;
-  serving.replyMemory.room = () => {
+  serving.replyMemory.waitForHeadroom = () => {
     chunks += 1;
     if (chunks === atChunk) serving.broker = next();
     return undefined;
@@ -85,7 +85,7 @@ test("a watch from the start gives no id to resume at before ready", async () =>
   await using node = await startHttpNode({ RF_BEARER_TOKENS: "dev" });
   const client = await ContractClient.connect(node.url);
   let chunks = 0;
-  node.serving.replyMemory.room = () =>
+  node.serving.replyMemory.waitForHeadroom = () =>
     ++chunks === 1 ? client.post("/kv/n/during", "v").then(() => undefined) : undefined;
 
   const text = await eventsOf(node, "/kv/n?watch=1&from=start");

@@ -132,9 +132,9 @@ test("writes and heartbeats are answered while no reader gets a turn", async () 
 
 test("replies with records or outcomes are sent while idle readers get no turn", async () => {
   await using scene = await startSmall();
-  const { looking } = scene.node.serving;
-  const enter = looking.enter.bind(looking);
-  using turns = spyOn(looking, "enter").mockImplementation((readerClass, look) =>
+  const { pollScheduler } = scene.node.serving;
+  const enter = pollScheduler.enter.bind(pollScheduler);
+  using turns = spyOn(pollScheduler, "enter").mockImplementation((readerClass, look) =>
     readerClass.startsWith("idle") ? () => undefined : enter(readerClass, look),
   );
   const kafka = await scene.kafka("dev");

@@ -19,7 +19,7 @@ function services(bytesMax: number) {
   const memory = new ReplyMemory(bytesMax, {
     alarms: { after },
     shares: new Shares(),
-    memoryGate: { roomBytes: () => Infinity },
+    memoryGate: { headroomBytes: () => Infinity },
   });
   const parts = {
     replyMemory: memory,
@@ -64,7 +64,7 @@ test("if the memory is full, the reply whose client has read nothing for the lon
     const memory = new ReplyMemory(100, {
       alarms: { after: () => () => undefined },
       shares: new Shares(),
-      memoryGate: { roomBytes: () => Infinity },
+      memoryGate: { headroomBytes: () => Infinity },
     });
     const cut: string[] = [];
     const hold = (name: string) => {
@@ -77,7 +77,7 @@ test("if the memory is full, the reply whose client has read nothing for the lon
     hold("stands still");
     const reads = hold("reads");
     let isWoken = false;
-    void memory.room(ALL_TOPICS)?.then(() => {
+    void memory.waitForHeadroom(ALL_TOPICS)?.then(() => {
       isWoken = true;
     });
     nowMs = limits.PRESSED_STALL_MS + 1;

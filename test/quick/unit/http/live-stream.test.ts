@@ -27,7 +27,7 @@ function streamOf(pieces: NextChunk[], own: Partial<StreamSource> = {}) {
   const replyMemory = new ReplyMemory(1000, {
     alarms: { after },
     shares: new Shares(),
-    memoryGate: { roomBytes: () => Infinity },
+    memoryGate: { headroomBytes: () => Infinity },
   });
   const stats = {
     streams: 0,
@@ -63,7 +63,7 @@ function streamOf(pieces: NextChunk[], own: Partial<StreamSource> = {}) {
     replyMemory,
     longPolls: stats,
     lifecycle: new Lifecycle(),
-    looking: new PollScheduler(),
+    pollScheduler: new PollScheduler(),
     permits: { hold: () => permit },
   };
   const reader = openStream(

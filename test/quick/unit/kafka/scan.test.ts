@@ -31,7 +31,11 @@ async function scanAll(passedBytes: number, wants = (_partition: number) => true
     return { topic, partition, from: 0, to: ARCHIVES, visit: () => true, bytesWanted };
   });
   const call = { signal: {}, serving: { reading: { run: (step: () => void) => step() } } };
-  const page = { cold: { read, isWaiting: () => false }, passedBytes: 0, room: () => Infinity };
+  const page = {
+    cold: { read, isWaiting: () => false },
+    passedBytes: 0,
+    bytesLeft: () => Infinity,
+  };
   await scanSet(call as unknown as Call, scans, page as unknown as ScanPage);
   return { widths, places };
 }

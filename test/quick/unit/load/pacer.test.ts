@@ -51,7 +51,7 @@ test("RatePacer returns the time until the next request, and stops at the end", 
   expect(pacer.tick(1000)).toBe(Number.POSITIVE_INFINITY);
 });
 
-test("after its start, SaturationPacer sends a request on every idle lane", () => {
+test("after its start, SaturationPacer sends a request on every idle sender", () => {
   const pacer = new SaturationPacer();
   const sender = new SpyLane();
 

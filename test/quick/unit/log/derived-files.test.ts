@@ -221,7 +221,7 @@ test("a compressed file that is damaged before it is complete replaces no plain 
   expect(node.disk.files.list().filter((name) => name.endsWith(".zst"))).toEqual([]);
 });
 
-test("a derivation that finds no room removes its own files, and leaves no removal to another lane", () => {
+test("a derivation that finds no room removes its own files, and leaves no removal to another queue", () => {
   const node = SimNode.ready(simDisk(), { limits });
   const topic = node.topic("t");
   const { files } = node.disk;

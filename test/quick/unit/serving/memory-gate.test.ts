@@ -1,4 +1,4 @@
-// The memory gate: its rules, its lanes, and how both protocols ask it.
+// The memory gate: its rules, its classs, and how both protocols ask it.
 
 import { expect, spyOn, test } from "bun:test";
 import { deflateSync, gzipSync, zstdCompressSync } from "node:zlib";
@@ -89,7 +89,7 @@ test("a step without room begins when memory has gone, of which nothing tells th
   expect([step.isWaiting, node.turns]).toEqual([false, ["a"]]);
 });
 
-test("steps that hang hold up only their own lane", () => {
+test("steps that hang hold up only their own class", () => {
   using _clock = frozenClock();
   const { ask } = gateAt(100);
   const hanging = Array.from({ length: 100 }, () => ask(8));
@@ -97,7 +97,7 @@ test("steps that hang hold up only their own lane", () => {
   for (const step of hanging) step.end();
 });
 
-test("a pass of the event loop has a time limit, and lanes take turns", async () => {
+test("a pass of the event loop has a time limit, and classs take turns", async () => {
   using clock = frozenClock();
   const { gate } = gateAt(100);
   const order = [];

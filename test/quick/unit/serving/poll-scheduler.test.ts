@@ -53,7 +53,7 @@ test("a reader alone does not wait for its turn", () => {
   expect(new PollScheduler().take("wide")).toBeUndefined();
 });
 
-test("each lane gets its own time in a pass, in order, and work in microtasks counts", async () => {
+test("each class gets its own time in a pass, in order, and work in microtasks counts", async () => {
   const turns = new PollScheduler();
 
   const passes = await passesOf(12, (done) => {
@@ -68,7 +68,7 @@ test("each lane gets its own time in a pass, in order, and work in microtasks co
 test.each([
   [16, 4],
   [1000, limits.POLL_PASS_MS_MAX],
-])("after %d ms of other work, a lane with a line gets %d ms", async (othersMs, count) => {
+])("after %d ms of other work, a class with a line gets %d ms", async (othersMs, count) => {
   const turns = new PollScheduler();
 
   const passes = await passesOf(17, (done) => enter(turns, "idleWide", 17, done), othersMs);
@@ -76,7 +76,7 @@ test.each([
   expect(passes.slice(0, 3).map((pass) => pass.split(" ").length)).toEqual([1, count, count]);
 });
 
-test("a turn whose work comes later is the last of its lane in the pass", async () => {
+test("a turn whose work comes later is the last of its class in the pass", async () => {
   const turns = new PollScheduler();
 
   const passes = await passesOf(3, (done) => {
@@ -97,7 +97,7 @@ test("polls that time out together end one after the other, and a record or a me
   const alarms = { after } as Alarms;
   const parts = { alarms, lifecycle: new Lifecycle(), shares: new Shares() };
   const polls = new LongPolls(
-    { ...parts, looking: new PollScheduler() },
+    { ...parts, pollScheduler: new PollScheduler() },
     { waitingReadersMax: 10 },
   );
   const { signal } = new AbortController();

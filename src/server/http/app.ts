@@ -2,12 +2,13 @@
 
 import { type Refusal, refuse } from "../../base/model/errors.ts";
 import { refusalOf } from "../serving/mod.ts";
+import { grantOf, verifying } from "./access.ts";
 import { afterBody } from "./body/read-on.ts";
 import { withCors } from "./cors.ts";
 import { type App, elysiaApp } from "./elysia-app.ts";
 import { foreignRefusal } from "./host-check.ts";
 import { withClose } from "./reply/replies.ts";
-import { grantOf, type Params, type Route, verifying } from "./route.ts";
+import type { Params, Route } from "./route.ts";
 import { decodePathText } from "./schemas/parameters.ts";
 import type { HttpServices } from "./services.ts";
 import { pathOf } from "./target.ts";

@@ -2,7 +2,8 @@
 
 import { Elysia } from "elysia";
 import { withExactPath } from "./exact-path.ts";
-import { failed, type Params, type Route } from "./route.ts";
+import { failed } from "./failures.ts";
+import type { Params, Route } from "./route.ts";
 import type { WriteServices } from "./services.ts";
 
 /** An app that `listen` can start. */

@@ -5,9 +5,11 @@ import type { GenericSchema } from "valibot";
 import { type Result, succeed } from "../../base/lib/result.ts";
 import type { Refusal } from "../../base/model/errors.ts";
 import type { ClientSignal } from "../serving/mod.ts";
+import { guarded } from "./guarded.ts";
 import { bytesReply, JSON_HEADERS } from "./reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "./route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "./route.ts";
 import type { HttpServices, RouteServices } from "./services.ts";
+import { withJson } from "./with-json.ts";
 
 /**
  * The result of an operation: a JSON body as text or bytes, with its final newline. It is a `Response` only if the body is

@@ -16,6 +16,7 @@
 import { limits } from "../../base/config/mod.ts";
 import { isForLeader, type Refusal, refuse } from "../../base/model/errors.ts";
 import { type Grant, LARGE_BYTES, tooLarge } from "../serving/mod.ts";
+import { accessRefusal, verifying } from "./access.ts";
 import { type Packing, packingIn, packingOf } from "./body/packed-body.ts";
 import {
   askForBody,
@@ -25,15 +26,8 @@ import {
   unpackBody,
 } from "./body/read-body.ts";
 import { afterBody } from "./body/read-on.ts";
-import {
-  accessRefusal,
-  failed,
-  type Params,
-  type Route,
-  type RouteDoc,
-  revealsState,
-  verifying,
-} from "./route.ts";
+import { failed, revealsState } from "./failures.ts";
+import type { Params, Route, RouteDoc } from "./route.ts";
 import type { WriteServices } from "./services.ts";
 import type { RouteStats } from "./stats.ts";
 import type { Refused } from "./waiters.ts";

@@ -2,8 +2,9 @@
 
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
-import { guarded, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import {
   CollectReply,
   CompactReply,
@@ -12,6 +13,7 @@ import {
 } from "../schemas/replies.ts";
 import { CollectBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const STATUS: RouteDoc = {
   method: "GET",

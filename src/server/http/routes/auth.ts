@@ -5,11 +5,14 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import type { Access } from "../../../base/model/rights.ts";
 import type { Grant } from "../../serving/mod.ts";
+import { grantOf } from "../access.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { grantOf, guarded, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import { TokenReply } from "../schemas/replies.ts";
 import { TokenBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const TTL_S_DEFAULT = 600;
 

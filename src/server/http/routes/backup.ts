@@ -7,11 +7,13 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import type { BackupStream, EarlierFiles } from "../../../engine/broker/mod.ts";
 import { readGate } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { BackupQuery, HeldFilesBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const WHOLE: RouteDoc = {
   method: "GET",

@@ -2,9 +2,11 @@
 
 import * as v from "valibot";
 import { succeed } from "../../../base/lib/result.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { guarded, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const ClaimBody = v.object({
   folder: v.optional(

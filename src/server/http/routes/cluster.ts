@@ -2,14 +2,16 @@
 // changes are valid.
 
 import { fail, succeed } from "../../../base/lib/result.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { guarded, type Handler, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Handler, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { MembershipQuery, MembershipReply } from "../schemas/membership.ts";
 import { splitHostPort } from "../schemas/parameters.ts";
 import { AddedReply, NodeReply, RemovedReply } from "../schemas/replies.ts";
 import { AddNodeBody, NodeBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const MEMBERSHIP: RouteDoc = {
   method: "GET",

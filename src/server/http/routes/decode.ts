@@ -2,12 +2,14 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { succeed } from "../../../base/lib/result.ts";
+import { guarded } from "../guarded.ts";
 import { answerByProcess } from "../query/process-reply.ts";
-import { guarded, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { DecodeRecordsBody, DecodeRecordsReply } from "../schemas/decode.ts";
 import { StreamQuery } from "../schemas/streams.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const DOC: RouteDoc = {
   method: "POST",

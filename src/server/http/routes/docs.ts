@@ -6,8 +6,9 @@ import uiScript from "swagger-ui-dist/swagger-ui-bundle.js" with { type: "file" 
 import * as v from "valibot";
 import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
-import { guarded, type Handler, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Handler, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { nameInPath, searchWords } from "../schemas/parameters.ts";
 import type { HttpServices } from "../services.ts";

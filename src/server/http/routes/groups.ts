@@ -7,10 +7,11 @@ import { unitWarnings } from "../../../base/lib/time-number.ts";
 import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { findTopic, partitionsOf, readGate } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
+import { guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { groupsOf, listGroups, membersOf, showGroup } from "../reply/group-page.ts";
 import { jsonReply, textReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { QueueReply } from "../schemas/queues.ts";
 import {
@@ -31,6 +32,7 @@ import {
 } from "../schemas/requests.ts";
 import { isDryRunUrl } from "../schemas/url-fields.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 import { missingOf } from "./members.ts";
 import { showQueue } from "./queues.ts";
 

@@ -1,8 +1,9 @@
 // Health checks for load balancers and orchestrators.
 
 import { succeed } from "../../../base/lib/result.ts";
+import { guarded } from "../guarded.ts";
 import { JSON_HEADERS, textReply } from "../reply/replies.ts";
-import { guarded, type Route, type RouteDoc } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { OkReply, ReadyReply } from "../schemas/replies.ts";
 import { HealthQuery } from "../schemas/requests.ts";

@@ -16,10 +16,11 @@ import {
   readGate,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { HOOK_HEADER } from "../hooks/event.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { HooksQuery, HooksReply } from "../schemas/hooks.ts";
 import type { HttpServices } from "../services.ts";

@@ -17,11 +17,12 @@ import {
 import { packingIn } from "../body/packed-body.ts";
 import { readBody, unpackBody } from "../body/read-body.ts";
 import { savedText } from "../body/saved-lines.ts";
+import { guarded } from "../guarded.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { formOf } from "../ingest/forms.ts";
 import { check, type Ingest, Ingestion, needsCheck, rulesOf } from "../ingest/ingestion.ts";
 import { PartWrites } from "../ingest/part-writes.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { IngestQuery, IngestReply } from "../schemas/ingest.ts";
 import { TopicPath } from "../schemas/requests.ts";

@@ -13,8 +13,9 @@ import {
 import type { RecordCursor } from "../../../base/model/record.ts";
 import type { Job } from "../../../engine/broker/mod.ts";
 import { searchJobs } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { JobSearchQuery, JobSearchReply } from "../schemas/job-search.ts";
 import { GroupPath } from "../schemas/requests.ts";

@@ -5,15 +5,17 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { partsOfName } from "../../../base/model/scopes.ts";
 import { abortRefusal, nameRefusal, nodeRefusal, readGate, viewerOf } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import {
   AbortTransactionBody,
   AbortTransactionReply,
   OpenTransactionsReply,
 } from "../schemas/kafka-transactions.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const LISTED_MAX = 1000;
 

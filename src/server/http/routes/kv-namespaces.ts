@@ -2,9 +2,10 @@
 
 import { limits } from "../../../base/config/mod.ts";
 import { succeed } from "../../../base/lib/result.ts";
+import { asStep, guarded } from "../guarded.ts";
 import { confirmed, readable } from "../reply/key-page.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { asStep, type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { ListNamespacesQuery } from "../schemas/keys.ts";
 import { ListNamespacesReply } from "../schemas/replies.ts";

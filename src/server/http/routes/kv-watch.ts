@@ -14,6 +14,7 @@ import {
   WAITING_BROKER,
 } from "../../../engine/broker/mod.ts";
 import { readGate } from "../../serving/mod.ts";
+import { claimOf } from "../access.ts";
 import { commentAt, EVENT_HEADERS, endAt, retryLater } from "../reply/event-stream.ts";
 import { type KeyEncoding, pageOfKeys, shownValue } from "../reply/key-page.ts";
 import {
@@ -23,7 +24,7 @@ import {
   type StreamSource,
 } from "../reply/live-stream.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
-import { type Call, claimOf, type Outcome } from "../route.ts";
+import type { Call, Outcome } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 
 /** The parameters of a watch, which streams the changes to a key-value namespace. */

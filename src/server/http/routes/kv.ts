@@ -7,6 +7,7 @@ import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { KvWrite } from "../../../base/model/kv.ts";
 import type { KeyEntry } from "../../../engine/broker/mod.ts";
 import { LARGE_BYTES } from "../../serving/mod.ts";
+import { asStep, guarded } from "../guarded.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER, urlWarnings } from "../guards.ts";
 import { keyAddressOf, keysInQuery } from "../key-path.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
@@ -19,15 +20,7 @@ import {
   shownValue,
 } from "../reply/key-page.ts";
 import { jsonReply, keyAddedReply, keyDeletedReply, keyPutReply } from "../reply/replies.ts";
-import {
-  asStep,
-  type Call,
-  guarded,
-  type Outcome,
-  type Params,
-  type Route,
-  type RouteDoc,
-} from "../route.ts";
+import type { Call, Outcome, Params, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   DeleteKeyQuery,

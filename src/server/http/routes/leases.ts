@@ -8,10 +8,11 @@ import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import type { Settlement, SettlementOutcome } from "../../../base/model/queue.ts";
 import type { QueueName } from "../../../engine/broker/mod.ts";
 import { groupRefusal, type LeaseRequest, leaseMessages, waitMsOf } from "../../serving/mod.ts";
+import { claimOf } from "../access.ts";
 import type { Answer, Client, Operation } from "../operation.ts";
 import { LeasedRecords } from "../reply/leased-records.ts";
 import type { Encoding } from "../reply/record-writer.ts";
-import { type Call, claimOf, type RouteDoc } from "../route.ts";
+import type { Call, RouteDoc } from "../route.ts";
 import { check, checkQuery } from "../schemas/check.ts";
 import {
   LeaseBody,

@@ -5,10 +5,10 @@ import type { Refusal } from "../../../base/model/errors.ts";
 import { refuse } from "../../../base/model/errors.ts";
 import { findTopic } from "../../serving/mod.ts";
 import { checkWithGroup } from "../group-names.ts";
+import { guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
 import type { Route, RouteDoc } from "../route.ts";
-import { guarded } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   KeepMemberQuery,

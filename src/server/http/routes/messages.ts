@@ -24,9 +24,10 @@ import {
   partitionsOf,
   readGate,
 } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { type Candidate, decodePage, FramedParts } from "../query/decoded-page.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   cursorText,

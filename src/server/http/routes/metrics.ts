@@ -1,7 +1,8 @@
 // The routes that Prometheus scrapes.
 
 import { succeed } from "../../../base/lib/result.ts";
-import { guarded, type Route, type RouteDoc } from "../route.ts";
+import { guarded } from "../guarded.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import type { HttpServices } from "../services.ts";
 
 const HEADERS = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };

@@ -5,8 +5,9 @@ import { ALL_TOPICS, covers, type Scope, shownScope } from "../../../base/model/
 import { isFull, usesOf } from "../../../base/model/share-usage.ts";
 import { HISTORY_STEP_MS, PROBLEMS_MAX } from "../../monitor/mod.ts";
 import type { Grant } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { guarded, type Route, type RouteDoc } from "../route.ts";
+import type { Route, RouteDoc } from "../route.ts";
 import { HistoryReply, OverviewReply, ProblemsReply, SharesReply } from "../schemas/monitor.ts";
 import type { HttpServices } from "../services.ts";
 

@@ -15,10 +15,11 @@ import {
 } from "../../serving/mod.ts";
 import { type Lines, mayDecode, splitLines } from "../body/ndjson.ts";
 import { cleanLines } from "../body/saved-lines.ts";
+import { failed } from "../failures.ts";
 import { heededKeyOf, IDEMPOTENCY_HEADER } from "../guards.ts";
 import { delayHeaderOf, delayWarning, recordHeadersOf } from "../record-headers.ts";
 import { batchReply, singleReply } from "../reply/replies.ts";
-import { failed, type Params, type Route, type RouteDoc } from "../route.ts";
+import type { Params, Route, RouteDoc } from "../route.ts";
 import { ProduceBatchReply, ProduceReply } from "../schemas/replies.ts";
 import { ProduceLinesQuerySchema, ProduceQuerySchema, TopicPath } from "../schemas/requests.ts";
 import type { WriteServices } from "../services.ts";

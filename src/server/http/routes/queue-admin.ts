@@ -6,8 +6,9 @@ import { type Refusal, refuse } from "../../../base/model/errors.ts";
 import { invalidParameter } from "../../../base/model/invalid-parameter.ts";
 import { shownPause } from "../../../base/model/shown-queue.ts";
 import { topicRefusal } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath } from "../schemas/check.ts";
 import {
   DiscardBody,
@@ -19,6 +20,7 @@ import {
 } from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 import { keyIn } from "./queues.ts";
 
 const OF_QUEUE = {

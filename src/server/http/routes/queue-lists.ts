@@ -14,10 +14,11 @@ import {
   searchJobs,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { QueueHistoryReply } from "../schemas/job-search.ts";
 import {

@@ -10,10 +10,11 @@ import type { QueueSettings } from "../../../base/model/queue.ts";
 import { shownSettings } from "../../../base/model/shown-queue.ts";
 import type { QueueStatus } from "../../../engine/broker/mod.ts";
 import { createOnDemand, groupRefusal, topicRefusal } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { operationRoute } from "../operation.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import {
   DiscardDeadReply,
@@ -26,6 +27,7 @@ import {
 } from "../schemas/queues.ts";
 import { GroupPath } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 import { LEASE_OPERATION, SETTLE_OPERATION } from "./leases.ts";
 
 const SET: RouteDoc = {

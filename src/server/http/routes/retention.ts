@@ -10,11 +10,13 @@ import {
   nodeRefusal,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { guarded } from "../guarded.ts";
 import { jsonReply } from "../reply/replies.ts";
-import { type Call, guarded, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Route, RouteDoc } from "../route.ts";
 import { DeleteBeforeReply, RetentionReply } from "../schemas/replies.ts";
 import { DeleteBeforeBody, RetentionBody } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const DELETE_BEFORE: RouteDoc = {
   method: "POST",

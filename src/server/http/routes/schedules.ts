@@ -18,19 +18,12 @@ import { noSuchTopic } from "../../../engine/topics/mod.ts";
 import { type Grant, tooLarge, topicRefusal, valueBytesMaxOf } from "../../serving/mod.ts";
 import { sentHeaders } from "../body/record-parts.ts";
 import { clockWarnings, scheduleOf, timerWarnings } from "../body/schedule-parts.ts";
+import { asStep, guarded } from "../guarded.ts";
 import { IDEMPOTENCY_HEADER, idempotencyHeaderOf, urlWarnings } from "../guards.ts";
 import { largeJsonReply } from "../reply/buffered-reply.ts";
 import { inByteOrder } from "../reply/group-page.ts";
 import { JSON_HEADERS, type ReplyMaker } from "../reply/replies.ts";
-import {
-  asStep,
-  type Call,
-  guarded,
-  type Outcome,
-  type Params,
-  type Route,
-  type RouteDoc,
-} from "../route.ts";
+import type { Call, Outcome, Params, Route, RouteDoc } from "../route.ts";
 import { checkJson, checkPath, checkQuery } from "../schemas/check.ts";
 import { jsonLimitsOf } from "../schemas/json-limits.ts";
 import { ScheduleBody } from "../schemas/keys.ts";

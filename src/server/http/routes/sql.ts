@@ -4,12 +4,14 @@ import { limits } from "../../../base/config/mod.ts";
 import { parseJson } from "../../../base/lib/json.ts";
 import { succeed } from "../../../base/lib/result.ts";
 import { unitWarnings } from "../../../base/lib/time-number.ts";
+import { guarded } from "../guarded.ts";
 import { answerByProcess, formOf } from "../query/process-reply.ts";
 import { findTables, type Table } from "../query/query-tables.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { SqlBody, SqlParameters, type SqlQuery, SqlReply } from "../schemas/sql.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 
 const DOC: RouteDoc = {
   method: "POST",

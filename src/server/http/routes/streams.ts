@@ -6,11 +6,13 @@ import { parseExactJson } from "../../../base/lib/json.ts";
 import type { Result } from "../../../base/lib/result.ts";
 import type { Refusal } from "../../../base/model/errors.ts";
 import type { ReplyForm } from "../../../query/runner/mod.ts";
+import { guarded } from "../guarded.ts";
 import { answerByProcess, formOf, type ProcessRequest } from "../query/process-reply.ts";
-import { type Call, guarded, type Outcome, type Route, type RouteDoc, withJson } from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import { JoinBody, QueryBody, StreamQuery } from "../schemas/streams.ts";
 import type { HttpServices } from "../services.ts";
+import { withJson } from "../with-json.ts";
 import { JOIN_DOC, openJoin } from "./join.ts";
 import { openQuery, QUERY_DOC } from "./query.ts";
 

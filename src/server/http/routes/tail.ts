@@ -15,20 +15,14 @@ import {
   readGate,
   sinceOf,
 } from "../../serving/mod.ts";
+import { claimOf } from "../access.ts";
+import { guarded } from "../guarded.ts";
 import { formOf } from "../query/process-reply.ts";
 import { EVENT_HEADERS, retryLater } from "../reply/event-stream.ts";
 import { openStream } from "../reply/live-stream.ts";
 import { streamedReply } from "../reply/streamed-reply.ts";
 import { type TailForm, TailSource, type TailStart } from "../reply/tail-stream.ts";
-import {
-  type Call,
-  claimOf,
-  guarded,
-  type HeaderDoc,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-} from "../route.ts";
+import type { Call, HeaderDoc, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkPath, checkQuery } from "../schemas/check.ts";
 import { offsetsIn } from "../schemas/parameters.ts";
 import { PartitionPath, TailQuery, TailTopicQuery, TopicPath } from "../schemas/requests.ts";

@@ -16,18 +16,11 @@ import {
   recordsGate,
   topicRefusal,
 } from "../../serving/mod.ts";
+import { asStep, guarded } from "../guarded.ts";
 import { largeTextReply } from "../reply/buffered-reply.ts";
 import { groupsOf } from "../reply/group-page.ts";
 import { jsonReply } from "../reply/replies.ts";
-import {
-  asStep,
-  type Call,
-  guarded,
-  type Outcome,
-  type Route,
-  type RouteDoc,
-  withJson,
-} from "../route.ts";
+import type { Call, Outcome, Route, RouteDoc } from "../route.ts";
 import { checkQuery } from "../schemas/check.ts";
 import {
   CreateTopicReply,
@@ -45,6 +38,7 @@ import {
 } from "../schemas/requests.ts";
 import type { HttpServices } from "../services.ts";
 import { timeoutOf } from "../waiters.ts";
+import { withJson } from "../with-json.ts";
 
 const CREATE: RouteDoc = {
   method: "POST",

@@ -9,6 +9,7 @@ import { fail, succeed } from "../../../base/lib/result.ts";
 import type { QueueWriter } from "../../../base/lib/shared-queue.ts";
 import { isForLeader, type Refusal } from "../../../base/model/errors.ts";
 import type { Account, Authority } from "../../serving/mod.ts";
+import { accountOf, grantOf, verifying } from "../access.ts";
 import { plainHeaders } from "../body/packed-body.ts";
 import type { BodyServices } from "../body/read-body.ts";
 import { type BufferedBody, bodyCutOff, readBody } from "../body/read-body.ts";
@@ -16,7 +17,7 @@ import { afterBody } from "../body/read-on.ts";
 import { withCors } from "../cors.ts";
 import type { ErrorReplies } from "../errors.ts";
 import { bytesReply, JSON_HEADERS } from "../reply/replies.ts";
-import { accountOf, grantOf, type Outcome, verifying } from "../route.ts";
+import type { Outcome } from "../route.ts";
 import { targetOf } from "../target.ts";
 import { BODY, type Head, TO_LOG } from "./frames.ts";
 

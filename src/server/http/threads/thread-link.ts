@@ -19,8 +19,8 @@ import {
 } from "../../../base/model/produce.ts";
 import type { TopicTraffic, WriteOwner } from "../../serving/mod.ts";
 import { whyNotCreated } from "../../serving/mod.ts";
+import { confirmedRefusal, failed, revealsState } from "../failures.ts";
 import type { Listening, ListenOptions } from "../listen.ts";
-import { confirmedRefusal, failed, revealsState } from "../route.ts";
 import { slotOf } from "../waiters.ts";
 import {
   readKeyWrite,

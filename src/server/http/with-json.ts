@@ -1,0 +1,83 @@
+// Reads and checks the JSON body of a request inside a route's handler.
+
+import type { GenericSchema } from "valibot";
+import { fail, type Result, succeed } from "../../base/lib/result.ts";
+import type { Refusal } from "../../base/model/errors.ts";
+import { LARGE_BYTES, SLIGHT_BYTES } from "../serving/mod.ts";
+import { readBody } from "./body/read-body.ts";
+import { warningsFor, withWarnings } from "./reply/warnings.ts";
+import type { Call, Outcome } from "./route.ts";
+import { repeatedMembers } from "./schemas/body-text.ts";
+import { checkJson } from "./schemas/check.ts";
+import { checkingBytes, handOverBytes, jsonLimitsOf } from "./schemas/json-limits.ts";
+import type { RouteServices } from "./services.ts";
+
+export async function warned(
+  handled: Outcome | Promise<Outcome>,
+  warnings: readonly string[],
+): Promise<Outcome> {
+  const outcome = await handled;
+  return outcome.ok ? succeed(await withWarnings(outcome.value, warnings)) : outcome;
+}
+
+/** Options for reading the JSON body of a request. */
+interface JsonOptions {
+  /** Parses the text of the request body. Throws when the text is not JSON. */
+  readonly parse?: (text: string) => unknown;
+  /** Set if the handler puts the warnings into its reply itself. */
+  readonly isWarnedByHandler?: boolean;
+}
+
+/**
+ * Reads and checks a JSON body, then passes it to `handle`. Before that it checks again whether this node accepts writes:
+ * the leader may have changed while the body arrived, and a node that lags must not look up topics for a write.
+ */
+export async function withJson<Body>(
+  services: RouteServices,
+  call: Call,
+  schema: GenericSchema<unknown, Body>,
+  handle: (body: Body, warnings: readonly string[]) => Outcome | Promise<Outcome>,
+  { parse, isWarnedByHandler = false }: JsonOptions = {},
+): Promise<Outcome> {
+  const collected = call.doc.isLenient === true ? warningsFor(call.request) : succeed(undefined);
+  if (!collected.ok) return collected;
+  const account = services.admission.of(call.grant.scope);
+  const held = await readBody(
+    services,
+    call.request,
+    account,
+    Math.min(jsonLimitsOf(schema).bytes, services.config.bodyBytesMax),
+  );
+  if (!held.ok) return held;
+  const { bytes, reserved } = held.value;
+  const { rerouter, memoryGate } = services;
+  const url = call.doc.hasUrlFields === true ? call.request.url : undefined;
+  const check = () => checkJson(schema, bytes, parse, collected.value, url);
+  const checking = checkingBytes(schema, bytes);
+  const workBytes = checking + handOverBytes(schema, bytes, checking);
+  const tooMuch = memoryGate.tooLarge(checking);
+  let body: Result<Body, Refusal>;
+  // Only the check is a step: a handler may wait for a client.
+  if (tooMuch !== undefined) body = fail(tooMuch);
+  else if (bytes.length <= LARGE_BYTES && workBytes <= SLIGHT_BYTES) body = check();
+  else body = await memoryGate.run(call.doc.id, call.grant.scope, workBytes, check);
+  const warnings = [...(collected.value ?? []), ...(body.ok ? repeatedMembers(bytes) : [])];
+  const answer = async (): Promise<Outcome> => {
+    const refusal = call.gate();
+    if (refusal !== undefined) return fail(refusal);
+    if (body.ok) call.body = body.value;
+    const outcome = body.ok ? await handle(body.value, warnings) : body;
+    return warnings.length === 0 || isWarnedByHandler ? outcome : warned(outcome, warnings);
+  };
+  if (rerouter === undefined) {
+    account.release(reserved);
+    return await answer();
+  }
+  // Keep the body in case the request must go to another leader. Its memory stays reserved until then.
+  rerouter.keep(call.request, bytes);
+  try {
+    return await answer();
+  } finally {
+    account.release(reserved);
+  }
+}

@@ -18,8 +18,9 @@ import {
   KEY_BYTES_MIN,
   MESSAGE_BYTES_MAX,
 } from "./limits.ts";
-import { memoryNotices, SMALL_NODE_BYTES, waitingReadersOf } from "./memory-plan.ts";
+import { memoryNotices, waitingReadersOf } from "./memory-plan.ts";
 import { type OidcConfig, oidcOf } from "./oidc.ts";
+import { SMALL_NODE_BYTES } from "./pool-size.ts";
 import { ConfigSchema, type Settings, specOf, type Variable } from "./schema.ts";
 import { type ConfigInput, readSources } from "./sources.ts";
 import { type NamedFile, tlsProblems } from "./tls.ts";

@@ -1,17 +1,9 @@
-// Sizes the memory pool, and lists the most that each owner can take of it. Warns about a setting
-// that cannot fit. Query processes have no fixed share: they get what the node leaves at each
-// moment.
+// Lists the most memory that each owner can take, and warns about a setting that cannot fit.
 //
-// The two results must not be confused:
-//
-// - `poolSizeOf` is enforced. It sets memory aside for the process and for a margin, and the rest
-//   is the pool from which the tables draw (`model/memory-pool.ts`).
-// - `memoryPlanOf` reserves nothing. Its `shares` are the upper bounds of the single owners, and
-//   their sum can exceed the memory.
-//
-// `server/serving/DESIGN.md` has the design.
+// The plan reserves nothing: its `shares` are the upper bounds of the single owners, and their sum
+// can exceed the memory. `pool-size.ts` has the sizes that are enforced. Query processes have no
+// fixed share, because they get what the node leaves at each moment.
 
-import type { PoolSize } from "../model/memory-pool.ts";
 import { RESERVED_PART } from "../model/shares.ts";
 import type { ConfigNotice } from "./findings.ts";
 import {
@@ -26,15 +18,9 @@ import {
   WAITING_READERS_MAX,
   WAITING_READERS_MIN,
 } from "./limits.ts";
+import { type PoolSettings, poolSizeOf } from "./pool-size.ts";
 
 const MIB = 1 << 20;
-/** A fresh process under load: the runtime, the disk's threads, and the smallest buffers. */
-export const FRESH_BYTES = 72 * MIB;
-/** The room for a warm process; the code of all features at once takes more. A node smaller than `SMALL_NODE_BYTES` cannot keep it. */
-const WARM_BYTES = 160 * MIB;
-/** The least memory within which a node promises to stay. */
-export const SMALL_NODE_BYTES = 512 * MIB;
-const BUCKET_THREAD_BYTES = 12 * MIB;
 /** Two write buffers, which the writes under way take anyway. */
 const TAIL_BYTES_MIN = 8 * MIB;
 /** The pools of small (4 MiB) and medium buffers (9), sixteen large ones in use (18), and 5 MiB for the blocks of compressed files. */
@@ -58,9 +44,7 @@ const KEY_OWNER_BYTES = 4;
 const HOOK_EVENT_BYTES = 128;
 
 /** The part of the configuration that determines the shares. */
-interface MemorySettings {
-  readonly memoryBytes: number;
-  readonly refusesForMemory: boolean;
+interface MemorySettings extends PoolSettings {
   readonly segmentBytes: number;
   readonly keyBytesMax: number;
   readonly scheduleBytesMax: number;
@@ -69,7 +53,6 @@ interface MemorySettings {
   readonly waitingReadersMax: number;
   readonly idempotencyKeysMax: number;
   readonly httpThreads: number;
-  readonly bucket?: { readonly memoryBytes: number } | undefined;
   readonly kafka?: object | undefined;
   readonly hooks: readonly unknown[];
   readonly hookEventsMax: number;
@@ -98,29 +81,6 @@ export const waitingReadersOf = (memoryBytes: number): number =>
 /** The newest log entries that stay in memory. */
 export const tailBytesOf = ({ memoryBytes }: MemorySettings): number =>
   Math.min(TAIL_BUFFER_BYTES, Math.max(TAIL_BYTES_MIN, Math.floor(memoryBytes / 64)));
-
-/** An eighth of the memory. A small node needs a larger part, and a large node a smaller one. */
-const marginBytesOf = (limitBytes: number): number =>
-  Math.ceil(
-    Math.max(
-      Math.min(limitBytes / 4, 48 * MIB),
-      Math.min(limitBytes / 8, 128 * MIB),
-      Math.min(limitBytes / 20, 1024 * MIB),
-    ),
-  );
-
-/** Divides the memory between the process, the state and the margin. */
-export function poolSizeOf(config: MemorySettings): PoolSize {
-  const limitBytes = config.memoryBytes;
-  const runtimeBytes =
-    limitBytes >= SMALL_NODE_BYTES ? WARM_BYTES : Math.min(FRESH_BYTES, (limitBytes * 3) / 8);
-  return {
-    limitBytes,
-    processBytes: runtimeBytes + (config.bucket === undefined ? 0 : BUCKET_THREAD_BYTES),
-    marginBytes: marginBytesOf(limitBytes),
-    isEnforced: config.refusesForMemory,
-  };
-}
 
 /** The memory of a node and its shares. */
 export interface MemoryPlan {
@@ -153,7 +113,7 @@ export const memoryPlanOf = (config: MemorySettings): MemoryPlan => ({
     hooks: config.hooks.length === 0 ? 0 : hookBytes(config),
     tail_buffer: tailBytesOf(config),
     read_buffers: READ_BUFFER_BYTES + (config.kafka === undefined ? 0 : openedBytesOf(config)),
-    other: poolSizeOf(config).processBytes + marginBytesOf(config.memoryBytes),
+    other: poolSizeOf(config).processBytes + poolSizeOf(config).marginBytes,
     groups: withReserves(
       config,
       GROUPS_MAX * GROUP_BYTES + (config.kafka === undefined ? 0 : MEMBER_BYTES),

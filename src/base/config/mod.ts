@@ -18,17 +18,16 @@ export * as limits from "./limits.ts";
 export { type ListenerConfig, shownAddress } from "./listeners.ts";
 export { type Config, compressesFiles, loadConfig } from "./load.ts";
 export {
-  FRESH_BYTES,
   type MemoryPlan,
   memoryPlanOf,
   openedBytesOf,
-  poolSizeOf,
   rewriteBytesOf,
   tailBytesOf,
 } from "./memory-plan.ts";
 export { keysIn, type OidcConfig } from "./oidc.ts";
 export { reachNotice } from "./peer-reach.ts";
 export { cleanPem, readPem } from "./pem.ts";
+export { FRESH_BYTES, poolSizeOf } from "./pool-size.ts";
 export { Renewal } from "./renewal.ts";
 export type { ConfigInput } from "./sources.ts";
 export { certificatesIn } from "./tls.ts";

@@ -1,0 +1,43 @@
+// Divides a node's memory between the process, a margin, and the pool from which the tables draw
+// (`model/memory-pool.ts`). These sizes are enforced. `server/serving/DESIGN.md` has the design.
+
+import type { PoolSize } from "../model/memory-pool.ts";
+
+const MIB = 1 << 20;
+/** A fresh process under load: the runtime, the disk's threads, and the smallest buffers. */
+export const FRESH_BYTES = 72 * MIB;
+/** The room for a warm process; the code of all features at once takes more. A node smaller than `SMALL_NODE_BYTES` cannot keep it. */
+const WARM_BYTES = 160 * MIB;
+/** The least memory within which a node promises to stay. */
+export const SMALL_NODE_BYTES = 512 * MIB;
+const BUCKET_THREAD_BYTES = 12 * MIB;
+
+/** The part of the configuration that determines the sizes. */
+export interface PoolSettings {
+  readonly memoryBytes: number;
+  readonly refusesForMemory: boolean;
+  readonly bucket?: { readonly memoryBytes: number } | undefined;
+}
+
+/** An eighth of the memory. A small node needs a larger part, and a large node a smaller one. */
+const marginBytesOf = (limitBytes: number): number =>
+  Math.ceil(
+    Math.max(
+      Math.min(limitBytes / 4, 48 * MIB),
+      Math.min(limitBytes / 8, 128 * MIB),
+      Math.min(limitBytes / 20, 1024 * MIB),
+    ),
+  );
+
+/** Divides the memory between the process, the state and the margin. */
+export function poolSizeOf(config: PoolSettings): PoolSize {
+  const limitBytes = config.memoryBytes;
+  const runtimeBytes =
+    limitBytes >= SMALL_NODE_BYTES ? WARM_BYTES : Math.min(FRESH_BYTES, (limitBytes * 3) / 8);
+  return {
+    limitBytes,
+    processBytes: runtimeBytes + (config.bucket === undefined ? 0 : BUCKET_THREAD_BYTES),
+    marginBytes: marginBytesOf(limitBytes),
+    isEnforced: config.refusesForMemory,
+  };
+}

@@ -27,9 +27,10 @@ import type { JobResult } from "../jobs.ts";
 import { diskBytesOf, type LiveSegment } from "../live-segment.ts";
 import { NoSpace } from "../maintenance/space.ts";
 import { READ_COST, type Task, TaskRunner } from "../maintenance/task-runner.ts";
+import type { Purpose } from "./archive-sizes.ts";
 import { deadShareMin, type Floors, LiveSizes, shareOf } from "./live-size.ts";
 import { Purge } from "./purge.ts";
-import { type LogDependencies, Outgrown, type Purpose, type Rewriter } from "./rewriter.ts";
+import { type LogDependencies, Outgrown, type Rewriter } from "./rewriter.ts";
 import { Sorter } from "./sorter.ts";
 
 interface ReclaimOptions extends LogDependencies {

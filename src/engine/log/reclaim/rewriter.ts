@@ -13,21 +13,14 @@
 // 5. Switch the readers to the archive, and remove the old files.
 //
 // Records are ordered by partition. That can compress worse than the order of time, so with
-// compression `#limitOf` bounds the archive's size. If it exceeds the limit (`Outgrown`) or lacks
+// compression `archive-sizes.ts` bounds the archive's size. If it exceeds the limit (`Outgrown`) or lacks
 // space, a second attempt keeps the order of time, provided that the feature level allows it.
 //
 // A start removes all `incoming` files, so a crash leaves either the old files or the archive.
 // `compress` is the special case that keeps a file's records and positions, and needs no manifest.
 
 import { assert } from "../../../base/lib/assert.ts";
-import {
-  COMPRESS_FILE,
-  compressFile,
-  estimate,
-  type Steps,
-  sizeAt,
-  writeBlocks,
-} from "../compression/steps.ts";
+import { COMPRESS_FILE, compressFile, type Steps, writeBlocks } from "../compression/steps.ts";
 import { FileError, type Files } from "../disk.ts";
 import { DiskBytes } from "../disk-bytes.ts";
 import { encodeArchiveHeader, encodeLead } from "../format/archive.ts";
@@ -36,18 +29,9 @@ import { compressedName } from "../format/compressed.ts";
 import { writeFailed } from "../format/damage.ts";
 import { COMPRESSED_FORMAT, fileName, SORTED_FORMAT } from "../format/files.ts";
 import { IndexFile } from "../format/index-file.ts";
-import type { Manifest } from "../format/manifest.ts";
 import { encodeChecked, META_FILE, type Meta } from "../format/metadata.ts";
-import { CHAIN_START, ENTRY_HEADER_BYTES, SEGMENT_DATA_START } from "../format/segment.ts";
-import type { BlockLayout } from "../jobs.ts";
-import {
-  archiveOf,
-  diskBytesOf,
-  hasEntries,
-  type LiveSegment,
-  nameOf,
-  openArchive,
-} from "../live-segment.ts";
+import { CHAIN_START, SEGMENT_DATA_START } from "../format/segment.ts";
+import { diskBytesOf, type LiveSegment, nameOf, openArchive } from "../live-segment.ts";
 import type { DiskJobs } from "../maintenance/disk-jobs.ts";
 import type { ManifestOwner } from "../maintenance/manifest-owner.ts";
 import { verifyJobOf } from "../maintenance/scrubber.ts";
@@ -57,8 +41,10 @@ import type { IndexPages } from "../read/index-pages.ts";
 import type { SegmentSet } from "../segment-set.ts";
 import type { LogTuning } from "../tuning.ts";
 import { sourceOf } from "./archive-jobs.ts";
+import { ArchiveSizes, type Choice, type Purpose } from "./archive-sizes.ts";
 import { type Contents, filteredContents, liveContents } from "./contents.ts";
 import type { Floors } from "./live-size.ts";
+import { keylessOf, replacing } from "./manifest-changes.ts";
 
 /** The parts of a log that its background work shares. */
 export interface LogDependencies {
@@ -75,16 +61,6 @@ export interface LogDependencies {
   /** Called with files that have left the log, and with a plain file that a compressed one has replaced, to close them. */
   readonly onReclaimed: (olds: readonly LiveSegment[]) => void;
   readonly onCompressed: (file: LiveSegment) => void;
-}
-
-/** Why live records move. A purge must erase data: it also cuts the deleted records out of a chunk. */
-export type Purpose = "reclaim" | "sort" | "purge";
-
-/** The records that remain of adjacent files. */
-interface Choice {
-  readonly olds: readonly LiveSegment[];
-  readonly form: ArchiveForm;
-  readonly contents: Contents;
 }
 
 /** Ordered by partition, records take clearly more disk space than before. */
@@ -109,6 +85,7 @@ export class Rewriter {
   /** The last entry that is durable on this node, which may have applied later ones. */
   syncedIndex: () => number = () => 0;
   readonly #deps: LogDependencies;
+  readonly #sizes: ArchiveSizes;
   /** The version that `meta.json` has, or is about to get. */
   #format: number;
   #savedFormat: number;
@@ -119,6 +96,7 @@ export class Rewriter {
 
   constructor(deps: LogDependencies) {
     this.#deps = deps;
+    this.#sizes = new ArchiveSizes(deps, this);
     this.#format = deps.meta.format;
     this.#savedFormat = this.#format;
   }
@@ -208,12 +186,8 @@ export class Rewriter {
     const kept = bytes <= tuning.rewriteMemoryBytes ? compressed : [];
     if (kept.length === 0 && this.memoryBytes === 0) return;
     this.memoryBytes = kept.length === 0 ? 0 : bytes;
-    const sources = new Map(kept.map((old) => [nameOf(old), this.#layoutOf(old.position)]));
+    const sources = new Map(kept.map((old) => [nameOf(old), this.#sizes.layoutOf(old.position)]));
     jobs.run({ kind: "keep_sources", sources }, () => undefined);
-  }
-
-  #layoutOf(plainBytes: number): BlockLayout {
-    return { plainBytes, blockBytes: this.#deps.tuning.compressBlockBytes };
   }
 
   /** Replaces a file by its compressed form, with the same positions. Returns its size; undefined if it does not shrink. */
@@ -291,7 +265,7 @@ export class Rewriter {
   ): Task<LiveSegment | undefined> {
     const form = this.formFor(olds);
     const choice = { olds, form, contents: yield* contentsIn(form) };
-    const limit = this.#limitOf(choice, purpose);
+    const limit = this.#sizes.limitOf(choice, purpose);
     try {
       return yield* this.#attempt(choice, purpose, limit);
     } catch (error) {
@@ -305,35 +279,13 @@ export class Rewriter {
     );
   }
 
-  /** What an archive by partition may take with its index. Undefined: without compression, the order does not matter. */
-  #limitOf(choice: Choice, purpose: Purpose): DiskBytes | undefined {
-    const { olds } = choice;
-    if (!this.compresses && !olds.some(({ isCompressed }) => isCompressed)) return undefined;
-    // Without the other order, an erasure must still happen, and a reclaim that frees little is better than none.
-    if (!this.mayKeepTime && purpose === "purge") return undefined;
-    const [present, inTime] = [DiskBytes.sum(olds.map(diskBytesOf)), this.#sizeInTime(choice)];
-    const isBetter = inTime.isBelow(present) && (this.mayKeepTime || purpose === "sort");
-    return (isBetter ? inTime : present)
-      .plus(this.#indexesOf(olds))
-      .times(this.#deps.tuning.sortGrowthMax);
-  }
-
-  /** The expected size of an archive in the order of time, compressed if that pays. */
-  #sizeInTime({ olds, contents }: Omit<Choice, "form">): DiskBytes {
-    const { bytes, timeBytes = bytes } = contents;
-    const plain = new DiskBytes(SEGMENT_DATA_START + ENTRY_HEADER_BYTES + bytes);
-    const sampled = sizeAt(this.#layoutOf(plain.count), timeBytes / plain.count);
-    // Samples can miss what compresses, but the same records in the same order need no more than they take now.
-    const present = DiskBytes.sum(olds.map(diskBytesOf));
-    const size = present.isBelow(sampled) && !contents.opensBatch ? present : sampled;
-    return plain.times(this.#deps.tuning.compressShareMax).isBelow(size) ? plain : size;
-  }
-
   *#attempt(choice: Choice, purpose: Purpose, limit?: DiskBytes): Task<LiveSegment | undefined> {
     const { manifest, space } = this.#deps;
     const { olds, contents } = choice;
     this.memoryBytes = contents.memoryBytes ?? this.memoryBytes;
-    const grant = space.grant(DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#indexesOf(olds)));
+    const grant = space.grant(
+      DiskBytes.sum(olds.map(diskBytesOf)).plus(this.#sizes.indexesOf(olds)),
+    );
     const sequence = manifest.allocate();
     let archive: LiveSegment | undefined;
     try {
@@ -359,11 +311,6 @@ export class Rewriter {
     return archive;
   }
 
-  #indexesOf(olds: readonly Pick<LiveSegment, "sequence">[]): DiskBytes {
-    const sizes = olds.map(({ sequence }) => this.#deps.files.size(fileName(sequence, "index")));
-    return DiskBytes.sum(sizes.map((size = 0) => new DiskBytes(size)));
-  }
-
   *#archive(choice: Choice, sequence: number, grant: SpaceGrant): Task<LiveSegment> {
     const {
       indexes,
@@ -379,9 +326,9 @@ export class Rewriter {
       tuning.compressBlockBytes / (form.isSorted && !form.isInTime ? 2 : 1),
     );
     const layout = { plainBytes: validBytes, blockBytes };
-    const compressed = yield* this.#compressedSize(choice, layout);
+    const compressed = yield* this.#sizes.compressedSize(choice, layout);
     let stored = new DiskBytes(validBytes);
-    grant.take((compressed ?? stored).plus(this.#indexesOf(olds)));
+    grant.take((compressed ?? stored).plus(this.#sizes.indexesOf(olds)));
     yield (then) =>
       manifest.change(({ incoming }) => ({ incoming: [...incoming, sequence] }), then);
     const name = fileName(sequence, "archive");
@@ -397,38 +344,12 @@ export class Rewriter {
     }
     const { entryBytes } = form;
     const derived = yield { kind: "derive_archive", sequence, clusterId, validBytes, entryBytes };
-    grant.use(stored.plus(this.#indexesOf([{ sequence }])));
+    grant.use(stored.plus(this.#sizes.indexesOf([{ sequence }])));
     assert(derived?.index !== undefined, "A derive_archive job must return the index");
     const index = indexes.open(derived.index);
     const [firstIndex, lastIndex] = [olds[0]?.firstIndex ?? 0, olds.at(-1)?.chain.index ?? 0];
     const archive = openArchive({ sequence, firstIndex, lastIndex, validBytes }, index);
     return { ...archive, stored, isCompressed: compressed !== undefined };
-  }
-
-  /** The expected size of an archive that should be compressed; undefined if it should be plain. */
-  *#compressedSize(
-    { olds, form, contents }: Choice,
-    layout: BlockLayout,
-  ): Steps<DiskBytes | undefined> {
-    const { compressShareMax } = this.#deps.tuning;
-    const plain = new DiskBytes(layout.plainBytes);
-    if (form.isInTime) {
-      const size = this.#sizeInTime({ olds, contents });
-      return size.isBelow(plain) ? size : undefined;
-    }
-    const wasCompressed = olds.every(({ isCompressed }) => isCompressed);
-    if (wasCompressed && !contents.opensBatch) {
-      const blocks = olds.map((old) =>
-        diskBytesOf(old).minus(sizeAt(this.#layoutOf(old.position), 0)),
-      );
-      const expanded = new DiskBytes(olds.reduce((sum, { position }) => sum + position, 0));
-      const size = sizeAt(layout, Math.max(0, DiskBytes.sum(blocks).shareOf(expanded)));
-      // It stays compressed, unless so little remains that the tables would make it larger.
-      return size.isBelow(plain.times(Math.max(1, compressShareMax))) ? size : undefined;
-    }
-    if (!this.compresses && !wasCompressed) return undefined;
-    const size = yield* estimate(layout, contents.samples());
-    return plain.times(compressShareMax).isBelow(size) ? undefined : size;
   }
 
   /** Replaces adjacent files by an archive, or removes any files if there is none. Calls `then` when that is durable. */
@@ -514,39 +435,4 @@ function* writePlain(
     rest = new Uint8Array(0);
     grant.use(new DiskBytes(position));
   }
-}
-
-/** The fields of `manifest` that change when `archive`, if there is one, takes the place of `olds`. */
-function replacing(
-  manifest: Manifest,
-  olds: readonly LiveSegment[],
-  archive: LiveSegment | undefined,
-): Pick<Manifest, "segments" | "archives" | "compacted" | "incoming"> {
-  const gone = new Set(olds.map(({ sequence }) => sequence));
-  let { compacted } = manifest;
-  for (const old of olds) {
-    const isLater = old.chain.index > (compacted?.index ?? 0);
-    if (old.kind === "log" && hasEntries(old) && isLater) compacted = old.chain;
-  }
-  const archives = manifest.archives.filter(({ sequence }) => !gone.has(sequence));
-  if (archive !== undefined) archives.push(archiveOf(archive));
-  return {
-    segments: manifest.segments.filter(({ sequence }) => !gone.has(sequence)),
-    archives: archives.sort((left, right) => left.firstIndex - right.firstIndex),
-    compacted,
-    incoming: [...manifest.incoming.filter((noted) => noted !== archive?.sequence), ...gone],
-  };
-}
-
-/** The manifest's `keyless` once the entries up to `lastIndex` are gone. */
-function keylessOf(
-  { segments, compacted, keyless }: Manifest,
-  lastIndex: number,
-): Manifest["keyless"] {
-  const before = compacted?.index ?? 0;
-  let first = keyless?.[1] === before ? keyless[0] : before + 1;
-  for (const segment of segments)
-    if (segment.lastIndex > before && segment.lastIndex <= lastIndex && segment.hasKeys !== false)
-      first = segment.lastIndex + 1;
-  return first > lastIndex ? undefined : [first, lastIndex];
 }

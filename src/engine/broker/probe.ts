@@ -66,7 +66,7 @@ export class NodeProbe {
         for (const commit of state.groups.of(topic.id)) yield { topic, ...commit };
       return;
     }
-    for (const { topicId, partition, name } of this.#broker.groupRounds.busiest) {
+    for (const { topicId, partition, name } of this.#broker.groupRounds.busiest.groups) {
       const topic = state.byId(topicId);
       const committedOffset = state.groups.get(topicId, partition, name);
       if (topic !== undefined && state.groups.has(topicId, partition, name))

@@ -9,16 +9,9 @@ import { REDRIVE_GROUP } from "../../../base/model/queue.ts";
 import { hasName } from "../../../base/model/scopes.ts";
 import type { Replica } from "../../replica/mod.ts";
 import type { BrokerTuning } from "../tuning.ts";
+import { BusiestGroups } from "./busiest-groups.ts";
 import type { GroupCommits } from "./group-commits.ts";
 import type { KafkaCoordinator } from "./kafka-coordinator.ts";
-
-/** A consumer group in one partition, with the number of offset commits by which the busiest groups are ranked. */
-interface BusyGroup {
-  readonly topicId: number;
-  readonly partition: number;
-  readonly name: Uint8Array;
-  readonly commits: number;
-}
 
 /** Scans consumer groups in rounds: expires idle groups and finds the busiest ones. */
 export class GroupRounds {
@@ -34,11 +27,7 @@ export class GroupRounds {
   #lastRoundMs = Number.NEGATIVE_INFINITY;
   /** Number of idle consumer groups that expired while this node was the leader, counted per partition. */
   expired = 0;
-  /** The consumer groups with the most commits in the last complete scan, counted per partition. */
-  busiest: readonly BusyGroup[] = [];
-  /** Candidates for the busiest consumer groups in the current scan: groups with more than `#rankMin` offset commits. */
-  #ranked: BusyGroup[] = [];
-  #rankMin = 0;
+  readonly busiest: BusiestGroups;
   /** The current hour by the log's clock, cached at each timer tick so that consume requests need not read the clock. */
   #hour: number;
 
@@ -54,6 +43,7 @@ export class GroupRounds {
     this.#tuning = tuning;
     this.#groupCommits = groupCommits;
     this.#kafka = kafka;
+    this.busiest = new BusiestGroups(tuning.busiestGroupsMax);
     this.#hour = hourOf(replica.time.now());
     this.#idleHoursMax = Math.ceil(idleMsMax / GROUP_HOUR_MS);
   }
@@ -81,10 +71,7 @@ export class GroupRounds {
       const nowMs = replica.clock.monotonicMs();
       if (nowMs - this.#lastRoundMs < groupRoundMs) return;
       this.#lastRoundMs = nowMs;
-      this.#cutRanked();
-      this.busiest = this.#ranked;
-      this.#ranked = [];
-      this.#rankMin = 0;
+      this.busiest.endRound();
       this.#topicIds = Array.from(state.topics(), ({ id }) => id).filter(
         (id) => state.groups.sizeOf(id) > 0,
       );
@@ -140,7 +127,7 @@ export class GroupRounds {
       }
       examined += 1;
       partitions.push(slot.partition);
-      if (slot.commits > this.#rankMin) this.#rank(topicId, name, slot);
+      this.busiest.rank(topicId, name, slot);
       if (hasMembers) inUse.push({ name, partition: slot.partition });
       if (slot.hour === 0) unknown.push({ name, partition: slot.partition });
       isIdle &&= slot.hour > 0 && hoursBetween(slot.hour, hour) >= this.#idleHoursMax;
@@ -162,23 +149,6 @@ export class GroupRounds {
       this.#replica.logger.info("groups_expired", { topic, groups });
     }
     return Math.max(1, examined);
-  }
-
-  #rank(
-    topicId: number,
-    name: Uint8Array,
-    { partition, commits }: { readonly partition: number; readonly commits: number },
-  ): void {
-    this.#ranked.push({ topicId, partition, name, commits });
-    if (this.#ranked.length >= 2 * this.#tuning.busiestGroupsMax) this.#cutRanked();
-  }
-
-  #cutRanked(): void {
-    const { busiestGroupsMax } = this.#tuning;
-    this.#ranked.sort((one, other) => other.commits - one.commits);
-    if (this.#ranked.length < busiestGroupsMax) return;
-    this.#ranked.length = busiestGroupsMax;
-    this.#rankMin = this.#ranked.at(-1)?.commits ?? 0;
   }
 
   /** Deletes an idle consumer group. Returns false if a consumer has just used the group again, or an open transaction does. */

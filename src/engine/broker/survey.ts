@@ -1,13 +1,12 @@
-// Shows the monitor the topics, groups, queues and members of a node, and carries its reports to the other nodes.
+// Shows the monitor the topics, groups and queues of a node, one at a time.
 
 import type { Agenda } from "../../base/lib/agenda.ts";
 import { decodeText } from "../../base/lib/bytes.ts";
-import { FEATURE } from "../../base/model/features.ts";
 import { hourOf, hoursBetween } from "../../base/model/group-commands.ts";
 import { REDRIVE_GROUP } from "../../base/model/queue.ts";
-import type { Vitals } from "../../base/model/vitals.ts";
 import { type Queue, recordTotalOf, storedBytesOf, type Topic } from "../topics/mod.ts";
 import type { Broker } from "./broker.ts";
+import { NodeReports } from "./node-reports.ts";
 import type { DeadLimit } from "./queues/kept-jobs.ts";
 import { deadCountOf, type QueueStatus } from "./queues/queue-status.ts";
 import type { Stall } from "./queues/stalls.ts";
@@ -81,6 +80,7 @@ const sumOf = (numbers: Float64Array): number => numbers.reduce((sum, one) => su
 /** The monitor's view of one broker. */
 export class Survey {
   readonly broker: Broker;
+  readonly node: NodeReports;
   /** The topics of the next survey. The state wakes those that change; the monitor wakes those that it wants to see again. */
   readonly agenda: Agenda;
   /** What all findings of the last survey depended on. */
@@ -88,6 +88,7 @@ export class Survey {
 
   constructor(broker: Broker) {
     this.broker = broker;
+    this.node = new NodeReports(broker);
     this.agenda = broker.replica.state.newAgenda();
   }
 
@@ -233,60 +234,5 @@ export class Survey {
       cost:
         10 + topic.partitions + (seen?.cost ?? 0) + (status?.retainedBytes ? log.segments.size : 0),
     };
-  }
-
-  get isReady(): boolean {
-    return this.broker.replica.isReady;
-  }
-
-  get leaderId(): string | undefined {
-    return this.broker.replica.raft.leaderId;
-  }
-
-  /** The condition of this node. */
-  get own() {
-    const { diskWatch, log, peerRepair, raft, isLeading, writes } = this.broker.replica;
-    const { freeBytes, reserveBytes, reclaimableBytes } = log.counts;
-    return {
-      nodeId: raft.nodeId,
-      isLeading,
-      lastIndex: raft.lastIndex,
-      commitIndex: raft.commitIndex,
-      /** Undefined until the node has asked its disk. */
-      freeBytes: Number.isFinite(freeBytes) ? freeBytes : undefined,
-      reserveBytes,
-      reclaimableBytes,
-      diskWaitMs: diskWatch.recentMs,
-      diskWriteMs: diskWatch.meanMs,
-      lackingBytes: peerRepair.shortage.lacking.count,
-      quarantinedBytes: peerRepair.shortage.quarantinedBytes,
-      damagedFiles: peerRepair.repairs.size,
-      missingRecords: peerRepair.gaps.count,
-      hasTooManyKeys: this.broker.keyBudget.isOver,
-      latencyMs: writes.latencyMs,
-    };
-  }
-
-  /** Sends this node's report to its peers, with the new groups that have read here. */
-  tell(report: Vitals): void {
-    const vitals = { ...report, newReaders: this.broker.newReaders.takeUntold() };
-    const { consensus, membership, settings } = this.broker.replica;
-    // A node of a lower level would log each report as malformed.
-    if (settings.clusterLevel >= FEATURE.vitals)
-      for (const { nodeId } of membership.members)
-        if (nodeId !== consensus.self.nodeId && consensus.transport.link(nodeId).isConnected)
-          consensus.sendControl(nodeId, { kind: "vitals", vitals });
-  }
-
-  /** Passes on the reports that have arrived since the last call. */
-  hear(take: (vitals: Vitals, nodeId: string) => void): void {
-    const { peerVitals } = this.broker.replica;
-    if (peerVitals.size === 0) return;
-    for (const [nodeId, vitals] of peerVitals) {
-      take(vitals, nodeId);
-      for (const [topicId, group] of vitals.newReaders ?? [])
-        this.broker.newReaders.note(topicId, group, false);
-    }
-    peerVitals.clear();
   }
 }

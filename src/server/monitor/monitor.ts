@@ -110,9 +110,9 @@ export class Monitor {
       this.#latencyCounts = [];
     }
     const survey = this.#survey;
-    survey?.hear((vitals, nodeId) => this.#reports.set(nodeId, { vitals, atMs: nowMs }));
-    const hasLeader = survey?.leaderId !== undefined;
-    if (survey?.isReady === true) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
+    survey?.node.hear((vitals, nodeId) => this.#reports.set(nodeId, { vitals, atMs: nowMs }));
+    const hasLeader = survey?.node.leaderId !== undefined;
+    if (survey?.node.isReady === true) this.#rounds ??= new Rounds(survey, this.#sources.traffic);
     else {
       this.#rounds = undefined;
       survey?.agenda.wakeAll();
@@ -141,7 +141,7 @@ export class Monitor {
 
   get #view(): ClusterView | undefined {
     const survey = this.#survey;
-    return survey && (this.#fresh(survey.leaderId ?? "")?.cluster ?? this.#ownView);
+    return survey && (this.#fresh(survey.node.leaderId ?? "")?.cluster ?? this.#ownView);
   }
 
   /** All problems, critical ones first. */
@@ -201,7 +201,7 @@ export class Monitor {
     let resources: Resources;
     later(() => this.#updateView(survey));
     later(() => {
-      const { own } = survey;
+      const { own } = survey.node;
       resources = {
         ...this.#sources.resources(),
         diskFreeBytes: own.freeBytes,
@@ -222,7 +222,7 @@ export class Monitor {
   #updateView(survey: Survey): void {
     const { writes = 0, lag = 0, readyJobs = 0, problems = [] } = this.#rounds?.totals ?? {};
     const members = this.#membersOf(survey);
-    const { latencyMs } = survey.own;
+    const { latencyMs } = survey.node.own;
     const latency = latencySince(latencyMs, this.#latencyCounts[0]);
     this.#latencyCounts = [...this.#latencyCounts, latencyMs.counts.slice()].slice(
       -LATENCY_REPORTS,
@@ -237,7 +237,8 @@ export class Monitor {
     };
   }
 
-  #problemsOfState({ broker, leaderId = "", own: { nodeId: node } }: Survey): Problem[] {
+  #problemsOfState({ broker, node: reports }: Survey): Problem[] {
+    const [leaderId = "", node] = [reports.leaderId, reports.own.nodeId];
     return [
       ...problemsOfMemory(node, broker.shares.pool, this.resourcesOf(leaderId)?.memoryBytesMax),
       ...problemsOfIdempotency(node, broker),
@@ -245,7 +246,8 @@ export class Monitor {
     ];
   }
 
-  #problemsOfServices({ broker, own: { nodeId: node } }: Survey, wallMs: number): Problem[] {
+  #problemsOfServices({ broker, node: reports }: Survey, wallMs: number): Problem[] {
+    const node = reports.own.nodeId;
     const { bucket, hooks, issuer, refusals } = this.#sources;
     return [
       ...problemsOfDuplicates(node, broker),
@@ -261,7 +263,7 @@ export class Monitor {
 
   /** Sends this node's report to the others, and takes theirs into account. */
   #tell(survey: Survey, resources: Resources, problems: readonly Problem[]): void {
-    const [atMs, { nodeId: node, isLeading }] = [this.#nowMs, survey.own];
+    const [atMs, { nodeId: node, isLeading }] = [this.#nowMs, survey.node.own];
     const members = this.#ownView?.members ?? [];
     const vitals: Vitals = {
       resources,
@@ -272,7 +274,7 @@ export class Monitor {
       cluster: isLeading ? this.#ownView : undefined,
     };
     this.#reports.set(node, { vitals, atMs });
-    survey.tell(vitals);
+    survey.node.tell(vitals);
     this.#access?.compare(
       atMs,
       members.map(({ nodeId }) => [nodeId, this.#fresh(nodeId)?.holders]),
@@ -302,7 +304,7 @@ export class Monitor {
   }
 
   #membersOf(survey: Survey): readonly MemberView[] {
-    const { nodeId: ownId, isLeading, lastIndex, commitIndex } = survey.own;
+    const { nodeId: ownId, isLeading, lastIndex, commitIndex } = survey.node.own;
     this.#commitIndexes = isLeading
       ? [...this.#commitIndexes.slice(-BEHIND_REPORTS), commitIndex]
       : [];
@@ -333,7 +335,7 @@ export class Monitor {
     const survey = this.#survey;
     this.queueHistory.add(
       timeMs,
-      survey?.own.isLeading ? survey.broker.queues.totals() : undefined,
+      survey?.node.own.isLeading ? survey.broker.queues.totals() : undefined,
     );
   }
 }

@@ -25,7 +25,7 @@ export function deadLimitInWords(queue: QueueFinding): string | undefined {
 export function retainedInWords({ status }: QueueFinding, survey: Survey): string | undefined {
   if (status === undefined || status.retainedBytes < RETAINED_BYTES_MIN) return undefined;
   const { retainedBytes, retainingJob: job } = status;
-  const { freeBytes = Infinity, reserveBytes } = survey.own;
+  const { freeBytes = Infinity, reserveBytes } = survey.node.own;
   if (retainedBytes < RETAINED_SHARE_MIN * (freeBytes - reserveBytes)) return undefined;
   const total = `keeps about ${size(retainedBytes)} on the disk beyond the retention`;
   if (job === undefined) return total;

@@ -1,3 +1,17 @@
+// Wraps the handler of an HTTP route in the checks that all routes share. The writes of the hot
+// path use `write-route.ts` instead.
+//
+// `guarded` takes each request through these steps:
+//
+// 1. It checks the token, its rights and its rate, and for a write whether this node accepts
+//    writes.
+// 2. It runs the handler. A GET runs as a step at the memory gate unless its route opts out, and a
+//    request that needs `admin` is written to the audit log.
+// 3. Before it tells a writer that a topic is missing, it confirms that this node still leads,
+//    because a deposed leader may lack a new topic.
+// 4. It offers each refusal to the `Rerouter`, which may forward the request, or return it to step
+//    1.
+
 import { assert } from "../../base/lib/assert.ts";
 import { fail, type Result, succeed } from "../../base/lib/result.ts";
 import { type Refusal, refuse } from "../../base/model/errors.ts";

@@ -12,6 +12,7 @@ import { checkJson } from "./schemas/check.ts";
 import { checkingBytes, handOverBytes, jsonLimitsOf } from "./schemas/json-limits.ts";
 import type { RouteServices } from "./services.ts";
 
+/** Adds warnings to the reply of a handler that has succeeded. */
 export async function warned(
   handled: Outcome | Promise<Outcome>,
   warnings: readonly string[],

@@ -223,7 +223,7 @@ export const batchOrStart = (description: string): Parameter<number | "start" | 
     "start",
   );
 
-/** The URL parameter with a short-lived token, for event streams. `route.ts` reads the token. */
+/** The URL parameter with a short-lived token, for event streams. `access.ts` reads the token. */
 export const tokenInUrl = (): Parameter<string | undefined> =>
   optional(
     v.string(),

@@ -201,7 +201,7 @@ describe("a queue with retain", () => {
     const own = { freeBytes: (left + 100) << 20, reserveBytes: 100 << 20 };
     const words = retainedInWords(
       { status: { retainedBytes: kept << 20 } } as never,
-      { own } as never,
+      { node: { own } } as never,
     );
 
     expect(words !== undefined).toBe(hasProblem);

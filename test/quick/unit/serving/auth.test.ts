@@ -138,10 +138,10 @@ test("the source code checks tokens only with grant(), and never compares them w
   }
 
   expect(asking).toEqual([
+    "src/server/http/access.ts",
     "src/server/http/errors.ts",
     "src/server/http/host-check.ts",
     "src/server/http/refused-writes.ts",
-    "src/server/http/route.ts",
     "src/server/http/write-route.ts",
   ]);
 });

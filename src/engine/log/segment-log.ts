@@ -620,7 +620,12 @@ export class SegmentLog {
   /** Starts a background check of the free disk space. A refused write is its own check: `statfs` may not know of a quota. */
   measureFreeSpace(): void {
     if (this.#refused === undefined) this.#maintenance.measureFreeSpace();
-    else this.#appendAgain(this.#refused);
+    else this.retryRefused();
+  }
+
+  /** Repeats the write that has found the disk full, if there is one. */
+  retryRefused(): void {
+    if (this.#refused !== undefined) this.#appendAgain(this.#refused);
   }
 
   /** Closes the log's files. No write and no background job may be in progress. */

@@ -484,6 +484,8 @@ export class Replica {
       this.slices.runAll();
       this.#beginRound(now);
     }
+    // A log that waits to be closed has no rounds, and a write that found the disk full would keep it open for ever.
+    if (this.log.jobs.isEnding && this.#times.takesFreeSpaceCheck(now)) this.log.retryRefused();
     // Nobody waits for a log that rests, and each further turn would cost it time.
     if (this.isResting) this.slices.runAll();
     this.reads.tick();

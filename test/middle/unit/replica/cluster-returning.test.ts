@@ -286,3 +286,23 @@ test("a member still knows an old copy after its own re-sync", () => {
 
   expect(other.replica.consensus.positions.lostBy(hello)).toBeDefined();
 });
+
+test("an old copy whose disk was full for a write takes a new incarnation once there is space", () => {
+  const { cluster, topic } = clusterWithTopic();
+  const [copied] = cluster.followers();
+  const copy = copied.disk.files.copy(2 ** 26);
+  cluster.produce(topic, "after the copy");
+  cluster.pass(1000);
+  copied.wipe(copy);
+  copied.start();
+  copied.disk.files.refusesAppends = true;
+  cluster.until(() => copied.replica.log.appendIdleFrame(0) || !copied.replica.log.isIdle);
+  cluster.pass(3000);
+  expect(copied.hasSaid("data_is_old_copy")).toBe(true);
+  expect(copied.replica.log.isIdle).toBe(false);
+
+  copied.disk.files.refusesAppends = false;
+  cluster.pass(10_000);
+
+  expect(copied.texts(topic)).toEqual(["after the copy"]);
+});

@@ -3,7 +3,12 @@
 
 import { drainMicrotasks } from "bun:jsc";
 import { InvariantError } from "../../../src/base/lib/assert.ts";
-import { DamagedRecords, FatalError, LogReplaced } from "../../../src/base/lib/fatal.ts";
+import {
+  DamagedRecords,
+  FatalError,
+  LogReplaced,
+  MissingOffsets,
+} from "../../../src/base/lib/fatal.ts";
 import { Prng } from "../../../src/base/lib/prng.ts";
 import { type Membership, NO_JOINT_FIELDS } from "../../../src/base/model/cluster.ts";
 import { ColdFailure } from "../../../src/base/model/cold-reads.ts";
@@ -114,6 +119,8 @@ export class ClusterWorld {
   isHealed = false;
   readonly #invariants: Invariants;
   /** Errors of rejected promises, with the node that caused each. The simulation checks them after each event. */
+  /** The nodes that have replaced a file by the records of a peer. */
+  readonly #repaired = new Set<ClusterNode>();
   readonly #thrown: { readonly node: ClusterNode; readonly error: unknown }[] = [];
   readonly #afterwards: (() => void)[] = [];
   /** The node whose event the simulation is running now. */
@@ -271,6 +278,15 @@ export class ClusterWorld {
   }
 
   #isRot(node: ClusterNode, error: unknown): error is DamagedRecords {
+    // A repair leaves out what the peer has deleted. Until the node has applied that deletion, it tells readers to retry.
+    const isBehind = (node.replica?.appliedIndex ?? 0) < this.ledger.lastIndex;
+    if (
+      error instanceof MissingOffsets &&
+      error.isRepairing &&
+      isBehind &&
+      this.#repaired.has(node)
+    )
+      return true;
     return error instanceof DamagedRecords && !(error instanceof ColdFailure) && node.hasRot;
   }
 
@@ -303,7 +319,10 @@ export class ClusterWorld {
     // If a crash prevents the node from moving its corrupt data to quarantine, its next start detects the same data loss again.
     if (event === "data_quarantined") this.foundLoss(node, String(fields?.["message"]));
     // The simulation damages only one sector at a time, so the node's data is intact after it repaired the segment from a peer.
-    if (event === "segment_repaired") node.hasRot = false;
+    if (event === "segment_repaired") {
+      node.hasRot = false;
+      this.#repaired.add(node);
+    }
   }
 
   /** A node without room may delete its log, but only if a majority without it has all that it had of the agreed entries. */

@@ -118,9 +118,9 @@ export class ClusterWorld {
   now = 0;
   isHealed = false;
   readonly #invariants: Invariants;
-  /** Errors of rejected promises, with the node that caused each. The simulation checks them after each event. */
   /** The nodes that have replaced a file by the records of a peer. */
   readonly #repaired = new Set<ClusterNode>();
+  /** Errors of rejected promises, with the node that caused each. The simulation checks them after each event. */
   readonly #thrown: { readonly node: ClusterNode; readonly error: unknown }[] = [];
   readonly #afterwards: (() => void)[] = [];
   /** The node whose event the simulation is running now. */

@@ -152,6 +152,36 @@ for (const release of RELEASES)
       await cluster.same();
     });
 
+    test.if(release === RELEASES.at(-1))(
+      "a mixed cluster survives the kill and the stop of either kind of leader",
+      async () => {
+        const running = await previousCluster(release);
+        await using cluster = running.cluster;
+        await using load = running.load;
+        const [upgraded, changing] = await cluster.followers();
+        const old = await cluster.leader();
+        await replace(running, upgraded, undefined);
+
+        for (const program of [release.program, undefined]) {
+          await replace(running, changing, program);
+          for (const leader of [old, upgraded])
+            for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+              await cluster.transfer(leader);
+              await cluster.leader([leader]);
+              await leader.kill(signal);
+              await load.more(30);
+              leader.start();
+              await cluster.ready();
+              await load.more(30);
+            }
+        }
+
+        await load.stop();
+        expect(await load.check(true)).toEqual([]);
+        await cluster.same();
+      },
+    );
+
     test.if(release.featureLevel < FEATURE_LEVEL)(
       "the release refuses a directory that it cannot read, and does not change it",
       async () => {
